@@ -54,6 +54,9 @@ const COMMAND = {
         'mirror to a standby cluster, and end with a planned switchover to it; implies ' +
         '--durability SYNC_FLUSH',
     },
+    secure: {
+      doc: 'enforce authentication and mutual TLS, and check that no broker serves a client without credentials',
+    },
     durability: {
       value: 'LIST',
       doc:
@@ -176,9 +179,9 @@ export function readOptions(argv: readonly string[]): Options | string {
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
   const words = given
-    .filter(([name]) => name !== 'out' && name !== 'seed' && name !== 'switchover')
+    .filter(([name]) => !['out', 'seed', 'switchover', 'secure'].includes(name))
     .map(([name, value]) => `--${name} ${quoted(value)}`)
-    .concat(hasStandby ? '--switchover' : []);
+    .concat(hasStandby ? '--switchover' : [], values.secure === 'true' ? '--secure' : []);
   return {
     targets: targetsOf(values, parsed.values.get('set') ?? [], hasStandby),
     faults: [...FAULTS]
@@ -225,7 +228,7 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
     refuse('must be SYNC_FLUSH with --switchover', 'durability');
   if (hasStandby) refuse('cannot be used with --switchover', 'endpoints', 'rocketmq');
   if ((values.endpoints ?? values.rocketmq) !== undefined)
-    refuse('needs a local RaftMQ cluster', 'remoting-jars');
+    refuse('needs a local RaftMQ cluster', 'remoting-jars', 'secure');
   if (values.endpoints !== undefined) {
     refuse('cannot be used with --endpoints', 'rocketmq', 'durability', 'replicas', 'set');
     if (values.control === undefined)
@@ -238,7 +241,10 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
     return [rocketMqTarget(values.rocketmq, Object.fromEntries(settings))];
   }
   return listOf('durability', modes, MODES).map((durability) =>
-    localTarget(durability, replicas, Object.fromEntries(settings), hasStandby),
+    localTarget(durability, replicas, Object.fromEntries(settings), {
+      hasStandby,
+      isSecure: values.secure === 'true',
+    }),
   );
 }
 

@@ -44,13 +44,13 @@ describeWith(
   'cc',
   'jdk',
   'maven',
-)('a round of faults under all workloads, and a switchover', () => {
+)('a round of faults under all workloads with security on, and a switchover', () => {
   const out = mkdtempSync(join(tmpdir(), 'raftmq-chaos-'));
   let events: readonly Event[] = [];
 
   // By rounds, not by time: a slow machine takes longer, and meets the same faults.
   beforeAll(() => {
-    const flags = '--rounds 1 --hold 3s --rate 90 --switchover --seed 1'.split(' ');
+    const flags = '--rounds 1 --hold 3s --rate 90 --switchover --secure --seed 1'.split(' ');
     const { status, stdout, stderr } = chaos(
       ...flags,
       '--remoting-jars',

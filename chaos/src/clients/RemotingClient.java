@@ -1,14 +1,18 @@
 import java.util.*;
 import java.util.concurrent.*;
+import org.apache.rocketmq.acl.common.*;
 import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * Drives RocketMQ's Java remoting client for remoting-sdk.ts. The argument lists the NameServers.
+ * ACCESS_KEY and SECRET_KEY hold the credentials, if there are any.
  *
  * <p>Each input line is a request id and a command. The response is "ok ID VALUE" or "error ID
  * TEXT". A delivery is "got MEMBER OFFSET ATTEMPT FAILED BODY". Bodies are in Base64.
@@ -16,7 +20,10 @@ import org.apache.rocketmq.common.message.*;
 public class RemotingClient {
   static final int TIMEOUT_MS = 10_000;
   static final Map<String, DefaultMQPushConsumer> members = new ConcurrentHashMap<>();
-  static final DefaultMQProducer producer = new DefaultMQProducer("chaos");
+  static final RPCHook signer = System.getenv("ACCESS_KEY") == null
+      ? null
+      : new AclClientRPCHook(new SessionCredentials(System.getenv("ACCESS_KEY"), System.getenv("SECRET_KEY")));
+  static final DefaultMQProducer producer = new DefaultMQProducer("chaos", signer);
   static String nameServers;
 
   public static void main(String[] args) throws Exception {
@@ -75,7 +82,7 @@ public class RemotingClient {
   }
 
   static void join(String member, String topic, String group, boolean isOrderly) throws Exception {
-    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+    DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer, new AllocateMessageQueueAveragely());
     configure(consumer, "member-" + member);
     consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
     consumer.setAwaitTerminationMillisWhenShutdown(TIMEOUT_MS);

@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import type * as Apache from 'rocketmq-client-nodejs';
 import { within } from '../util/time.js';
+import { type Job } from './job.js';
 import {
   AWAIT_MS,
   BATCH_MESSAGES,
@@ -48,7 +49,7 @@ async function started<T extends { startup(): Promise<void>; shutdown(): Promise
   }
 }
 
-export function apacheSdk(endpoints: string): Sdk {
+export function apacheSdk({ endpoints, login: { credentials, tls } }: Job): Sdk {
   const sdk = createRequire(__filename)(apacheSdkPath()!) as typeof Apache;
   const addresses = endpoints.split(';');
   const logger = { info() {}, warn() {}, error() {} };
@@ -58,6 +59,10 @@ export function apacheSdk(endpoints: string): Sdk {
     endpoints: addresses[turn++ % addresses.length]!,
     namespace: '',
     logger,
+    sslEnabled: Boolean(tls),
+    ...(credentials && {
+      sessionCredentials: { accessKey: credentials.accessKey, accessSecret: credentials.secretKey },
+    }),
   });
   return {
     async sender(topics, check) {

@@ -4,7 +4,7 @@ import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { type HistoryWriter } from '../history/files.js';
 import { nowMs } from '../util/time.js';
-import { processNameOf, type ClientCommand, type Job } from './job.js';
+import { JOB_VARIABLE, processNameOf, type ClientCommand, type Job } from './job.js';
 
 /** The test runner's handle on a client process. */
 export class ClientProcess {
@@ -14,8 +14,15 @@ export class ClientProcess {
   constructor(job: Job, history: HistoryWriter) {
     const logFile = join(job.logDirectory, `client-${processNameOf(job)}.log`);
     const log = openSync(logFile, 'a');
+    const caFile = job.login.tls?.rootCertificatesFile;
     // Detached, so that Ctrl-C reaches only the test runner.
-    this.#child = fork(join(__dirname, 'chaos-client.js'), [JSON.stringify(job)], {
+    this.#child = fork(join(__dirname, 'chaos-client.js'), {
+      env: {
+        ...process.env,
+        [JOB_VARIABLE]: JSON.stringify(job),
+        // The official SDK has no option for a CA.
+        ...(caFile === undefined ? {} : { NODE_EXTRA_CA_CERTS: caFile }),
+      },
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,
     });

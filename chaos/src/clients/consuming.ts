@@ -94,7 +94,9 @@ export async function useOffset(
 ): Promise<void> {
   const { client, endpoints, history, timeoutMs } = work;
   const topic = nameOf(work.prefix, 'offsets');
-  const consumer = await started(new PullConsumer({ endpoints, group: `${topic}-pull` }));
+  const consumer = await started(
+    new PullConsumer({ ...work.login, endpoints, group: `${topic}-pull` }),
+  );
   const queue = (await until('a route', timeoutMs, () => consumer.queues(topic)))[0]!;
   while (!stopped.consuming) {
     await sleep(PAUSE_MS);

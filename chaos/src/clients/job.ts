@@ -1,6 +1,7 @@
 import { errorText, type Prng } from '@raftmq/base';
 import { type Outcome, type Span, type Workload } from '../history/events.js';
 import { type HistoryWriter } from '../history/files.js';
+import { type Login } from '../targets/security.js';
 import { nowMs, within } from '../util/time.js';
 import { type ClientName, type Sdk } from './sdk.js';
 
@@ -10,6 +11,9 @@ export const CALL_MS_MAX = 60_000;
 export const PAUSE_MS = 100;
 export const DELAY_MS_MAX = 5_000;
 
+/** The variable that holds a client process's job. A job has a password, so it is no argument. */
+export const JOB_VARIABLE = 'CHAOS_JOB';
+
 /** The parameters of a client process. */
 export interface Job {
   /** The `audit` client performs the final read. */
@@ -18,6 +22,7 @@ export interface Job {
   /** Set for the clients of the standby cluster. */
   readonly site?: 'standby' | undefined;
   readonly endpoints: string;
+  readonly login: Login;
   /** For the remoting client: the NameServer addresses, and the directory of its jars. */
   readonly nameServers?: string | undefined;
   readonly remotingJars?: string | undefined;

@@ -10,18 +10,20 @@ import { createPrng } from '@raftmq/base';
 import { HistoryWriter } from '../history/files.js';
 import { apacheSdk } from './apache-sdk.js';
 import { audit, consume, useOffset } from './consuming.js';
-import { processNameOf, type ClientCommand, type Job, type JobContext } from './job.js';
+import {
+  JOB_VARIABLE,
+  processNameOf,
+  type ClientCommand,
+  type Job,
+  type JobContext,
+} from './job.js';
 import { ProducerLoop } from './producing.js';
 import { raftmqSdk } from './raftmq-sdk.js';
 import { remotingSdk } from './remoting-sdk.js';
 
 const logError = (error: unknown): void => void process.stderr.write(`${inspect(error)}\n`);
 
-const SDKS = {
-  raftmq: ({ endpoints }: Job) => raftmqSdk(endpoints),
-  apache: ({ endpoints }: Job) => apacheSdk(endpoints),
-  remoting: remotingSdk,
-} as const;
+const SDKS = { raftmq: raftmqSdk, apache: apacheSdk, remoting: remotingSdk } as const;
 
 async function main(job: Job): Promise<unknown> {
   const { client, site, workloads } = job;
@@ -57,7 +59,7 @@ async function main(job: Job): Promise<unknown> {
 }
 
 process.on('disconnect', () => process.exit(0));
-main(JSON.parse(process.argv[2]!) as Job).catch((error: unknown) => {
+main(JSON.parse(process.env[JOB_VARIABLE]!) as Job).catch((error: unknown) => {
   logError(error);
   process.exit(1);
 });

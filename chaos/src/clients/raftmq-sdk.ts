@@ -1,5 +1,6 @@
 import { isMqError } from '@raftmq/base';
 import { Producer, PushConsumer, SimpleConsumer, type MessageView } from '@raftmq/client';
+import { type Job } from './job.js';
 import { AWAIT_MS, BATCH_MESSAGES, INVISIBLE_MS, type Incoming, type Sdk } from './sdk.js';
 
 const incoming = (view: MessageView): Incoming => ({
@@ -23,11 +24,16 @@ export async function started<T extends { start(): Promise<void>; close(): Promi
   }
 }
 
-export function raftmqSdk(endpoints: string): Sdk {
+export function raftmqSdk({ endpoints, login }: Job): Sdk {
   return {
     async sender(topics, check) {
       const producer = await started(
-        new Producer({ endpoints, topics, checker: { check: ({ body }) => check(body) } }),
+        new Producer({
+          ...login,
+          endpoints,
+          topics,
+          checker: { check: ({ body }) => check(body) },
+        }),
       );
       return {
         send: async (message) => (await producer.send(message)).queueOffset,
@@ -41,6 +47,7 @@ export function raftmqSdk(endpoints: string): Sdk {
     async receiver(topic, group) {
       const consumer = await started(
         new SimpleConsumer({
+          ...login,
           endpoints,
           group,
           subscriptions: { [topic]: '*' },
@@ -58,7 +65,7 @@ export function raftmqSdk(endpoints: string): Sdk {
     async listen(topic, group, take) {
       const listener = (view: MessageView): void => take(incoming(view));
       const consumer = await started(
-        new PushConsumer({ endpoints, group, subscriptions: { [topic]: '*' }, listener }),
+        new PushConsumer({ ...login, endpoints, group, subscriptions: { [topic]: '*' }, listener }),
       );
       return () => consumer.close();
     },

@@ -8,11 +8,12 @@ import { type Incoming, type Sdk } from './sdk.js';
  * RocketMQ's Java remoting client, in a JVM that runs RemotingClient.java. The JVM exits with this
  * process. If it exits first, an uncaught error ends this process.
  */
-export function remotingSdk({ remotingJars, nameServers, logDirectory }: Job): Sdk {
+export function remotingSdk({ remotingJars, nameServers, logDirectory, login }: Job): Sdk {
   const options = [
     ...['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'],
     // The client writes its log to logs/rocketmqlogs below `user.home`.
     `-Duser.home=${logDirectory}`,
+    `-Dtls.enable=${Boolean(login.tls)}`,
     '-Drocketmq.message.compressType=ZSTD',
     '-Drocketmq.client.rebalance.waitInterval=3000',
     // The default of 3 s includes the time that a busy JVM needs to load Netty.
@@ -21,6 +22,11 @@ export function remotingSdk({ remotingJars, nameServers, logDirectory }: Job): S
   const program = ['-cp', join(remotingJars!, '*'), join(__dirname, 'RemotingClient.java')];
   const jvm = spawn('java', [...options, ...program, nameServers!], {
     stdio: ['pipe', 'pipe', 'inherit'],
+    env: {
+      ...process.env,
+      ACCESS_KEY: login.credentials?.accessKey,
+      SECRET_KEY: login.credentials?.secretKey,
+    },
   });
   jvm.once('exit', (code, signal) => {
     throw new Error(`the JVM exited with ${signal ?? code}`);

@@ -134,7 +134,7 @@ export interface Switched extends Span {
 interface Trouble {
   readonly op: 'trouble';
   readonly atMs: number;
-  readonly rule: 'crashed' | 'stuck' | 'diverged';
+  readonly rule: 'crashed' | 'stuck' | 'diverged' | 'admitted';
   readonly text: string;
 }
 

@@ -45,7 +45,9 @@ export class Switchover {
   sendControlMessage(): Promise<unknown> {
     return until('a send to the control topic', this.#timeoutMs, async () => {
       await this.#active.createTopic(this.#controlTopic, 'NORMAL');
-      const producer = await started(new Producer({ endpoints: this.#active.endpoints }));
+      const producer = await started(
+        new Producer({ ...this.#active.logins?.application, endpoints: this.#active.endpoints }),
+      );
       const message = { topic: this.#controlTopic, body: 'control' };
       return producer.send(message).finally(() => producer.close());
     });
@@ -74,7 +76,10 @@ export class Switchover {
    */
   async verifyAfterRemoval(): Promise<number> {
     const topic = this.#controlTopic;
-    const admin = new AdminClient({ endpoints: this.#standby.cluster.endpoints });
+    const admin = new AdminClient({
+      ...this.#standby.cluster.logins?.admin,
+      endpoints: this.#standby.cluster.endpoints,
+    });
     let removed: number;
     try {
       const { messages } = await admin.messages.list({ topic, start: { kind: 'newest' } });

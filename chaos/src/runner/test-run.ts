@@ -95,6 +95,7 @@ export class TestRun {
       await switchover?.sendControlMessage();
       void this.#watchLeader();
       void this.#watchForStalls();
+      void this.#intrude();
       await this.#injectAll().catch((error: unknown) => this.#trouble('stuck', error));
       if (switchover !== undefined) await this.#switchOver(switchover);
       await this.#command('stop-sending');
@@ -119,6 +120,8 @@ export class TestRun {
       async () => only(this.#read(), 'trouble')[0] ?? (await this.#startAndCheck()),
     );
     if (trouble !== undefined) throw new Error(trouble.text);
+    for (const one of [cluster, cluster.standby?.cluster])
+      await until('the users', this.#env.timeoutMs, () => one?.createUsers?.());
     for (const workload of this.#plan.workloads) {
       const name = nameOf(this.#prefix, workload);
       await until(`topic ${name}`, this.#env.timeoutMs, async () => {
@@ -140,6 +143,7 @@ export class TestRun {
       library: client === 'audit' ? target.clients[0]! : client,
       site,
       endpoints: cluster.endpoints,
+      login: cluster.logins?.application ?? {},
       nameServers: cluster.nameServerEndpoints,
       remotingJars,
       prefix: this.#prefix,
@@ -311,6 +315,13 @@ export class TestRun {
     }
   }
 
+  async #intrude(): Promise<void> {
+    while (!this.#isOver) {
+      for (const text of (await this.#cluster.intrude?.()) ?? []) this.#trouble('admitted', text);
+      await sleep(WATCH_EVERY_MS);
+    }
+  }
+
   async #watchForStalls(): Promise<void> {
     while (!this.#isOver) {
       const fromMs = nowMs();
@@ -367,7 +378,7 @@ export class TestRun {
       this.#trouble('stuck', `the final read did not finish for: ${[...unread].join(', ')}`);
   }
 
-  #trouble(rule: 'stuck' | 'diverged', error: unknown): void {
+  #trouble(rule: 'stuck' | 'diverged' | 'admitted', error: unknown): void {
     this.#plan.say(errorText(error));
     this.#env.history.add({ op: 'trouble', atMs: nowMs(), rule, text: errorText(error) });
   }

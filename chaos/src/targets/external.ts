@@ -9,10 +9,12 @@ import { type Server, type Environment } from '../machines/server.js';
 import { type Target } from './target.js';
 
 /**
- * A RaftMQ broker group that is already running.
+ * A RaftMQ broker group that is already running. RAFTMQ_USER and RAFTMQ_PASSWORD name the user.
  * @param control a shell command that takes a verb and `GROUP-ID`, as `docker compose` does
  */
 export function externalTarget(endpoints: string, group: string, control: string): Target {
+  const { RAFTMQ_USER: accessKey, RAFTMQ_PASSWORD: secretKey = '' } = process.env;
+  const login = { credentials: accessKey ? { accessKey, secretKey } : null };
   return {
     name: 'cluster',
     title: `RaftMQ, ${group} at ${endpoints}`,
@@ -24,7 +26,7 @@ export function externalTarget(endpoints: string, group: string, control: string
     workloads: WORKLOADS,
     clients: GRPC_CLIENTS,
     async open(env) {
-      const admin = new AdminClient({ endpoints });
+      const admin = new AdminClient({ ...login, endpoints });
       const groups = await admin.brokerGroups.list().finally(() => admin.close());
       const found = groups.find((one) => one.name === group)?.replicas ?? [];
       if (found.length < 3)
@@ -36,7 +38,7 @@ export function externalTarget(endpoints: string, group: string, control: string
         address,
         server: controlled(env, `${group}-${id}`, control),
       }));
-      return new RaftMqCluster(group, replicas, []);
+      return new RaftMqCluster(group, replicas, [], { admin: login, application: login });
     },
   };
 }

@@ -13,6 +13,7 @@ import {
   type Replica,
 } from './raftmq-cluster.js';
 import { type Environment } from '../machines/server.js';
+import { createSecurity, type Security } from './security.js';
 import { type Standby, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
@@ -33,16 +34,23 @@ const SETTINGS = {
 
 type Settings = Readonly<Record<string, unknown>>;
 
+/** What the active cluster and the standby share. */
+interface Setup {
+  readonly ports: PortAllocator;
+  readonly settings: Settings;
+  readonly security: Security | null;
+}
+
 /** Two NameServers and one RaftMQ broker group, as local processes; optionally with a standby. */
 export function localTarget(
   durability: Durability,
   replicas: number,
   settings: Settings,
-  hasStandby: boolean,
+  { hasStandby, isSecure }: { readonly hasStandby: boolean; readonly isSecure: boolean },
 ): Target {
   return {
     name: durability,
-    title: `RaftMQ, ${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`,
+    title: `RaftMQ, ${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}${isSecure ? ', authentication and mutual TLS' : ''}`,
     guarantees: guaranteesOf(durability),
     hasDefiniteErrors: true,
     capabilities: [
@@ -64,23 +72,26 @@ export function localTarget(
     async open(env) {
       const ports = new PortAllocator(loopbackPortIsFree, Math.random);
       const all = { ...SETTINGS, ...DURABILITIES[durability], ...settings };
-      const cluster = await open(env, ports, '', replicas, all);
-      if (hasStandby) cluster.standby = await openStandby(env, ports, cluster.endpoints, all);
+      const security = isSecure ? createSecurity(join(env.machinesDirectory, 'secrets')) : null;
+      const setup = { ports, settings: all, security };
+      const cluster = await open(env, setup, '', replicas);
+      if (hasStandby) cluster.standby = await openStandby(env, setup, cluster.endpoints);
       return cluster;
     },
   };
 }
 
 /** A standby of one replica, which gets no faults, and its mirror. */
-async function openStandby(
-  faulty: Environment,
-  ports: PortAllocator,
-  from: string,
-  settings: Settings,
-): Promise<Standby> {
+async function openStandby(faulty: Environment, setup: Setup, from: string): Promise<Standby> {
   const env = { ...faulty, shim: null };
-  const cluster = await open(env, ports, 'standby-', 1, settings);
-  const clusters = ['--from', from, '--to', cluster.endpoints];
+  const cluster = await open(env, setup, 'standby-', 1);
+  const clusters = [
+    '--from',
+    from,
+    '--to',
+    cluster.endpoints,
+    ...(setup.security?.adminFlags ?? []),
+  ];
   const mirror = new Machine(env, 'mirror', [], () => [
     process.execPath,
     LAUNCHER,
@@ -116,17 +127,16 @@ async function openStandby(
 /** @param prefix starts the names of the machines */
 async function open(
   env: Environment,
-  ports: PortAllocator,
+  { ports, settings, security }: Setup,
   prefix: string,
   count: number,
-  settings: Settings,
 ): Promise<RaftMqCluster> {
   const nameServers: Machine[] = [];
   for (const name of ['namesrv-0', 'namesrv-1'].slice(0, count)) {
     const port = await ports.any();
     nameServers.push(
       new Machine(env, prefix + name, [port], (machine) =>
-        command(machine, 'namesrv', { port, metricsPort: 0 }),
+        command(machine, 'namesrv', { port, metricsPort: 0, ...security?.nameServerSettings }),
       ),
     );
   }
@@ -147,6 +157,7 @@ async function open(
         namesrvAddr,
         dataDir: machine.dataDirectory,
         bootIdFile: machine.bootIdFile,
+        ...security?.brokerSettings,
         ...settings,
       }),
     );
@@ -154,7 +165,7 @@ async function open(
   });
   for (const machine of [...nameServers, ...replicas.map(({ server }) => server as Machine)])
     await env.network.attach(machine);
-  const cluster = new RaftMqCluster(GROUP, replicas, nameServers);
+  const cluster = new RaftMqCluster(GROUP, replicas, nameServers, security ?? undefined);
   cluster.nameServerEndpoints = namesrvAddr.join(';');
   return cluster;
 }

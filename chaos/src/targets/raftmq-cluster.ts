@@ -1,7 +1,10 @@
 import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
+import { remotingRequest, responseCode } from '@raftmq/protocol';
+import { RemotingClient } from '@raftmq/rpc';
 import { REMOTING_DUPLICATES, type Guarantees } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
 import { type Server } from '../machines/server.js';
+import { type Login } from './security.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Standby, type TopicType } from './target.js';
 
 /** The settings of each durability mode. The first mode is the broker default. */
@@ -19,6 +22,7 @@ const UNFLUSHED_MS = 200 + 800;
 const UNREPLICATED_MS = 1_000;
 const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
+const INTRUSION_TIMEOUT_MS = 3_000;
 
 /** The guarantees of a durability mode, as stated in docs/concepts/replication.md. */
 export function guaranteesOf(durability: Durability): Guarantees {
@@ -40,9 +44,17 @@ export interface Replica {
   readonly raftAddress?: string;
 }
 
+/** An external cluster has no `deleted` user, and the test runner creates no users there. */
+interface Logins {
+  readonly admin: Login;
+  readonly application: Login;
+  readonly deleted?: Login;
+}
+
 /** A local or external RaftMQ broker group, controlled through the admin API. */
 export class RaftMqCluster implements Cluster {
   readonly nameServers: readonly Server[];
+  readonly logins: Logins;
   nameServerEndpoints: string | undefined;
   standby: Standby | undefined;
   term = 0;
@@ -52,11 +64,17 @@ export class RaftMqCluster implements Cluster {
   /** The commit index at the previous health check; null if that check passed. */
   #goalIndex: number | null = null;
 
-  constructor(group: string, replicas: readonly Replica[], nameServers: readonly Server[]) {
+  constructor(
+    group: string,
+    replicas: readonly Replica[],
+    nameServers: readonly Server[],
+    logins: Logins = { admin: {}, application: {} },
+  ) {
+    this.logins = logins;
     this.#group = group;
     this.#replicas = replicas;
     this.nameServers = nameServers;
-    this.#admin = new AdminClient({ endpoints: this.endpoints });
+    this.#admin = new AdminClient({ ...logins.admin, endpoints: this.endpoints });
   }
 
   get endpoints(): string {
@@ -65,6 +83,44 @@ export class RaftMqCluster implements Cluster {
 
   get brokers(): readonly Server[] {
     return this.#replicas.map(({ server }) => server);
+  }
+
+  async createUsers(): Promise<void> {
+    const { application, deleted } = this.logins;
+    if (deleted === undefined) return;
+    const { access } = this.#admin;
+    const userOf = ({ credentials }: Login) => ({
+      name: credentials!.accessKey,
+      password: credentials!.secretKey,
+    });
+    await access.createUser({
+      ...userOf(application),
+      acl: [
+        { resource: 'Topic:chaos-*', actions: ['Pub', 'Sub'] },
+        { resource: 'Group:chaos-*', actions: ['Sub'] },
+      ],
+    });
+    await access.createUser({ ...userOf(deleted), type: 'Super' });
+    await access.deleteUser(userOf(deleted).name);
+  }
+
+  async intrude(): Promise<readonly string[]> {
+    const { deleted } = this.logins;
+    if (deleted === undefined) return [];
+    const request = remotingRequest('GET_ALL_TOPIC_CONFIG');
+    const attempts = [deleted, { ...deleted, credentials: null }].flatMap((login) =>
+      this.#replicas.map(async ({ address, server }) => {
+        const client = new RemotingClient(login);
+        const response = await client
+          .invoke(address, request, INTRUSION_TIMEOUT_MS)
+          .catch(() => null)
+          .finally(() => client.close());
+        const who = login.credentials ? 'a deleted user' : 'a client without credentials';
+        const isServed = response?.code === responseCode.SUCCESS;
+        return isServed ? [`${server.name} listed its topics for ${who}`] : [];
+      }),
+    );
+    return (await Promise.all(attempts)).flat();
   }
 
   createTopic(name: string, type: TopicType): Promise<void> {

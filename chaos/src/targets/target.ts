@@ -9,6 +9,7 @@ import { type ClientName } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type Guarantees } from '../checkers/rules.js';
 import { type Server, type Environment } from '../machines/server.js';
+import { type Login } from './security.js';
 
 /** What a target supports. `disk`, `files` and `clock` require brokers of class `Machine`. */
 export type Capability =
@@ -56,6 +57,12 @@ export interface Cluster {
   readonly standby?: Standby | undefined;
   /** The highest Raft term seen. */
   readonly term?: number;
+  /** How the test runner connects, and how the clients do. Default: anonymously. */
+  readonly logins?: { readonly admin: Login; readonly application: Login };
+  /** Creates the users of a secured cluster. Idempotent. */
+  createUsers?(): Promise<void>;
+  /** Sends requests that every broker must refuse, and describes those that were served. */
+  intrude?(): Promise<readonly string[]>;
   createTopic(name: string, type: TopicType): Promise<void>;
   createGroup(name: string, fifo: boolean): Promise<void>;
   leader(): Promise<Server | null>;
