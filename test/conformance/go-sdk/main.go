@@ -85,7 +85,7 @@ func middle() {
 
 func config(namespace, group string) *rmq.Config {
 	return &rmq.Config{Endpoint: *endpoints, NameSpace: namespace, ConsumerGroup: group,
-		Credentials: &credentials.SessionCredentials{}}
+		Credentials: &credentials.SessionCredentials{AccessKey: os.Getenv("ACCESS_KEY"), AccessSecret: os.Getenv("SECRET_KEY")}}
 }
 
 func startProducer(checker *rmq.TransactionChecker) rmq.Producer {
@@ -386,7 +386,7 @@ func main() {
 	must(options.Parse(os.Args[2:]))
 	programs := map[string]func() facts{"normal": normal, "fifo": fifo, "delay": delay, "transaction": transaction,
 		"push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces, "refusals": refusals,
-		"steady": steady}
+		"steady": steady, "access": access}
 	result := programs[os.Args[1]]()
 	result["wrong"] = wrong
 	line, err := json.Marshal(result)

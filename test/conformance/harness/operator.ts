@@ -18,8 +18,13 @@ export async function responsesToOperator(sdk: Sdk, target: Target): Promise<Ope
   const one = target.endpoints(sdk.singleAddress, 0);
   const options = ['--endpoints', one, '--topic', topic, '--group', group, '--halt'];
   const timeoutMs = PROGRAM_TIMEOUT_MS;
-  const program = new Program({ command, args: [...args, ...options], timeoutMs, env });
-  const admin = new AdminClient({ endpoints });
+  const program = new Program({
+    command,
+    args: [...args, ...options],
+    timeoutMs,
+    env: { ...env, ...target.env },
+  });
+  const admin = new AdminClient({ endpoints, credentials: target.cluster!.credentials });
   try {
     await program.middle;
     const { messages } = await admin.messages.list({ topic, start: { kind: 'newest' } });

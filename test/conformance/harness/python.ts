@@ -43,6 +43,7 @@ export const pythonSdk: Sdk = {
   parallel: 11,
   tools: ['python'],
   prepare,
+  refusedRoute: 'failed to fetch topic',
   program: (scenario) => ({
     command: PYTHON,
     args: ['-B', join(SOURCE, 'conform.py'), scenario],

@@ -53,7 +53,12 @@ async function runBatch(
       ...EXTRA_OPTIONS,
     ];
     const timeoutMs = PROGRAM_TIMEOUT_MS;
-    return new Program({ command, args: [...args, ...options], timeoutMs, env });
+    return new Program({
+      command,
+      args: [...args, ...options],
+      timeoutMs,
+      env: { ...env, ...target.env },
+    });
   };
   const programs = new Map<Scenario, Program>();
   /** Starts programs. With `kill`, resolves when all of them wait halfway. */

@@ -22,6 +22,8 @@ export interface Sdk {
    */
   prepare(): void;
   program(scenario: string): Launch;
+  /** The error that it gives instead of the reason when a route query is refused. */
+  readonly refusedRoute?: string;
   /** Parts of its push consumer's responses to operator commands. If absent, not tested. */
   readonly operator?: OperatorResponses;
 }

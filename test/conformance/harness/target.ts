@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { AdminClient } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
+import { APPLICATION, createUsers } from './access.js';
 import { type Scenario } from './scenarios.js';
 
 /** The cluster that the programs run against. */
@@ -9,6 +10,10 @@ export interface Target {
   endpoints(singleAddress: boolean, turn: number): string;
   /** Creates what a scenario needs. */
   prepare(scenario: Scenario, topic: string, group: string): Promise<void>;
+  /** The variables with the credentials of the programs. */
+  readonly env: Readonly<Record<string, string>>;
+  /** Null for an external server. */
+  readonly cluster: DevCluster | null;
   /** Null for an external server, which the tests cannot kill. */
   readonly killer: LeaderKiller | null;
   stop(): Promise<void>;
@@ -40,10 +45,11 @@ const SETTINGS = [
   'autoCreateTopic=false',
 ];
 
-/** A cluster of three replicas on this machine. */
+/** A cluster of three replicas on this machine, which enforces authentication. */
 async function ownCluster(): Promise<Target> {
-  const cluster = await DevCluster.start({ set: SETTINGS });
-  const admin = new AdminClient({ endpoints: cluster.endpoints });
+  const cluster = await DevCluster.start({ set: SETTINGS, secure: true });
+  const admin = new AdminClient({ endpoints: cluster.endpoints, credentials: cluster.credentials });
+  await createUsers(admin);
   let leader: Awaited<ReturnType<DevCluster['leader']>>;
   return {
     endpoints: (singleAddress, turn) =>
@@ -60,6 +66,8 @@ async function ownCluster(): Promise<Target> {
         for (const name of names(scenario, group, [suffix]))
           await admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts });
     },
+    env: { ACCESS_KEY: APPLICATION.user, SECRET_KEY: APPLICATION.password },
+    cluster,
     killer: {
       aim: async () => {
         leader = await cluster.leader();
@@ -92,6 +100,8 @@ function otherServer(endpoints: string, adminCommand: string): Target {
         for (const name of names(scenario, group, [suffix]))
           admin('group', name, fifo ? 'fifo' : 'plain', String(maxAttempts));
     },
+    env: {},
+    cluster: null,
     killer: null,
     stop: async () => {},
   };

@@ -33,6 +33,15 @@ const INVALID_RECEIPT_HANDLE = 40013;
 const REQUEST_TIMEOUT = 40800;
 const NOT_IMPLEMENTED = 50100;
 
+const { ACCESS_KEY: accessKey, SECRET_KEY: accessSecret } = process.env;
+/** The options of every client. */
+const common = {
+  endpoints,
+  logger,
+  sslEnabled: process.argv.includes('--tls'),
+  ...(accessKey ? { sessionCredentials: { accessKey, accessSecret } } : {}),
+};
+
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const range = (from, end) => Array.from({ length: end - from }, (_, i) => from + i);
 const body = (view) => view.body.toString('utf8');
@@ -95,17 +104,16 @@ const start = (make) =>
   });
 
 const startProducer = (options = {}) =>
-  start(() => new sdk.Producer({ endpoints, topics: [topic], logger, ...options }));
+  start(() => new sdk.Producer({ ...common, topics: [topic], ...options }));
 
 const startSimple = (options = {}) =>
   start(
     () =>
       new sdk.SimpleConsumer({
-        endpoints,
+        ...common,
         consumerGroup: group,
         subscriptions: new Map([[topic, '*']]),
         awaitDuration: AWAIT_MS,
-        logger,
         ...options,
       }),
   );
@@ -115,14 +123,13 @@ const startPush = (consume, options = {}) =>
   start(
     () =>
       new sdk.PushConsumer({
-        endpoints,
+        ...common,
         consumerGroup: group,
         subscriptions: new Map([[topic, '*']]),
         messageListener: {
           consume: async (view) =>
             (await consume(view)) ? sdk.ConsumeResult.SUCCESS : sdk.ConsumeResult.FAILURE,
         },
-        logger,
         ...options,
       }),
   );
@@ -173,6 +180,8 @@ module.exports = {
   INVALID_RECEIPT_HANDLE,
   TIMEOUT_MS,
   logger,
+  common,
+  AWAIT_MS,
   argument,
   endpoints,
   topic,

@@ -1,11 +1,11 @@
 // Sends by the clock until standard input closes, and repeats nothing itself: see test/soak/rolling-update.ts.
-const { Producer, logger, sleep, argument, endpoints, topic, run } = require('./sdk.cjs');
+const { Producer, common, sleep, argument, topic, run } = require('./sdk.cjs');
 
 const rate = Number(argument('rate', '100'));
 const ordered = `${topic}-ordered`;
 
 run(async () => {
-  const producer = new Producer({ endpoints, topics: [topic, ordered], logger });
+  const producer = new Producer({ ...common, topics: [topic, ordered] });
   await producer.startup();
   process.stdin.resume();
   const startMs = Date.now();

@@ -14,6 +14,7 @@ import traceback
 from rocketmq import TransactionChecker, TransactionResolution
 
 import features
+from access import access
 import sdk
 from sdk import (message, middle, number_of, options, persist, pool, receive_until, start_producer,
                  start_simple)
@@ -178,7 +179,7 @@ def transaction():
 if __name__ == "__main__":
     status = 0
     try:
-        own = {"normal": normal, "fifo": fifo, "delay": delay, "transaction": transaction}
+        own = {"normal": normal, "fifo": fifo, "delay": delay, "transaction": transaction, "access": access}
         facts = {**own, **features.PROGRAMS}[options.feature]()
         print(json.dumps(facts), flush=True)
     except BaseException:

@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -48,7 +49,8 @@ def middle():
 
 
 def configuration(namespace=""):
-    return ClientConfiguration(options.endpoints, Credentials(), namespace)
+    credentials = Credentials(os.environ.get("ACCESS_KEY", ""), os.environ.get("SECRET_KEY", ""))
+    return ClientConfiguration(options.endpoints, credentials, namespace)
 
 
 def start(make):

@@ -5,6 +5,7 @@
 //! leader. Version 5.0.0 of the SDK has a producer and a SimpleConsumer. It has no PushConsumer, no
 //! recall, no change of the invisible duration and no namespaces, and counts in whole seconds.
 
+mod access;
 mod bodies;
 mod filters;
 mod refusals;
@@ -32,6 +33,7 @@ async fn main() {
         "sql" => filters::sql().await,
         "topics" => filters::topics().await,
         "refusals" => refusals::refusals().await,
+        "access" => access::access().await,
         "bodies" => bodies::bodies().await,
         other => panic!("no scenario {other}"),
     };

@@ -155,10 +155,14 @@ pub fn wait_timeout() -> Duration {
     Duration::from_millis(option("timeout").parse().unwrap_or(60_000))
 }
 
-fn client_option() -> ClientOption {
+pub fn client_option() -> ClientOption {
     let mut made = ClientOption::default();
     made.set_access_url(option("endpoints").replace(';', ","));
     made.set_enable_tls(false);
+    if let Some(access_key) = std::env::var("ACCESS_KEY").ok().filter(|key| !key.is_empty()) {
+        made.set_access_key(access_key);
+        made.set_secret_key(std::env::var("SECRET_KEY").expect("a secret key"));
+    }
     made.set_long_polling_timeout(AWAIT);
     made
 }

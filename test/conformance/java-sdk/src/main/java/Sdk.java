@@ -18,6 +18,7 @@ import java.util.stream.IntStream;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
+import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.PushConsumer;
@@ -200,6 +201,8 @@ final class Sdk {
   static ClientConfiguration configuration(String namespace) {
     ClientConfigurationBuilder builder = ClientConfiguration.newBuilder().setEndpoints(endpoints()).enableSsl(flag("tls"))
         .setRequestTimeout(Duration.ofSeconds(3));
+    String accessKey = System.getenv().getOrDefault("ACCESS_KEY", "");
+    if (!accessKey.isEmpty()) builder.setCredentialProvider(new StaticSessionCredentialsProvider(accessKey, System.getenv("SECRET_KEY")));
     if (!namespace.isEmpty()) builder.setNamespace(namespace);
     return builder.build();
   }
