@@ -30,8 +30,12 @@ afterEach(() => {
 });
 
 /** Starts a cluster; resolves with the process ids of its nodes when it serves. */
-async function start(command: string, words: readonly string[], flags: readonly string[] = []): Promise<readonly number[]> {
-child = spawn(command, [...words, 'dev', ...anyPorts, ...flags, '--ready-file', readyFile], {
+async function start(
+  command: string,
+  words: readonly string[],
+  flags: readonly string[] = [],
+): Promise<readonly number[]> {
+  child = spawn(command, [...words, 'dev', ...anyPorts, ...flags, '--ready-file', readyFile], {
     cwd: checkout,
     stdio: 'ignore',
     // On Node.js 22 and newer, npx would leave its compile cache in the temporary directory.
@@ -40,9 +44,9 @@ child = spawn(command, [...words, 'dev', ...anyPorts, ...flags, '--ready-file', 
   await waitFor(() => existsSync(readyFile), 'the cluster serves');
   const { nodes, consolePid } = ready();
   return [...nodes.map(({ pid }) => pid), consolePid];
-  }
-  
-  const ready = () => JSON.parse(readFileSync(readyFile, 'utf8')) as ReturnType<DevCluster['ready']>;
+}
+
+const ready = () => JSON.parse(readFileSync(readyFile, 'utf8')) as ReturnType<DevCluster['ready']>;
 
 function isAlive(pid: number): boolean {
   try {
@@ -109,10 +113,38 @@ test('wrong settings are wrong usage, and the ready file of another cluster does
 });
 
 test('a data directory keeps its number of replicas', async () => {
-  const dev = ['dev', '--grpc-port', '0', '--namesrv-port', '0', '--once', '--data', directory, '--no-console'];
+  const dev = [
+    'dev',
+    '--grpc-port',
+    '0',
+    '--namesrv-port',
+    '0',
+    '--once',
+    '--data',
+    directory,
+    '--no-console',
+  ];
   expect(await raftmq([...dev, '--replicas', '1'])).toMatchObject({ code: 0 });
   const more = await raftmq([...dev, '--replicas', '3']);
   expect(more.code).toBe(1);
   expect(more.stderr).toContain('To change the membership, use "raftmq raft add"');
   expect(await raftmq([...dev, '--replicas', '1'])).toMatchObject({ code: 0 });
+});
+
+test('--secure shows a generated password once, and does not log it', async () => {
+  const data = join(directory, 'data');
+  const run = () =>
+    raftmq(['dev', ...anyPorts, '--secure', '--data', data, '--quickstart', '--once']);
+  const first = await run();
+  expect(first.code).toBe(0);
+  const [, password] = /export RAFTMQ_USER=admin RAFTMQ_PASSWORD=(\w{32})\n/.exec(first.stdout)!;
+  for (const file of readdirSync(data, { recursive: true, withFileTypes: true }))
+    if (file.isFile() && file.parentPath.endsWith('logs'))
+      expect(readFileSync(join(file.parentPath, file.name), 'utf8')).not.toContain(password);
+
+  // The quickstart of the second run has no password, and is refused.
+  const second = await run();
+  expect(second.stdout).toContain('The users of the previous run still exist');
+  expect(second.stderr).toContain('Set RAFTMQ_USER and RAFTMQ_PASSWORD');
+  expect(second.code).toBe(1);
 });
