@@ -37,7 +37,12 @@ const sections = [
     limitations glossary`,
     true,
   ),
-  section('Concepts', 'concepts', 'architecture guarantees replication storage benchmarks', true),
+  section(
+    'Concepts',
+    'concepts',
+    'architecture guarantees replication storage threat-model benchmarks',
+    true,
+  ),
   section(
     'Internals',
     'internals',
