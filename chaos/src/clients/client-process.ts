@@ -21,7 +21,7 @@ export class ClientProcess {
         ...process.env,
         [JOB_VARIABLE]: JSON.stringify(job),
         // The official SDK has no option for a CA.
-        ...(caFile === undefined ? {} : { NODE_EXTRA_CA_CERTS: caFile }),
+        ...(caFile === undefined ? {} : { GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: caFile }),
       },
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,

@@ -51,7 +51,7 @@ class Sender {
     const program = join(CHECKOUT, 'test', 'conformance', 'node-sdk', 'steady.cjs');
     const args = ['--endpoints', cluster.endpoints[0]!, '--topic', TOPIC, '--rate', '50', ...flags];
     this.#child = spawn(process.execPath, [program, ...args], {
-      env: { ...process.env, NODE_EXTRA_CA_CERTS: ca.file, ...variables },
+      env: { ...process.env, GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: ca.file, ...variables },
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     this.#ended = once(this.#child, 'close');
