@@ -24,12 +24,16 @@ function exportsOf(path: string): Map<string, ts.Node> {
       if (
         from === undefined ||
         !ts.isStringLiteral(from) ||
-        !from.text.startsWith('.') ||
+        !/^(\.|@raftmq\/)/.test(from.text) ||
         !clause ||
         !ts.isNamedExports(clause)
       )
         throw new Error(`${path}: this test cannot follow "${statement.getText()}"`);
-      const source = exportsOf(join(path, '..', from.text.replace(/\.js$/, '.ts')));
+      const source = exportsOf(
+        from.text.startsWith('.')
+          ? join(path, '..', from.text.replace(/\.js$/, '.ts'))
+          : join(root, 'packages', from.text.slice('@raftmq/'.length), 'src/index.ts'),
+      );
       for (const { name, propertyName = name } of clause.elements)
         found.set(name.text, source.get(propertyName.text)!);
     } else if (hasFlag(statement, ts.ModifierFlags.Export)) {

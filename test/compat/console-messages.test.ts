@@ -207,6 +207,12 @@ describeWith('chromium')('the console: messages', () => {
     expect(exported.body === body).toBe(true);
   });
 
+  test('a topic of type LITE lists its lite topics', async () => {
+    const producer = await producerOf('sessions', 'LITE');
+    await producer.send({ topic: 'sessions', body: 'hello', liteTopic: 'user-7' });
+    await row(await app.tab.open('/topics/sessions?tab=lite'), 'user-7').waitFor();
+  });
+
   test('a delayed message is found and recalled', async () => {
     const producer = await producerOf('reminders', 'DELAY');
     const remind = (key: string) =>

@@ -115,7 +115,7 @@ export {
   type LeaderChange,
 } from './admin/diagnosis.js';
 export { FINDING_PARAMETERS, type FindingCode, type HealthFinding } from '@raftmq/protocol';
-export { type NodeFacts, type NodeInfo, type ReplicaRole } from './admin/nodes.js';
+export { type NodeFacts, type NodeInfo } from './admin/nodes.js';
 export {
   type ConsumeStatus,
   type FindByIdOptions,
@@ -144,6 +144,7 @@ export {
   type RaftGroupStatus,
   type RaftReplicaStatus,
   type ReplicaInfo,
+  type ReplicaRole,
   type ReplicaUse,
   type ResendOutcome,
   type ResetQueue,

@@ -54,6 +54,8 @@ export interface BrokerGroupResponse<M extends AdminMethod> {
   readonly response: AdminResponse<M>;
 }
 
+type RequestOf<M extends AdminMethod> = (brokerGroup: string) => AdminRequest<M> | null;
+
 /** A change needs a leader, so it may have to wait for an election. */
 export const CHANGE_TIMEOUT_MS = 10_000;
 /** A busy leader computes a summary slowly, because it serves its clients first. */
@@ -226,7 +228,7 @@ export class AdminCalls {
    */
   async gather<M extends ResultMethod>(
     method: M,
-    request: AdminRequest<M> | ((brokerGroup: string) => AdminRequest<M> | null),
+    request: AdminRequest<M> | RequestOf<M>,
     { brokerGroup: only, notFound, timeoutMs }: BroadcastOptions = {},
   ): Promise<{
     readonly responses: readonly BrokerGroupResponse<M>[];
@@ -236,7 +238,8 @@ export class AdminCalls {
     const outcomes = await Promise.all(
       groups.map(async (group) => {
         const brokerGroup = group.name;
-        const own = typeof request === 'function' ? request(brokerGroup) : request;
+        const own =
+          typeof request === 'function' ? (request as RequestOf<M>)(brokerGroup) : request;
         if (own === null) return null;
         try {
           if (group.isDown) throw new MqError('HA_NOT_AVAILABLE', 'all of its replicas are down');

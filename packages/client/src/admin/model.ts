@@ -1,6 +1,5 @@
 import { type MqError } from '@raftmq/base';
 import { type RetryPolicy, type TopicType } from '@raftmq/protocol';
-import { type ReplicaRole } from './nodes.js';
 
 /** One replica of a broker group. */
 export interface ReplicaInfo {
@@ -142,6 +141,9 @@ export interface SubscriptionConflict {
     readonly clientIds: readonly string[];
   }[];
 }
+
+/** The Raft role of a replica; `unknown` if the replica did not respond. */
+export type ReplicaRole = 'leader' | 'follower' | 'candidate' | 'pre-candidate' | 'unknown';
 
 /** The Raft status of one replica. If it did not respond, the indexes are -1. */
 export interface RaftReplicaStatus {

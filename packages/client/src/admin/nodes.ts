@@ -1,8 +1,6 @@
 import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
-
-/** The Raft role of a replica; `unknown` if the replica did not respond. */
-export type ReplicaRole = 'leader' | 'follower' | 'candidate' | 'pre-candidate' | 'unknown';
+import { type ReplicaRole } from './model.js';
 
 /** The version and resource usage of a replica. */
 export interface NodeFacts {

@@ -1,6 +1,10 @@
 import { type adminProto } from '@raftmq/rpc';
-import { type BrokerGroupInfo, type RaftGroupStatus, type RaftReplicaStatus } from './model.js';
-import { type ReplicaRole } from './nodes.js';
+import {
+  type BrokerGroupInfo,
+  type RaftGroupStatus,
+  type RaftReplicaStatus,
+  type ReplicaRole,
+} from './model.js';
 
 /** A broker group as one of its replicas describes it. */
 export function brokerGroupOf(

@@ -1,5 +1,5 @@
 import { type AdminClient, type DeadLetterInfo } from '@raftmq/client';
-import { type Static, Type } from '@sinclair/typebox';
+import { type Static, type TObject, Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
 import { area, route } from '../route.js';
 import {
@@ -45,7 +45,7 @@ const selectionFields = {
     }),
   ),
 };
-const Selection = Type.Object(selectionFields);
+type Selection = Static<TObject<typeof selectionFields>>;
 type LetterRef = Static<typeof letterList>[number];
 
 /** The result of a resend. */
@@ -66,7 +66,7 @@ interface ResendResult {
 async function select(
   admin: AdminClient,
   consumerGroup: string,
-  { letters, matching }: Static<typeof Selection>,
+  { letters, matching }: Selection,
 ): Promise<{ readonly letters: readonly DeadLetterInfo[]; readonly more: boolean }> {
   if ((letters === undefined) === (matching === undefined))
     throw new HttpError(400, 'BAD_REQUEST', 'set either "letters" or "matching"');

@@ -1,6 +1,6 @@
 /* What the routes for stored messages, dead letters, delayed messages and transactions share. */
 import { type FoundMessage } from '@raftmq/client';
-import { Type } from '@sinclair/typebox';
+import { type TInteger, type TOptional, type TString, Type } from '@sinclair/typebox';
 import { isUtf8 } from 'node:buffer';
 
 /** A message body in JSON. */
@@ -45,12 +45,13 @@ export function storedMessage(message: FoundMessage): StoredMessage {
   };
 }
 
-export const optionalText = (description: string) => Type.Optional(Type.String({ description }));
+export const optionalText = (description: string): TOptional<TString> =>
+  Type.Optional(Type.String({ description }));
 
-export const optionalTime = (description: string) =>
+export const optionalTime = (description: string): TOptional<TInteger> =>
   Type.Optional(Type.Integer({ minimum: 0, description: `${description}, in Unix milliseconds.` }));
 
-export const pageLimit = (maximum: number, byDefault: number) =>
+export const pageLimit = (maximum: number, byDefault: number): TOptional<TInteger> =>
   Type.Optional(
     Type.Integer({
       minimum: 1,

@@ -158,7 +158,7 @@ export function Life({ traces }: { traces: readonly Trace[] }): ReactNode {
 
 const OUTCOME_TONES = {
   acked: 'good',
-  passed: 'good',
+  passed: 'neutral',
   inFlight: 'info',
   retrying: 'warn',
   dead: 'bad',

@@ -73,7 +73,7 @@ export function usePages<Page>(options: {
     gcTime: 0,
   });
   return {
-    query: query as unknown as UseQueryResult<readonly Page[]>,
+    query,
     loadMore: query.hasNextPage ? () => void query.fetchNextPage() : null,
     isLoadingMore: query.isFetchingNextPage,
   };

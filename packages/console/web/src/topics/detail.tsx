@@ -2,7 +2,9 @@ import { Button } from '@mantine/core';
 import type { ReactNode } from 'react';
 import { ClientTable } from '../clients/routes.js';
 import { GroupTable } from '../groups/list.js';
+import { LiteTopics } from '../messages/lite-topics.js';
 import { SendAction } from '../messages/send.js';
+import { t as messageTexts } from '../messages/texts.js';
 import {
   Bytes,
   Columns,
@@ -136,6 +138,15 @@ function Details(detail: TopicDetail): ReactNode {
       tabs={[
         { id: 'groups', label: t('groups'), count: summary.consumerGroups, content: groups },
         { id: 'queues', label: t('queues'), count: queues.length, content: <Queues {...detail} /> },
+        ...(summary.type === 'LITE'
+          ? [
+              {
+                id: 'lite',
+                label: messageTexts('liteTopics'),
+                content: <LiteTopics topic={summary.name} />,
+              },
+            ]
+          : []),
         { id: 'clients', label: t('clients'), content: clients },
         { id: 'settings', label: t('settings'), content: <Settings {...detail} /> },
       ]}
