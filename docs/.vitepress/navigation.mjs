@@ -33,7 +33,7 @@ const sections = [
   section(
     'Reference',
     'reference',
-    `cli settings metrics errors client-api/index admin-api http-api compatibility remoting
+    `cli settings metrics errors permissions client-api/index admin-api http-api compatibility remoting
     limitations glossary`,
     true,
   ),

@@ -4,7 +4,7 @@ import { afterEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { roleEntries } from '@raftmq/client';
 import { HEALTH_SERVICE } from '@raftmq/rpc';
-import { GrpcCaller, sendRequest } from './grpc-caller.js';
+import { ADMIN, GrpcCaller, sendRequest } from './grpc-caller.js';
 import { LocalGroup } from './local-group.js';
 import { sendFields, TestRemotingClient } from './remoting-client.js';
 import { credentialsOf, SecuredCluster } from './secured.js';
@@ -71,6 +71,14 @@ test('a replica without its group is not ready, refuses with a retryable status,
     'the users are outdated',
   );
   expect(await isReadable()).toBe(false);
+  for (const [user, outcome] of [
+    ['admin', /^responded/],
+    ['ghost', /^UNAUTHENTICATED/],
+  ] as const) {
+    const operator = new GrpcCaller(address, credentialsOf(user));
+    closers.push(() => operator.close());
+    expect(await operator.outcome('GetHealth', {}, ADMIN)).toMatch(outcome);
+  }
 
   await group.stop(id);
   await group.start(id, { forwardHoldMs: '100' });

@@ -51,7 +51,16 @@ describe('a cluster of three real processes', () => {
     renameSync(first.dataDir, aside);
     renameSync(second.dataDir, first.dataDir);
     renameSync(aside, second.dataDir);
-    const ports = ['--grpc-port', '0', '--raft-port', '0', '--metrics-port', '0'];
+    const ports = [
+      '--host',
+      '127.0.0.1',
+      '--grpc-port',
+      '0',
+      '--raft-port',
+      '0',
+      '--metrics-port',
+      '0',
+    ];
     const identity = ['--node-id', '0', '--broker-group', first.group];
     const result = await raftmq(['broker', '--data-dir', first.dataDir, ...identity, ...ports]);
     expect(result.code).toBe(1);

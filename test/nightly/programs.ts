@@ -78,6 +78,10 @@ const SOAK: Readonly<Record<string, Program>> = {
 };
 
 const BENCH: Readonly<Record<string, Program>> = {
+  'access-control': {
+    source: 'bench/access-control.ts',
+    summary: 'CPU cost of authentication and 1,000 ACL entries per send',
+  },
   console: {
     source: 'bench/console.ts',
     summary: 'list times and send latency with many topics, groups and open consoles',

@@ -40,6 +40,11 @@ export class AccessControl {
     return this.directory.isReady && this.#isFresh();
   }
 
+  /** Whether the users are known well enough for this request. */
+  canDecide(request: CheckedRequest): boolean {
+    return this.directory.isReady && (request.isDiagnostic || this.#isFresh());
+  }
+
   /** Checks a request, or the latest message of its stream. */
   check(request: CheckedRequest): Refusal | null {
     const failure = this.authenticate(request);
@@ -80,7 +85,8 @@ export class AccessControl {
    * @returns null if the caller is an enabled user
    */
   authenticate(request: CheckedRequest): AuthenticationFailure | null {
-    if (!this.isReady) return request.claimedUser === '' ? 'no_credentials' : 'not_ready';
+    if (!this.canDecide(request))
+      return request.claimedUser === '' ? 'no_credentials' : 'not_ready';
     return this.#authenticateKnown(request);
   }
 

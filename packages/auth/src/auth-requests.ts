@@ -66,6 +66,8 @@ export abstract class CheckedRequest implements AuthRequest {
   user: User | null = null;
   /** At a NameServer: the user that a broker has authenticated. */
   confirmedName: string | null = null;
+  /** See `GrpcApi.diagnostics`. */
+  isDiagnostic = false;
   /** Why `user` is null; null before authentication. */
   failure: AuthenticationFailure | null = null;
   readonly #checker: RequestChecker;
@@ -144,6 +146,8 @@ export interface GrpcApiMethod {
   readonly api: ApiName;
   readonly method: string;
   readonly need: RequiredPermissions<GrpcRequest>;
+  /** See `GrpcApi.diagnostics`. */
+  readonly isDiagnostic: boolean;
 }
 
 const NO_PERMISSIONS: readonly Permission[] = [];
@@ -177,6 +181,7 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
       (this.needsBroker || signature !== null) &&
       checker.verifySignature(signature ?? '', signedTextOfCall(context), request);
     this.#need = apiMethod.need;
+    this.isDiagnostic = apiMethod.isDiagnostic;
     this.context = context;
     this.#bytes = request;
   }

@@ -180,7 +180,8 @@ export class Authorizer implements RequestChecker {
    * @returns null if the request can be decided now
    */
   hold(request: CheckedRequest, sizeBytes: number, leftMs: number): Promise<void> | null {
-    if (this.isReady || request.api === 'health' || request.claimedUser === '') return null;
+    if (!this.isEnforced || this.#control!.canDecide(request)) return null;
+    if (request.api === 'health' || request.claimedUser === '') return null;
     return this.#revocations!.hold(sizeBytes, Math.min(leftMs, this.#options.holdMs ?? 0));
   }
 

@@ -42,6 +42,8 @@ export interface GrpcApi {
   readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
   /** How the audit log records a method that changes something; null for other methods. */
   readonly auditOf?: (method: string) => GrpcAudit | null;
+  /** Methods that explain why there is no leader. They accept users that may be outdated. */
+  readonly diagnostics?: readonly string[];
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
   /**
@@ -125,7 +127,10 @@ export class GuardedServer {
       assert(need !== undefined, `the ${api.name} API declares the permissions of ${method}`);
       const audit = api.auditOf?.(method) ?? null;
       const served = audit === null ? raw : auditedMethod(this.#authorizer.audit, raw, audit);
-      this.#server.register(this.#guarded(served, api, { api: api.name, method, need }));
+      const isDiagnostic = api.diagnostics?.includes(method) ?? false;
+      this.#server.register(
+        this.#guarded(served, api, { api: api.name, method, need, isDiagnostic }),
+      );
     }
   }
 

@@ -38,6 +38,7 @@ export const DONE: Result = { code: statusCode.OK, message: 'OK' };
 /** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
   name: 'admin',
+  diagnostics: ['GetRaftStatus', 'GetHealth', 'ListBrokerGroups'] satisfies AdminMethod[],
   auditOf: (method) => auditOf(method, loadService(SERVICE).get(method)!),
   needOf(method) {
     const need = ADMIN_PERMISSIONS[method as AdminMethod];
