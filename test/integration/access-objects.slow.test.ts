@@ -407,7 +407,7 @@ describe('revocation', () => {
         grpc(name, undefined, address).open('Telemetry', { settings }),
         grpc(name, undefined, address).open('ReceiveMessage', receive),
       ]);
-      const pop = { ...pullFields(name), queueId: -1, invisibleTime: 60_000, pollTime: 20_000 };
+      const pop = { ...pullFields(name), queueId: -1, invisibleTime: 60_000, pollTime: 25_000 };
       const frames = [leader, follower].flatMap((address) => [
         remoting(name, address).call('PULL_MESSAGE', {
           ...pullFields(name),

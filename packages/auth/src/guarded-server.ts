@@ -4,7 +4,7 @@
  * lost access, and keeps the requests of unauthenticated connections small.
  */
 
-import { assert, Cancellation, type CancelSignal, type MqError } from '@raftmq/base';
+import { assert, type CancelSignal, type MqError } from '@raftmq/base';
 import {
   HEALTH_SERVICE,
   MethodMemory,
@@ -21,7 +21,7 @@ import {
   type RpcStream,
   type StreamWriter,
 } from '@raftmq/rpc';
-import { failureResponse, requestCode } from '@raftmq/protocol';
+import { failureResponse } from '@raftmq/protocol';
 import {
   RemotingAuthRequest,
   GrpcAuthRequest,
@@ -32,6 +32,7 @@ import {
 import { type Authorizer } from './authorizer.js';
 import { BROKER_TOKEN_HEADER } from './cluster-secret.js';
 import { type RequiredPermissions } from './permission.js';
+import { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 import { auditedHandler, auditedMethod, type GrpcAudit } from './audited-requests.js';
 import { type ApiName, type Caller } from './caller.js';
 
@@ -70,12 +71,6 @@ export type GuardedRemotingHandler = (
 ) => Promise<FrameContent>;
 
 const MIB = 1024 * 1024;
-/** The remoting requests that wait for messages, also as the 16 bits of a compact header. */
-const POLL_CODES: ReadonlySet<number> = new Set(
-  [requestCode.PULL_MESSAGE, requestCode.LITE_PULL_MESSAGE, requestCode.POP_MESSAGE].flatMap(
-    (code) => [code, code & 0xffff],
-  ),
-);
 
 /** Remoting requests carry no deadline, and clients wait 3 s by default. */
 const REMOTING_HOLD_MS = 2_500;
@@ -149,20 +144,11 @@ export class GuardedServer {
     if (refusal !== null) return Promise.resolve(failureResponse(refusal));
     // The connection may have ended while the request was held.
     if (connection.signal.aborted) return Promise.resolve({ code: 1 });
-    if (!authorizer.isEnforced || !POLL_CODES.has(request.code))
+    if (!isWatchedPoll(request, caller))
       return this.#remoting(request, connection, caller, connection.signal);
-    const signal = new Cancellation();
-    const abort = (): void => signal.abort();
-    connection.signal.addEventListener('abort', abort);
-    return new Promise((resolve, reject) => {
-      const stop = authorizer.watchCall(caller, (error) => {
-        resolve(failureResponse(error));
-        abort();
-      });
-      void this.#remoting(request, connection, caller, signal)
-        .then(resolve, reject)
-        .then(() => (stop(), connection.signal.removeEventListener('abort', abort)));
-    });
+    return serveWatchedPoll(request, caller, connection.signal, (signal) =>
+      this.#remoting(request, connection, caller, signal),
+    );
   }
 
   #guarded(raw: RawMethod, api: GrpcApi, apiMethod: GrpcApiMethod): RawMethod {

@@ -62,3 +62,4 @@ export { type AuditEvent } from './audit-event.js';
 export { auditSettings, type AuditLog, type Change } from './audit-log.js';
 export { type GrpcAudit } from './audited-requests.js';
 export { type RefusalRow } from './refusal-table.js';
+export { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';

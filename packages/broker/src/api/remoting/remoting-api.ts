@@ -8,7 +8,12 @@
  */
 
 import { errorTable, isMqError, MqError } from '@raftmq/base';
-import { FORWARDED_GROUP_HEADER, type GuardedRemotingHandler } from '@raftmq/auth';
+import {
+  FORWARDED_GROUP_HEADER,
+  isWatchedPoll,
+  serveWatchedPoll,
+  type GuardedRemotingHandler,
+} from '@raftmq/auth';
 import {
   responseCode,
   failureResponse,
@@ -230,18 +235,23 @@ export class RemotingApi {
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
       // Older versions identify a connection by its address.
       const connectionId = request.fields[CONNECTION_FIELD] ?? peer;
-      const response = await this.#respond(
-        {
-          request,
-          fields: new Values(request.fields),
-          peer,
-          caller,
-          connectionId,
-          signal: context.signal,
-          deadlineMs,
-        },
-        null,
-      );
+      const serve = (signal: CallContext['signal']): Promise<FrameContent> =>
+        this.#respond(
+          {
+            request,
+            fields: new Values(request.fields),
+            peer,
+            caller,
+            connectionId,
+            signal,
+            deadlineMs,
+          },
+          null,
+        );
+      // The other replica does not cancel a request when it ends the client's poll.
+      const response = await (isWatchedPoll(request, caller)
+        ? serveWatchedPoll(request, caller, context.signal, serve)
+        : serve(context.signal));
       if (
         response.code !== responseCode.SERVICE_NOT_AVAILABLE ||
         this.#services.disk.refusal !== null
