@@ -58,7 +58,12 @@ export async function scan(
       const response = await remoting.invoke(address, { code, fields }, TIMEOUT_MS).catch(refused);
       if (response === null) continue;
       const { NO_PERMISSION, REQUEST_CODE_NOT_SUPPORTED } = responseCode;
-      if (response.code === NO_PERMISSION || response.code === REQUEST_CODE_NOT_SUPPORTED)
+      const needsTls = response.code !== responseCode.SUCCESS && response.remark.includes('TLS');
+      if (
+        needsTls ||
+        response.code === NO_PERMISSION ||
+        response.code === REQUEST_CODE_NOT_SUPPORTED
+      )
         result.refusals.push(JSON.stringify({ ...response, body: String(response.body) }));
       else result.served.push(request);
     }
