@@ -187,7 +187,7 @@ describeWith('chromium')('the console on a secured cluster', () => {
       const search = async (text: string, option: RegExp): Promise<void> => {
         await page.keyboard.press('/');
         await page.keyboard.type(text);
-        await page.getByRole('option', { name: option, selected: true }).waitFor();
+        await page.locator('[data-combobox-selected]', { hasText: option }).waitFor();
         await page.keyboard.press('Enter');
         await page.getByRole('option').first().waitFor({ state: 'detached' });
       };
