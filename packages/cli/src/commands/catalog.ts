@@ -320,7 +320,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'cluster nodes',
       summary: 'Show the version, uptime, disk and memory of every broker',
-      example: 'raftmq cluster nodes',
+      example: 'raftmq cluster nodes --json',
       load: async () => (await import('./cluster.js')).clusterNodesCommand,
     },
     {
