@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { build, checkNode, ensureInstalled, root } from './run.mjs';
 
 /** Long enough for the charts to have a shape, and for the slow consumer to fall behind. */
-const WARM_UP_MS = 90_000;
+const WARM_UP_MS = 120_000;
 
 checkNode();
 ensureInstalled();
@@ -38,9 +38,9 @@ async function takeAll(newTab) {
 }
 
 async function takeForDocs(newTab, cluster) {
-  const tab = await newTab({ widthPx: 1280, heightPx: 860 });
+  const tab = await newTab({ widthPx: 1280, heightPx: 830 });
   for await (const view of everyView(tab, /^(overview|group|message)$/))
-    if (!/\d$/.test(view)) await save(tab, 'docs/images', `console-${view}`);
+    if (!/\d$/.test(view)) await save(tab, 'docs/images', `console-${view}`, view === 'message');
 
   await tab.open('/cluster');
   await cluster.whileDown(await cluster.leader(), async () => {

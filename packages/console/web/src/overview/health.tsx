@@ -1,4 +1,5 @@
 import type { Diagnosis } from '@raftmq/client';
+import { useLocation } from '@tanstack/react-router';
 import type { ReactNode } from 'react';
 import { AppLink, Verdict } from '../ui/index.js';
 import { describeFinding, findingLink } from './findings.js';
@@ -14,18 +15,20 @@ export function Health({
   children?: ReactNode;
   health: Pick<Diagnosis, 'verdict' | 'findings' | 'replicas'>;
 }): ReactNode {
+  const path = useLocation({ select: ({ pathname }) => pathname });
   return (
     <Verdict tone={TONES[health.verdict]} title={t(health.verdict)}>
       {health.findings.length === 0 && t('wellDetail', { count: health.replicas })}
       {health.findings.map((finding, i) => {
         const { problem, remedy } = describeFinding(finding);
+        const link = findingLink(finding);
         const replicas =
           finding.nodeIds.length > 0 && t('replicas', { ids: finding.nodeIds.join(', ') });
         return (
           <div key={i}>
-            <b>{[finding.brokerGroup, replicas].filter(Boolean).join(' · ')}</b> {problem}
+            <b>{[finding.brokerGroup, replicas].filter(Boolean).join(' · ')}:</b> {problem}
             <div className="description">
-              {remedy} <AppLink link={findingLink(finding)}>{t('examine')}</AppLink>
+              {remedy} {link.to !== path && <AppLink link={link}>{t('examine')}</AppLink>}
             </div>
           </div>
         );
