@@ -1,6 +1,7 @@
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
+import { type ApiError } from '@raftmq/console';
 
 export interface ConsoleResponse {
   readonly status: number;
@@ -43,7 +44,7 @@ export function call(
         const status = response.statusCode!;
         const isJson = response.headers['content-type']?.startsWith('application/json') === true;
         const json = isJson ? JSON.parse(content) : null;
-        const outcome = `${status} ${json?.error?.code ?? ''}`.trim();
+        const outcome = `${status} ${(json as Partial<ApiError> | null)?.error?.code ?? ''}`.trim();
         resolve({ status, headers: response.headers, text: content, json, outcome });
       }, reject);
     })

@@ -107,7 +107,7 @@ broker:
 # The web console. It has no credentials: you log in as a user of the cluster.
 console:
   enabled: true
-  # Refuses every change, whoever is logged in.
+  # Refuses every change by every user.
   readOnly: false
   # For an Ingress: its host names, the CIDR ranges of its controller's pods, and its path, such as /mq.
   allowedHosts: []
