@@ -89,7 +89,7 @@ function typeText(schema: Schema): string {
   if (schema.anyOf !== undefined) return [...new Set(schema.anyOf.map(typeText))].join(' or ');
   if (schema.items !== undefined) return `array of ${typeText(schema.items)}`;
   const values = schema.additionalProperties ?? Object.values(schema.patternProperties ?? {})[0];
-  if (values !== undefined) return `map of ${typeText(values)}`;
+  if (values !== undefined && values !== false) return `map of ${typeText(values)}`;
   if (schema.minimum !== undefined && schema.maximum !== undefined)
     return `${schema.type}, ${schema.minimum} to ${schema.maximum}`;
   return schema.contentEncoding === 'base64' ? 'Base64 string' : (schema.type ?? 'any');

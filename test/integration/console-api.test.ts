@@ -213,6 +213,7 @@ describe('every route', () => {
       'POST /session',
       'DELETE /session',
       'POST /groups/:group/stack',
+      'POST /dead-letters/:group/export',
       'POST /access/check',
     ]);
     expect((await api('GET /session', undefined, {}, url)).json.readOnly).toBe(true);

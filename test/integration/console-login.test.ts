@@ -1,7 +1,7 @@
 /* The console on a cluster that enforces authentication: every request acts as its own user. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { roleEntries } from '@raftmq/client';
+import { PushConsumer, RejectedMessage, roleEntries } from '@raftmq/client';
 import { type AnyRoute, routes, type RunningConsole, startConsole } from '@raftmq/console';
 import { call } from './console-client.js';
 import { credentialsOf, SecuredCluster } from './secured.js';
@@ -124,7 +124,23 @@ test('a user has the permissions of the ACL', async () => {
   expect([await send('mine'), await send('theirs')]).toEqual(['200', '403 FORBIDDEN']);
 });
 
+/** Without a dead letter, a resend has nothing to be refused for. */
+async function addDeadLetter(reason: string): Promise<void> {
+  await api(basic('admin'), 'POST /topics/theirs/messages', { body: 'x' });
+  const consumer = new PushConsumer({
+    endpoints: cluster.endpoints,
+    credentials: credentialsOf('admin'),
+    group: 'theirs',
+    subscriptions: { theirs: '*' },
+    listener: () => Promise.reject(new RejectedMessage(reason)),
+  });
+  await consumer.start();
+  const exists = async () => (await cluster.admin.deadLetters.counts()).groups.length > 0;
+  await waitFor(exists, 'a dead letter exists').finally(() => consumer.close());
+}
+
 test('a read-only user can change nothing', async () => {
+  await addDeadLetter('attempts used up');
   const params: Headers = { topic: 'theirs', group: 'theirs', user: 'tenant', kind: 'user' };
   const outcomes: Record<string, string> = {};
   for (const [key, { readOnly, example }] of Object.entries<AnyRoute>(routes)) {
