@@ -101,7 +101,7 @@ test('a route query needs only a permission on its topic, and Get creates no top
   expect(await grpc(writer).outcome('QueryRoute', query)).toMatch(/^20000/);
 });
 
-test('a send is judged by all its topics', async () => {
+test('a send cannot add a foreign topic to its own', async () => {
   const caller = grpc(await addUser('mixer', allow('Topic:mixed', 'Pub')));
   const [own, other] = ['mixed', 'foreign'].map(
     (topic) => (sendRequest(topic) as { messages: object[] }).messages[0],

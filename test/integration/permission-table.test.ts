@@ -244,7 +244,7 @@ const USERS: Record<string, ClientCredentials | null> = {
   A: null,
   W: { accessKey: 'admin', secretKey: 'dummy-wrong-password' },
   D: credentialsOf('disabled'),
-  N: credentialsOf('nobody'),
+  N: credentialsOf('idle'),
   P: credentialsOf('producer'),
   C: credentialsOf('consumer'),
   R: credentialsOf('reader'),
@@ -296,7 +296,7 @@ beforeAll(async () => {
   const [topics, groups] = [['t'], ['g']];
   for (const user of [
     { name: 'disabled', type: 'Super' as const, enabled: false },
-    { name: 'nobody' },
+    { name: 'idle' },
     { name: 'producer', acl: roleEntries('producer', { topics }) },
     { name: 'consumer', acl: roleEntries('consumer', { topics, groups }) },
     { name: 'reader', acl: roleEntries('read-only', { topics: ['t', '%DLQ%g'], groups }) },
