@@ -24,7 +24,7 @@ export {
   type Policy,
 } from './authorizer.js';
 export { callerOf, INTERNAL_CALLER, type Caller } from './caller.js';
-export { evaluate, resourceOf, sourceIpOf, type Verdict } from './evaluate.js';
+export { evaluate, sourceIpOf } from './evaluate.js';
 export { GuardedServer, type GrpcApi, type GuardedRemotingHandler } from './guarded-server.js';
 export {
   NO_PERMISSIONS,
@@ -37,26 +37,21 @@ export {
   type Permission,
 } from './permission.js';
 export { keyIdOf, PasswordCipher } from './password-cipher.js';
-export { type Refusal } from './refusal.js';
 export { checkBrokerAccess, checkNamesrvAccess } from './start-rules.js';
 export {
   checkPassword,
   checkUserName,
   parseAclEntry,
-  parseAction,
   parsePolicyType,
   parseResource,
   parseUserStatus,
   parseUserType,
   POLICY_TYPES,
-  type Acl,
   type AclEntry,
   type Action,
   type PolicyType,
   type User,
   type UserDirectory,
-  type UserStatus,
-  type UserType,
 } from './user.js';
 export { type AuditEvent } from './audit-event.js';
 export { auditSettings, type AuditLog, type Change } from './audit-log.js';

@@ -108,7 +108,7 @@ export function parsePolicyType(text: string): PolicyType {
 }
 
 /** @throws MqError BAD_REQUEST */
-export function parseAction(text: string): Action | 'All' {
+function parseAction(text: string): Action | 'All' {
   return wordOf(ACTIONS, text, 'The actions is invalid.');
 }
 

@@ -12,7 +12,7 @@ import { type ByteBudget } from '../http2/message-memory.js';
 import {
   type UnauthenticatedConnection,
   type UnauthenticatedConnections,
-} from '../server/unauthenticated.js';
+} from './unauthenticated.js';
 import { FrameReader, type ReadFault } from './frame-reader.js';
 import {
   bodySizeBytes,

@@ -8,7 +8,7 @@ import {
   type RemotingHost,
   type RemotingLimits,
 } from './connection.js';
-import { type UnauthenticatedConnections } from '../server/unauthenticated.js';
+import { type UnauthenticatedConnections } from './unauthenticated.js';
 import { WritePages } from './write-pages.js';
 
 const LOG_INTERVAL_MS = 10_000;

@@ -8,7 +8,7 @@ import { ByteBudget } from '../http2/message-memory.js';
 import { type ConnectionError } from '../http2/frames/protocol.js';
 import { type ServerHandlers } from './server-call.js';
 import { ServerConnection, type ServerHost } from './server-connection.js';
-import { type UnauthenticatedConnections } from './unauthenticated.js';
+import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { isAssertionFailure } from '../status.js';
 import { type ByteReceiver } from './protocol-sniffer.js';
 

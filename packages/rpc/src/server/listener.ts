@@ -1,7 +1,7 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
 import { AddressRanges } from './address-ranges.js';
-import { type UnauthenticatedConnections } from './unauthenticated.js';
+import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
 import { type TakePlain, type TakeTls, ProtocolSniffer } from './protocol-sniffer.js';
 

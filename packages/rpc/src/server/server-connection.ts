@@ -32,7 +32,7 @@ import { ServerCall, type ServerCallOwner, type ServerHandlers } from './server-
 import {
   type UnauthenticatedConnection,
   type UnauthenticatedConnections,
-} from './unauthenticated.js';
+} from '../remoting/unauthenticated.js';
 import { UnconfirmedResponses } from './unconfirmed-responses.js';
 
 /** Enough for health checks, and for clients that wait for a starting replica. */

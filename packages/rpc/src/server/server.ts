@@ -27,7 +27,7 @@ import { type RpcStatus } from '../status.js';
 import { NodeTls } from '../tls/node-tls.js';
 import { type ByteReceiver } from './protocol-sniffer.js';
 import { RefusedConnections } from './refused-connections.js';
-import { UnauthenticatedConnections } from './unauthenticated.js';
+import { UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { type RemotingHandler } from '../remoting/connection.js';
 import { RemotingConnections } from '../remoting/connections.js';
 

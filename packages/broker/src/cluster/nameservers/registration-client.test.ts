@@ -73,6 +73,8 @@ beforeEach(async () => {
     topicsUnchanged: false,
     changedTopics: [],
     changedSinceVersion: 0,
+    accessControl: '',
+    verdict: null,
   };
   nameservers = [new FakeNameserver(), new FakeNameserver()];
   for (const nameserver of nameservers) await nameserver.start();
