@@ -22,6 +22,11 @@ const { everyView } = require('../.build/test/console/views.js');
 async function save(tab, folder, name, fullPage = false) {
   const path = join(root, folder, `${name}.png`);
   mkdirSync(join(root, folder), { recursive: true });
+  // A chart is drawn only after its width has been measured.
+  await tab.page
+    .locator('.chart [role=img]:not(:has(canvas))')
+    .first()
+    .waitFor({ state: 'detached' });
   await tab.page.screenshot({ path, fullPage, animations: 'disabled' });
   for (const problem of tab.problems.splice(0)) console.error(`${name}: ${problem}`);
   console.log(path);

@@ -143,17 +143,28 @@ const listOf = (text: string): string[] => text.split(/[\s,]+/).filter(Boolean);
 const repeated = (flag: string, values: readonly string[]): string[] =>
   values.flatMap((value) => [flag, value]);
 
+interface GrantForm {
+  user: string;
+  role: (typeof ROLES)[number];
+  topics: string;
+  groups: string;
+  resource: string;
+  actions: AclAction[];
+  decision: AclEntry['decision'];
+  sourceIps: string;
+}
+
 /** Grants a role or one entry: to `user`, or to a user that the dialog asks for. */
 export function Grant(props: { user?: string }): ReactNode {
-  const form = useForm({
+  const form = useForm<GrantForm>({
     initialValues: {
       user: props.user ?? '',
-      role: 'producer' as (typeof ROLES)[number],
+      role: 'producer',
       topics: '',
       groups: '',
       resource: '',
-      actions: [] as AclAction[],
-      decision: 'Allow' as AclEntry['decision'],
+      actions: [],
+      decision: 'Allow',
       sourceIps: '',
     },
   });

@@ -240,7 +240,7 @@ function BrokerGroups({ nodes }: { nodes: readonly NodeInfo[] }): ReactNode {
               <div className="row">
                 {replicas.map((node) => (
                   <Status key={node.nodeId} tone={roleTone(node)}>
-                    {node.nodeId} {cluster(node.role)}
+                    #{node.nodeId} {cluster(node.role)}
                   </Status>
                 ))}
               </div>
