@@ -115,8 +115,13 @@ export interface TopicDetail extends PartialResult {
   readonly summary: TopicSummary;
   /** The configuration. */
   readonly config: TopicInfo;
-  /** The retention limits, as in `TopicRetention`. */
-  readonly retention: { readonly retentionMs: number; readonly retentionBytes: number };
+  /** The retention limits. */
+  readonly retention: {
+    /** Maximum age of a message in milliseconds; 0 means no limit. */
+    readonly retentionMs: number;
+    /** Maximum size of the topic on each broker group in bytes; 0 means no limit. */
+    readonly retentionBytes: number;
+  };
   /** The queues of all broker groups. */
   readonly queues: readonly {
     /** The broker group. */
