@@ -10,18 +10,19 @@
  */
 
 import { type Clock, type Steps } from '@raftmq/base';
+import { type CommitLogReader } from '@raftmq/broker-store';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type Reply } from '../../api/admin/admin-method.js';
 import { type SummarySource, type Visible } from '../../api/admin/summary-methods.js';
+import { type ApiServices } from '../../api/common/services.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../api/common/traffic.js';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { limitsOf } from '../../leader/retention/topic-limits.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type Apis } from '../apis.js';
 import { FilteredBacklog, ReadBudget } from '../metrics/filtered-backlog.js';
 import { queueStats, type ConsumerProgress } from '../metrics/replica-stats.js';
-import { type Replica } from '../replica.js';
 import {
   groupBy,
   GroupSummaries,
@@ -43,9 +44,14 @@ type TopicSummary = ProtoComplete<adminProto.TopicSummary> & {
 };
 
 interface SummariesOptions {
-  readonly replica: Pick<Replica, 'state' | 'log'>;
+  readonly replica: {
+    readonly state: { readonly tables: Tables };
+    readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+  };
   readonly messaging: MessagingService;
-  readonly services: Pick<Apis, 'registry' | 'peers' | 'subscriptions' | 'probe'>;
+  readonly services: Pick<ApiServices, 'registry' | 'subscriptions' | 'probe'> & {
+    readonly peers: PeerCalls;
+  };
   readonly progress: ConsumerProgress;
   readonly clock: Clock;
   readonly groupClock: Pick<Clock, 'wallMs'>;
