@@ -28,7 +28,7 @@ test.each<[string, () => string | Promise<string>]>([
 });
 
 test('the metrics page has exactly the metrics that a broker and a NameServer export', async () => {
-  const cluster = await DevCluster.start({ replicas: 1 });
+  const cluster = await DevCluster.start({ replicas: 1, secure: true });
   try {
     const scrapes = await Promise.all(
       cluster

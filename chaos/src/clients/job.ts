@@ -1,9 +1,8 @@
 import { errorText, type Prng } from '@raftmq/base';
 import { type Outcome, type Span, type Workload } from '../history/events.js';
 import { type HistoryWriter } from '../history/files.js';
-import { type Login } from '../targets/security.js';
 import { nowMs, within } from '../util/time.js';
-import { type ClientName, type Sdk } from './sdk.js';
+import { type ClientName, type Login, type Sdk } from './sdk.js';
 
 /** Much longer than any timeout of the client libraries. */
 export const CALL_MS_MAX = 60_000;

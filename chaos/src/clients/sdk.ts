@@ -1,4 +1,8 @@
+import { type ClientOptions } from '@raftmq/client';
 import { REMOTING_WORKLOADS, type Workload } from '../history/events.js';
+
+/** How a client reaches a cluster. */
+export type Login = Pick<ClientOptions, 'credentials' | 'tls'>;
 
 /** `raftmq` is `@raftmq/client`, and `apache` the official SDK for Node.js. */
 export const GRPC_CLIENTS = ['raftmq', 'apache'] as const;

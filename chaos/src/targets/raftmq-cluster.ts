@@ -4,7 +4,7 @@ import { RemotingClient } from '@raftmq/rpc';
 import { REMOTING_DUPLICATES, type Guarantees } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
 import { type Server } from '../machines/server.js';
-import { type Login } from './security.js';
+import { type Login } from '../clients/sdk.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Standby, type TopicType } from './target.js';
 
 /** The settings of each durability mode. The first mode is the broker default. */

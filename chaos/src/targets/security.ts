@@ -5,10 +5,8 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TestCa } from '@raftmq/base/testing';
-import { type ClientCredentials, type ClientOptions } from '@raftmq/client';
-
-/** How a client reaches a cluster. */
-export type Login = Pick<ClientOptions, 'credentials' | 'tls'>;
+import { type ClientCredentials } from '@raftmq/client';
+import { type Login } from '../clients/sdk.js';
 
 /** The users of a cluster, and the settings that make its nodes require them. */
 export interface Security {

@@ -5,11 +5,10 @@
  * A target states its guarantees and capabilities. The test runner and the faults use brokers only
  * as processes and through their network APIs.
  */
-import { type ClientName } from '../clients/sdk.js';
+import { type ClientName, type Login } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type Guarantees } from '../checkers/rules.js';
 import { type Server, type Environment } from '../machines/server.js';
-import { type Login } from './security.js';
 
 /** What a target supports. `disk`, `files` and `clock` require brokers of class `Machine`. */
 export type Capability =

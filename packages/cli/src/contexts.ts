@@ -17,7 +17,7 @@ export interface Contexts {
   readonly byName: Map<string, Context>;
 }
 
-/** The path of the file, or null if the environment has no home directory. */
+/** The path of the file, or null if the environment names no directory for it. */
 export function contextsPath(variables: Variables): string | null {
   const { XDG_CONFIG_HOME, APPDATA, HOME } = variables;
   const directory = XDG_CONFIG_HOME || APPDATA || (HOME && join(HOME, '.config'));
@@ -37,7 +37,7 @@ export function readContexts(variables: Variables): Contexts {
   try {
     text = readFileSync(path, 'utf8');
   } catch (error) {
-    // A service often inherits a home directory that it may not enter.
+    // A service often inherits a `HOME` that it may not enter.
     if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as { code: string }).code)) return none;
     throw new UsageError(`cannot read ${path}: ${errorText(error)}`);
   }
@@ -62,7 +62,7 @@ function parse(text: string): Contexts | null {
 /**
  * Replaces the file atomically. Only its owner can read it.
  *
- * @throws UsageError if there is no home directory
+ * @throws UsageError if the environment names no directory for it
  */
 export function writeContexts(variables: Variables, { current, byName }: Contexts): void {
   const path = contextsPath(variables);

@@ -48,7 +48,7 @@ export const ACCESS_CASES: readonly AccessCase[] = [
     ...refused('username cannot be null'),
   },
   {
-    ...{ name: 'wrong', title: 'a wrong password', user: 'forgetful', password: 'not-the-secret' },
+    ...{ name: 'wrong', title: 'a wrong password', user: 'mistyped', password: 'not-the-secret' },
     acl: APPLICATION.acl!,
     ...refused('check signature failed'),
   },

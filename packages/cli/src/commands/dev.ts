@@ -230,8 +230,7 @@ function summary(
     ...(admin === null
       ? [`  const producer = new Producer({ endpoints: '${first}' });`]
       : [
-          `  const { RAFTMQ_USER: accessKey, RAFTMQ_PASSWORD: accessSecret } = process.env;`,
-          `  const sessionCredentials = { accessKey, accessSecret };`,
+          `  const sessionCredentials = { accessKey: 'USER', accessSecret: 'PASSWORD' };`,
           `  const producer = new Producer({ endpoints: '${first}', sessionCredentials });`,
         ]),
     `  await producer.startup();`,
