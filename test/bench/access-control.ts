@@ -3,12 +3,12 @@
  * open cluster and in one that enforces 1,000 ACL entries. Both clusters run at once and take
  * alternating turns, so that noise affects both. The limits are 10% for gRPC and 20% for remoting.
  *
- *   npm run bench -- access-control [--replicas 3] [--rounds 9] [--seconds 3] [--in-flight 64]
+ *   npm run bench -- access-control [--replicas 3] [--rounds 41] [--seconds 0.5] [--in-flight 64]
  */
 import { parseArgs } from 'node:util';
 import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq/client';
 import { peekStatusCode, requestCode } from '@raftmq/protocol';
-import { loadService, RemotingLink, RpcChannel, signedRequest } from '@raftmq/rpc';
+import { loadService, RemotingClient, RpcChannel } from '@raftmq/rpc';
 import { DevCluster } from '@raftmq/simulator';
 import { MESSAGING, signedHeaders } from '../integration/grpc-caller.js';
 import { say } from '../say.js';
@@ -16,8 +16,8 @@ import { say } from '../say.js';
 const { values } = parseArgs({
   options: {
     replicas: { type: 'string', default: '3' },
-    rounds: { type: 'string', default: '9' },
-    seconds: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '41' },
+    seconds: { type: 'string', default: '0.5' },
     'in-flight': { type: 'string', default: '64' },
   },
 });
@@ -27,6 +27,7 @@ const ENTRIES = 1_000;
 const BODY = Buffer.alloc(1_024, 'x');
 const APP: ClientCredentials = { accessKey: 'app', secretKey: 'dummy-password-of-app' };
 const LIMITS_PERCENT = { gRPC: 10, remoting: 20 };
+const WARM_UP_ROUNDS = 8;
 const TIMEOUT_MS = 30_000;
 
 type Protocol = keyof typeof LIMITS_PERCENT;
@@ -61,8 +62,8 @@ async function sendersOf(cluster: DevCluster): Promise<Senders> {
     await admin.access.createUser({ name: APP.accessKey, password: APP.secretKey, acl: entries() });
   const { grpc: address } = await cluster.leader();
   const channel = new RpcChannel({ address, tls: null });
-  const link = new RemotingLink(address);
-  closers.push(() => (channel.close(), link.socket.destroy()));
+  const remoting = new RemotingClient({ credentials });
+  closers.push(() => (channel.close(), remoting.close()));
   const method = loadService(MESSAGING).get('SendMessage')!;
   const headers = { ...signedHeaders(credentials), 'x-mq-client-id': 'bench' };
   return {
@@ -84,8 +85,7 @@ async function sendersOf(cluster: DevCluster): Promise<Senders> {
         ...{ j: '0', k: 'false', m: 'false', n: 'broker-a' },
       };
       const request = { code: requestCode.SEND_MESSAGE_V2, fields, body: BODY };
-      const signed = credentials === null ? request : signedRequest(request, credentials);
-      const { code, remark } = await link.invoke(signed, TIMEOUT_MS);
+      const { code, remark } = await remoting.invoke(address, request, TIMEOUT_MS);
       if (code !== 0) throw new Error(`a send failed: ${remark}`);
     },
   };
@@ -125,12 +125,11 @@ async function main(): Promise<void> {
   }
   for (const protocol of Object.keys(LIMITS_PERCENT) as Protocol[]) {
     const costs: [number[], number[]] = [[], []];
-    // The first round warms up.
-    for (let round = 0; round <= Number(values.rounds); round++) {
+    for (let round = -WARM_UP_ROUNDS; round < Number(values.rounds); round++) {
       for (const side of round % 2 === 0 ? [0, 1] : [1, 0]) {
         const { cluster, senders } = sides[side]!;
         const cost = await turn(cluster, senders[protocol]);
-        if (round > 0) costs[side]!.push(cost);
+        if (round >= 0) costs[side]!.push(cost);
       }
     }
     const [open, secured] = costs;

@@ -92,6 +92,9 @@ class RuleIndex {
   /** Longest first. */
   readonly #prefixLengths: readonly number[];
   readonly #everything: Rule | undefined;
+  /** Consecutive requests of a user mostly name the same resource. */
+  #lastName: string | null = null;
+  #lastCovering: readonly Rule[] = [];
 
   constructor(rules: readonly Rule[], kind: ResourceKind) {
     this.rules = rules.filter((rule) => (rule.kind ?? kind) === kind);
@@ -105,13 +108,21 @@ class RuleIndex {
 
   /** The most specific entry that fits. */
   find(name: string, actions: Permission['actions'], sourceIp: string): Rule | null {
-    const named = this.#names.get(name);
-    if (named?.fits(actions, sourceIp) === true) return named;
-    for (const length of this.#prefixLengths) {
-      const rule = length > name.length ? undefined : this.#prefixes.get(name.slice(0, length));
-      if (rule?.fits(actions, sourceIp) === true) return rule;
+    if (name !== this.#lastName) {
+      this.#lastName = name;
+      this.#lastCovering = this.#covering(name);
     }
-    return this.#everything?.fits(actions, sourceIp) === true ? this.#everything : null;
+    for (const rule of this.#lastCovering) if (rule.fits(actions, sourceIp)) return rule;
+    return null;
+  }
+
+  /** The entries whose resource covers a name, the most specific first. */
+  #covering(name: string): readonly Rule[] {
+    const rules = [this.#names.get(name)];
+    for (const length of this.#prefixLengths)
+      if (length <= name.length) rules.push(this.#prefixes.get(name.slice(0, length)));
+    rules.push(this.#everything);
+    return rules.filter((rule) => rule !== undefined);
   }
 }
 

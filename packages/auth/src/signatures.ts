@@ -5,8 +5,12 @@
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { type Frame } from '@raftmq/rpc';
+import { hmacSha1 } from './hmac.js';
 
-const DIGEST_BYTES = 20;
+/** A SHA-1 digest in base64. */
+const SIGNATURE_LENGTH = 28;
+const givenBytes = Buffer.alloc(2 * SIGNATURE_LENGTH);
+const expectedBytes = Buffer.alloc(2 * SIGNATURE_LENGTH);
 /** Clients up to this version (4.9.3) leave one field of a query by id out of the signature. */
 const UNSIGNED_QUERY_FLAG_VERSION = 399;
 
@@ -43,9 +47,25 @@ export function isRemotingSignature(
 ): boolean {
   let text = '';
   const unsigned = version <= UNSIGNED_QUERY_FLAG_VERSION ? '_UNIQUE_KEY_QUERY' : null;
-  for (const name of Object.keys(fields).sort())
+  for (const name of sortedNames(fields))
     if (name !== 'Signature' && name !== unsigned) text += fields[name];
-  const expected = createHmac('sha1', password).update(text).update(body).digest();
-  const given = Buffer.from(fields['Signature'] ?? '', 'base64');
-  return given.length === DIGEST_BYTES && timingSafeEqual(given, expected);
+  const given = fields['Signature'] ?? '';
+  if (given.length !== SIGNATURE_LENGTH) return false;
+  // UTF-16 keeps every character distinct, and both buffers are overwritten completely.
+  givenBytes.write(given, 'utf16le');
+  expectedBytes.write(hmacSha1(password, text, body), 'utf16le');
+  return timingSafeEqual(givenBytes, expectedBytes);
+}
+
+let lastNames: readonly string[] = [];
+let lastSorted: readonly string[] = [];
+
+/** Consecutive requests mostly have the same fields in the same order, so they are sorted once. */
+function sortedNames(fields: Frame['fields']): readonly string[] {
+  const names = Object.keys(fields);
+  if (names.length !== lastNames.length || names.some((name, i) => name !== lastNames[i])) {
+    lastNames = names;
+    lastSorted = names.toSorted();
+  }
+  return lastSorted;
 }
