@@ -11,6 +11,7 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { constants, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { isMqError } from '@raftmq/base';
@@ -24,9 +25,11 @@ const TENANTS = ['quiet', 'noisy'] as const;
 /** The noisy tenant's rate, in multiples of its quota. */
 const FACTORS = { idle: 0, within: 1, flood: 10 };
 const RATIO_MAX = 2;
+/** The start of a turn is not measured: a quota admits a burst of one second. */
+const LEAD_IN_MS = 1_000;
 const BODY = Buffer.alloc(1_024, 'x');
 /** Beyond this, the load skips sends: the broker has slowed the tenant down. */
-const IN_FLIGHT_MAX = 4_000;
+const IN_FLIGHT_MAX = 2_000;
 
 interface Turn {
   readonly protocol: (typeof PROTOCOLS)[number];
@@ -86,15 +89,20 @@ async function runTurn(turn: Turn): Promise<TurnResult> {
   senders.set(turn.protocol, send);
   const latenciesMs: number[] = [];
   let [issued, inFlight, refused, skipped] = [0, 0, 0, 0];
+  const startMs = performance.now();
+  const endMs = startMs + LEAD_IN_MS + turn.seconds * 1_000;
   const issue = async (): Promise<void> => {
     const sentMs = performance.now();
     inFlight++;
-    if (await send()) latenciesMs.push(performance.now() - sentMs);
-    else refused++;
+    const isStored = await send();
+    const doneMs = performance.now();
+    if (doneMs >= startMs + LEAD_IN_MS && doneMs < endMs) {
+      if (isStored) latenciesMs.push(doneMs - sentMs);
+      else refused++;
+    }
     inFlight--;
   };
-  const startMs = performance.now();
-  for (let elapsedMs = 0; elapsedMs < turn.seconds * 1_000;) {
+  for (let elapsedMs = 0; startMs + elapsedMs < endMs;) {
     for (; issued < (elapsedMs * turn.perSecond) / 1_000; issued++) {
       if (inFlight < IN_FLIGHT_MAX) void issue();
       else skipped++;
@@ -138,7 +146,9 @@ async function main(): Promise<void> {
   });
   const [quota, seconds] = [Number(values.quota), Number(values.seconds)];
   const cluster = await DevCluster.start({ secure: true, replicas: Number(values.replicas) });
-  const child = fork(__filename, ['noisy']);
+  const child = fork(__filename, ['noisy'], { execArgv: ['--single-threaded-gc'] });
+  // A real tenant has a machine of its own, and does not take CPU time from the brokers.
+  setPriority(child.pid!, constants.priority.PRIORITY_LOW);
   child.once('exit', (code) => code === 0 || child.emit('error', new Error('the load failed')));
   try {
     await addTenants(cluster, quota);

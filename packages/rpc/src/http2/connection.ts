@@ -8,6 +8,7 @@
 
 import { type Socket } from 'node:net';
 import { errorText } from '@raftmq/base';
+import { pauseReads } from '../paused-reads.js';
 import { type Ticking } from './connection-clock.js';
 import { FlowControl } from './flow-control.js';
 import { FrameDecoder } from './frames/frame-decoder.js';
@@ -171,8 +172,7 @@ export abstract class Connection
 
   /** See `ClientConnection.pauseReads`. */
   pauseReads(isPaused: boolean): void {
-    if (isPaused) this.#socket.pause();
-    else this.#socket.resume();
+    pauseReads(this.#socket, isPaused);
   }
 
   /** Bytes came; they are valid during this call only. */

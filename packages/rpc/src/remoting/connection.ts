@@ -9,6 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { type Socket } from 'node:net';
 import { Cancellation, type CancelSignal } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
+import { pauseReads } from '../paused-reads.js';
 import {
   type UnauthenticatedConnection,
   type UnauthenticatedConnections,
@@ -180,8 +181,7 @@ export class RemotingConnection {
 
   /** See `ClientConnection.pauseReads`. */
   pauseReads(isPaused: boolean): void {
-    if (isPaused) this.#socket.pause();
-    else this.#socket.resume();
+    pauseReads(this.#socket, isPaused);
   }
 
   /** Closes the connection once all requests in flight have their responses. */

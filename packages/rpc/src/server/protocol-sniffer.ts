@@ -1,5 +1,6 @@
 import { type Socket } from 'node:net';
 import { adoptSocket, TLS_HANDSHAKE } from '@raftmq/base';
+import { isThrottled, resumeUnlessPaused } from '../paused-reads.js';
 import { readProxyHeader } from './proxy-header.js';
 
 /** Gets the bytes of a connection; they are valid during the call only. */
@@ -41,6 +42,8 @@ const LINGER_MS = 1_000;
 
 /** The time per event loop iteration for connections with more than one full buffer to read. */
 const READING_MS_MAX = 4;
+/** A throttled client is read in small parts, so that its backlog does not delay other clients. */
+const THROTTLED_READ_BYTES = 8 * 1024;
 
 /**
  * Measures the time spent reading in this event loop iteration. Node.js keeps reading one socket
@@ -76,7 +79,12 @@ export class ProtocolSniffer {
    */
   constructor(accepted: Socket, buffer: Buffer, options: ProtocolSnifferOptions) {
     this.#options = options;
-    const adopted = adoptSocket(accepted, buffer, (sizeBytes) => this.#read(buffer, sizeBytes));
+    let next = buffer;
+    const adopted = adoptSocket(
+      accepted,
+      () => (next = isThrottled(this.socket) ? buffer.subarray(0, THROTTLED_READ_BYTES) : buffer),
+      (sizeBytes) => this.#read(next, sizeBytes),
+    );
     this.socket = adopted ?? accepted;
     if (adopted === null) accepted.on('data', this.#readable).resume();
     this.#timer = setTimeout(() => this.#refuse('sent nothing'), options.timeoutMs);
@@ -87,7 +95,7 @@ export class ProtocolSniffer {
   #read(buffer: Buffer, sizeBytes: number): boolean {
     const goesOn = this.#received(buffer.subarray(0, sizeBytes));
     if (!goesOn || sizeBytes < buffer.length || !readingTurn.isLong()) return goesOn;
-    setImmediate(() => this.socket.resume());
+    setImmediate(resumeUnlessPaused, this.socket);
     return false;
   }
 

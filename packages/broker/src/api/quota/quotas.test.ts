@@ -110,7 +110,10 @@ test('a poll waits for its rate, and is refused only when its polling time ends'
 test('refusals are delayed with one timer, and too many of them pause their connection', async () => {
   set('user', 'app', { sendMessagesPerSecond: 1 });
   const pauses: boolean[] = [];
-  const connection = { pauseReads: (isPaused: boolean) => void pauses.push(isPaused) };
+  const connection = {
+    signal: { aborted: false },
+    pauseReads: (isPaused: boolean) => void pauses.push(isPaused),
+  };
   const caller = { ...app, isBroker: false, connection: connection as ClientConnection };
   const { clock } = fixture;
   const setTimer = clock.setTimer.bind(clock);
@@ -118,13 +121,17 @@ test('refusals are delayed with one timer, and too many of them pause their conn
   clock.setTimer = (...args) => (timers++, setTimer(...args));
   const refuse = (): void =>
     void Promise.resolve(quotas.slowDown(caller, 10, 'refusal')).then(() => responses++);
-  for (let i = 0; i < 255; i++) refuse();
+  for (let i = 0; i < 1_024; i++) refuse();
   expect(pauses).toEqual([]);
-  refuse();
+  expect(timers).toBe(1);
+  // Beyond the burst, each refusal pauses the connection for 2 ms.
+  for (let i = 0; i < 100; i++) refuse();
   await clock.advance(99);
-  expect({ pauses, timers, responses }).toEqual({ pauses: [true], timers: 1, responses: 0 });
+  expect({ pauses, responses }).toEqual({ pauses: [true], responses: 0 });
+  await clock.advance(100);
+  expect({ pauses, responses }).toEqual({ pauses: [true], responses: 1_124 });
   await clock.advance(1);
-  expect({ pauses, responses }).toEqual({ pauses: [true, false], responses: 256 });
+  expect(pauses).toEqual([true, false]);
   // The connection of a forwarded request also carries the requests of other tenants.
   expect(quotas.slowDown({ ...caller, isBroker: true }, 10, 'refusal')).toBe('refusal');
 });

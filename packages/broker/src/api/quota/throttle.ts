@@ -5,13 +5,17 @@ import { type ClientConnection } from '@raftmq/rpc';
 export const REFUSAL_DELAY_MS = 100;
 /** Waits that end within the same slot share one timer. */
 const SLOT_MS = 10;
-/** The broker stops reading from a connection that has this many refusals, or bytes, held. */
-const HELD_MAX = 256;
+/** After a burst of this many refusals, a connection is read at 500 refusals per second. */
+const BURST_REFUSALS = 1_024;
+const REFUSAL_COST_MS = 2;
+/** The broker also stops reading while the refused requests of a connection hold this much. */
 const HELD_BYTES_MAX = 4 * 1024 * 1024;
 
-interface Held {
-  count: number;
-  sizeBytes: number;
+/** The refusals of one connection, as a leaky bucket. */
+interface Refused {
+  /** The monotonic time at which the bucket is empty. */
+  repaidAtMs: number;
+  heldBytes: number;
   isPaused: boolean;
 }
 
@@ -21,7 +25,7 @@ export class Throttle {
   pauses = 0;
   readonly #clock: Clock;
   readonly #slots = new Map<number, Promise<void>>();
-  readonly #held = new WeakMap<ClientConnection, Held>();
+  readonly #refused = new WeakMap<ClientConnection, Refused>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -46,26 +50,39 @@ export class Throttle {
 
   /**
    * Delays a refusal. That alone does not slow down a client that sends without waiting for
-   * responses, so its connection is paused while too many of its refusals are held.
+   * responses, so its connection is paused while it is refused too often.
    * @param sizeBytes the size of the request, which stays in memory until the response
    */
   delay<T>(connection: ClientConnection, sizeBytes: number, refusal: T): Promise<T> {
-    const held = this.#held.get(connection) ?? { count: 0, sizeBytes: 0, isPaused: false };
-    this.#held.set(connection, held);
-    this.#count(connection, held, 1, sizeBytes);
+    const refused = this.#refused.get(connection) ?? {
+      repaidAtMs: 0,
+      heldBytes: 0,
+      isPaused: false,
+    };
+    this.#refused.set(connection, refused);
+    refused.repaidAtMs = Math.max(refused.repaidAtMs, this.#clock.monotonicMs()) + REFUSAL_COST_MS;
+    refused.heldBytes += sizeBytes;
+    if (!refused.isPaused && this.#waitMs(refused) > 0) void this.#pause(connection, refused);
     return this.sleep(REFUSAL_DELAY_MS).then(() => {
-      this.#count(connection, held, -1, -sizeBytes);
+      refused.heldBytes -= sizeBytes;
       return refusal;
     });
   }
 
-  #count(connection: ClientConnection, held: Held, count: number, sizeBytes: number): void {
-    held.count += count;
-    held.sizeBytes += sizeBytes;
-    const isFull = held.count >= HELD_MAX || held.sizeBytes >= HELD_BYTES_MAX;
-    if (isFull === held.isPaused) return;
-    held.isPaused = isFull;
-    if (isFull) this.pauses++;
-    connection.pauseReads(isFull);
+  /** Pauses the reads of a connection until its refusals are within their limits again. */
+  async #pause(connection: ClientConnection, refused: Refused): Promise<void> {
+    refused.isPaused = true;
+    this.pauses++;
+    connection.pauseReads(true);
+    // The rest of the data that was already read can add further refusals.
+    for (let waitMs; (waitMs = this.#waitMs(refused)) > 0 && !connection.signal.aborted;)
+      await this.sleep(Math.min(waitMs, REFUSAL_DELAY_MS));
+    refused.isPaused = false;
+    connection.pauseReads(false);
+  }
+
+  #waitMs({ repaidAtMs, heldBytes }: Refused): number {
+    if (heldBytes >= HELD_BYTES_MAX) return SLOT_MS;
+    return repaidAtMs - BURST_REFUSALS * REFUSAL_COST_MS - this.#clock.monotonicMs();
   }
 }
