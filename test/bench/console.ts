@@ -3,7 +3,7 @@
  * lag, compared with one call per group, and the p99 of sends with and without five open consoles.
  * Exits with code 1 if a budget below is exceeded.
  *
- *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 6] [--seconds 10]
+ *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 6] [--seconds 15]
  *     [--rate 1000]
  *   npm run bench -- console --memory-minutes 60
  *
@@ -21,7 +21,7 @@ const { values } = parseArgs({
     topics: { type: 'string', default: '10000' },
     groups: { type: 'string', default: '2000' },
     rounds: { type: 'string', default: '6' },
-    seconds: { type: 'string', default: '10' },
+    seconds: { type: 'string', default: '15' },
     rate: { type: 'string', default: '1000' },
     'memory-minutes': { type: 'string' },
   },
@@ -34,7 +34,7 @@ const P99_RISE_MAX = 0.2;
 const MEMORY_MB_MAX = 200;
 const REFRESH_MS = 2_000;
 /** Longer than the console and the brokers reuse a list. */
-const CACHE_MS = 4_000;
+const CACHE_MS = 13_000;
 /** The requests of five different pages, so that the console cannot share their responses. */
 const PAGES = [
   ['overview', 'history'],
@@ -119,7 +119,7 @@ async function main(): Promise<void> {
       return;
     }
     const times = { groups: [] as number[], topics: [] as number[], http: [] as number[] };
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < 2; round++) {
       await sleep(CACHE_MS);
       times.http.push(await timeMs(() => get(cluster, 'groups?sort=lag&limit=50')));
     }

@@ -7,7 +7,12 @@ import { SAMPLE_INTERVAL_MS, Sampler } from './sampler.js';
 
 /** A cluster as one user sees it. Every call for its totals returns a higher lag. */
 function fakeAdmin() {
-  const state = { statsCalls: 0, missing: [] as object[], topics: [] as string[], error: null as MqError | null };
+  const state = {
+    statsCalls: 0,
+    missing: [] as object[],
+    topics: [] as string[],
+    error: null as MqError | null,
+  };
   const rates = { inRate: 2, outRate: 1 };
   const admin = {
     cluster: {
@@ -20,17 +25,22 @@ function fakeAdmin() {
     topics: {
       summarize: async () => ({
         items: state.topics.map((name) => ({ name, ...rates, maxLag: 0 })),
+        total: state.topics.length,
         missing: [],
       }),
       inspect: async () => Promise.reject(new MqError('UNAUTHORIZED')),
     },
-    consumerGroups: { summarize: async () => ({ items: [], missing: [] }) },
+    consumerGroups: { summarize: async () => ({ items: [], total: 0, missing: [] }) },
   };
   return Object.assign(state, { admin: admin as unknown as AdminClient });
 }
 
 function fakeCaller(key: string, type: 'Super' | 'Normal' | null) {
-  const identity = { mode: 'enforce', hasUsers: true, user: type && { name: key, type } } as Identity;
+  const identity = {
+    mode: 'enforce',
+    hasUsers: true,
+    user: type && { name: key, type },
+  } as Identity;
   const state = Object.assign(fakeAdmin(), { identity, uses: 0 });
   const retain = () => (state.uses++, () => state.uses--);
   const caller = { key, admin: state.admin, identify: async () => state.identity, retain };
@@ -47,7 +57,11 @@ test('a history keeps the newest points of a limited number of series', async ()
     await history.sample(cluster.admin);
   }
   const points = await history.read(cluster.admin, 'cluster');
-  expect([points.length, points[0]!.lag, points.at(-1)!.lag]).toEqual([MAX_POINTS, 6, MAX_POINTS + 5]);
+  expect([points.length, points[0]!.lag, points.at(-1)!.lag]).toEqual([
+    MAX_POINTS,
+    6,
+    MAX_POINTS + 5,
+  ]);
   expect(history.seriesCount).toBe(MAX_SERIES);
 });
 
@@ -81,7 +95,8 @@ test('Super users share one query per interval, and other users have their own',
   const sampler = new Sampler(fakeCaller('', null).caller);
   sampler.start(SAMPLE_INTERVAL_MS);
   for (let i = 0; i < 3; i++) {
-    for (const { caller, identity } of [...users, ...users]) await sampler.read(caller, identity, 'cluster');
+    for (const { caller, identity } of [...users, ...users])
+      await sampler.read(caller, identity, 'cluster');
     await jest.advanceTimersByTimeAsync(SAMPLE_INTERVAL_MS);
   }
   expect(users.map(({ statsCalls }) => statsCalls)).toEqual([4, 0, 4]);
@@ -102,4 +117,17 @@ test("a user's credentials are released when the user is disabled or has left", 
   await jest.advanceTimersByTimeAsync(16 * 60_000);
   expect(uses()).toBe('000000000');
   sampler.stop();
+});
+
+test('a long list is read less often than the samples, and leaves no gaps', async () => {
+  const [history, cluster] = [new History(), fakeAdmin()];
+  cluster.topics = Array.from({ length: 2_000 }, () => 'orders');
+  const summarize = jest.spyOn(cluster.admin.topics, 'summarize');
+  for (let i = 0; i < 6; i++) {
+    await history.sample(cluster.admin);
+    jest.advanceTimersByTime(SAMPLE_INTERVAL_MS);
+  }
+  expect(summarize).toHaveBeenCalledTimes(2);
+  const points = await history.read(cluster.admin, 'topic orders');
+  expect(points.map(({ sentPerSecond }) => sentPerSecond)).toEqual([2, 2, 2, 2, 2, 2]);
 });

@@ -5,6 +5,7 @@ import {
   type TopicSummary,
   type TrafficStats,
 } from '@raftmq/client';
+import { listIntervalMs } from './list-interval.js';
 
 /** A topic, a consumer group, or the whole cluster. */
 export type Subject = `topic ${string}` | `group ${string}` | 'cluster';
@@ -41,6 +42,9 @@ const REFUSED_MS = 300_000;
 const MAX_GAP_MS = 60_000;
 const UNKNOWN = { sentPerSecond: null, consumedPerSecond: null, lag: null, lagMs: null };
 const FRESHNESS = { maxAgeMs: 2_000 };
+const LONG_FRESHNESS = { maxAgeMs: 10_000 };
+/** A list with a longer interval than the samples is long. */
+const LONG_INTERVAL_MS = 5_000;
 
 const ofCluster = (stats: TrafficStats): Values => [stats.inRate, stats.outRate, stats.lag, NaN];
 const ofTopic = (topic: TopicSummary): Values => [topic.inRate, topic.outRate, topic.maxLag, NaN];
@@ -55,10 +59,14 @@ const isRefusal = (error: unknown): boolean =>
   isMqError(error) && (error.code === 'UNAUTHORIZED' || error.code === 'FORBIDDEN');
 
 /** A total that lacks a broker group would be a false drop in a chart, so it is left out. */
-async function readOne(admin: AdminClient, subject: Subject): Promise<Reading[]> {
+async function readOne(
+  admin: AdminClient,
+  subject: Subject,
+  freshness = FRESHNESS,
+): Promise<Reading[]> {
   const name = subject.slice('topic '.length);
   if (subject === 'cluster') {
-    const stats = await admin.cluster.stats(FRESHNESS);
+    const stats = await admin.cluster.stats(freshness);
     return stats.missing.length > 0 ? [] : [[subject, ofCluster(stats)]];
   }
   if (subject.startsWith('topic ')) {
@@ -69,19 +77,24 @@ async function readOne(admin: AdminClient, subject: Subject): Promise<Reading[]>
   return missing.length > 0 ? [] : [[subject, ofGroup(summary)]];
 }
 
-async function readTopics(admin: AdminClient): Promise<Reading[]> {
-  const { items, missing } = await admin.topics.summarize({
-    ...FRESHNESS,
-    sort: 'rate',
-    limit: TOP,
-  });
-  return missing.length > 0 ? [] : items.map((one) => [`topic ${one.name}`, ofTopic(one)]);
+/** The readings of a list, and how long they may be reused. */
+interface ListReadings {
+  readonly readings: Reading[];
+  readonly intervalMs: number;
 }
 
-async function readGroups(admin: AdminClient): Promise<Reading[]> {
-  const options = { ...FRESHNESS, sort: 'lag', limit: TOP } as const;
-  const { items, missing } = await admin.consumerGroups.summarize(options);
-  return missing.length > 0 ? [] : items.map((one) => [`group ${one.name}`, ofGroup(one)]);
+async function readTopics(admin: AdminClient): Promise<ListReadings> {
+  const list = await admin.topics.summarize({ ...FRESHNESS, sort: 'rate', limit: TOP });
+  const items = list.missing.length > 0 ? [] : list.items;
+  const readings = items.map((one): Reading => [`topic ${one.name}`, ofTopic(one)]);
+  return { readings, intervalMs: listIntervalMs(list) };
+}
+
+async function readGroups(admin: AdminClient): Promise<ListReadings> {
+  const list = await admin.consumerGroups.summarize({ ...FRESHNESS, sort: 'lag', limit: TOP });
+  const items = list.missing.length > 0 ? [] : list.items;
+  const readings = items.map((one): Reading => [`group ${one.name}`, ofGroup(one)]);
+  return { readings, intervalMs: listIntervalMs(list) };
 }
 
 /**
@@ -94,6 +107,8 @@ export class History {
   readonly #series = new Map<Subject, Float64Array>();
   readonly #watchedUntilMs = new Map<Subject, number>();
   readonly #refusedUntilMs = new Map<string, number>();
+  /** Long lists are not read for every sample. Their last readings stand in until `untilMs`. */
+  readonly #longLists = new Map<string, { readings: Reading[]; untilMs: number }>();
   /** The subjects that the cluster returned for the latest sample. */
   #current = new Set<Subject>();
   #count = 0;
@@ -117,10 +132,26 @@ export class History {
         return [];
       });
     };
+    const reused: Reading[] = [];
+    const list = (call: string, read: typeof readTopics): Promise<Reading[]> =>
+      attempt(call, async () => {
+        const last = this.#longLists.get(call);
+        if (last !== undefined && nowMs < last.untilMs) {
+          reused.push(...last.readings);
+          return [];
+        }
+        this.#longLists.delete(call);
+        const { readings, intervalMs } = await read(admin);
+        if (intervalMs > LONG_INTERVAL_MS)
+          this.#longLists.set(call, { readings, untilMs: nowMs + intervalMs });
+        return readings;
+      });
+    // The total lag needs all consumer groups.
+    const freshness = this.#longLists.has('groups') ? LONG_FRESHNESS : FRESHNESS;
     const lists = await Promise.all([
-      attempt('cluster', () => readOne(admin, 'cluster')),
-      attempt('topics', () => readTopics(admin)),
-      attempt('groups', () => readGroups(admin)),
+      attempt('cluster', () => readOne(admin, 'cluster', freshness)),
+      list('topics', readTopics),
+      list('groups', readGroups),
     ]);
     const readings = new Map(lists.flat());
     const others = [...this.#watchedUntilMs]
@@ -132,7 +163,7 @@ export class History {
     for (const series of this.#series.values())
       series.fill(NaN, slot * FIELDS, (slot + 1) * FIELDS);
     this.#current = new Set();
-    for (const reading of [...readings, ...more]) this.#record(reading);
+    for (const reading of [...reused, ...readings, ...more]) this.#record(reading);
   }
 
   #record([subject, values]: Reading): void {

@@ -67,6 +67,8 @@ export interface Route<
   readonly example?: NoInfer<Values<B>>;
   /** For a GET that pages poll: a user's equal requests share one response for this long. */
   readonly cacheMs?: number;
+  /** Overrides `cacheMs` for one response. */
+  cacheMsOf?(response: NoInfer<Response>): number;
   /** For a POST that changes nothing, so that read-only mode allows it. */
   readonly readOnly?: true;
   /** For the routes of the login itself. */

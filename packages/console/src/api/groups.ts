@@ -1,6 +1,7 @@
 import { GROUP_SORTS, type ResetQueue, type ResetTarget } from '@raftmq/client';
 import { type Static, type TObject, Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
+import { listIntervalMs } from '../list-interval.js';
 import { area, type Context, oneOf, route } from '../route.js';
 import { LIST_MAX_AGE_MS, pageQuery, summaryQuery } from './lists.js';
 
@@ -96,7 +97,7 @@ export const groupRoutes = area('Consumer groups and clients', {
   'GET /groups': route({
     summary: 'List consumer groups with their lag and its cause.',
     description:
-      'The figures are up to 3 seconds old. `missing` names broker groups that are down.',
+      'The figures are up to 3 seconds old, or about 30 in a very long list. `missing` names broker groups that are down.',
     query: {
       ...summaryQuery(GROUP_SORTS),
       topic: text('Only groups that read this topic, with their figures in it.'),
@@ -108,6 +109,7 @@ export const groupRoutes = area('Consumer groups and clients', {
       const { items, ...page } = await admin.consumerGroups.summarize(options);
       return { groups: items, ...page };
     },
+    cacheMsOf: listIntervalMs,
   }),
   'POST /groups': route({
     summary: 'Create a consumer group.',

@@ -2,6 +2,7 @@ import { errorText, isMqError } from '@raftmq/base';
 import { Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
 import { type Subject } from '../history.js';
+import { listIntervalMs } from '../list-interval.js';
 import { area, route } from '../route.js';
 import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 
@@ -39,6 +40,7 @@ export const overviewRoutes = area('Overview', {
       ]);
       return { health, stats, laggingGroups, unavailable };
     },
+    cacheMsOf: ({ laggingGroups }) => listIntervalMs(laggingGroups),
   }),
   'GET /history': route({
     summary: 'Show rates and lag over time: of the cluster, a topic or a consumer group.',

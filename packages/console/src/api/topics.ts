@@ -1,5 +1,6 @@
 import { TOPIC_SORTS, type TopicSummary } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
+import { listIntervalMs } from '../list-interval.js';
 import { area, oneOf, route } from '../route.js';
 import { LIST_MAX_AGE_MS, summaryQuery } from './lists.js';
 
@@ -33,7 +34,7 @@ export const topicRoutes = area('Topics', {
   'GET /topics': route({
     summary: 'List topics with their sizes, rates and lag.',
     description:
-      'The figures are up to 3 seconds old. `missing` names broker groups that are down.',
+      'The figures are up to 3 seconds old, or about 30 in a very long list. `missing` names broker groups that are down.',
     query: {
       ...summaryQuery(TOPIC_SORTS),
       system: Type.Optional(
@@ -46,6 +47,7 @@ export const topicRoutes = area('Topics', {
       const { items, ...page } = await admin.topics.summarize(options);
       return { topics: items, ...page };
     },
+    cacheMsOf: listIntervalMs,
   }),
   'POST /topics': route({
     summary: 'Create a topic.',

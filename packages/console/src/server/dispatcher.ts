@@ -103,10 +103,12 @@ export class Dispatcher {
     const handler = (dryRun ? route.preview : route.handle) as (
       context: Context,
     ) => Promise<unknown>;
-    const load = async (): Promise<string> => toJson((await handler(context)) ?? {});
+    let response: unknown;
+    const load = async (): Promise<string> => toJson((response = await handler(context)) ?? {});
     try {
       if (!isShared) return await load();
-      return await this.cache.get(`${caller.key} ${request.url}`, route.cacheMs, load);
+      const keepMs = (): number => route.cacheMsOf?.(response) ?? route.cacheMs!;
+      return await this.cache.get(`${caller.key} ${request.url}`, keepMs, load);
     } finally {
       for (const client of clients) client.close().catch(() => undefined);
       if (changes) this.cache.clear();
