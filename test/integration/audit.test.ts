@@ -201,8 +201,9 @@ describe('three replicas in audit mode', () => {
     expect((await runAs(cluster, 'admin', 'doctor')).out).toContain(
       'user app at 127.0.0.1 keeps being refused (no_permission, Pub on Topic:orders)',
     );
-    await expect(cluster.as('app', cluster.addresses[follower]).audit.list()).rejects.toThrow(
-      'no permission',
-    );
+    // The two replicas in audit mode serve everyone.
+    const { events, warnings } = await cluster.as('app', cluster.addresses[follower]).audit.list();
+    expect(warnings).toEqual([expect.stringMatching(`replica ${follower} .*no permission`)]);
+    expect(events.filter(({ nodeId }) => nodeId === follower)).toEqual([]);
   });
 });
