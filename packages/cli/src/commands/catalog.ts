@@ -57,7 +57,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'context list',
       summary: 'List the saved contexts',
-      example: 'raftmq context list',
+      example: 'raftmq context list --json',
       load: async () => (await import('./context.js')).contextListCommand,
     },
     {
@@ -69,7 +69,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'demo',
       summary: "Run a small shop's producers and consumers, to try the console",
-      example: 'raftmq demo',
+      example: 'raftmq demo --namesrv 127.0.0.1:9876',
       load: async () => (await import('./demo.js')).demoCommand,
     },
     {
