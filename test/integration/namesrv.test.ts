@@ -81,7 +81,9 @@ describe('a NameServer', () => {
     const client = clientOf(namesrv);
     expect(await client.topicRoute('t')).toEqual([]);
     const { stream, acks } = await register(namesrv);
-    expect(acks).toEqual([{ topicsVersion: 1, refused: '', maxTopics: 50_000, omittedTopics: 0 }]);
+    expect(acks).toEqual([
+      { topicsVersion: 1, refused: '', maxTopics: 50_000, omittedTopics: 0, question: null },
+    ]);
     const [route] = await client.topicRoute('t');
     expect(route).toMatchObject({
       cluster: 'c',

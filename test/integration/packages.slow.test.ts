@@ -44,7 +44,10 @@ beforeAll(async () => {
   const wanted = [...packages, ...others.map((name) => `${name}@${devDependencies[name]!}`)];
   const options = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
   await run('npm', ['install', ...options, ...wanted], { cwd: folder });
-  cluster = await DevCluster.start({ launcher: join(folder, 'node_modules', '.bin', 'raftmq'), console: true });
+  cluster = await DevCluster.start({
+    launcher: join(folder, 'node_modules', '.bin', 'raftmq'),
+    console: true,
+  });
 });
 afterAll(async () => {
   await cluster?.stop();
