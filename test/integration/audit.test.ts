@@ -110,6 +110,21 @@ describe('three replicas in audit mode', () => {
     expect(readFileSync(journal, 'utf8')).not.toContain(password);
   });
 
+  test('an event names the user and the password that a remoting request really changed', async () => {
+    const tool = remotingAs('admin');
+    await tool.ok('AUTH_CREATE_USER', { username: 'mal' }, { password: '***' });
+    const policies = [{ entries: [{ resource: '*', actions: ['All'], decision: 'Allow' }] }];
+    for (const subject of ['', null])
+      await tool.ok('AUTH_CREATE_ACL', { subject: 'User:mal' }, { subject, policies });
+    await tool.ok('AUTH_DELETE_ACL', { subject: 'User:mal' });
+    expect(await changes('User:mal')).toMatchObject([
+      { details: { setsPassword: 'true' } },
+      { action: 'AUTH_CREATE_ACL' },
+      { action: 'AUTH_CREATE_ACL' },
+      { action: 'AUTH_DELETE_ACL' },
+    ]);
+  });
+
   test('a backup is recorded', async () => {
     const to = join(cluster.directory, 'backup');
     expect(await runAs(cluster, 'admin', `backup --to ${to}`)).toMatchObject({ code: 0 });

@@ -28,7 +28,7 @@ export type EventContent = Omit<AuditEvent, 'timeMs' | 'sequence' | 'count'>;
 const NAME_LENGTH_MAX = 256;
 export const TEXT_LENGTH_MAX = 2_048;
 
-/** Shortens a text. The result is a copy, because a slice would keep the whole text in memory. */
+/** Shortens and copies a text. Even a short one may be a slice that keeps a long one in memory. */
 export function clip(text: string, lengthMax = NAME_LENGTH_MAX): string {
-  return text.length <= lengthMax ? text : `${Buffer.from(text.slice(0, lengthMax)).toString()}…`;
+  return Buffer.from(text.length <= lengthMax ? text : `${text.slice(0, lengthMax)}…`).toString();
 }

@@ -2,6 +2,8 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { MqError, silentLogger, type Clock } from '@raftmq/base';
 import { AuditLog } from './audit-log.js';
 import { INTERNAL_CALLER } from './caller.js';
@@ -128,4 +130,17 @@ test('the file can be rotated, and a failed write is counted without failing the
   log.changed(admin, { resource: 'Topic:t' }, SUCCESS);
   const failures = log.metrics().find(({ name }) => name.includes('write_failures'))!;
   expect([failures.read(), log.events().length]).toEqual([1, 2]);
+});
+
+test('a short name does not keep the header that it was cut from in memory', () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const heapBytes = (): number => (collect(), process.memoryUsage().heapUsed);
+  const [log, before] = [open(), heapBytes()];
+  for (let i = 0; i < 2_000; i++) {
+    const header = Buffer.from(`made-up-name-${i}/`.padEnd(16_000, 'x')).toString();
+    refuse(log, header.split('/')[0]!, '10.0.0.1');
+  }
+  expect(heapBytes() - before).toBeLessThan(8_000_000);
+  expect([...log.refusals.rows()]).toHaveLength(2_000);
 });

@@ -46,6 +46,7 @@ export {
   parseResource,
   parseUserStatus,
   parseUserType,
+  PASSWORD_MASK,
   POLICY_TYPES,
   type AclEntry,
   type Action,

@@ -1,6 +1,7 @@
 import { settingIn, type requestCode } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
 import { type Change } from './audit-log.js';
+import { PASSWORD_MASK } from './user.js';
 
 type RemotingChange = (request: Frame, hasSucceeded: boolean) => Change;
 
@@ -42,10 +43,11 @@ const setting: RemotingChange = ({ body }, hasSucceeded) => {
   return { resource: `Setting:${name}`, details: hasSucceeded ? { value } : {} };
 };
 
-/** Records only whether the body has a password. Tools send asterisks for an unchanged one. */
+/** Records only whether the body has a password. Tools send the mask for an unchanged one. */
 const user: RemotingChange = ({ fields, body }) => {
   const { password, userType, userStatus } = jsonOf(body);
-  const setsPassword = typeof password === 'string' && !/^\**$/.test(password);
+  const setsPassword =
+    typeof password === 'string' && password !== '' && password !== PASSWORD_MASK;
   const values = { username: fields['username'], userType, userStatus, setsPassword };
   return changeIn(values, 'User', 'username', ['userType', 'userStatus', 'setsPassword']);
 };
@@ -53,9 +55,9 @@ const user: RemotingChange = ({ fields, body }) => {
 const ACL_KEYS = ['policyType', 'entries', 'resource', 'actions', 'sourceIps', 'decision'];
 
 const acl: RemotingChange = ({ fields, body }) => {
-  const { subject = fields['subject'], policies } = jsonOf(body);
+  const { subject, policies } = jsonOf(body);
   return {
-    resource: typeof subject === 'string' ? subject : '',
+    resource: fields['subject'] || (typeof subject === 'string' ? subject : ''),
     details: { policies: JSON.stringify(policies, ACL_KEYS) },
   };
 };

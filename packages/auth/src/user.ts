@@ -58,6 +58,9 @@ export interface UserDirectory {
   watch(listener: () => void): () => void;
 }
 
+/** Stands for a password in responses to RocketMQ's tools, which may send it back. */
+export const PASSWORD_MASK = '******';
+
 const USER_NAME_LENGTH_MAX = 128;
 const PASSWORD_LENGTH_MAX = 256;
 const RESOURCE_LENGTH_MAX = 512;

@@ -5,12 +5,13 @@ import {
   parseResource,
   parseUserStatus,
   parseUserType,
+  PASSWORD_MASK,
   POLICY_TYPES,
 } from '@raftmq/auth';
 import { jsonResponse, responseCode, SUCCESS, Values } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { replacing, revoking } from '../../leader/users/acl-edits.js';
-import { PASSWORD_MASK, type UserUpdate } from '../../leader/users/user-changes.js';
+import { type UserUpdate } from '../../leader/users/user-changes.js';
 import { type StoredUser } from '../../leader/users/user-store.js';
 import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
 

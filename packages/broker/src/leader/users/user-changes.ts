@@ -1,6 +1,13 @@
 import { hash, timingSafeEqual } from 'node:crypto';
 import { MqError, type Clock } from '@raftmq/base';
-import { checkPassword, checkUserName, SUPER_USER, type Caller, type User } from '@raftmq/auth';
+import {
+  checkPassword,
+  checkUserName,
+  PASSWORD_MASK,
+  SUPER_USER,
+  type Caller,
+  type User,
+} from '@raftmq/auth';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { type AclEdit } from './acl-edits.js';
@@ -22,9 +29,6 @@ const USERS_MAX = 10_000;
 const ENTRIES_PER_USER_MAX = 4_000;
 const ENTRIES_MAX = 100_000;
 const WAITING_CHANGES_MAX = 1_000;
-
-/** Stands for a password in responses to RocketMQ's tools, which may send it back. */
-export const PASSWORD_MASK = '******';
 
 export interface UserChangesOptions {
   readonly store: UserStore;
