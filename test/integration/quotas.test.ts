@@ -228,6 +228,25 @@ describe('topics and consumer groups', () => {
     expect((await cluster.admin.quotas.list()).usage).toMatchObject([{ limit: 'topics', used: 2 }]);
   });
 
+  test.each([
+    ['user b', 'spare'],
+    ['namespace depot', 'depot%spare'],
+  ])(
+    'for %s, a retry or dead-letter topic counts until its group exists',
+    async (tenant, group) => {
+      await setQuota(`${tenant} --topics 1`);
+      const { topics, consumerGroups } = cluster.as('b');
+      const config = { type: 'NORMAL', queues: 1, permission: 6 } as const;
+      await topics.create({ ...config, name: `%RETRY%${group}` });
+      const second = { ...config, name: `%DLQ%${group}-2` };
+      await expect(topics.create(second)).rejects.toMatchObject(REFUSED);
+      await consumerGroups.create({ name: group, fifo: false, maxAttempts: 3 });
+      await topics.create(second);
+      await topics.create({ ...config, name: `%DLQ%${group}` });
+      for (const name of [`%RETRY%${group}`, second.name]) await topics.delete(name);
+    },
+  );
+
   test('a namespace counts its existing groups, however a new one is created', async () => {
     const client = remoting('a');
     await client.send('ns%old', 'x');

@@ -1,5 +1,5 @@
 import { type Clock } from '@raftmq/base';
-import { isGroupTopic, splitFullName } from '@raftmq/protocol';
+import { groupOfGroupTopic, splitFullName } from '@raftmq/protocol';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { newRecord } from '../../leader/placement/placement-records.js';
 import { isNewer, type MetadataRecord } from '../../state/tables/metadata-table.js';
@@ -47,6 +47,12 @@ export class CreationCounts {
     return (this.#recordOf(name)?.value ?? null) !== null;
   }
 
+  /** Whether this is the retry or dead-letter topic of an existing group, which is not counted. */
+  isExempt(name: string): boolean {
+    const group = this.#what === 'topic' ? groupOfGroupTopic(name) : null;
+    return group !== null && this.#cluster.table.value(`group/${group}`) !== null;
+  }
+
   /** @returns null unless the name is reserved; then it resolves when the name may be created */
   reservation(name: string): Promise<void> | null {
     const reservation = this.#reservations.get(name);
@@ -91,12 +97,13 @@ export class CreationCounts {
       else add(kind === 'user' ? reservation.user : splitFullName(name).namespace);
     }
     if (kind === 'user') {
-      for (const { user, isCurrent } of this.#creators()) if (isCurrent) add(user);
+      for (const { name, user, isCurrent } of this.#creators())
+        if (isCurrent && !this.isExempt(name)) add(user);
       return counts;
     }
     for (const { key, value } of this.#cluster.table.records(this.#what)) {
       const name = key.slice(this.#what.length + 1);
-      if (value !== null && !isGroupTopic(name)) add(splitFullName(name).namespace);
+      if (value !== null && !this.isExempt(name)) add(splitFullName(name).namespace);
     }
     return counts;
   }

@@ -11,7 +11,6 @@
 import { type AccessObserver, type AuditLog, type Caller } from '@raftmq/auth';
 import { type CancelSignal, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
 import {
-  isGroupTopic,
   QUOTA_KINDS,
   QUOTA_LIMITS,
   splitFullName,
@@ -186,15 +185,14 @@ export class Quotas implements AccessObserver {
   }
 
   /**
-   * Admits the creation of a topic or consumer group at the leader, unless it exists. Retry and
-   * dead-letter topics are not counted.
+   * Admits the creation of a topic or consumer group at the leader, unless it exists. The retry and
+   * dead-letter topics of an existing group are not counted.
    * @returns null if there is nothing to wait for
    * @throws QuotaExceeded
    */
   admitCreation(caller: Caller, what: Created, name: string): Promise<void> | null {
     const counts = this.#counts[what];
-    if (!this.isActive || counts.exists(name) || (what === 'topic' && isGroupTopic(name)))
-      return null;
+    if (!this.isActive || counts.exists(name) || counts.isExempt(name)) return null;
     const reserved = counts.reservation(name);
     if (reserved !== null) return reserved;
     const tenants = this.#tenantsOf(userOf(caller), name, false).filter(
