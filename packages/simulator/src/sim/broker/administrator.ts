@@ -76,6 +76,11 @@ export class Administrator extends SimClient {
     this.ready = this.#makesChanges || !groups.some(({ config }) => later.includes(config));
   }
 
+  /** A deletion that the network held back until after the last change would never be undone. */
+  #unlessLate(deletion: () => Promise<unknown>): Promise<unknown> {
+    return this.#makesChanges ? deletion() : Promise.resolve();
+  }
+
   #putGroup(config: GroupConfig): Promise<unknown> {
     return this.retry({
       label: `put group ${config.name}`,
@@ -109,7 +114,7 @@ export class Administrator extends SimClient {
     const topic = this.random.pick(topics.filter(({ type }) => type !== 'TRANSACTION'));
     const deleted = this.call({
       label: `delete topic ${topic.name}`,
-      run: (messaging) => messaging.metadata.deleteTopic(topic.name),
+      run: (messaging) => this.#unlessLate(() => messaging.metadata.deleteTopic(topic.name)),
     });
     // Recreate with fewer queues for a while, so that in-flight sends refer to missing queues.
     if (topic.type !== 'LITE' && this.#shapes.withProbability(0.5)) {
@@ -149,7 +154,7 @@ export class Administrator extends SimClient {
     this.tools.watch.resetGroups.add(config.name);
     const deleted = this.call({
       label: `delete group ${config.name}`,
-      run: (messaging) => messaging.metadata.deleteGroup(config.name),
+      run: (messaging) => this.#unlessLate(() => messaging.metadata.deleteGroup(config.name)),
     });
     await this.call({
       label: `put group ${config.name}`,
