@@ -339,6 +339,79 @@ test('lists contain only names that the caller may see', async () => {
   expect(JSON.stringify(await cluster.admin.settings.list())).toContain('cluster-secret');
 });
 
+test('a trace has the offsets of only the groups that it shows', async () => {
+  const { physicalOffset: position } = await topicWithMessage('traced');
+  for (const [consumerGroup, commitOffset] of [
+    ['traced-hidden', 1],
+    ['traced-shown', 0],
+  ] as const)
+    await remoting('admin').ok('UPDATE_CONSUMER_OFFSET', {
+      ...pullFields('traced'),
+      consumerGroup,
+      commitOffset,
+    });
+  const user = await addUser(
+    'tracer',
+    allow('Topic:traced', 'Get'),
+    allow('Group:traced-shown', 'Get'),
+  );
+  const trace = grpc(user).open('TraceMessage', { position }, ADMIN);
+  await trace.closed;
+  expect(trace.responses).toMatchObject([
+    { groups: [{ group: 'traced-shown' }], committedOffsets: [0] },
+  ]);
+});
+
+test('the details of a group show ids, keys and tags only with a permission on their topic', async () => {
+  await topicWithMessage('detailed', { UNIQ_KEY: 'private-id', KEYS: 'private-key' });
+  await remoting('admin').send('unmatched', BODY, { TAGS: 'private-tag' });
+  const consumer = grpc('admin', 'detailed-1', leader);
+  for (const [name, expression] of [
+    ['detailed', '*'],
+    ['unmatched', 'other'],
+  ])
+    await consumer.open('ReceiveMessage', {
+      group: { name: 'detailed' },
+      messageQueue: { topic: { name } },
+      filterExpression: { type: 1, expression },
+      batchSize: 1,
+      invisibleDuration: { seconds: 600 },
+      longPollingTimeout: { seconds: 0 },
+    }).closed;
+  const shownTo = async (user: string): Promise<string[]> => {
+    const call = grpc(user).open(
+      'InspectGroup',
+      { group: 'detailed', countMax: 9, stalledAfterMs: 1 },
+      ADMIN,
+    );
+    await call.closed;
+    expect(call.responses).toMatchObject([{ openMessages: [{ topic: 'detailed' }] }]);
+    return [...new Set(JSON.stringify(call.responses).match(/private-\w+/g))].sort();
+  };
+  const user = await addUser('inspector', allow('Group:detailed', 'Get'));
+  expect(await shownTo('admin')).toEqual(['private-id', 'private-key', 'private-tag']);
+  expect(await shownTo(user)).toEqual([]);
+  await cluster.admin.access.grant(user, [allow('Topic:detailed', 'Get')]);
+  expect(await shownTo(user)).toEqual(['private-id', 'private-key']);
+});
+
+test('a query of an offset with only Get does not fix where the group starts', async () => {
+  await topicWithMessage('unread');
+  const config = {
+    name: 'latecomers',
+    fifo: false,
+    maxAttempts: 3,
+    consumeFrom: { kind: 'last' },
+  } as const;
+  await cluster.admin.consumerGroups.create(config);
+  const fields = { ...pullFields('unread'), consumerGroup: config.name, setZeroIfNotFound: false };
+  const viewer = remoting(await addUser('onlooker', allow('*', 'Get')));
+  expect(await viewer.call('QUERY_CONSUMER_OFFSET', fields)).toMatchObject({ code: 22 });
+  await remoting('admin').send('unread', BODY);
+  for (const client of [remoting('admin'), viewer])
+    expect((await client.ok('QUERY_CONSUMER_OFFSET', fields)).fields).toEqual({ offset: '2' });
+});
+
 test('only a Super user copies the log or changes replicas; an offset reset needs its topic', async () => {
   const caller = grpc(
     await addUser('almighty', allow('*', 'All'), {
@@ -450,5 +523,49 @@ describe('revocation', () => {
     await copy.closed;
     expect(copy.failure?.message).toContain('Only a Super user');
     expect(await metric(/^raftmq_access_revoked_total/)).toBe(revoked + 1);
+  });
+
+  test('a new stream does not bring a client back into a group that it has lost', async () => {
+    const group = { name: 'left' };
+    const caller = grpc(await addUser('leaver', ...consumes('left')));
+    const settings = { clientType: 2, subscription: { group, subscriptions: [] } };
+    const stream = caller.open('Telemetry', { settings });
+    await stream.first;
+    await cluster.admin.access.revoke('leaver', [{ resource: 'Group:left' }]);
+    await stream.closed;
+    const streams = (): Promise<number> => metric(/^raftmq_api_telemetry_streams/);
+    const before = await streams();
+    caller.open('Telemetry');
+    await waitFor(async () => (await streams()) > before, 'the new stream is open');
+    expect(
+      await grpc('admin').outcome('PrintStack', { group: 'left', timeoutMs: 100 }, ADMIN),
+    ).toContain('no member of consumer group left is connected');
+  });
+
+  // Changes the leader, so it comes last.
+  test('a new leader stops renewing the leases of a consumer that has only polled in vain', async () => {
+    await topicWithMessage('held');
+    const [topic, group] = [{ name: 'held' }, { name: 'held' }];
+    const receive = async (user: string, seconds: number): Promise<string> => {
+      const longPollingTimeout = { seconds };
+      const request = {
+        group,
+        messageQueue: { topic },
+        batchSize: 1,
+        autoRenew: true,
+        longPollingTimeout,
+      };
+      const call = grpc(user).open('ReceiveMessage', request);
+      await call.closed;
+      return statusOf(call);
+    };
+    const holder = await addUser('holder', ...consumes('held'));
+    expect(await receive(holder, 5)).toContain('20000');
+    const to = await cluster.group.follower();
+    await cluster.admin.brokerGroups.transferLeadership('broker-a', { to });
+    await waitFor(async () => (await cluster.group.leader()) === to, 'the follower leads');
+    expect(await receive(holder, 1)).toContain('40401');
+    await cluster.admin.access.revoke(holder, [{ resource: 'Topic:held' }]);
+    expect(await receive('admin', 15)).toContain('20000');
   });
 });

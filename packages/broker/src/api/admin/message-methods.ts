@@ -103,6 +103,7 @@ export function messageMethods(
         ...trace,
         events: trace.events.filter(isShown),
         groups: trace.groups.filter(isShown),
+        committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
       });
     }),
   ];

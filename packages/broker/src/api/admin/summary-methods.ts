@@ -27,7 +27,11 @@ export interface SummarySource {
     request: adminProto.SummarizeGroupsRequest,
     visible: Visible,
   ): Promise<Reply<'SummarizeGroups'>>;
-  inspect(request: adminProto.InspectGroupRequest): Promise<Reply<'InspectGroup'>>;
+  /** @param mayRead whether the caller may see the ids, keys and tags of a topic's messages */
+  inspect(
+    request: adminProto.InspectGroupRequest,
+    mayRead: (topic: string) => boolean,
+  ): Promise<Reply<'InspectGroup'>>;
   stats(request: adminProto.GetStatsRequest): Promise<Reply<'GetStats'>>;
 }
 
@@ -42,9 +46,9 @@ export function summaryMethods(services: ApiServices, source: SummarySource): re
     atLeader(context, 'SummarizeGroups', inResult, (request, caller) =>
       source.groups(request, visibleTo(caller)),
     ),
-    atLeader(context, 'InspectGroup', inResult, (request) => {
+    atLeader(context, 'InspectGroup', inResult, (request, caller) => {
       checkGroupName(request.group);
-      return source.inspect(request);
+      return source.inspect(request, (topic) => caller.may(onTopic(topic, 'Sub', 'Get')));
     }),
     atLeader(context, 'GetStats', inResult, (request) => source.stats(request)),
   ];

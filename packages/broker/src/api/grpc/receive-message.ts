@@ -111,14 +111,18 @@ function receiveFrom(
   const returns = new UndeliveredReturns(services, call, request, group);
   const passing = new ForwardingWriter(writer);
   let code: number = statusCode.OK;
-  const here = (): Promise<void> =>
-    pollWithinQuotas(services, call, checked).then(async (leased) => {
+  const here = (): Promise<void> => {
+    // The client may hold leases from an earlier leader, even if this poll finds nothing.
+    if (checked.autoRenew && call.caller.isChecked && exists(services, checked))
+      watchRenewals(services, call, checked.group, checked.topic);
+    return pollWithinQuotas(services, call, checked).then(async (leased) => {
       if (checked.autoRenew && leased.length > 0)
         watchRenewals(services, call, checked.group, checked.topic);
       const readable = readableDeliveries(services, checked, leased, grpcReader(call.language));
       const messages = readable instanceof Promise ? await readable : readable;
       code = await deliver(services, call, request, checked, messages, writer, returns);
     });
+  };
   return services.forwarder.stream(call, bytes, group, passing, here).then(
     () => {
       if (passing.handles.length > 0) returns.settle(passing.handles, passing.sent, writer);
@@ -132,6 +136,13 @@ function receiveFrom(
       return NO_MESSAGE.code;
     },
   );
+}
+
+function exists(
+  { messaging: { metadata } }: ApiServices,
+  { group, topic }: CheckedReceive,
+): boolean {
+  return metadata.group(group) !== null && metadata.topic(topic) !== null;
 }
 
 /** The other broker groups to poll, for a client that addresses only one per call. */

@@ -1,3 +1,4 @@
+import { onGroup, onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   responseCode,
@@ -223,8 +224,18 @@ function pullResponse(
 }
 
 async function committedOffset(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const queue = await consumedQueue(services, call);
-  const offset = await services.messaging.keptOffsets.start(queue, clientOf(call));
+  const { keptOffsets, consumers } = services.messaging;
+  const { caller, fields } = call;
+  const [group, topic] = [fields.group(), fields.topic()];
+  // The query of a consumer can create its group and fix where it starts. Get changes nothing.
+  const isConsumer =
+    caller.may(onGroup(group, 'Sub', 'Update')) && caller.may(onTopic(topic, 'Sub', 'Update'));
+  const queue = isConsumer
+    ? await consumedQueue(services, call)
+    : { group, topic: await consumedTopic(services, call), queueId: fields.integer('queueId') };
+  const offset = await (isConsumer
+    ? keptOffsets.start(queue, clientOf(call))
+    : consumers.committedOffset(queue));
   if (offset !== null) return fieldsResponse({ offset });
   if (
     call.fields.flag('setZeroIfNotFound', true) &&

@@ -1,4 +1,4 @@
-import { onTopic, type Caller } from '@raftmq/auth';
+import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
 import { type CancelTimer, type Clock } from '@raftmq/base';
 import { type ClientLanguage } from '@raftmq/protocol';
 import { type ConnectedClient, type GroupMember } from './connected-client.js';
@@ -68,6 +68,14 @@ export const LOST_SILENCE_MS = 20_000;
 const CUT_OFF_SILENCE_MS = 30_000;
 
 const unknown: ClientDescription = { clientType: 0, group: null, topics: [] };
+
+/**
+ * Whether the user of a client's newest stream has a permission. The description of the client may
+ * come from an earlier stream, whose permission was revoked.
+ */
+function may(streams: readonly ClientStream[], permission: Permission): boolean {
+  return streams.at(-1)!.origin?.caller?.may(permission) ?? true;
+}
 
 /**
  * The gRPC part of the `ClientRegistry`: clients whose heartbeats reached this replica recently,
@@ -173,10 +181,8 @@ export class GrpcClients {
     for (const [clientId, { description, streams, expired }] of this.#clients) {
       if (found.length >= countMax) break;
       if (expired || streams.length === 0 || description.group !== null) continue;
-      // The declaration may come from an earlier stream, whose permission was revoked.
-      const mayPublish = (): boolean =>
-        streams.at(-1)!.origin?.caller?.may(onTopic(topic, 'Pub')) ?? true;
-      if (description.topics.includes(topic) && mayPublish()) found.push(clientId);
+      if (description.topics.includes(topic) && may(streams, onTopic(topic, 'Pub')))
+        found.push(clientId);
     }
     return found;
   }
@@ -187,6 +193,7 @@ export class GrpcClients {
     for (const [clientId, { description, streams, expired }] of this.#clients) {
       const stream = streams.at(-1);
       if (stream === undefined || expired || description.group !== group) continue;
+      if (!may(streams, onGroup(group, 'Sub'))) continue;
       if (found.length >= countMax) break;
       const { clientType } = description;
       found.push({ clientId, clientType, language: stream.language });
@@ -196,9 +203,11 @@ export class GrpcClients {
 
   /** Like {@link membersOf}, for all consumer groups. */
   *members(): Iterable<GroupMember> {
-    for (const [clientId, { description, streams, expired }] of this.#clients)
-      if (description.group !== null && streams.length > 0 && !expired)
-        yield { group: description.group, clientId, connectionId: '' };
+    for (const [clientId, { description, streams, expired }] of this.#clients) {
+      const { group } = description;
+      if (group !== null && streams.length > 0 && !expired && may(streams, onGroup(group, 'Sub')))
+        yield { group, clientId, connectionId: '' };
+    }
   }
 
   /** The newest stream of each client of these groups that has one open here. */

@@ -86,7 +86,12 @@ export class GroupSummaries {
   }
 
   /** @param countMax the limit on open messages */
-  async inspect(group: GroupRow, countMax: number, pass: Pass): Promise<Reply<'InspectGroup'>> {
+  async inspect(
+    group: GroupRow,
+    countMax: number,
+    pass: Pass,
+    mayRead: (topic: string) => boolean,
+  ): Promise<Reply<'InspectGroup'>> {
     const { messages, subscriptions } = this.#source;
     const { name } = group.config;
     const queues = await this.#queues(group, pass);
@@ -102,13 +107,17 @@ export class GroupSummaries {
     }
     const openMessages: adminProto.OpenMessage[] = [];
     for (const message of this.#openMessages(queues, countMax, pass)) {
-      openMessages.push(await this.#identify(message));
+      openMessages.push(mayRead(message.topic) ? await this.#identify(message) : message);
       await pass.pacer.pause();
     }
     const topics: adminProto.SubscriptionSummary[] = [];
     const unmatchedTags: adminProto.TopicTags[] = [];
     for (const one of summary.topics as readonly adminProto.SubscriptionSummary[]) {
       const { topic, blocker, unmatched } = one;
+      if (!mayRead(topic)) {
+        topics.push(one);
+        continue;
+      }
       topics.push({ ...one, blocker: blocker && (await this.#identify(blocker)) });
       if (unmatched > 0) unmatchedTags.push({ topic, tags: await this.#newestTags(topic, queues) });
     }

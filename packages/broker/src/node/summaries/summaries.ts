@@ -151,12 +151,15 @@ export class Summaries implements SummarySource {
     return { groups: rows() };
   }
 
-  async inspect(request: adminProto.InspectGroupRequest): Promise<Reply<'InspectGroup'>> {
+  async inspect(
+    request: adminProto.InspectGroupRequest,
+    mayRead: (topic: string) => boolean,
+  ): Promise<Reply<'InspectGroup'>> {
     const { group: name, countMax, stalledAfterMs } = request;
     const pass = await this.#pass(stalledAfterMs > 0 ? stalledAfterMs : STALLED_AFTER_MS);
     const group = this.#tables.groups.get(name);
     if (group === undefined) throw noGroup(name);
-    return this.#groups.inspect(group, Math.min(countMax, OPEN_MESSAGES_MAX), pass);
+    return this.#groups.inspect(group, Math.min(countMax, OPEN_MESSAGES_MAX), pass, mayRead);
   }
 
   async stats({ maxAgeMs }: adminProto.GetStatsRequest): Promise<Reply<'GetStats'>> {
