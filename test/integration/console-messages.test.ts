@@ -1,4 +1,5 @@
 /* The console's routes for stored messages, dead letters, delayed messages and transactions. */
+import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, PushConsumer, RejectedMessage } from '@raftmq/client';
@@ -12,6 +13,7 @@ import {
   isJson,
 } from '../../packages/console/web/src/messages/body-format.js';
 import { commands } from '../../packages/console/web/src/messages/commands.js';
+import { commandLine } from '../../packages/console/web/src/ui/command-line.js';
 import { call, type ConsoleResponse } from './console-client.js';
 
 let broker: TestBroker;
@@ -231,6 +233,16 @@ test('the commands of the other pages run', async () => {
   expect((await api('GET /topics/chat/lite-topics')).json.liteTopics).toMatchObject([
     { name: 'user-1' },
   ]);
+});
+
+test('a command can be pasted into a terminal, whatever a producer wrote', () => {
+  const words = ["it's $HOME `id` *", '', '订单', 'two\nlines', "a\r\tb\x1b1\\n'", 'c\u0085\u202e'];
+  const line = commandLine(words);
+  // A terminal acts on control characters before the shell sees the quotes.
+  expect(line).not.toMatch(/[\p{Cc}\p{Bidi_Control}]/u);
+  if (process.platform === 'win32') return;
+  const printed = execFileSync('bash', ['-c', line.replace('raftmq', "printf '%s\\0'")]);
+  expect(printed.toString().split('\0')).toEqual([...words, '']);
 });
 
 describe('the body view', () => {

@@ -3,12 +3,13 @@ import { Button, Group, Modal, Stack, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query';
 import { useId, useState, type ReactNode } from 'react';
+import { commandLine, type CommandArgs } from './command-line.js';
 import { Icon, type IconName } from './icon.js';
 import { useCanChange } from './session.js';
 import { Loading, Notice } from './states.js';
 import { common } from './texts.js';
 import { toast } from './toasts.js';
-import { Command, commandLine, type CommandArgs } from './values.js';
+import { Command } from './values.js';
 
 interface ActionProps<Result, Preview> {
   /** Of the button. It is also the default title and the default label of the confirmation. */

@@ -2,6 +2,7 @@
 export * from './action.js';
 export * from './api.js';
 export * from './chart.js';
+export * from './command-line.js';
 export * from './format.js';
 export * from './history.js';
 export * from './i18n.js';

@@ -3,11 +3,12 @@ import { Button, Skeleton } from '@mantine/core';
 import type { UseQueryResult } from '@tanstack/react-query';
 import { useRef, type ReactNode } from 'react';
 import { statusOf } from './api.js';
+import type { CommandArgs } from './command-line.js';
 import { format } from './format.js';
 import { Icon, type IconName } from './icon.js';
 import { AppLink, links } from './links.js';
 import { common } from './texts.js';
-import { Command, type CommandArgs, type Tone } from './values.js';
+import { Command, type Tone } from './values.js';
 
 /** Says why there is nothing to show, and what to do next. */
 export function Empty(props: {

@@ -1,6 +1,7 @@
 /* Single values: measures, times, statuses, identifiers and commands. */
 import { ActionIcon, CopyButton, Tooltip } from '@mantine/core';
 import type { ReactNode } from 'react';
+import { commandLine, type CommandArgs } from './command-line.js';
 import { format, type Measure } from './format.js';
 import { Icon } from './icon.js';
 import { common } from './texts.js';
@@ -97,18 +98,6 @@ export function Copy({ value }: { value: string }): ReactNode {
     </CopyButton>
   );
 }
-
-/** The arguments of `raftmq`. Those that are false, null or undefined are left out. */
-export type CommandArgs = readonly (string | number | false | null | undefined)[];
-
-const quoted = (word: string): string =>
-  /^[\w%+,./:=@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
-
-export const commandLine = (args: CommandArgs): string =>
-  ['raftmq', ...args]
-    .filter((arg) => typeof arg === 'string' || typeof arg === 'number')
-    .map((arg) => quoted(String(arg)))
-    .join(' ');
 
 /** A `raftmq` command, quoted for a POSIX shell, with a copy button. */
 export function Command({ args }: { args: CommandArgs }): ReactNode {
