@@ -1,6 +1,7 @@
 /* The console's HTTP API on a cluster without access control: routes, input, and browser defenses. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TestCa, waitFor } from '@raftmq/base/testing';
@@ -327,4 +328,29 @@ test('a console whose cluster is down is healthy, and says why it cannot respond
   expect((await call(url, 'GET /metrics')).text).toContain(
     'raftmq_console_responses_total{status="503"} 1',
   );
+});
+
+test('request bodies have a limit each, and unfinished ones have a limit together', async () => {
+  const login = await api('POST /session', { user: 'x', password: 'x'.repeat(9_000) });
+  expect(login.outcome).toBe('413 PAYLOAD_TOO_LARGE');
+
+  const part = Buffer.alloc(5 * 1024 * 1024, ' ');
+  const statuses: (number | undefined)[] = [];
+  const options = { method: 'POST', headers: { 'content-type': 'application/json' }, agent: false };
+  const uploads = Array.from({ length: 14 }, () => {
+    const upload = request(`${main.url}/api/v1/topics`, options, ({ statusCode }) =>
+      statuses.push(statusCode),
+    );
+    // The console closes the connection after its response, which can fail the write first.
+    upload.on('error', () => statuses.push(429)).write(part);
+    return upload;
+  });
+  try {
+    await waitFor(() => statuses.includes(429), 'an upload is refused');
+    expect((await api('POST /topics', { name: 'small' })).outcome).toBe('200');
+  } finally {
+    for (const upload of uploads) upload.destroy();
+  }
+  const large = () => api('POST /topics', `${part.toString()}{"name":"large"}`).catch(() => null);
+  await waitFor(async () => (await large())?.outcome === '200', 'the memory is released');
 });

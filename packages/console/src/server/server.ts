@@ -15,6 +15,7 @@ import { HttpError, responseFor } from '../errors.js';
 import { type AnyRoute } from '../route.js';
 import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 import { Authenticator, loopbackOnly } from './authenticator.js';
+import { BodyReader } from './body-reader.js';
 import { checkHost, isLoopback, SECURITY_HEADERS } from './browser-guard.js';
 import { Dispatcher } from './dispatcher.js';
 import { ConsoleMetrics } from './metrics.js';
@@ -138,9 +139,13 @@ function createApp(options: Required<ConsoleOptions>): FastifyInstance {
   // A form on another site can send text/plain, but not JSON.
   app.removeAllContentTypeParsers();
   const parseJson = app.getDefaultJsonParser('error', 'ignore');
-  app.addContentTypeParser('application/json', { parseAs: 'string' }, (request, text, done) =>
-    text === '' ? done(null, {}) : void parseJson(request, text as string, done),
-  );
+  const bodies = new BodyReader();
+  app.addContentTypeParser('application/json', (request, stream, done) => {
+    bodies.read(stream, request.routeOptions.bodyLimit).then(
+      (text) => (text === '' ? done(null, {}) : void parseJson(request, text, done)),
+      (error: Error) => done(error),
+    );
+  });
   app.setErrorHandler(fail);
   return app;
 }

@@ -1,0 +1,34 @@
+import { type Readable } from 'node:stream';
+import { MqError } from '@raftmq/base';
+import { HttpError } from '../errors.js';
+
+const MAX_TOTAL_BYTES = 64 * 1024 * 1024;
+/** A body of this size, such as a login, is read whatever the other requests hold. */
+const SMALL_BYTES = 8 * 1024;
+
+/** Reads request bodies, and limits the memory that all unfinished ones hold together. */
+export class BodyReader {
+  #totalBytes = 0;
+
+  /** @throws HttpError 413 beyond `limitBytes`, and MqError `TOO_MANY_REQUESTS` beyond the total */
+  async read(stream: Readable, limitBytes: number): Promise<string> {
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    try {
+      // Destroying the stream would close the connection before the error is sent.
+      for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
+        const { length } = chunk as Buffer;
+        bytes += length;
+        this.#totalBytes += length;
+        if (bytes > limitBytes)
+          throw new HttpError(413, 'PAYLOAD_TOO_LARGE', `the body exceeds ${limitBytes} bytes`);
+        if (bytes > SMALL_BYTES && this.#totalBytes > MAX_TOTAL_BYTES)
+          throw new MqError('TOO_MANY_REQUESTS', 'the console is receiving 64 MiB; retry later');
+        chunks.push(chunk as Buffer);
+      }
+      return Buffer.concat(chunks).toString();
+    } finally {
+      this.#totalBytes -= bytes;
+    }
+  }
+}
