@@ -48,7 +48,7 @@ export const doctorCommand: Command = {
 
 /** Turns an unreachable cluster into a failing diagnosis. */
 function unreachable(error: unknown): Diagnosis {
-  if (!isMqError(error)) throw error;
+  if (!isMqError(error) || error.code === 'UNAUTHORIZED') throw error;
   const finding: Finding = {
     code: 'unreachable',
     parameters: { error: error.message },

@@ -28,6 +28,7 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 /**
  * Calls every replica of every broker group, including replicas that no NameServer lists.
  * @returns the responses by broker group, and then by node ID
+ * @throws MqError UNAUTHORIZED if a replica refuses the caller, and no other one responds
  */
 export async function callEveryReplica<M extends AdminMethod>(
   calls: AdminCalls,
@@ -76,7 +77,11 @@ export async function callEveryReplica<M extends AdminMethod>(
     );
     return [...listed, ...others].sort((a, b) => a.nodeId - b.nodeId);
   };
-  return Promise.all((await calls.allBrokerGroups()).map(callGroup));
+  const groups = await Promise.all((await calls.allBrokerGroups()).map(callGroup));
+  const replicas = groups.flat();
+  const refusal = replicas.find(({ error }) => error?.code === 'UNAUTHORIZED')?.error;
+  if (refusal !== undefined && replicas.every(({ response }) => response === null)) throw refusal;
+  return groups;
 }
 
 /** One message for each replica that did not respond. */
