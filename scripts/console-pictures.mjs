@@ -22,12 +22,17 @@ const { everyView } = require('../.build/test/console/views.js');
 async function save(tab, folder, name, fullPage = false) {
   const path = join(root, folder, `${name}.png`);
   mkdirSync(join(root, folder), { recursive: true });
+  // The sidebar is as high as the window, so the window grows to the page.
+  const viewport = tab.page.viewportSize();
+  const height = await tab.page.evaluate('document.documentElement.scrollHeight');
+  if (fullPage) await tab.page.setViewportSize({ ...viewport, height });
   // A chart is drawn only after its width has been measured.
   await tab.page
     .locator('.chart [role=img]:not(:has(canvas))')
     .first()
     .waitFor({ state: 'detached' });
-  await tab.page.screenshot({ path, fullPage, animations: 'disabled' });
+  await tab.page.screenshot({ path, animations: 'disabled' });
+  await tab.page.setViewportSize(viewport);
   for (const problem of tab.problems.splice(0)) console.error(`${name}: ${problem}`);
   console.log(path);
 }

@@ -108,7 +108,7 @@ export const t = defineTexts('messages', {
   deliveries: ['Deliveries', '投递次数'],
   receivedBy: ['Received by', '接收的客户端'],
   outcome_acked: ['Acknowledged', '已确认'],
-  outcome_passed: ['Offset committed', '位点已提交'],
+  outcome_passed: ['Consumed or skipped', '已消费或已跳过'],
   outcome_inFlight: ['Not acknowledged yet', '尚未确认'],
   outcome_retrying: ['Waiting for a retry', '等待重试'],
   outcome_dead: ['Dead-lettered', '已进入死信队列'],
@@ -118,8 +118,8 @@ export const t = defineTexts('messages', {
     '消费位点为 {{committed}}，此消息的位点为 {{offset}}。',
   ],
   noRecord: [
-    'Remoting pull consumers leave no delivery record, so only their committed offset is known. The offset also passes a message that a filter or an offset reset skips.',
-    'Remoting 拉取消费者不留下投递记录，因此只能显示其消费位点。被过滤或因重置位点而跳过的消息，位点同样会越过。',
+    'A group skips the messages that its filter excludes, or that an offset reset passes. Remoting pull consumers leave no delivery record, so only their committed offset is known.',
+    '分组会跳过被其过滤条件排除或因重置位点而越过的消息。Remoting 拉取消费者不留下投递记录，因此只能显示其消费位点。',
   ],
   noReaders: ['No consumer group has this message', '还没有消费者分组获得此消息'],
   noReadersHelp: [
@@ -156,7 +156,10 @@ export const t = defineTexts('messages', {
   reason: ['Reason: {{reason}}.', '原因：{{reason}}。'],
   seeDeadLetters: ['See the dead letters', '查看死信'],
   moreSteps: ['{{count}} more events', '另有 {{count}} 个事件'],
-  DELIVERED: ['Delivered to {{group}}, attempt {{attempt}}', '投递给 {{group}}，第 {{attempt}} 次'],
+  DELIVERED: [
+    'Delivered to {{group}}, attempt\u00a0{{attempt}}',
+    '投递给 {{group}}，第 {{attempt}} 次',
+  ],
   ACKED: ['Acknowledged by {{group}}', '{{group}} 已确认'],
   INVISIBLE_CHANGED: [
     'Next delivery to {{group}} in {{duration}}',
