@@ -212,8 +212,9 @@ function summary(
 ): readonly string[] {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
+  const brokers = plan.brokers.length === 1 ? '1 broker' : `${plan.brokers.length} brokers`;
   return [
-    `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${plan.brokers.length} brokers, 1 NameServer.`,
+    `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${brokers}, 1 NameServer.`,
     '',
     ...(consoleUrl === null ? [] : [`  console    ${consoleUrl}`]),
     `  endpoints  ${endpoints}`,
