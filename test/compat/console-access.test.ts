@@ -82,6 +82,20 @@ describeWith('chromium')('the console on a secured cluster', () => {
     }
   });
 
+  test('a user with one topic and one group sees them, and no page that is refused', async () => {
+    const acl = ['Topic:shop-orders', 'Group:shop-analytics'].map((resource) => ({
+      resource,
+      actions: ['All' as const],
+    }));
+    await app.admin.access.createUser({ name: 'tenant', password: PASSWORD, acl });
+    const page = await logIn('tenant');
+    await page.getByText('that your permissions cover').waitFor();
+    expect(await page.locator('main a[href*="/groups/"]').allInnerTexts()).toEqual([
+      'shop-analytics',
+    ]);
+    expect(await page.locator('nav').getByRole('link', { name: 'Cluster' }).count()).toBe(0);
+  });
+
   test.each(['en', 'zh'] as const)(
     'every view passes axe-core in both themes: %s',
     async (language) => {

@@ -26,6 +26,7 @@ beforeAll(async () => {
   cluster = await SecuredCluster.start({
     users: [
       { name: 'viewer', acl: roleEntries('read-only') },
+      { name: 'team', acl: [{ resource: 'Topic:mine', actions: ['All'] }] },
       {
         name: 'tenant',
         acl: [
@@ -170,6 +171,23 @@ test("neither the cache nor the history shows one user's view to another", async
     async () => (await api(basic('tenant'), 'GET /history?topic=mine')).json.points.length > 1,
     "the tenant's own topic is sampled",
   );
+});
+
+test('a user who may not read the cluster is refused, and is not told of failed replicas', async () => {
+  for (const route of ['GET /cluster', 'GET /cluster/elections', 'GET /clients', 'GET /settings'])
+    expect([route, (await api(basic('team'), route)).outcome]).toEqual([route, '403 FORBIDDEN']);
+});
+
+test('the overview and the charts of such a user cause no refusal', async () => {
+  await cluster.addUser({ name: 'quiet', acl: [{ resource: 'Topic:mine', actions: ['All'] }] });
+  const quiet = basic('quiet');
+  const { json } = await api(quiet, 'GET /overview');
+  await api(quiet, 'GET /history?topic=mine');
+  const audit = await api(basic('admin'), 'GET /access/audit?user=quiet');
+  expect(audit.json.events).toEqual([]);
+  expect(json).toMatchObject({ health: null, stats: null, laggingGroups: { total: 0 } });
+  expect((await api(quiet, 'GET /session')).json.restricted).toBe(true);
+  expect((await api(basic('tenant'), 'GET /session')).json.restricted).toBe(false);
 });
 
 test('a change is audited under the name of the user who made it', async () => {

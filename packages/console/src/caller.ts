@@ -53,7 +53,8 @@ export class Caller {
       this.#known = await this.admin.access.whoAmI();
     } catch (error) {
       if ((error as MqError).code !== 'UNAUTHORIZED') throw error;
-      this.#known = { mode: 'enforce', hasUsers: true, user: null, readOnly: false };
+      const nobody = { user: null, readOnly: false, restricted: false };
+      this.#known = { mode: 'enforce', hasUsers: true, ...nobody };
     } finally {
       this.#checkedAtMs = performance.now();
     }

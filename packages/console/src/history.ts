@@ -113,6 +113,8 @@ export class History {
   #current = new Set<Subject>();
   #count = 0;
   #sampling: Promise<void> | null = null;
+  /** Whether the reader may not see the totals of the cluster, so that they are not requested. */
+  isRestricted = false;
 
   get seriesCount(): number {
     return this.#series.size;
@@ -149,7 +151,7 @@ export class History {
     // The total lag needs all consumer groups.
     const freshness = this.#longLists.has('groups') ? LONG_FRESHNESS : FRESHNESS;
     const lists = await Promise.all([
-      attempt('cluster', () => readOne(admin, 'cluster', freshness)),
+      this.isRestricted ? [] : attempt('cluster', () => readOne(admin, 'cluster', freshness)),
       list('topics', readTopics),
       list('groups', readGroups),
     ]);

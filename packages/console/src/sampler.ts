@@ -57,6 +57,7 @@ export class Sampler {
   read(caller: Caller, identity: Identity, subject: Subject): Promise<HistoryPoint[]> {
     const audience = this.#join(audienceOf(caller, identity)!, caller);
     audience.readAtMs = Date.now();
+    audience.history.isRestricted = identity.restricted;
     return audience.history.read(caller.admin, subject);
   }
 

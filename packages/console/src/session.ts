@@ -12,6 +12,8 @@ export interface SessionInfo {
   readonly hasUsers: boolean;
   /** Whether you can change nothing, because of `--read-only` or because of your ACL. */
   readonly readOnly: boolean;
+  /** Whether you lack `Get` on the cluster, and so see only your topics and consumer groups. */
+  readonly restricted: boolean;
   /** The version of the console. */
   readonly version: string;
 }

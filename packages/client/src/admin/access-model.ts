@@ -81,6 +81,8 @@ export interface Identity {
   readonly user: Pick<UserInfo, 'name' | 'type'> | null;
   /** Whether the mode is `enforce` and the user's ACL allows no action but `Get` and `List`. */
   readonly readOnly: boolean;
+  /** Whether the mode is `enforce` and the user lacks `Get` on the cluster. */
+  readonly restricted: boolean;
 }
 
 /** The decision for one action on one resource. */

@@ -22,7 +22,7 @@ export const overviewRoutes = area('Overview', {
     summary: 'Show health, rates, totals, and the consumer groups that need attention or lag most.',
     description: 'A part that cannot be read is null, and `unavailable` says why.',
     cacheMs: 1_000,
-    handle: async ({ admin }) => {
+    handle: async ({ admin, session }) => {
       const unavailable: UnavailablePart[] = [];
       const read = <T>(part: UnavailablePart['part'], result: Promise<T>): Promise<T | null> =>
         result.catch((error: unknown) => {
@@ -33,9 +33,14 @@ export const overviewRoutes = area('Overview', {
         });
       // A group whose filter matches nothing has no lag, but needs attention.
       const worst = { ...FRESHNESS, sort: 'state', limit: LAGGING_GROUPS } as const;
+      // The brokers would audit a refusal at every refresh, and report the user as a failing client.
+      const { restricted } = session.describe();
+      if (restricted)
+        for (const part of ['health', 'stats'] as const)
+          unavailable.push({ part, code: 'FORBIDDEN', message: 'you lack Get on the cluster' });
       const [health, stats, laggingGroups] = await Promise.all([
-        read('health', admin.cluster.diagnose()),
-        read('stats', admin.cluster.stats(FRESHNESS)),
+        restricted ? null : read('health', admin.cluster.diagnose()),
+        restricted ? null : read('stats', admin.cluster.stats(FRESHNESS)),
         read('laggingGroups', admin.consumerGroups.summarize(worst)),
       ]);
       return { health, stats, laggingGroups, unavailable };

@@ -134,6 +134,7 @@ export class Authenticator {
         accessControl: identity.mode,
         hasUsers: identity.hasUsers,
         readOnly: readOnly || identity.readOnly,
+        restricted: identity.restricted,
         version: VERSION,
       }),
       logIn: async (user, password) => {

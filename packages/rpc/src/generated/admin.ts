@@ -1122,6 +1122,7 @@ export declare namespace adminProto {
     readonly name: string;
     readonly type: string;
     readonly readOnly: boolean;
+    readonly restricted: boolean;
   }
   type BlockerKind = 0 | 1 | 2 | 3;
   type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;

@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { MqError } from '@raftmq/base';
 import {
   evaluate,
+  onCluster,
   onGroup,
   onTopic,
   parseAclEntry,
@@ -60,6 +61,11 @@ export function userMethods(
     if (user === null) throw noUser(name);
     return user;
   };
+  const mayReadCluster = (name: string, address: string): boolean => {
+    const user = store.find(name);
+    const origin = { sourceIp: sourceIpOf(address), cluster };
+    return user !== null && evaluate(user, onCluster('Get'), origin).isAllowed;
+  };
   const from = (name: string, filter: string, cursor: string): StoredUser[] =>
     name === '' ? store.list(filter).filter((user) => user.name >= cursor) : [existing(name)];
   const create = atLeader(context, 'CreateUser', inResult, async (request, caller) => {
@@ -82,12 +88,13 @@ export function userMethods(
     return { warnings: await changes.update(name, wanted, { caller, force }) };
   });
   return [
-    here(context, 'WhoAmI', (_, { userName, isSuper }) => ({
+    here(context, 'WhoAmI', (_, { userName, isSuper, address }) => ({
       mode,
       hasUsers: store.count > 0,
       name: userName ?? '',
       type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
       readOnly: mode === 'enforce' && userName !== null && !mayChange(store.find(userName)),
+      restricted: mode === 'enforce' && userName !== null && !mayReadCluster(userName, address),
     })),
     atLeader(context, 'ListUsers', inResult, async ({ name, filter, cursor }) => {
       const users = from(name, filter, cursor);

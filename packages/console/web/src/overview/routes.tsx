@@ -30,6 +30,7 @@ import {
   usageTone,
   useApi,
   useHistory,
+  useSession,
   type Response,
   type Routes,
 } from '../ui/index.js';
@@ -45,14 +46,32 @@ export const overviewRoutes: Routes = { '/': OverviewPage };
 
 function OverviewPage(): ReactNode {
   const query = useApi('GET /overview');
+  const { restricted } = useSession();
   const stats = query.data?.stats;
   const description =
     stats?.missing.length === 0 &&
     `${t('topicCount', { count: stats.topics })} · ${t('groupCount', { count: stats.consumerGroups })}`;
   return (
     <Page title={t('title')} description={description}>
-      <Loaded query={query}>{(overview) => <Content {...overview} />}</Loaded>
+      <Loaded query={query}>
+        {(overview) => (restricted ? <OwnGroups {...overview} /> : <Content {...overview} />)}
+      </Loaded>
     </Page>
+  );
+}
+
+/** The overview of a user who may not read the cluster. */
+function OwnGroups({ laggingGroups, unavailable }: Overview): ReactNode {
+  const failure = unavailable.find(({ part }) => part === 'laggingGroups');
+  return (
+    <>
+      <Notice tone="info">
+        {t('restricted')} <AppLink link={links.topics()}>{t('toTopics')}</AppLink>
+      </Notice>
+      {failure && <Notice tone="warn">{failure.message}</Notice>}
+      <PartialResult unavailable={laggingGroups?.missing} />
+      {laggingGroups && <LaggingGroups {...laggingGroups} />}
+    </>
   );
 }
 

@@ -10,6 +10,10 @@ export const t = defineTexts('overview', {
     'All {{count}} replicas are up, and every broker group has a leader.',
     '全部 {{count}} 个副本在线，每个 Broker 组都有 Leader。',
   ],
+  restricted: [
+    'You see the topics and consumer groups that your permissions cover. Health, totals, clients and settings need the permission Get on the cluster.',
+    '你只能看到有权限的主题和消费者分组。查看健康状况、汇总数据、客户端和配置需要集群的 Get 权限。',
+  ],
   troubled: ['Consumer groups that need attention: ', '需要关注的消费者分组：'],
   replicas: ['replica {{ids}}', '副本 {{ids}}'],
   examine: ['Details', '详情'],

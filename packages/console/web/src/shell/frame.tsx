@@ -4,7 +4,7 @@ import { Link, Outlet, useLocation } from '@tanstack/react-router';
 import { useEffect, useRef, useState, useSyncExternalStore, type ReactNode } from 'react';
 import { call, Icon, links, Status, statusOf, useLanguage, useSession } from '../ui/index.js';
 import logo from './logo.svg';
-import { NAVIGATION } from './navigation.js';
+import { navigationFor } from './navigation.js';
 import { Preferences } from './preferences.js';
 import { Search } from './search.js';
 import { t } from './texts.js';
@@ -53,7 +53,7 @@ export function Frame(): ReactNode {
           <img src={logo} alt="" width={28} height={28} />
           RaftMQ
         </div>
-        {NAVIGATION.map(({ title, pages }) => (
+        {navigationFor(session).map(({ title, pages }) => (
           <div key={title}>
             {title && <div className="sidebar-title">{t(title)}</div>}
             {pages.map(([name, icon]) => (

@@ -1,7 +1,17 @@
 import type { IconName } from '../ui/index.js';
 
+/** The pages that need `Get` on the cluster. */
+const CLUSTER_PAGES: readonly string[] = ['cluster', 'clients', 'settings', 'access'];
+
+/** The sections of the sidebar, without the pages that a restricted user cannot open. */
+export const navigationFor = ({ restricted }: { readonly restricted: boolean }) =>
+  NAVIGATION.map(({ title, pages }) => ({
+    title,
+    pages: pages.filter(([name]) => !restricted || !CLUSTER_PAGES.includes(name)),
+  })).filter(({ pages }) => pages.length > 0);
+
 /** The sections of the sidebar. A page's name is the key of its link and of its text. */
-export const NAVIGATION = [
+const NAVIGATION = [
   {
     title: null,
     pages: [

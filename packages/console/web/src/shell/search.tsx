@@ -1,8 +1,17 @@
 import { Combobox, Kbd, TextInput, useCombobox } from '@mantine/core';
 import { useDebouncedValue, useHotkeys } from '@mantine/hooks';
 import { useEffect, useRef, useState, type ReactNode } from 'react';
-import { common, Icon, links, useApi, useGo, type IconName, type PageLink } from '../ui/index.js';
-import { NAVIGATION } from './navigation.js';
+import {
+  common,
+  Icon,
+  links,
+  useApi,
+  useGo,
+  useSession,
+  type IconName,
+  type PageLink,
+} from '../ui/index.js';
+import { navigationFor } from './navigation.js';
 import { t } from './texts.js';
 
 interface Match {
@@ -25,7 +34,8 @@ function useMatches(text: string): Match[] {
       // The rows may be those of an earlier text.
       .filter(({ name }) => name.toLowerCase().includes(text.toLowerCase()))
       .map(({ name }) => ({ label: name, kind: common(icon), icon, link: links[icon](name) }));
-  const pages = NAVIGATION.flatMap((section) => [...section.pages])
+  const pages = navigationFor(useSession())
+    .flatMap((section) => section.pages)
     .filter(([name]) => t(name).toLowerCase().includes(text.toLowerCase()))
     .map(([name, icon]) => ({ label: t(name), kind: t('pages'), icon, link: links[name]() }));
   if (text === '') return pages;

@@ -20,6 +20,7 @@ import {
   PartialResult,
   preview,
   Status,
+  statusOf,
   Time,
   TopicLink,
   useApi,
@@ -60,6 +61,7 @@ function TransactionsPage(): ReactNode {
       <TopicInput bare value={topic} onChange={(name) => setView({ topic: name })} />
     </>
   );
+  const needsTopic = topic === '' && statusOf(list.error) === 403;
   const why = topic || state ? 'noMatch' : 'none';
   return (
     <Page title={t('title')} description={t('description')}>
@@ -73,22 +75,28 @@ function TransactionsPage(): ReactNode {
         </Verdict>
       )}
       <Panel actions={filters} flush>
-        <Loaded query={list}>
-          {({ transactions, more, missing }) => (
-            <>
-              <PartialResult unavailable={missing} />
-              {more && <Notice tone="info">{t('more')}</Notice>}
-              <TransactionTable
-                rows={transactions}
-                empty={
-                  <Empty icon="transaction" title={t(why)}>
-                    {t(`${why}Help`)}
-                  </Empty>
-                }
-              />
-            </>
-          )}
-        </Loaded>
+        {needsTopic ? (
+          <Empty icon="lock" title={t('chooseTopic')}>
+            {t('chooseTopicHelp')}
+          </Empty>
+        ) : (
+          <Loaded query={list}>
+            {({ transactions, more, missing }) => (
+              <>
+                <PartialResult unavailable={missing} />
+                {more && <Notice tone="info">{t('more')}</Notice>}
+                <TransactionTable
+                  rows={transactions}
+                  empty={
+                    <Empty icon="transaction" title={t(why)}>
+                      {t(`${why}Help`)}
+                    </Empty>
+                  }
+                />
+              </>
+            )}
+          </Loaded>
+        )}
       </Panel>
       <ViewCommand args={commands.transactions(topic, state ?? '')} />
     </Page>
@@ -112,7 +120,11 @@ function TransactionTable(props: { rows: readonly Transaction[]; empty: ReactNod
           id: 'topic',
           header: common('topic'),
           sort: (one) => one.topic,
-          cell: (one) => <TopicLink name={one.topic} />,
+          cell: (one) => (
+            <span className="whole">
+              <TopicLink name={one.topic} />
+            </span>
+          ),
         },
         {
           id: 'state',

@@ -16,6 +16,11 @@ export const t = defineTexts('transactions', {
     '{{count}} transactions need your decision',
     '有 {{count}} 个事务需要你处理',
   ],
+  chooseTopic: ['Choose a topic', '请选择主题'],
+  chooseTopicHelp: [
+    'You may not list the transactions of all topics at once.',
+    '你没有一次列出所有主题事务的权限。',
+  ],
   parkedHelp: [
     "The broker has stopped checking, because no producer gave a decision. Look up each outcome in the producer's database and commit or roll back, or resume the checks.",
     '生产者未给出结果，Broker 已停止回查。请在生产者的数据库中核实结果后提交或回滚，或恢复回查。',
