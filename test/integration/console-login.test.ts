@@ -179,7 +179,11 @@ test('a user who may not read the cluster is refused, and is not told of failed 
 });
 
 test('the overview and the charts of such a user cause no refusal', async () => {
-  await cluster.addUser({ name: 'quiet', acl: [{ resource: 'Topic:mine', actions: ['All'] }] });
+  const acl = ['Topic:mine', 'Group:mine'].map((resource) => ({
+    resource,
+    actions: ['All' as const],
+  }));
+  await cluster.addUser({ name: 'quiet', acl });
   const quiet = basic('quiet');
   const { json } = await api(quiet, 'GET /overview');
   await api(quiet, 'GET /history?topic=mine');

@@ -1,5 +1,5 @@
 import type { NodeInfo } from '@raftmq/client';
-import { Fragment, type ReactNode } from 'react';
+import { Fragment, useState, type ReactNode } from 'react';
 import { Availability, byBrokerGroup, roleTone } from '../cluster/broker-group.js';
 import { Elections } from '../cluster/elections.js';
 import { t as cluster } from '../cluster/texts.js';
@@ -45,7 +45,13 @@ const RECENT_ELECTIONS = 3;
 export const overviewRoutes: Routes = { '/': OverviewPage };
 
 function OverviewPage(): ReactNode {
-  const query = useApi('GET /overview');
+  const [isLive, setLive] = useState(true);
+  const query = useApi('GET /overview', {}, isLive ? {} : { refreshMs: false });
+  // Polling for a user who may list no consumer group would fill the audit log with refusals.
+  const isRefused = (query.data?.unavailable ?? []).some(
+    ({ part, code }) => part === 'laggingGroups' && code === 'FORBIDDEN',
+  );
+  if (isLive === isRefused) setLive(!isRefused);
   const { restricted } = useSession();
   const stats = query.data?.stats;
   const description =
@@ -68,7 +74,7 @@ function OwnGroups({ laggingGroups, unavailable }: Overview): ReactNode {
       <Notice tone="info">
         {t('restricted')} <AppLink link={links.topics()}>{t('toTopics')}</AppLink>
       </Notice>
-      {failure && <Notice tone="warn">{failure.message}</Notice>}
+      {failure && failure.code !== 'FORBIDDEN' && <Notice tone="warn">{failure.message}</Notice>}
       <PartialResult unavailable={laggingGroups?.missing} />
       {laggingGroups && <LaggingGroups {...laggingGroups} />}
     </>
