@@ -25,7 +25,8 @@ import {
 
 const root = join(__dirname, '..', '..');
 const packed = join(root, '.build', 'packages');
-const PUBLISHED = readdirSync(join(root, 'packages')).filter((name) => name !== 'simulator');
+const PRIVATE = ['console', 'simulator'];
+const PUBLISHED = readdirSync(join(root, 'packages')).filter((name) => !PRIVATE.includes(name));
 const EXAMPLE_MS_MAX = 240_000;
 const run = promisify(execFile);
 let folder: string;

@@ -66,7 +66,11 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   if (vitals.topicLimit !== null) yield finding('topic-limit', {}, vitals.topicLimit, FEWER_TOPICS);
 }
 
-function* ofTls({ certificateLeftMs, caLeftMs, tlsReloadFailure }: Vitals): Iterable<HealthFinding> {
+function* ofTls({
+  certificateLeftMs,
+  caLeftMs,
+  tlsReloadFailure,
+}: Vitals): Iterable<HealthFinding> {
   const days = (leftMs: number): number => Math.max(0, Math.ceil(leftMs / DAY_MS));
   const when = (leftMs: number): string =>
     leftMs <= 0 ? 'has expired' : `expires within ${days(leftMs)} days`;
