@@ -276,7 +276,9 @@ beforeAll(async () => {
   await namesrv.start();
   addresses.namesrv = `127.0.0.1:${namesrv.port}`;
   const own = { grpcPort: '0', dataDir: join(directory, 'data'), segmentSizeBytes: '16MiB' };
-  const flags = { ...secured, ...common, ...own, namesrvAddr: addresses.namesrv };
+  // The connections of refused users must last for the whole table, also on a busy machine.
+  const lasting = { unauthenticatedTimeoutMs: '1h' };
+  const flags = { ...secured, ...common, ...own, ...lasting, namesrvAddr: addresses.namesrv };
   const broker = await Broker.start({
     settings: loadConfig(brokerSettings, { flags }),
     logger: silentLogger,
