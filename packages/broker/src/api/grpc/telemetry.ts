@@ -92,9 +92,8 @@ export function telemetry(services: ApiServices): RawMethod {
 }
 
 /**
- * Lets the start of a client end when its user lacks a permission for its Settings. The Node.js and
- * Python SDKs report the Status that follows. The Go SDK ignores it and waits for Settings forever,
- * and the Java SDK fails without the reason.
+ * Lets a client report that its user lacks a permission for its Settings. The Node.js and Python
+ * SDKs report the Status that follows, and the Go and Java SDKs do not.
  *
  * These two get Settings, and learn the reason from their first send or receive. They are the
  * group's real Settings, which the client keeps using if the permission is granted later. A Java
