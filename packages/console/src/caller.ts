@@ -53,8 +53,8 @@ export class Caller {
       this.#known = await this.admin.access.whoAmI();
     } catch (error) {
       if ((error as MqError).code !== 'UNAUTHORIZED') throw error;
-      const nobody = { user: null, readOnly: false, restricted: false };
-      this.#known = { mode: 'enforce', hasUsers: true, ...nobody };
+      const anonymous = { user: null, readOnly: false, restricted: false };
+      this.#known = { mode: 'enforce', hasUsers: true, ...anonymous };
     } finally {
       this.#checkedAtMs = performance.now();
     }

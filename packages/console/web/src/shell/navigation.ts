@@ -3,8 +3,19 @@ import type { IconName } from '../ui/index.js';
 /** The pages that need `Get` on the cluster. */
 const CLUSTER_PAGES: readonly string[] = ['cluster', 'clients', 'settings', 'access'];
 
+type FullSection = (typeof NAVIGATION)[number];
+
+interface Section {
+  readonly title: FullSection['title'];
+  readonly pages: readonly FullSection['pages'][number][];
+}
+
 /** The sections of the sidebar, without the pages that a restricted user cannot open. */
-export const navigationFor = ({ restricted }: { readonly restricted: boolean }) =>
+export const navigationFor = ({
+  restricted,
+}: {
+  readonly restricted: boolean;
+}): readonly Section[] =>
   NAVIGATION.map(({ title, pages }) => ({
     title,
     pages: pages.filter(([name]) => !restricted || !CLUSTER_PAGES.includes(name)),
