@@ -119,7 +119,8 @@ export async function testOrderService(example: Example): Promise<void> {
   // An earlier transaction check only shortens the test.
   const cluster = await DevCluster.start({
     autoRestart: false,
-    set: ['transactionCheckFirstMs=2s'],
+    // A response that is lost with the leader delays its messages by renewUnseenMs.
+    set: ['transactionCheckFirstMs=2s', 'renewUnseenMs=60s'],
   });
   try {
     const addresses = {
