@@ -9,8 +9,8 @@ import { hmacSha1 } from './hmac.js';
 
 /** A SHA-1 digest in base64. */
 const SIGNATURE_LENGTH = 28;
-const givenBytes = Buffer.alloc(2 * SIGNATURE_LENGTH);
-const expectedBytes = Buffer.alloc(2 * SIGNATURE_LENGTH);
+const givenUnits = new Uint16Array(new ArrayBuffer(2 * SIGNATURE_LENGTH));
+const expectedUnits = new Uint16Array(new ArrayBuffer(2 * SIGNATURE_LENGTH));
 /** Clients up to this version (4.9.3) leave one field of a query by id out of the signature. */
 const UNSIGNED_QUERY_FLAG_VERSION = 399;
 
@@ -51,10 +51,12 @@ export function isRemotingSignature(
     if (name !== 'Signature' && name !== unsigned) text += fields[name];
   const given = fields['Signature'] ?? '';
   if (given.length !== SIGNATURE_LENGTH) return false;
-  // UTF-16 keeps every character distinct, and both buffers are overwritten completely.
-  givenBytes.write(given, 'utf16le');
-  expectedBytes.write(hmacSha1(password, text, body), 'utf16le');
-  return timingSafeEqual(givenBytes, expectedBytes);
+  const expected = hmacSha1(password, text, body);
+  for (let i = 0; i < SIGNATURE_LENGTH; i++) {
+    givenUnits[i] = given.charCodeAt(i);
+    expectedUnits[i] = expected.charCodeAt(i);
+  }
+  return timingSafeEqual(givenUnits, expectedUnits);
 }
 
 let lastNames: readonly string[] = [];
