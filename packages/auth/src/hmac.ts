@@ -32,7 +32,7 @@ export function hmacSha1(key: string, text: string, body: Buffer): string {
   const bodyAt = BLOCK_BYTES + inner.write(text, BLOCK_BYTES);
   inner.set(body, bodyAt);
   const input = new Uint8Array(innerMemory, 0, bodyAt + body.length);
-  const digest = hash('sha1', input as Buffer, 'binary');
+  const digest = hash('sha1', input, 'binary');
   for (let i = 0; i < DIGEST_BYTES; i++) outer[BLOCK_BYTES + i] = digest.charCodeAt(i);
   return hash('sha1', outer, 'base64');
 }
