@@ -29,9 +29,11 @@ export {
   MEMBERSHIP_SIZE_BYTES_MAX,
   membershipThrough,
   namedMembers,
+  slaveOf,
   type Member,
   type Membership,
 } from './core/membership.js';
+export { isPromotedSince, type PromotionRefusal } from './core/pair.js';
 export { type PeerStatus } from './core/raft-core.js';
 export {
   type AppendRequest,
@@ -61,7 +63,8 @@ export { GroupClock } from './driver/group-clock.js';
 export { type LeaderChange, type LeaderChangeStore } from './driver/leader-history.js';
 export { RaftDriver } from './driver/raft-driver.js';
 export { type RaftStatus } from './driver/raft-driver-options.js';
-export { raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';
+export { isPairRole, raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';
+export { type SlaveOutcome } from './driver/slave-acks.js';
 export { type RaftProbe } from './driver/probe.js';
 export { BootManifest } from './log/boot-manifest.js';
 export { forceMembership, forceSingleMember } from './log/force-membership.js';

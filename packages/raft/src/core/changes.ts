@@ -26,6 +26,8 @@ export type ChangeRefusal =
   | 'no-majority'
   /** The replica to be replaced is still responding. */
   | 'still-there'
+  /** A slave needs a sole voter that has no other slave. */
+  | 'not-alone'
   | 'too-many'
   | 'address-too-long';
 
@@ -60,16 +62,23 @@ export function refusalOf(
   if (change.kind !== 'remove' && change.address.length > ADDRESS_LENGTH_MAX)
     return 'address-too-long';
   const member = members.find((each) => each.id === id);
+  if (change.kind === 'attach') {
+    if (replica.isRemoved(id)) return 'id-used-before';
+    if (member?.voter === true) return 'known-id';
+    if (member?.slave === undefined) return members.length > 1 ? 'not-alone' : null;
+    const isMoved = member.address !== change.address;
+    return isMoved && isResponsive(replica, leader, id) ? 'still-there' : null;
+  }
   if (change.kind === 'add') {
     if (member !== undefined) return 'known-id';
     if (replica.isRemoved(id)) return 'id-used-before';
-    if (members.some(({ voter }) => !voter)) return 'change-in-progress';
+    if (members.some(isJoining)) return 'change-in-progress';
     return members.length >= MEMBERS_MAX ? 'too-many' : null;
   }
   if (member === undefined) return 'unknown-id';
   if (id === replica.id) return 'leads';
   // A learner can always be removed, even if it never connected.
-  if (member.voter && members.some(({ voter }) => !voter)) return 'change-in-progress';
+  if (member.voter && members.some(isJoining)) return 'change-in-progress';
   if (change.kind === 'replace') return isResponsive(replica, leader, id) ? 'still-there' : null;
   const left = voters.filter((voter) => voter !== id);
   if (!isMajority(replica, left, (voter) => isResponsive(replica, leader, voter)))
@@ -92,15 +101,19 @@ export function changeMembers(
 ): void {
   const { id } = change;
   const known = replica.members.map((member) =>
-    member.address === '' || replica.peers.length === 0
+    member.address === '' ||
+    replica.peers.length === 0 ||
+    (change.kind === 'attach' && member.id === replica.id)
       ? { ...member, address: addresses.get(member.id) ?? member.address }
       : member,
   );
   const others = known.filter((member) => member.id !== id);
   const removed = replica.membership?.removed ?? [];
-  if (change.kind === 'remove') return append(replica, leader, others, [...removed, id]);
-  const voter = known.find((member) => member.id === id)?.voter ?? false;
-  append(replica, leader, [...others, { id, voter, address: change.address }], removed);
+  if (change.kind === 'remove') return appendMembership(replica, leader, others, [...removed, id]);
+  const member = known.find((each) => each.id === id) ?? { id, voter: false };
+  const mode = change.kind === 'attach' ? { slave: change.mode } : {};
+  const changed = { ...member, address: change.address, ...mode };
+  appendMembership(replica, leader, [...others, changed], removed);
 }
 
 /**
@@ -113,7 +126,7 @@ export function maybePromoteLearner(
   progress: Progress,
 ): void {
   const { id } = progress;
-  const learner = replica.members.find((member) => member.id === id && !member.voter);
+  const learner = replica.members.find((member) => member.id === id && isJoining(member));
   if (learner === undefined || progress.recovery !== 0) return;
   if (leader.transferTarget !== null || !mayChangeMembers(replica, leader)) return;
   if (progress.matchIndex < progress.roundEndIndex) return;
@@ -123,17 +136,32 @@ export function maybePromoteLearner(
     progress.roundBeganMs = replica.nowMs;
     return;
   }
-  const voters = [...replica.voters, id];
+  // In a pair, the slave becomes a voter first (R36).
+  const next = replica.slave ?? learner;
+  if (next !== learner && !isCaughtUp(replica, leader, next.id)) return;
+  const voters = [...replica.voters, next.id];
   if (!isMajority(replica, voters, (voter) => isReplicating(replica, leader, voter))) return;
   const members = replica.members.map((each) =>
-    each === learner ? { ...each, voter: true } : each,
+    each === next ? { id: each.id, voter: true, address: each.address } : each,
   );
-  append(replica, leader, members, replica.membership?.removed ?? []);
+  appendMembership(replica, leader, members, replica.membership?.removed ?? []);
 }
 
-function append(
+/** Whether the member is a learner that becomes a voter when it has caught up. */
+function isJoining({ voter, slave }: Member): boolean {
+  return !voter && slave === undefined;
+}
+
+/** Whether the follower is admitted, and has the entry that added the learner. */
+function isCaughtUp(replica: Replica, leader: LeaderState, id: NodeId): boolean {
+  const { recovery, matchIndex } = leader.progressOf(id)!;
+  return recovery === 0 && matchIndex >= replica.membership!.index;
+}
+
+/** @param leader null for a slave that is about to become the leader */
+export function appendMembership(
   replica: Replica,
-  leader: LeaderState,
+  leader: LeaderState | null,
   members: readonly Member[],
   removed: readonly NodeId[],
 ): void {
@@ -145,7 +173,9 @@ function append(
   const inOrder = [...members].sort((a, b) => a.id - b.id);
   const payload = encodeMembership({ members: inOrder, removed, before });
   const frame = Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), payload]);
-  appendOwn(replica, leader, sealOwn(replica, frame, entryType.membership));
+  const entry = sealOwn(replica, frame, entryType.membership);
+  if (leader === null) replica.append(entry);
+  else appendOwn(replica, leader, entry);
 }
 
 /** Whether this replica and the available peers form a majority of `voters`. */

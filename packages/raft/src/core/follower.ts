@@ -13,12 +13,16 @@ import {
 
 /** Starts a pre-vote if the election timeout has expired. Applies to every role but leader. */
 export function tickFollower(replica: Replica): void {
-  if (replica.mayCampaign && replica.nowMs >= replica.electionDeadlineMs) preCampaign(replica);
+  if (replica.nowMs < replica.electionDeadlineMs) return;
+  if (replica.mayCampaign) preCampaign(replica);
+  // A slave starts no election, but must notice that its master is silent.
+  else if (replica.isSlave && replica.leaderId !== null) replica.setRole('follower', null);
 }
 
 /** When {@link tickFollower} next has work; Infinity for a learner or after a lost disk. */
 export function followerDeadlineMs(replica: Replica): number {
-  return replica.mayCampaign ? replica.electionDeadlineMs : Infinity;
+  const isWaiting = replica.mayCampaign || (replica.isSlave && replica.leaderId !== null);
+  return isWaiting ? replica.electionDeadlineMs : Infinity;
 }
 
 /** Handles a broken connection. Only a follower's connection to its leader matters here. */

@@ -113,6 +113,8 @@ export function onAppendResponse(
 /** Handles the leader's own fsync. Only now does its copy count toward the quorum (R18). */
 export function onOwnSync(replica: Replica, leader: LeaderState): void {
   advanceCommitIndex(replica, leader);
+  if (replica.slave !== null)
+    for (const progress of leader.progress) replicateTo(replica, leader, progress);
   confirmReads(replica, leader);
 }
 

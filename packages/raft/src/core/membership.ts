@@ -1,6 +1,6 @@
 import { assert, MqError } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from './entry.js';
-import { type NodeId } from './types.js';
+import { type NodeId, type SlaveMode } from './types.js';
 
 /** One replica of a group, as recorded in the log. */
 export interface Member {
@@ -9,6 +9,13 @@ export interface Member {
   readonly voter: boolean;
   /** The replica's address. The core stores it without interpreting it. */
   readonly address: string;
+  /** Set for the slave of a pair, a learner that stays one: whether its master waits for it. */
+  readonly slave?: SlaveMode;
+}
+
+/** Returns the slave among the members, or null if they are not a master-slave pair. */
+export function slaveOf(members: readonly Member[] | undefined): Member | null {
+  return members?.find(({ slave }) => slave !== undefined) ?? null;
 }
 
 /** The cluster configuration, in Raft's terms: the members from the entry at `index` on (R13). */

@@ -8,6 +8,7 @@
  *   read-index.ts                linearizable reads (ReadIndex)
  *   transfer.ts                  leadership transfer (TimeoutNow)
  *   changes.ts, membership.ts    single-server membership change, learners
+ *   pair.ts                      master-slave pairs: promotion of the slave
  *   recovery.ts                  readmission of a replica that lost data
  *
  * Invariants: the term and the commit index never decrease, a committed entry is never replaced,
@@ -44,7 +45,8 @@ import {
   tickLeader,
 } from './leader.js';
 import { type Member, type Membership } from './membership.js';
-import { type ProgressState } from './progress.js';
+import { hold, promote, promotionRefusalOf, type PromotionRefusal } from './pair.js';
+import { type Progress, type ProgressState } from './progress.js';
 import { onAdmission, onReplicaState } from './recovery.js';
 import { Replica, type RaftCoreOptions } from './replica.js';
 import { startTransfer } from './transfer.js';
@@ -158,6 +160,28 @@ export class RaftCore {
   /** Why the change is rejected now; null if 'change-members' in the next step would start it. */
   refusalOf(change: MemberChange): ChangeRefusal | null {
     return refusalOf(this.#replica, this.#replica.leader, change);
+  }
+
+  /** See `Replica.slave`. */
+  get slave(): Member | null {
+    return this.#replica.slave;
+  }
+
+  /** Whether this replica is the slave of a pair. */
+  get isSlave(): boolean {
+    return this.#replica.isSlave;
+  }
+
+  /** Why this replica cannot be promoted; null if 'promote' in the next step would do it. */
+  get promotionRefusal(): PromotionRefusal | null {
+    return promotionRefusalOf(this.#replica);
+  }
+
+  /** The leader's live view of one follower; undefined in other roles, or if it is no member. */
+  progressOf(
+    id: NodeId,
+  ): Readonly<Pick<Progress, 'state' | 'matchIndex' | 'nextIndex' | 'recovery'>> | undefined {
+    return this.#replica.leader?.progressOf(id);
   }
 
   get config(): RaftCoreConfig {
@@ -306,6 +330,10 @@ export class RaftCore {
       case 'change-members':
         if (leader !== null) onChange(replica, leader, input.change, input.addresses);
         return;
+      case 'promote':
+        return promote(replica);
+      case 'hold':
+        return hold(replica, input.isHeld);
       case 'transfer':
         if (leader !== null) startTransfer(replica, leader, input.target);
         return;

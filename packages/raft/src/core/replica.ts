@@ -3,7 +3,7 @@ import { checkRaftCoreConfig, type RaftCoreConfig } from './config.js';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
 import { LogView, type LogSource } from './log-view.js';
-import { membershipAfter, namedMembers, type Member, type Membership } from './membership.js';
+import { membershipAfter, namedMembers, slaveOf, type Member, type Membership } from './membership.js';
 import { type PartialEntry } from './partial-entry.js';
 import { type Vote } from './quorum.js';
 import { type Effects, type HardState, type Message, type NodeId, type Role } from './types.js';
@@ -33,6 +33,8 @@ export interface RaftCoreOptions {
   readonly participates?: boolean;
   /** True if acknowledged entries may be missing but the vote is intact (R23). Default: false. */
   readonly logUnverified?: boolean;
+  /** See the input 'hold'. Default: false. */
+  readonly isHeld?: boolean;
   /** Injected bugs that tests must detect. Never set in production. */
   readonly testOnlyBugs?: TestOnlyBugs;
 }
@@ -45,6 +47,12 @@ export interface TestOnlyBugs {
   readonly countsLearners?: boolean;
   /** A new leader changes members before it has committed an entry of its own term. */
   readonly changesMembersEarly?: boolean;
+  /** A master sends its slave entries that it has not stored yet. */
+  readonly sendsUnsyncedToSlave?: boolean;
+  /** A synchronous master confirms entries that it has only sent to its slave. */
+  readonly confirmsSentEntries?: boolean;
+  /** A promoted slave takes the next term, which its master may have used. */
+  readonly promotesInNextTerm?: boolean;
 }
 
 /**
@@ -71,6 +79,10 @@ export class Replica {
   voters!: readonly NodeId[];
   /** All members but this replica. */
   peers!: readonly NodeId[];
+  #slave: Member | null = null;
+  #previousSlave: Member | null = null;
+  /** See the input 'hold'. */
+  isHeld: boolean;
   role: Role = 'follower';
   term: number;
   votedFor: NodeId | null;
@@ -115,6 +127,7 @@ export class Replica {
     this.log = new LogView(options.log);
     this.#random = options.random;
     this.bugs = options.testOnlyBugs ?? {};
+    this.isHeld = options.isHeld ?? false;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();
     if (options.participates === false) this.startRecovery(true);
@@ -127,6 +140,8 @@ export class Replica {
     this.votedFor = behindLog ? null : options.hardState.votedFor;
     this.durableIndex = this.log.lastIndex;
     this.commitIndex = Math.max(options.appliedIndex ?? 0, this.log.firstIndex - 1);
+    // A slave that restarts without its master can serve its whole log (R33).
+    if (this.isSlave && !this.lostDisk) this.commitIndex = this.log.lastIndex;
     assert(this.commitIndex <= this.log.lastIndex, 'what was applied is still in the log');
     this.effects = {
       hardState: null,
@@ -187,10 +202,29 @@ export class Replica {
   }
 
   /**
+   * The slave, or null if the group is not a pair. A slave that is becoming a voter counts until
+   * that change is committed, because it can be promoted until it has the entry (R36).
+   */
+  get slave(): Member | null {
+    if (this.#previousSlave === null || this.#slave !== null) return this.#slave;
+    return this.membership!.index > this.commitIndex ? this.#previousSlave : null;
+  }
+
+  get isSlave(): boolean {
+    return this.#slave?.id === this.id;
+  }
+
+  /** The last index that a leader may send. A master sends only what it has stored (R33). */
+  get sendableIndex(): number {
+    const sendsAll = this.slave === null || this.bugs.sendsUnsyncedToSlave === true;
+    return sendsAll ? this.log.lastIndex : this.durableIndex;
+  }
+
+  /**
    * Whether this replica may start an election: not as a learner or after a lost disk (R13, R22).
    */
   get mayCampaign(): boolean {
-    return this.isVoter && !this.lostDisk;
+    return this.isVoter && !this.lostDisk && !this.isHeld;
   }
 
   /**
@@ -252,6 +286,8 @@ export class Replica {
         .sort((a, b) => a.id - b.id);
     this.voters = this.members.filter(({ voter }) => voter).map(({ id }) => id);
     this.peers = this.members.map(({ id }) => id).filter((id) => id !== this.id);
+    this.#slave = slaveOf(this.members);
+    this.#previousSlave = slaveOf(this.membership?.before?.members);
     this.leader?.trackMembers(this.members, this.id, this.log.lastIndex, this.nowMs);
   }
 

@@ -23,7 +23,7 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
   if (progress.state === 'probe') return probe(replica, leader, progress);
   if (isCatchUpThrottled(progress, log.lastIndex)) return;
   const fromIndex = progress.nextIndex;
-  const lastIndex = Math.min(log.lastIndex, fromIndex + STEP_ENTRIES_MAX - 1);
+  const lastIndex = Math.min(replica.sendableIndex, fromIndex + STEP_ENTRIES_MAX - 1);
   const endBytes = progress.link.sentBytes + STEP_BYTES_MAX;
   while (progress.nextIndex <= lastIndex && progress.hasCapacity) {
     if (progress.splitEntry !== null) {
@@ -55,6 +55,7 @@ function isCatchUpThrottled(progress: Progress, lastIndex: number): boolean {
 
 /** Replicates a newly appended entry. Followers that are up to date share one entry array. */
 export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry): void {
+  if (entry.index > replica.sendableIndex) return;
   const entries: readonly Entry[] = [entry];
   const sizeBytes = entry.frame.length;
   for (const progress of leader.progress) {
@@ -109,9 +110,8 @@ function noticeCompaction(replica: Replica, progress: Progress): void {
  */
 function probe(replica: Replica, leader: LeaderState, progress: Progress): void {
   if (!progress.hasCapacity) return;
-  const { log } = replica;
   const { nextIndex } = progress;
-  const carries = nextIndex >= leader.noopIndex && nextIndex <= log.lastIndex;
+  const carries = nextIndex >= leader.noopIndex && nextIndex <= replica.sendableIndex;
   const entries = carries ? readFrom(replica, progress) : NO_ENTRIES;
   const sizeBytes = sizeBytesOf(entries);
   progress.link.startMeasurement(replica.nowMs);
@@ -122,8 +122,9 @@ function probe(replica: Replica, leader: LeaderState, progress: Progress): void 
   }
 }
 
-function readFrom({ log, config }: Replica, { nextIndex, link }: Progress): readonly Entry[] {
-  const throughIndex = Math.min(log.lastIndex, nextIndex + STEP_ENTRIES_MAX - 1);
+function readFrom(replica: Replica, { nextIndex, link }: Progress): readonly Entry[] {
+  const { log, config, sendableIndex } = replica;
+  const throughIndex = Math.min(sendableIndex, nextIndex + STEP_ENTRIES_MAX - 1);
   return log.read(nextIndex, throughIndex, Math.min(config.maxAppendBytes, link.requestBytesMax));
 }
 

@@ -173,11 +173,21 @@ export type StateMessage = StateRequest | StateBlock;
 /** Any message between replicas. */
 export type PeerMessage = Message | StateMessage;
 
+/** Whether the master of a pair confirms a send only after its slave has stored it. */
+export type SlaveMode = 'sync' | 'async';
+
 /** A membership change. A leader runs one change at a time. */
 export type MemberChange =
   /** Adds a replica, which is a learner until it has caught up. */
   | { readonly kind: 'add'; readonly id: NodeId; readonly address: string }
   | { readonly kind: 'remove'; readonly id: NodeId }
+  /** Gives a sole voter a slave, or updates the mode and the addresses of their pair. */
+  | {
+      readonly kind: 'attach';
+      readonly id: NodeId;
+      readonly address: string;
+      readonly mode: SlaveMode;
+    }
   /** Moves the ID of a lost replica to a new machine at another address. */
   | { readonly kind: 'replace'; readonly id: NodeId; readonly address: string };
 
@@ -210,6 +220,10 @@ export type Input =
       /** The addresses of the founding members. */
       readonly addresses: ReadonlyMap<NodeId, string>;
     }
+  /** Makes this slave the master; ignored if `RaftCore.promotionRefusal` rejects it (R35). */
+  | { readonly kind: 'promote' }
+  /** While held, a replica does not lead: another one may have been promoted (R35). */
+  | { readonly kind: 'hold'; readonly isHeld: boolean }
   /** A leadership transfer to `target`, or to the most up-to-date follower if null (R11). */
   | { readonly kind: 'transfer'; readonly target: NodeId | null };
 

@@ -37,6 +37,9 @@ export interface RaftProbe {
   /** Records acknowledged before a majority had them, and how many of those were then truncated. */
   earlyRecords: number;
   earlyRecordsLost: number;
+  /** Waits of a synchronous master that found no available slave, and waits that timed out. */
+  slaveUnavailable: number;
+  slaveTimeouts: number;
   messagesReceived: number;
   messagesSent: number;
   rejectedNotLeader: number;
@@ -73,6 +76,8 @@ export function createRaftProbe(): RaftProbe {
     leaderChanges: 0,
     earlyRecords: 0,
     earlyRecordsLost: 0,
+    slaveUnavailable: 0,
+    slaveTimeouts: 0,
     messagesReceived: 0,
     messagesSent: 0,
     rejectedNotLeader: 0,

@@ -3,7 +3,7 @@ import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
 import { type PeerStatus } from '../core/raft-core.js';
 import { type TestOnlyBugs } from '../core/replica.js';
-import { type NodeId, type RecoveryKind } from '../core/types.js';
+import { type NodeId, type RecoveryKind, type SlaveMode } from '../core/types.js';
 import {
   type HardStateStore,
   type LogStorage,
@@ -28,6 +28,13 @@ export interface RaftDriverOptions {
   readonly voters: readonly NodeId[];
   /** Called at startup, and whenever the members or this replica's state may have changed. */
   readonly onMembers?: (members: readonly Member[]) => void;
+  /** Whether the replica starts held; see `RaftDriver.hold`. Default: false. */
+  readonly isHeld?: boolean;
+  /**
+   * Called when a promoted slave has taken over from this replica (R35). The log and the state may
+   * have entries that the group lost: the callee must discard both, and join again.
+   */
+  readonly onSuperseded?: () => void;
   /** Without it, the history of leader changes begins at startup. */
   readonly leaderChangeStore?: LeaderChangeStore;
   /** Overrides for the driver's settings and, under `core`, for the algorithm's settings. */
@@ -89,6 +96,12 @@ export interface RaftStatus extends RoleStatus {
   readonly waitingReads: number;
   /** The members according to this replica's log, including learners. */
   readonly members: readonly Member[];
+  /** The ID of the slave; null if the group is not a master-slave pair. */
+  readonly slaveId: NodeId | null;
+  /** This replica is a slave that has applied its whole log and has no contact with its master. */
+  readonly isWithoutMaster: boolean;
+  /** How this replica replicates, or would replicate, as a master; null if the group is no pair. */
+  readonly slaveMode: SlaveMode | null;
   /** False while the last membership change may still be truncated. */
   readonly membersCommitted: boolean;
   readonly peersConnected: readonly NodeId[];

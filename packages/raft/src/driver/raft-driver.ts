@@ -7,6 +7,7 @@
  *   read-requests.ts     batches linearizable reads (ReadIndex)
  *   install-snapshot.ts  InstallSnapshot, for a replica that the log cannot catch up
  *   early-acks.ts        asynchronous replication
+ *   slave-acks.ts        a synchronous master's wait for its slave
  *   group-clock.ts       group time, which is immune to wall clock jumps
  *
  * Invariants: the core runs one step at a time; a vote or an acknowledgment to a peer is sent only
@@ -18,6 +19,7 @@
 import { assert, MqError, RingQueue, type CancelTimer, type Clock } from '@raftmq/base';
 import { type ChangeRefusal } from '../core/changes.js';
 import { raftCoreConfig } from '../core/config.js';
+import { isPromotedSince, type PromotionRefusal } from '../core/pair.js';
 import { RaftCore } from '../core/raft-core.js';
 import {
   type Effects,
@@ -47,7 +49,13 @@ import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.j
 import { ReadRequests } from './read-requests.js';
 import { Recovery } from './recovery.js';
 import { loopScheduler, type Scheduler } from './scheduler.js';
-import { raftDriverConfig, UNSYNCED_ENTRIES_MAX, type RaftDriverConfig } from './settings.js';
+import {
+  isPairRole,
+  raftDriverConfig,
+  UNSYNCED_ENTRIES_MAX,
+  type RaftDriverConfig,
+} from './settings.js';
+import { SlaveAcks, type SlaveOutcome } from './slave-acks.js';
 import { Transfer } from './transfer.js';
 import { WaitingEntries } from './waiting-entries.js';
 
@@ -79,6 +87,7 @@ export class RaftDriver {
   readonly #queue: ProposalQueue;
   readonly #waiting = new WaitingEntries();
   readonly #early: EarlyAcks | null;
+  readonly #slaveAcks: SlaveAcks;
   readonly #reads: ReadRequests;
   readonly #transfer = new Transfer();
   readonly #applier: Applier;
@@ -92,10 +101,13 @@ export class RaftDriver {
   #state: State = 'new';
   #core: RaftCore | null = null;
   #role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
+  /** A replica in a term after a promotion has been heard; see {@link #fence}. */
+  #isFenced = false;
   #stepping = false;
   #committedThrough = 0;
   #turnEndScheduled = false;
   #applyScheduled = false;
+  #startedAtMs = 0;
   #lastTurnAtMs = 0;
   /** When the timer for `#tick` fires; Infinity if none is set. */
   #tickAtMs = Infinity;
@@ -113,6 +125,7 @@ export class RaftDriver {
     this.#scheduler = options.scheduler ?? loopScheduler;
     this.#queue = new ProposalQueue(config);
     this.#early = config.brokerRole === 'ASYNC' ? new EarlyAcks(options, config, probe) : null;
+    this.#slaveAcks = new SlaveAcks(options, config, probe);
     this.#history = new LeaderHistory(options);
     this.#reads = new ReadRequests(config.maxReads, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
@@ -173,12 +186,13 @@ export class RaftDriver {
       log,
       hardState,
       random,
+      isHeld: this.#options.isHeld ?? false,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
       ...(testOnlyBugs === undefined ? {} : { testOnlyBugs }),
     });
     this.#options.time?.advanceTo(log.lastStoreTimestampMs);
-    this.#lastTurnAtMs = this.#clock.monotonicMs();
+    this.#startedAtMs = this.#lastTurnAtMs = this.#clock.monotonicMs();
     this.#state = 'running';
     this.#members.update(this.#core, false);
     this.#publishRole(this.#core);
@@ -210,6 +224,7 @@ export class RaftDriver {
     this.#queue.rejectAll('stopped');
     countRejected(this.probe, 'unknown', this.#waiting.expire(Infinity));
     this.#reads.rejectAll();
+    this.#slaveAcks.stop();
     this.#transfer.fail('this replica is stopping');
     await this.#installSnapshot?.stop();
     await this.#transport.stop();
@@ -273,6 +288,37 @@ export class RaftDriver {
     return done;
   }
 
+  /**
+   * On a synchronous master, waits until the slave has stored every entry that is committed now
+   * (R34). Never rejects.
+   * @returns null if there is nothing to wait for, as in every group that is not a pair
+   */
+  awaitSlave(): Promise<SlaveOutcome> | null {
+    const outcome = this.#slaveAcks.wait(this.#core!);
+    if (outcome !== null) this.#armTick(this.#clock.monotonicMs());
+    return outcome;
+  }
+
+  /**
+   * Makes this slave the master (R35). The promotion is durable once this replica is writable.
+   * @param dryRun only checks
+   * @returns why this replica cannot be promoted, or null
+   */
+  promote(dryRun = false): PromotionRefusal | null {
+    const { stateMissing, appliedIndex } = this.#applier;
+    const isInstalling = (this.#installSnapshot?.receivedBytes ?? null) !== null;
+    if (!this.#running() || stateMissing || isInstalling || appliedIndex > this.#log.lastIndex)
+      return 'incomplete';
+    const refusal = this.#core!.promotionRefusal;
+    if (refusal === null && !dryRun) this.#input({ kind: 'promote' });
+    return refusal;
+  }
+
+  /** Keeps this replica from leading, while its slave may have been promoted; false ends that. */
+  hold(isHeld: boolean): void {
+    this.#input({ kind: 'hold', isHeld: isHeld || this.#isFenced });
+  }
+
   /** Whether {@link Proposal.storedByLeader} is called. */
   get acknowledgesEarly(): boolean {
     return this.#early !== null;
@@ -328,12 +374,23 @@ export class RaftDriver {
       waitingEntries: this.#waiting.size,
       waitingReads: this.#reads.waiting,
       members,
+      slaveId: core?.slave?.id ?? null,
+      isWithoutMaster: core !== null && this.#isWithoutMaster(core),
+      slaveMode: core === null ? null : this.#slaveAcks.modeOf(core),
       membersCommitted: core?.membersCommitted ?? false,
       peersConnected: members
         .map((member) => member.id)
         .filter((peer) => peer !== id && this.#transport.isConnected(peer)),
       peers: core?.progress ?? [],
     };
+  }
+
+  #isWithoutMaster(core: RaftCore): boolean {
+    if (!core.isSlave || core.leaderId !== null || core.recovery === 'lost-disk') return false;
+    // After a start, a running master needs a moment to connect.
+    const waitedMs = this.#clock.monotonicMs() - this.#startedAtMs;
+    const hasWaited = core.knowsTime || waitedMs >= core.config.minElectionTimeoutMs;
+    return hasWaited && this.#applier.appliedIndex >= core.commitIndex;
   }
 
   #refusal(): RejectReason | null {
@@ -345,9 +402,28 @@ export class RaftDriver {
 
   #received(message: PeerMessage): void {
     this.probe.messagesReceived++;
+    if (this.#isFenced || this.#isFromPromoted(message)) return this.#fence(message);
     if (message.kind === 'state-request' || message.kind === 'state-block') {
       if (this.#running()) this.#installSnapshot?.received(message);
     } else this.#input({ kind: 'message', message });
+  }
+
+  #isFromPromoted({ term }: PeerMessage): boolean {
+    const core = this.#core!;
+    if (!isPromotedSince(core.term, term) || this.#log.lastIndex === 0) return false;
+    return core.slave !== null || isPairRole(this.#config.brokerRole);
+  }
+
+  /**
+   * Stops taking part, without adopting the term (R35). Only a request of the new master proves
+   * that the promotion is complete, so only that request may cost this replica its data.
+   */
+  #fence(message: PeerMessage): void {
+    if (!this.#running()) return;
+    this.#isFenced = true;
+    this.hold(true);
+    if (message.kind === 'append-request' && this.#isFromPromoted(message))
+      this.#options.onSuperseded?.();
   }
 
   #openInstallSnapshot(): InstallSnapshot | null {
@@ -422,6 +498,7 @@ export class RaftDriver {
     for (const result of reads) this.#reads.responded(result);
     this.#apply();
     this.#early?.stepped(core);
+    this.#slaveAcks.stepped(core, nowMs);
     this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
   }
@@ -591,6 +668,7 @@ export class RaftDriver {
       this.#waiting.size > 0 ||
       this.#queue.size > 0 ||
       this.#reads.waiting > 0 ||
+      this.#slaveAcks.isWaiting ||
       this.#transfer.waiting;
     // Wake often enough that an idle event loop is not mistaken for a blocked one.
     const checkAtMs = nowMs + (waits ? tickMs : stallMs / 2);

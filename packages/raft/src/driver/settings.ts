@@ -11,12 +11,27 @@ export const UNSYNCED_ENTRIES_MAX = 16;
 export const raftDriverSettings = {
   brokerRole: choice({
     default: 'SYNC_DOUBLE_WRITE',
-    of: ['SYNC_DOUBLE_WRITE', 'ASYNC'],
+    of: ['SYNC_DOUBLE_WRITE', 'ASYNC', 'SYNC_MASTER', 'ASYNC_MASTER', 'SLAVE'],
     scope: 'cluster',
     doc:
       'When a send is acknowledged. SYNC_DOUBLE_WRITE: after a majority of replicas has ' +
       'stored it. ASYNC: after the leader has stored it, so a leader failure can lose ' +
-      'acknowledged messages.',
+      'acknowledged messages. The other values form a master-slave pair, in which a ' +
+      'SYNC_MASTER waits for its SLAVE and an ASYNC_MASTER does not.',
+  }),
+  slaveTimeoutMs: ms({
+    default: 3_000,
+    min: 1,
+    max: 20_000,
+    doc: 'How long a SYNC_MASTER waits for its slave before it responds with FLUSH_SLAVE_TIMEOUT.',
+  }),
+  maxSlaveLagBytes: bytes({
+    default: 256 * 1024 * 1024,
+    min: 1,
+    max: Number.MAX_SAFE_INTEGER,
+    doc:
+      'While its slave lacks more than this much of the log, a SYNC_MASTER responds with ' +
+      'SLAVE_NOT_AVAILABLE instead of waiting.',
   }),
   maxAsyncLagMs: ms({
     default: 1_000,
@@ -132,6 +147,11 @@ export const raftDriverSettings = {
 } as const;
 
 export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings>;
+
+/** Whether the role is one of those of a master-slave pair. */
+export function isPairRole(brokerRole: RaftDriverConfig['brokerRole']): boolean {
+  return brokerRole !== 'SYNC_DOUBLE_WRITE' && brokerRole !== 'ASYNC';
+}
 
 /** Returns the defaults with `overrides` applied. The caller's loader validates the values. */
 export function raftDriverConfig(overrides: Partial<RaftDriverConfig> = {}): RaftDriverConfig {
