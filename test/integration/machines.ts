@@ -54,6 +54,11 @@ export class Machine {
     return this.#child?.exitCode ?? null;
   }
 
+  /** Pauses or continues the process. */
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#child?.kill(signal);
+  }
+
   get #runs(): boolean {
     return (
       this.#child?.stderr?.closed === false ||
@@ -84,9 +89,10 @@ export class Machines {
   }
 
   /** Starts one, for the brokers that are created from now on. */
-  async startNameserver(): Promise<void> {
+  async startNameserver(): Promise<Machine> {
     const machine = await this.#make(-1, ({ grpc }) => ['namesrv', `--port=${grpc}`]);
     this.#flags.push(`--namesrv-addr=${(await machine.start()).endpoint}`);
+    return machine;
   }
 
   /** A machine at a new address, on which nothing runs yet. */

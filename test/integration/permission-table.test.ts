@@ -127,6 +127,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   PutSetting: '',
   TransferLeadership: '',
   ChangeReplicas: '',
+  PromoteSlave: '',
   PrepareMove: '',
   JoinCluster: '',
   RetireFromCluster: '',
@@ -148,6 +149,7 @@ const PEER_ROWS: Record<string, Row> = {
   FindClassicClients: 'B',
   AskClassicClient: 'B',
   NoteQueueOwner: 'B',
+  AttachSlave: 'B',
 };
 
 /** `*` = everybody, even with wrong credentials. */

@@ -56,3 +56,9 @@ export {
   STRIPE_SIZE_BYTES,
   type Term,
 } from './messageindex/term-collector.js';
+export {
+  markSuperseded,
+  setAsideSuperseded,
+  storedNodeId,
+  supersededDirectory,
+} from './superseded.js';

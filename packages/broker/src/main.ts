@@ -10,6 +10,7 @@ import {
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
+import { nodeIdOf } from './node/first-members.js';
 import { runOnThreads, settingsOfGroups, type ReplicaSpec } from './node/group-threads.js';
 import { GcTuner } from './node/operations/gc-tuner.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './config/settings.js';
@@ -62,7 +63,8 @@ async function run(
   { settings, anyMetricsPort }: ReplicaSpec,
   signalled: Promise<string>,
 ): Promise<number> {
-  const { brokerGroup: group, nodeId, logLevel, logFormat } = settings;
+  const { brokerGroup: group, logLevel, logFormat } = settings;
+  const nodeId = await nodeIdOf(settings);
   const logger = createLogger({
     level: logLevel,
     format: logFormat,
@@ -80,8 +82,8 @@ async function run(
   let ports: Pick<BrokerSettings, 'grpcPort' | 'metricsPort'> | null = null;
   let wasReady = false;
   for (;;) {
-    let onInstalled = (): void => undefined;
-    const installed = new Promise<null>((resolve) => (onInstalled = () => resolve(null)));
+    let onRestart = (): void => undefined;
+    const restart = new Promise<null>((resolve) => (onRestart = () => resolve(null)));
     let onDismissed = (): void => undefined;
     const dismissed = new Promise<'none'>((resolve) => (onDismissed = () => resolve('none')));
     let broker: Broker;
@@ -94,7 +96,7 @@ async function run(
         anyMetricsPort,
         adminPassword: process.env['RAFTMQ_ADMIN_PASSWORD'],
         onAdminPassword: showAdminPassword,
-        onInstalled,
+        onRestart,
         onDismissed,
       });
     } catch (error) {
@@ -112,11 +114,11 @@ async function run(
       const ready = { ready: true, grpcPort, metricsPort, pid: process.pid };
       process.stdout.write(`${JSON.stringify(ready)}\n`);
     }, READY_POLL_MS);
-    // After a snapshot install, restart on the same ports, even if they were chosen dynamically.
+    // Restart on the same ports, even if they were chosen dynamically.
     ports = { grpcPort, metricsPort };
-    const signal = await Promise.race([signalled, installed, dismissed]);
+    const signal = await Promise.race([signalled, restart, dismissed]);
     clearInterval(readyWatch);
-    logger.info({ signal }, signal === null ? 'restarting after snapshot install' : 'stopping');
+    logger.info({ signal }, signal === null ? 'restarting with new data' : 'stopping');
     await broker.stop();
     if (signal === null) continue;
     logger.info({}, 'stopped');

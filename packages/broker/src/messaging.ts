@@ -108,6 +108,17 @@ export interface PullRequest extends GroupQueue {
   readonly signal: CancelSignal;
   /** Message groups that moved into the queue wait until their earlier messages are consumed. */
   readonly isOrdered?: true;
+  /** What a follower has already read for this pull. If the leader agrees, it reads nothing. */
+  readonly followerRead?: FollowerRead | undefined;
+}
+
+/** The messages that a follower has read from its own disk, from the offset of the pull on. */
+export interface FollowerRead {
+  /** Distinguishes the topic from a deleted one of the same name. */
+  readonly topicEpoch: number;
+  readonly nextOffset: number;
+  readonly count: number;
+  readonly sizeBytes: number;
 }
 
 export interface PullResult {
@@ -120,6 +131,8 @@ export interface PullResult {
   readonly nextOffset: number;
   /** The offset asked for is not in the queue; `nextOffset` is the nearest one that is. */
   readonly misplaced: 'before' | 'behind' | null;
+  /** The follower's messages are the result, and `records` is empty. */
+  readonly isFollowerRead?: true;
 }
 
 /** A change of a client's lite topic subscriptions. The caller validates the names. */
@@ -177,7 +190,20 @@ export interface SendResult {
   readonly firstQueueOffset: number;
   /** One per message, in order; null if this call stored all of them consecutively in one queue. */
   readonly outcomes: readonly SendOutcome[] | null;
+  /** Set if a synchronous master has stored the messages, but its slave has not confirmed them. */
+  readonly slaveFailure?: SlaveFailure;
 }
+
+/** Why a slave has not confirmed a send; the names are RocketMQ's send statuses. */
+export type SlaveFailure = 'SLAVE_NOT_AVAILABLE' | 'FLUSH_SLAVE_TIMEOUT';
+
+/** The text of the status for each {@link SlaveFailure}. */
+export const SLAVE_FAILURE_TEXTS: Readonly<Record<SlaveFailure, string>> = {
+  SLAVE_NOT_AVAILABLE:
+    'SLAVE_NOT_AVAILABLE: the master has stored the message, but has no slave that is connected and up to date; see "raftmq raft status"',
+  FLUSH_SLAVE_TIMEOUT:
+    'FLUSH_SLAVE_TIMEOUT: the master has stored the message, but its slave did not confirm it within slaveTimeoutMs',
+};
 
 /** The result for one message. */
 export interface SendOutcome {

@@ -160,6 +160,8 @@ export {
   type ReadLogOptions,
   type ReadSnapshotOptions,
   type ReplicaChangeOptions,
+  type PromoteOptions,
+  type Promotion,
   type ReplicaProgress,
   type ReplicasApi,
 } from './admin/replicas-api.js';

@@ -27,7 +27,9 @@ function errorCodeOf(status: number): ErrorCode {
  * Converts a server's status to an error. A status without a matching code is named in the text.
  */
 export function statusToError(status: Status): MqError {
-  const code = errorCodeOf(status.code);
+  // HA_NOT_AVAILABLE means that nothing was stored, but here only the slave lacks the message.
+  const isUnconfirmed = status.message.startsWith('SLAVE_NOT_AVAILABLE');
+  const code = isUnconfirmed ? 'REQUEST_TIMEOUT' : errorCodeOf(status.code);
   const exact = errorTable[code].status === status.code;
   const name = statusCodeName(status.code) ?? 'unknown code';
   return new MqError(

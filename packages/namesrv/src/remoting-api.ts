@@ -5,6 +5,7 @@ import {
   responseCode,
   failureResponse,
   fieldsResponse,
+  followerBrokerId,
   jsonResponse,
   PARKED_TRANSACTIONS_TOPIC,
   requestCode,
@@ -190,12 +191,19 @@ function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
 
 /**
  * Broker id 0 (the master) is the leader, or during an election another replica, which forwards
- * requests. The other replicas have their node id + 1.
+ * requests. A pair whose master is down has no id 0, as in RocketMQ: producers then avoid it, and
+ * consumers read from the slave.
  */
-function brokerData({ cluster, group, replicas }: GroupRoute): object {
-  const addresses = replicas.map(
-    ({ nodeId, remotingAddress }, i) => [i === 0 ? 0 : nodeId + 1, remotingAddress] as const,
-  );
+function brokerData({ cluster, group, leaderId, replicas }: GroupRoute): object {
+  const addresses = replicas
+    .filter(({ nodeId, pairRole }) => pairRole !== 'master' || nodeId === leaderId)
+    .map(({ nodeId, remotingAddress, pairRole }, i) => {
+      const isSlave = pairRole === 'slave';
+      return [
+        i === 0 && !isSlave ? 0 : followerBrokerId(nodeId, isSlave),
+        remotingAddress,
+      ] as const;
+    });
   return {
     brokerAddrs: Object.fromEntries(addresses),
     brokerName: group,

@@ -295,3 +295,40 @@ describe('more topics than maxTopics', () => {
     expect([routed(), table.omittedTopicCount]).toEqual(['a b c', 0]);
   });
 });
+
+describe('a master-slave pair', () => {
+  const master = { pairRole: 'master' };
+  const slave = { pairRole: 'slave', nodeId: 1, topicsVersion: 8, topics: [topic('old')] };
+  const promoted = { ...slave, pairRole: 'master', term: 1_000_000, leaderId: 1 };
+
+  test("has its slave's topics until the master registers", () => {
+    register({ ...slave, leaderId: -1 });
+    expect(table.topicNames(null)).toEqual(['old']);
+    register(master);
+    register(slave);
+    expect(table.topicNames(null)).toEqual(['t']);
+  });
+
+  test('has the older topics of a promoted slave', () => {
+    register(master);
+    register(promoted);
+    expect(table.topicNames(null)).toEqual(['old']);
+  });
+
+  test('keeps its term without replicas, so that the old master does not get the routes', () => {
+    register(promoted);
+    table.streamClosed(streams[1]);
+    expect(table.cluster(0)).toEqual([]);
+    expect(table.absentPairs()).toMatchObject([{ term: 1_000_000, replicas: [] }]);
+    register(master);
+    expect(table.cluster(0)).toMatchObject([{ term: 1_000_000, leaderId: -1 }]);
+  });
+
+  test('is forgotten when a master without a slave starts a new history', () => {
+    register(promoted);
+    table.streamClosed(streams[1]);
+    register();
+    expect(table.cluster(0)).toMatchObject([{ term: 1, leaderId: 0 }]);
+    expect(table.absentPairs()).toEqual([]);
+  });
+});

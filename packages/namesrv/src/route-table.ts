@@ -30,6 +30,10 @@ interface GroupRecord {
   /** The newest topic list of a leader, and its version. Kept during elections. */
   topicsVersion: number;
   topics: ReadonlyMap<string, RouteTopic>;
+  /** The replica whose list that is; -1 = none. */
+  topicsNodeId: number;
+  /** Whether the last registration in the highest term came from a master-slave pair. */
+  isPair: boolean;
   /** The number of topics of that list that have no route. */
   omittedTopics: number;
   readonly replicas: Map<number, ReplicaRecord>;
@@ -46,11 +50,14 @@ interface GroupRecord {
  * earlier start of a process never replaces one from a later start. Only the leader's topic list
  * enters the routes, and its version never decreases. A closed stream removes its replica at once;
  * `expire` removes replicas that stopped registering. A group without replicas is removed. A
- * topic that has a route never loses it to `maxTopics`.
+ * topic that has a route never loses it to `maxTopics`. The term of a master-slave pair outlasts
+ * its replicas, so that an old master learns of a promotion while the new master is down.
  */
 export class RouteTable {
   readonly #limits: RegistrationLimits;
   readonly #groups = new Map<string, GroupRecord>();
+  /** Pairs without a registered replica, oldest first; at most `maxGroups`. */
+  readonly #absentPairs = new Map<string, GroupRoute>();
 
   constructor(limits: RegistrationLimits) {
     this.#limits = limits;
@@ -108,6 +115,9 @@ export class RouteTable {
           `the NameServer already has ${this.#groups.size} broker groups, which is its maxGroups`,
         );
       this.#groups.set(key, group);
+      // A master without a slave starts a new history.
+      if (registration.pairRole) group.term = this.#absentPairs.get(key)?.term ?? 0;
+      this.#absentPairs.delete(key);
     }
     const { topicsVersion, nodeId } = registration;
     group.replicas.set(nodeId, {
@@ -119,6 +129,7 @@ export class RouteTable {
       seenMs: nowMs,
     });
     takeLeader(group, registration);
+    if (registration.term === group.term) group.isPair = Boolean(registration.pairRole);
     takeTopics(group);
     return { topicsVersion, refused: '', maxTopics, omittedTopics };
   }
@@ -150,6 +161,11 @@ export class RouteTable {
   /** All groups, in order of their names. */
   cluster(nowMs: number): GroupRoute[] {
     return this.#sorted().map((group) => routeOf(group, null, nowMs));
+  }
+
+  /** The master-slave pairs that have no registered replica, with their last term. */
+  absentPairs(): GroupRoute[] {
+    return [...this.#absentPairs.values()];
   }
 
   /** The distinct topic names of one cluster, or of all clusters if `cluster` is null. */
@@ -189,13 +205,17 @@ export class RouteTable {
         group.replicas.delete(nodeId);
         removed++;
       }
-      if (group.replicas.size === 0) this.#groups.delete(key);
+      if (group.replicas.size > 0) continue;
+      this.#groups.delete(key);
+      if (group.isPair) this.#absentPairs.set(key, routeOf(group, null, 0));
+      if (this.#absentPairs.size > this.#limits.maxGroups)
+        this.#absentPairs.delete(this.#absentPairs.keys().next().value!);
     }
     return removed;
   }
 }
 
-function newGroup({ cluster, group }: BrokerRegistration): GroupRecord {
+function newGroup({ cluster, group, pairRole }: BrokerRegistration): GroupRecord {
   return {
     cluster,
     group,
@@ -203,6 +223,8 @@ function newGroup({ cluster, group }: BrokerRegistration): GroupRecord {
     leaderId: -1,
     topicsVersion: -1,
     topics: new Map(),
+    topicsNodeId: -1,
+    isPair: !!pairRole,
     omittedTopics: 0,
     replicas: new Map(),
     isWiped: false,
@@ -256,16 +278,25 @@ function takeLeader(group: GroupRecord, { term, leaderId }: BrokerRegistration):
   }
 }
 
-/** Adopts the current leader's topic list, which may have arrived before it was elected. */
+/**
+ * Adopts the current leader's topic list, which may have arrived before it was elected. While the
+ * master of a pair is down, its slave's list serves the consumers.
+ */
 function takeTopics(group: GroupRecord): void {
-  const leader = group.replicas.get(group.leaderId);
+  const leader =
+    group.replicas.get(group.leaderId) ??
+    [...group.replicas.values()].find(({ registration }) => registration.pairRole === 'slave');
   if (leader === undefined || leader.registration.term !== group.term) return;
+  const { nodeId, pairRole } = leader.registration;
+  // A promoted slave may lack the last changes of its old master.
+  if (pairRole === 'master' && nodeId !== group.topicsNodeId) group.topicsVersion = -1;
   if (leader.topicsVersion < group.topicsVersion) return;
   // The same list can yield more routes after `maxTopics` was raised.
   if (leader.topicsVersion === group.topicsVersion && leader.omittedTopics >= group.omittedTopics)
     return;
   group.omittedTopics = leader.omittedTopics;
   group.topicsVersion = leader.topicsVersion;
+  group.topicsNodeId = nodeId;
   group.topics = new Map(leader.topics.map((topic) => [topic.name, topic]));
 }
 
@@ -280,6 +311,7 @@ function routeOf(group: GroupRecord, topic: RouteTopic | null, nowMs: number): G
       metricsAddress: registration.metricsAddress,
       raftAddress: registration.raftAddress,
       ageMs: Math.max(0, Math.round(nowMs - seenMs)),
+      ...(registration.pairRole ? { pairRole: registration.pairRole } : {}),
     }))
     .sort(
       (a, b) =>

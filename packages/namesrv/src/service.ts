@@ -59,9 +59,10 @@ export function namesrvHandlers(parts: ServiceParts): ProtoHandlers {
       },
     },
     GetCluster: {
-      unary(): { groups: GroupRoute[] } {
+      unary({ withAbsentPairs }: { readonly withAbsentPairs: boolean }): { groups: GroupRoute[] } {
         probe.clusterQueries++;
-        return { groups: table.cluster(clock.monotonicMs()) };
+        const absent = withAbsentPairs ? table.absentPairs() : [];
+        return { groups: [...table.cluster(clock.monotonicMs()), ...absent] };
       },
     },
   };

@@ -278,6 +278,7 @@ export { NameserverClient } from './nameserver/nameserver-client.js';
 export {
   BROKER_NAME_PATTERN,
   DEFAULT_MAX_TOPICS,
+  followerBrokerId,
   NAMESRV_SERVICE,
   type BrokerRegistration,
   type GroupRoute,

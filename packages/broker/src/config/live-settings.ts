@@ -24,6 +24,8 @@ export const LIVE_SETTINGS: readonly Name[] = [
   'waitingMessagesBytes',
   'diskWarnPercent',
   'diskRefusePercent',
+  'slaveReadEnable',
+  'slaveReadLagBytes',
   'autoCreateTopic',
   'autoCreateTopicQueues',
   'autoCreateGroup',

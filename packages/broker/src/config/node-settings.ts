@@ -48,6 +48,14 @@ export const nodeSettings = {
     max: 31,
     doc: 'Number of this replica in its group, as listed in peers.',
   }),
+  brokerId: count({
+    default: 0,
+    min: 0,
+    max: 31,
+    doc:
+      'In a master-slave pair: 0 for the master, above 0 for the slave. It is the node ID of a new data directory, ' +
+      'in place of nodeId.',
+  }),
   peers: list({
     default: [],
     scope: 'cluster',
@@ -144,6 +152,18 @@ export const nodeSettings = {
     of: ['PULL', 'POP'],
     scope: 'cluster',
     doc: 'Consume mode of remoting push consumers with clientRebalance=false: PULL assigns each queue to one consumer; POP shares all queues, like gRPC consumers. "mqadmin setConsumeMode" overrides it per group and topic.',
+  }),
+  slaveReadEnable: flag({
+    default: false,
+    scope: 'cluster',
+    doc: 'Send a remoting consumer that is far behind to a follower or slave, which reads the messages from its own disk.',
+  }),
+  slaveReadLagBytes: bytes({
+    default: 1024 ** 3,
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    scope: 'cluster',
+    doc: 'With slaveReadEnable, a consumer is far behind if its next message is more than this before the end of the log.',
   }),
   raftPort: count({
     default: 10_912,

@@ -7,7 +7,12 @@
  */
 
 import { commitLogSettings } from '@raftmq/broker-store';
-import { checkRaftCoreConfig, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
+import {
+  checkRaftCoreConfig,
+  isPairRole,
+  raftCoreSettings,
+  raftDriverSettings,
+} from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
 import {
   accessControlSettings,
@@ -50,6 +55,7 @@ export type BrokerSettings = SettingsOf<typeof brokerSettings>;
  */
 export function checkBrokerSettings(settings: BrokerSettings): void {
   checkNodeSettings(settings);
+  checkPairSettings(settings);
   if (settings.clientScanIntervalMs > settings.clientExpiryMs) {
     throw new MqError(
       'CONFIG_INVALID',
@@ -59,4 +65,16 @@ export function checkBrokerSettings(settings: BrokerSettings): void {
   parseDelayLevels(settings.messageDelayLevel);
   checkRaftCoreConfig(settings);
   checkBrokerAccess(settings);
+}
+
+function checkPairSettings({ brokerRole, brokerId, peers, namesrvAddr }: BrokerSettings): void {
+  const invalid = (why: string): MqError =>
+    new MqError('CONFIG_INVALID', `setting "brokerRole" is ${brokerRole}, ${why}`);
+  if (brokerRole === 'SLAVE' && brokerId === 0) throw invalid('so "brokerId" must be above 0');
+  if (brokerRole !== 'SLAVE' && brokerId > 0)
+    throw invalid(`and "brokerId" is ${brokerId}: only a SLAVE has a brokerId above 0`);
+  if (brokerRole === 'SLAVE' && namesrvAddr.length === 0)
+    throw invalid('and a slave finds its master through a NameServer: set "namesrvAddr"');
+  if (isPairRole(brokerRole) && peers.length > 0)
+    throw invalid('which is for a master-slave pair: remove "peers", or use SYNC_DOUBLE_WRITE');
 }

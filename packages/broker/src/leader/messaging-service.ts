@@ -68,6 +68,7 @@ import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
 import { ClientManagedOffsets } from './offsets/client-managed-offsets.js';
 import { PullCursors } from './offsets/pull-cursors.js';
+import { ReplicaReads } from './offsets/replica-reads.js';
 
 /** The dependencies of the messaging service. */
 export interface MessagingServiceOptions {
@@ -114,6 +115,8 @@ export class MessagingService implements Messaging, StateListener {
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
   readonly keptOffsets: ClientManagedOffsets;
+  /** The only service that also runs on followers. */
+  readonly replicaReads: ReplicaReads;
   readonly shares: QueueShares;
   readonly failedCopies: FailedCopies;
   /** Lists and resends dead letters for operators. */
@@ -222,6 +225,7 @@ export class MessagingService implements Messaging, StateListener {
       deduplicator: new SendDeduplicator(stored),
       timers: this.timers,
       transactions: this.transactions,
+      replication: options.proposer,
       secret,
     });
     const { timers } = this;
@@ -290,6 +294,20 @@ export class MessagingService implements Messaging, StateListener {
       shares,
       groupOffsets,
       consumers: this.consumers,
+    });
+    this.replicaReads = new ReplicaReads({
+      ...shared,
+      consumeQueues,
+      groupOffsets,
+      puller: new Puller({
+        ...shared,
+        consumeQueues,
+        polls,
+        // The leader counts the messages.
+        probe: createMessagingProbe(),
+        refusal: () => null,
+        allowsUnknownGroups: true,
+      }),
     });
     this.receipts = new ReceiptCalls({ ...shared, secret, deadLetters });
     state.setListener(this);

@@ -17,7 +17,8 @@ import {
   type Logger,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
-import { GroupClock, type RoleStatus } from '@raftmq/raft';
+import { markSuperseded } from '@raftmq/broker-store';
+import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
@@ -35,6 +36,9 @@ import { RetentionLoop } from './operations/retention-loop.js';
 import { findWaiting } from './operations/waiting-messages.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
+import { nodeIdOf } from './first-members.js';
+import { PairChanges } from '../api/admin/pair-changes.js';
+import { PairSupervisor } from './pair-supervisor.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
@@ -54,10 +58,10 @@ export interface BrokerOptions {
   /** The metrics port was not set explicitly, so the next free port may be used. */
   readonly anyMetricsPort?: boolean;
   /**
-   * Called once when the replica has received a snapshot. Stop this broker and start a new one with
-   * the same settings to install it; until then the replica stays behind.
+   * Called when the replica has received a snapshot, or must become the slave of a new master. Stop
+   * this broker and start a new one with the same settings; until then the replica stays behind.
    */
-  readonly onInstalled?: () => void;
+  readonly onRestart?: () => void;
   /**
    * Called once when the replica was removed from its group, or replaced. It has begun to stop by
    * then.
@@ -96,12 +100,14 @@ export class Broker {
   readonly #startedAtMs: number;
   #serves = false;
   #draining = false;
+  #isRejoining = false;
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
   #messaging!: MessagingService;
   #servers!: Servers;
   #services!: Apis;
+  #pair!: PairSupervisor;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
 
@@ -154,7 +160,8 @@ export class Broker {
    *   …; what was opened is closed again then
    */
   static async start(options: BrokerOptions): Promise<Broker> {
-    const broker = new Broker(options);
+    const nodeId = await nodeIdOf(options.settings);
+    const broker = new Broker({ ...options, settings: { ...options.settings, nodeId } });
     try {
       await broker.#start();
     } catch (error) {
@@ -248,7 +255,8 @@ export class Broker {
         this.stop().catch(this.#options.onFatal);
         this.#options.onDismissed?.();
       },
-      installed: this.#options.onInstalled ?? ((): void => undefined),
+      installed: this.#options.onRestart ?? ((): void => undefined),
+      superseded: () => this.#rejoin(settings.nodeId),
     });
     const { audit } = this.#authorizer;
     audit.keepChangesIn(`${settings.dataDir}/audit`);
@@ -312,7 +320,26 @@ export class Broker {
       logger: this.#logger,
       lifecycle: this.#lifecycle,
     });
+    const pair = {
+      settings,
+      addresses: this.#addresses,
+      channel: services.channel,
+      clock: this.#clock,
+      logger: this.#logger,
+    };
+    const offsets = this.#messaging.keptOffsets;
+    const pairChanges = new PairChanges({ ...this.#replica, ...pair, offsets });
+    this.#pair = new PairSupervisor({
+      ...pair,
+      replica: this.#replica,
+      changes: pairChanges,
+      messaging: this.#messaging,
+      nameservers: services.nameservers,
+      rejoin: (nodeId) => this.#rejoin(nodeId),
+    });
     this.#servers = new Servers({
+      pairChanges,
+      pairObstacle: () => this.#pair.obstacle,
       users,
       settings,
       live: this.#live,
@@ -365,6 +392,8 @@ export class Broker {
   #startLoops(): void {
     const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
     checkpoints.start();
+    this.#pair.start();
+    this.#lifecycle.opened('master-slave pair', () => this.#pair.close());
     if (this.#settings.accessControl !== 'off') this.#freshness.start();
     this.#lifecycle.opened('access control', () => {
       this.#freshness.close();
@@ -390,12 +419,29 @@ export class Broker {
     this.#lifecycle.opened('retention', () => retention.close());
   }
 
-  /** Clients are not sent to a replica that is still to join. */
+  /** Has the next start set the data aside and join as a slave (R35). */
+  #rejoin(nodeId: number): void {
+    if (this.#isRejoining || this.#draining) return;
+    this.#isRejoining = true;
+    this.#logger.warn({}, 'another replica is the master; rejoining as its slave with empty data');
+    const { onRestart, onFatal } = this.#options;
+    markSuperseded(nodeDisk, this.#settings.dataDir, nodeId).then(onRestart, onFatal);
+  }
+
+  /** Clients are not sent to a replica that is still to join, or to a master that may not lead. */
   #registerOnce(): void {
-    if (!this.#serves || this.#draining || this.#registration !== null) return;
-    const { nodeId, join } = this.#settings;
-    if (!this.#addresses.voters.includes(nodeId)) return;
-    if (join && this.#replica.driver.status().recovery === 'lost-disk') return;
+    if (!this.#serves || this.#draining) return;
+    const { nodeId, join, brokerRole } = this.#settings;
+    const { voters, pairRole } = this.#addresses;
+    const isPaired = isPairRole(brokerRole) || pairRole !== '';
+    const isMaster = isPaired && voters.length === 1 && voters[0] === nodeId;
+    if (isMaster && this.#replica.driver.role.role !== 'leader') {
+      this.#registration?.close();
+      this.#registration = null;
+      return;
+    }
+    if (this.#registration !== null || !this.#addresses.serves(nodeId)) return;
+    if ((join || isPaired) && this.#replica.driver.status().recovery === 'lost-disk') return;
     const lists = new TopicLists(this.#replica.state);
     const registration = new RegistrationClient({
       addresses: this.#settings.namesrvAddr,

@@ -1,20 +1,24 @@
-import { errorText, MqError, type Logger } from '@raftmq/base';
+import { errorText, MqError, nodeDisk, type Logger } from '@raftmq/base';
+import { storedNodeId } from '@raftmq/broker-store';
 import { NameserverClient } from '@raftmq/protocol';
 import { type TlsDialer } from '@raftmq/rpc';
 import {
   forceMembership,
   forceSingleMember,
+  isPairRole,
   namedMembers,
+  slaveOf,
   type LogStorage,
   type PeerRegistry,
 } from '@raftmq/raft';
-import { configuredPeers, memberAddress, type NodeSettings } from '../config/node-settings.js';
+import { configuredPeers, memberAddress } from '../config/node-settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 
 const NAMESERVER_TIMEOUT_MS = 500;
 
 /** The inputs that determine the membership before Raft starts. */
 interface Start {
-  readonly settings: NodeSettings;
+  readonly settings: BrokerSettings;
   readonly log: LogStorage;
   readonly logger: Logger;
 }
@@ -39,6 +43,7 @@ export async function joinsGroup(
   tls: TlsDialer | null,
 ): Promise<boolean> {
   const { join, peers, namesrvAddr: addresses, cluster, brokerGroup: group, nodeId } = settings;
+  if (settings.brokerRole === 'SLAVE') return true;
   if (join || peers.length > 1 || addresses.length === 0) return join;
   const nameservers = new NameserverClient({ addresses, tls, timeoutMs: NAMESERVER_TIMEOUT_MS });
   const groups = await nameservers.cluster().catch((error: unknown) => {
@@ -74,7 +79,12 @@ export function namedPeers({ settings, log, logger }: Start): readonly number[] 
       'with "forgetPeers" this replica continues alone: leave "peers" empty, or remove "forgetPeers"',
     );
   const replicas = members.map(({ id, address }) => `${id}@${address}`);
-  if (!settings.join && members.length > 1 && replicas.join() !== configured.join())
+  if (
+    !settings.join &&
+    !isPairRole(settings.brokerRole) &&
+    members.length > 1 &&
+    replicas.join() !== configured.join()
+  )
     logger.warn(
       { replicas },
       'membership in the log differs from peers and takes precedence; set join to true',
@@ -98,4 +108,24 @@ export async function continueAlone(
     { lost },
     'replica continues alone, and entries that only the others had are lost; restart it without forgetPeers, then add replicas',
   );
+}
+
+/**
+ * The node ID of a replica. In a master-slave pair, a data directory keeps the ID that it got from
+ * `brokerId`, so you can exchange the two configurations after a promotion.
+ */
+export async function nodeIdOf(settings: BrokerSettings): Promise<number> {
+  const { brokerRole, brokerId, nodeId, dataDir } = settings;
+  if (!isPairRole(brokerRole)) return nodeId;
+  // Opening the data directory reports why it cannot be read.
+  const stored = await storedNodeId(nodeDisk, dataDir).catch(() => null);
+  return stored ?? (brokerId === 0 ? nodeId : brokerId);
+}
+
+/** Whether a replica that could lead alone must first let `PairSupervisor` check that it may. */
+export function startsHeld({ settings, log }: Start, peerRegistry: PeerRegistry): boolean {
+  if (!peerRegistry.participates || settings.forgetPeers) return false;
+  const slave = slaveOf(log.membership?.members);
+  if (slave === null) return settings.brokerRole === 'SLAVE' && peerRegistry.isAlone;
+  return slave.id !== settings.nodeId;
 }

@@ -51,6 +51,7 @@ export function openUsers(parts: UsersParts): Users {
     peers: parts.api.peers,
     role: () => messaging.role,
     appliedIndex: () => replica.state.appliedIndex,
+    isWithoutMaster: () => replica.driver.status().isWithoutMaster,
     clock: parts.clock,
   });
   parts.lifecycle.opened('users', () => sync.stop());

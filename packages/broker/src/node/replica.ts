@@ -26,6 +26,7 @@ import {
   readRestoredBackupId,
   readIdentity,
   SavedStateSource,
+  setAsideSuperseded,
   type Identity,
   type ConsumeQueueStore,
 } from '@raftmq/broker-store';
@@ -49,7 +50,13 @@ import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { collectTerms } from '../state/index-terms.js';
-import { continueAlone, joinsGroup, leaveBackedUpGroup, namedPeers } from './first-members.js';
+import {
+  continueAlone,
+  joinsGroup,
+  leaveBackedUpGroup,
+  namedPeers,
+  startsHeld,
+} from './first-members.js';
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
@@ -67,6 +74,8 @@ export interface ReplicaOptions {
   readonly changed: () => void;
   /** A snapshot has arrived: close everything and reopen the data directory (R14). */
   readonly installed: () => void;
+  /** This replica's slave was promoted: discard the data and join again (R35). */
+  readonly superseded: () => void;
   /** This replica was removed from its group, or replaced. */
   readonly dismissed: (reason: string) => void;
 }
@@ -83,6 +92,8 @@ export interface Replica {
   readonly stateSource: SavedStateSource;
   readonly transport: TcpTransport;
   readonly driver: RaftDriver;
+  /** Whether the driver waits for `hold(false)` before it leads. */
+  readonly startsHeld: boolean;
 }
 
 /**
@@ -96,6 +107,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
+  const rejoins = await setAsideSuperseded(nodeDisk, dataDir, settings.diskRefusePercent, logger);
   const expected = { cluster, group, nodeId };
   const known = await readIdentity(nodeDisk, dataDir, expected);
   const mustExist = known !== null;
@@ -139,7 +151,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const peerRegistry = await openPeerRegistry(options, {
     mustExist,
     named: namedPeers(start),
-    joins: !mustExist && backup === '' && (await joinsGroup(start, options.tls.outgoing)),
+    joins:
+      !mustExist && backup === '' && (rejoins || (await joinsGroup(start, options.tls.outgoing))),
     incarnation: () => identity.incarnation,
   });
   await continueAlone(start, peerRegistry, (await hardState.load()).term);
@@ -207,7 +220,10 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
   const elections = await ElectionFile.open({ disk: nodeDisk, directory: dataDir, logger });
   lifecycle.opened('election history', () => elections.close());
+  const isHeld = startsHeld(start, peerRegistry);
   const driver = new RaftDriver({
+    isHeld,
+    onSuperseded: options.superseded,
     leaderChangeStore: elections,
     id: nodeId,
     voters: peerRegistry.founders === null ? [] : [nodeId, ...peerRegistry.founders],
@@ -240,6 +256,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     stateSource,
     transport,
     driver,
+    startsHeld: isHeld,
   };
 }
 

@@ -7,14 +7,22 @@ import {
   runYielding,
   type Lifecycle,
   MqError,
+  nodeDisk,
   ObservabilityServer,
   type Clock,
   type Logger,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
-import { type GroupClock } from '@raftmq/raft';
-import { Health, newWrongPortResponder, protoMethods, type NodeTls } from '@raftmq/rpc';
+import { supersededDirectory } from '@raftmq/broker-store';
+import { isPairRole, type GroupClock } from '@raftmq/raft';
+import {
+  Health,
+  newWrongPortResponder,
+  protoMethods,
+  type NodeTls,
+  type peerProto,
+} from '@raftmq/rpc';
 import { adminApi } from '../api/admin/admin-method.js';
 import { onlyAtAdminPort } from '../api/admin/admin-port.js';
 import { adminMethods } from '../api/admin/admin-service.js';
@@ -25,6 +33,7 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
+import { pairMethods, type PairChanges } from '../api/admin/pair-changes.js';
 import { ReplicaChanges } from '../api/admin/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
 import { messagingApi } from '../api/grpc/permissions.js';
@@ -79,6 +88,9 @@ interface ServedParts {
   readonly services: Apis;
   readonly metadataSync: MetadataSync;
   readonly users: Users;
+  readonly pairChanges: PairChanges;
+  /** See `PairSupervisor.obstacle`. */
+  readonly pairObstacle: () => string | null;
   readonly disk: DiskWatermark;
   readonly memory: MemoryWatermark;
   readonly anyMetricsPort: boolean;
@@ -143,7 +155,8 @@ export class Servers {
       messagingServiceMethods(services),
     );
     apis.open(adminApi, adminMethods(services, admin));
-    const { messaging, replica, metadataSync, users } = this.#parts;
+    const { messaging, replica, metadataSync, users, pairChanges } = this.#parts;
+    apis.open(adminApi, pairMethods(services, pairChanges));
     apis.open(
       adminApi,
       browseMethods(services, {
@@ -157,6 +170,11 @@ export class Servers {
         ...peerHandlers(services),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
+        AttachSlave: {
+          unary: async (request: peerProto.AttachSlaveRequest) => ({
+            refused: await pairChanges.attach(request),
+          }),
+        },
       }),
       ...syncMetadataMethods(services, metadataSync.exchange, users),
     ]);
@@ -212,6 +230,7 @@ export class Servers {
     return openRemotingApi({
       ...api,
       admin,
+      raftStatus: () => this.#parts.replica.driver.status(),
       live: this.#parts.live,
       startedAtMs: this.#parts.startedAtMs,
       settings: this.#parts.settings,
@@ -240,7 +259,9 @@ export class Servers {
     return new Readiness({
       role: () => this.#parts.messaging.role,
       recovery: () => driver.status().recovery,
-      isVoter: () => this.#parts.addresses.voters.includes(this.#parts.settings.nodeId),
+      isVoter: () => this.#parts.addresses.serves(this.#parts.settings.nodeId),
+      isPaired: () => isPairRole(this.#parts.settings.brokerRole),
+      pairObstacle: this.#parts.pairObstacle,
       missing: () => {
         const { peersConnected } = driver.status();
         const ids = this.#parts.addresses.voters;
@@ -324,7 +345,6 @@ export class Servers {
         transport: this.#parts.replica.transport,
         removed: () => this.#parts.replica.log.membership?.removed ?? [],
         addresses: this.#parts.addresses,
-        grpcPort: () => this.#server.port,
         peers: this.#parts.services.peers,
         channel: this.#parts.services.channel,
         clock: this.#parts.groupClock,
@@ -393,6 +413,8 @@ export class Servers {
         setImmediate(),
       ),
       unready: this.readiness.reasons(),
+      pairObstacle: this.#parts.pairObstacle(),
+      supersededDirectory: await supersededDirectory(nodeDisk, live.current.dataDir),
       raft: metrics.raftStatus(),
       monotonicMs: groupClock.monotonicMs(),
       settings: live.current,

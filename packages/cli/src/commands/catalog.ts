@@ -360,6 +360,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./raft.js')).raftTransferCommand,
     },
     {
+      name: 'raft promote',
+      summary: 'Make the slave of a master-slave pair its master',
+      example: 'raftmq raft promote broker-a',
+      load: async () => (await import('./raft.js')).raftPromoteCommand,
+    },
+    {
       name: 'raft add',
       summary: 'Add one or two replicas to a running broker group',
       example: 'raftmq raft add broker-a 3@10.0.0.4:10912@10.0.0.4:8081',

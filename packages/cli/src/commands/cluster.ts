@@ -1,5 +1,5 @@
 import { formatDuration } from '@raftmq/base';
-import { type NodeFacts } from '@raftmq/client';
+import { type NodeFacts, type ReplicaInfo } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
@@ -24,6 +24,7 @@ export const clusterListCommand: Command = {
           grpc: replica.grpcAddress,
           remoting: replica.remotingAddress,
           metrics: replica.metricsAddress,
+          ...(replica.pairRole ? { pairRole: replica.pairRole } : {}),
         })),
       }));
       output.data(JSON.stringify({ groups: shown }));
@@ -36,11 +37,7 @@ export const clusterListCommand: Command = {
           group.cluster,
           group.name,
           replica.nodeId,
-          group.isDown === true
-            ? 'down'
-            : replica.nodeId === group.leaderId
-              ? 'leader'
-              : 'follower',
+          group.isDown === true ? 'down' : roleOf(replica, replica.nodeId === group.leaderId),
           replica.grpcAddress,
           replica.remotingAddress,
           replica.metricsAddress,
@@ -51,6 +48,11 @@ export const clusterListCommand: Command = {
     return 0;
   },
 };
+
+function roleOf({ pairRole }: ReplicaInfo, isLeader: boolean): string {
+  if (pairRole === 'master') return isLeader ? 'master' : 'master (down)';
+  return pairRole === 'slave' ? 'slave' : isLeader ? 'leader' : 'follower';
+}
 
 /** `raftmq cluster nodes`. */
 export const clusterNodesCommand: Command = {

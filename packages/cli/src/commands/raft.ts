@@ -1,5 +1,5 @@
 import { formatDuration } from '@raftmq/base';
-import { type RaftReplicaStatus } from '@raftmq/client';
+import { type Promotion, type RaftReplicaStatus } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { timeText } from '../message-text.js';
@@ -20,7 +20,7 @@ export const raftStatusCommand: Command = {
         group.group,
         group.term,
         replica.id,
-        roleOf(replica),
+        roleOf(replica, group.pairMode),
         ...[replica.lastIndex, replica.commitIndex, replica.appliedIndex].map((index) =>
           replica.up ? index : '-',
         ),
@@ -33,9 +33,14 @@ export const raftStatusCommand: Command = {
   },
 };
 
-function roleOf({ role, up, learner, recovery, installedBytes }: RaftReplicaStatus): string {
+function roleOf(replica: RaftReplicaStatus, pairMode = ''): string {
+  const { up, learner, pairRole, recovery, installedBytes } = replica;
+  const role = pairRole ?? replica.role;
+  if (!up && pairRole !== undefined) return `down (${pairRole})`;
   if (!up) return learner ? 'down (learner)' : 'down';
   const notes = learner ? ['learner'] : [];
+  if (pairRole === 'master') notes.push(replica.role === 'leader' ? pairMode : 'not serving');
+  if (replica.superseded) notes.push('old master, not yet rejoined');
   // The replicas of a new broker group report the same state while they wait for each other.
   const kind = recovery === 'lost-disk' ? 'new, or lost its disk' : recovery;
   if (kind !== undefined && !learner) notes.push(`recovering: ${kind}`);
@@ -99,3 +104,50 @@ export const raftTransferCommand: Command = {
     return 0;
   },
 };
+
+/** `raftmq raft promote`. */
+export const raftPromoteCommand: Command = {
+  positionals: ['BROKER_GROUP'],
+  options: {
+    'dry-run': { doc: 'only check the slave, and report what could be lost' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'Refused while the master is alive. When the old master starts again, it sets its data aside and becomes the slave.',
+  ],
+  run: async ({ positionals: [group = ''], options, output }) => {
+    const dryRun = options.flag('dry-run');
+    const promotion = await withAdmin(options, async ({ replicas }) => {
+      const plan = await replicas.promote({ brokerGroup: group, dryRun: true });
+      if (!options.flag('json')) for (const line of lossLines(plan)) output.data(line);
+      return dryRun ? plan : replicas.promote({ brokerGroup: group });
+    });
+    const { nodeId, synchronous } = promotion;
+    printChange(
+      { options, output },
+      `replica ${nodeId} ${dryRun ? 'can be promoted to' : 'is now'} the master of ${group}`,
+      { group, promoted: !dryRun, ...promotion },
+    );
+    if (synchronous && !dryRun)
+      output.note(
+        'Sends are stored, but get SLAVE_NOT_AVAILABLE until the old master or a new machine has joined as the slave.',
+      );
+    return 0;
+  },
+};
+
+function lossLines(plan: Promotion): readonly string[] {
+  const { nodeId, oldMasterId, lastIndex, lastStoredAtMs, synchronous, logUnverified } = plan;
+  let messages = 'The master was asynchronous: this can include messages that got SEND_OK.';
+  if (synchronous && logUnverified)
+    messages =
+      'The slave lost power before its last flush: this can include messages that got SEND_OK.';
+  else if (synchronous)
+    messages = 'The master was synchronous: this includes no message that got SEND_OK.';
+  return [
+    `Slave ${nodeId} has the log through entry ${lastIndex}, stored at ${timeText(lastStoredAtMs)}.`,
+    `Whatever master ${oldMasterId} stored after that is lost: messages, consumer offsets and configuration changes.`,
+    messages,
+  ];
+}

@@ -2,6 +2,7 @@ import { finding, type FindingCode, type HealthFinding } from '@raftmq/protocol'
 import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
 import { nodesOf, type NodeInfo } from './nodes.js';
+import { pairRoleOf } from './replica-view.js';
 
 /** A problem found by a health check. */
 export interface Finding extends HealthFinding {
@@ -92,7 +93,23 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
   const { brokerGroup } = replicas[0]!;
   const whole = { brokerGroup, nodeIds: [] };
   // A leader that is unreachable only from this client still has followers that name it.
-  if (!replicas.some(({ status }) => status !== null && status.leaderId >= 0)) {
+  const isLed = replicas.some(({ status }) => status !== null && status.leaderId >= 0);
+  const hasSlave = replicas.some(
+    ({ nodeId, status }) =>
+      pairRoleOf(status, nodeId).pairRole === 'slave' && status?.recovery !== 'lost-disk',
+  );
+  if (!isLed && hasSlave) {
+    yield {
+      ...whole,
+      ...finding(
+        'master-down',
+        { brokerGroup },
+        'the master is down; its slave serves remoting consumers, and accepts no messages',
+        `start the master, or run "raftmq raft promote ${brokerGroup}"`,
+        true,
+      ),
+    };
+  } else if (!isLed) {
     const down = replicas.filter(({ status }) => status === null);
     const responding = replicas.length - down.length;
     const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;

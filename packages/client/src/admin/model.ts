@@ -11,6 +11,8 @@ export interface ReplicaInfo {
   readonly remotingAddress: string;
   /** The address of the metrics endpoint; empty if unknown. */
   readonly metricsAddress: string;
+  /** `master` or `slave` in a master-slave pair; otherwise empty or absent. */
+  readonly pairRole?: string;
 }
 
 /** A broker group, as the NameServer or one of its replicas describes it. */
@@ -168,6 +170,10 @@ export interface RaftReplicaStatus {
   readonly recovery?: string;
   /** Set while the replica is being added: it receives the log, but does not vote yet. */
   readonly learner?: true;
+  /** Set in a master-slave pair. */
+  readonly pairRole?: 'master' | 'slave';
+  /** Set for an old master that has not yet rejoined as the slave; its indexes are obsolete. */
+  readonly superseded?: true;
   /** Set while the replica installs a snapshot: the bytes received so far. */
   readonly installedBytes?: number;
 }
@@ -180,6 +186,8 @@ export interface RaftGroupStatus {
   readonly term: number;
   /** The node ID of the leader, or -1 if no leader is known. */
   readonly leader: number;
+  /** Set for a master-slave pair: whether the master waits for its slave. */
+  readonly pairMode?: 'sync' | 'async';
   /** The replicas, ordered by node ID. */
   readonly replicas: readonly RaftReplicaStatus[];
 }

@@ -16,6 +16,7 @@ export function brokerGroupOf(
     grpcAddress,
     remotingAddress: '',
     metricsAddress: '',
+    ...pairRoleOf(status, nodeId),
   }));
   const own = {
     nodeId: status.nodeId,
@@ -30,6 +31,16 @@ export function brokerGroupOf(
     leaderId: status.leaderId,
     replicas: replicas.length === 0 ? [own] : replicas,
   };
+}
+
+/** The role of a replica in a master-slave pair according to a status; nothing in other groups. */
+export function pairRoleOf(
+  status: adminProto.RaftStatusResponse | null | undefined,
+  nodeId: number,
+): Pick<RaftReplicaStatus, 'pairRole'> {
+  if (!status?.pairMode) return {};
+  if (nodeId === status.slaveId) return { pairRole: 'slave' };
+  return status.voters.includes(nodeId) ? { pairRole: 'master' } : {};
 }
 
 /** A broker group of which no replica is registered. */
@@ -55,11 +66,16 @@ export function leaderFirst(group: BrokerGroupInfo): readonly string[] {
     .filter((address) => address !== '');
 }
 
-/** The status with the highest commit index. A lagging replica may report an old membership. */
+/**
+ * The status with the highest commit index. A lagging replica may report an old membership. In a
+ * pair the term decides first, because an old master may have committed more than its successor.
+ */
 export function mostUpToDate(
   responses: ReadonlyMap<number, adminProto.RaftStatusResponse>,
 ): adminProto.RaftStatusResponse | undefined {
-  return [...responses.values()].sort((a, b) => b.commitIndex - a.commitIndex)[0];
+  return [...responses.values()].sort(
+    (a, b) => (a.pairMode && b.pairMode ? b.term - a.term : 0) || b.commitIndex - a.commitIndex,
+  )[0];
 }
 
 /** Merges the statuses. The highest term wins: a partitioned replica may report an old leader. */
@@ -80,13 +96,21 @@ export function summarize(
   const isLearner = (id: number): boolean =>
     best !== undefined &&
     !best.voters.includes(id) &&
+    pairRoleOf(best, id).pairRole === undefined &&
     best.replicas.some(({ nodeId }) => nodeId === id);
+  const isSuperseded = (id: number): boolean =>
+    pairRoleOf(best, id).pairRole === 'slave' &&
+    pairRoleOf(responses.get(id), id).pairRole === 'master' &&
+    responses.get(id)?.recovery !== 'lost-disk';
   return {
     group: group.name,
     term,
     leader: leaderId,
+    ...(best?.pairMode ? { pairMode: best.pairMode as 'sync' | 'async' } : {}),
     replicas: ids.map((id) => ({
       ...replicaStatus(id, responses.get(id)),
+      ...pairRoleOf(best, id),
+      ...(isSuperseded(id) ? { superseded: true as const } : {}),
       ...(isLearner(id) ? { learner: true as const } : {}),
     })),
   };

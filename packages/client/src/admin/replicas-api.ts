@@ -64,6 +64,30 @@ const READ_LOG_TIMEOUT_MS = 30_000;
 /** The longest call that a server allows. */
 const READ_SNAPSHOT_TIMEOUT_MS = 300_000;
 
+/** Options of {@link ReplicasApi.promote}. */
+export interface PromoteOptions {
+  /** The broker group, which must be a master-slave pair. */
+  readonly brokerGroup: string;
+  /** Only checks that the slave can be promoted, and reports what could be lost. Default: false. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** What a promotion does. Everything that only the old master has after `lastIndex` is lost. */
+export interface Promotion {
+  /** The node ID of the promoted slave. */
+  readonly nodeId: number;
+  /** The node ID of the old master. */
+  readonly oldMasterId: number;
+  /** Whether the master acknowledged a send only after the slave had stored it. */
+  readonly synchronous: boolean;
+  /** The index of the last log entry that the slave received. */
+  readonly lastIndex: number;
+  /** The store time of that entry, in Unix milliseconds. */
+  readonly lastStoredAtMs: number;
+  /** Whether a power loss may have cut off the end of the slave's log. */
+  readonly logUnverified: boolean;
+}
+
 /** Manages the replicas of broker groups. Available as `AdminClient.replicas`. */
 export class ReplicasApi {
   readonly #calls: AdminCalls;
@@ -81,6 +105,34 @@ export class ReplicasApi {
    */
   add(options: ReplicaChangeOptions): Promise<readonly number[]> {
     return this.#change('add', options);
+  }
+
+  /**
+   * Makes the slave of a master-slave pair its master. The old master can then rejoin only as the
+   * slave.
+   * @throws MqError `PRECONDITION_FAILED` if the master is alive, or no complete slave responds;
+   * `BAD_REQUEST` if the broker group is unknown
+   */
+  async promote({ brokerGroup, dryRun = false }: PromoteOptions): Promise<Promotion> {
+    const { replicas, leaderId } = await this.#calls.brokerGroup(brokerGroup);
+    const slave = replicas.find(({ pairRole }) => pairRole === 'slave');
+    if (slave === undefined) {
+      const isPair = replicas.some(({ pairRole }) => pairRole === 'master');
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        isPair && leaderId >= 0
+          ? `the master of ${brokerGroup} is alive, and its slave is down: see "raftmq raft status"`
+          : `${brokerGroup} has no running slave with a complete log. A group of three or five elects its leader by itself: see "raftmq raft status"`,
+      );
+    }
+    const { result, ...promotion } = await this.#calls.unary(
+      [slave.grpcAddress],
+      'PromoteSlave',
+      { brokerGroup, dryRun },
+      CHANGE_TIMEOUT_MS,
+    );
+    checkResult(result);
+    return promotion;
   }
 
   /** Removes replicas from a running broker group. Returns and throws as `add`. */

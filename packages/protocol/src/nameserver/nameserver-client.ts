@@ -67,10 +67,11 @@ export class NameserverClient {
 
   /**
    * All groups and replicas.
+   * @param withAbsentPairs also lists master-slave pairs without a registered replica
    * @throws MqError HA_NOT_AVAILABLE if no NameServer responds
    */
-  cluster(): Promise<readonly GroupRoute[]> {
-    return this.#query('GetCluster', {});
+  cluster(withAbsentPairs = false): Promise<readonly GroupRoute[]> {
+    return this.#query('GetCluster', { withAbsentPairs });
   }
 
   close(): void {

@@ -48,6 +48,8 @@ export interface BrokerRegistration {
   readonly changedSinceVersion: number;
   /** The broker's `accessControl` setting; '' or absent = not reported. */
   readonly accessControl?: string;
+  /** `master` or `slave` in a master-slave pair; otherwise '' or absent. */
+  readonly pairRole?: string;
   /** If set, the message is no registration. */
   readonly verdict?: AccessVerdict | null;
 }
@@ -91,6 +93,8 @@ interface RouteReplica {
   readonly raftAddress: string;
   /** Since its last registration. */
   readonly ageMs: number;
+  /** As in {@link BrokerRegistration}. */
+  readonly pairRole?: string;
 }
 
 /** A broker group, leader first among its replicas. */
@@ -103,4 +107,12 @@ export interface GroupRoute {
   readonly replicas: readonly RouteReplica[];
   /** The queried topic; null in a response about the whole cluster. */
   readonly topic: RouteTopic | null;
+}
+
+/**
+ * The broker id under which remoting clients know a replica that is not the leader. Id 0 is the
+ * leader's. A slave has its `brokerId`, and an old master that became a slave has 1.
+ */
+export function followerBrokerId(nodeId: number, isSlave: boolean): number {
+  return isSlave ? Math.max(1, nodeId) : nodeId + 1;
 }

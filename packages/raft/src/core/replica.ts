@@ -3,7 +3,13 @@ import { checkRaftCoreConfig, type RaftCoreConfig } from './config.js';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
 import { LogView, type LogSource } from './log-view.js';
-import { membershipAfter, namedMembers, slaveOf, type Member, type Membership } from './membership.js';
+import {
+  membershipAfter,
+  namedMembers,
+  slaveOf,
+  type Member,
+  type Membership,
+} from './membership.js';
 import { type PartialEntry } from './partial-entry.js';
 import { type Vote } from './quorum.js';
 import { type Effects, type HardState, type Message, type NodeId, type Role } from './types.js';

@@ -46,6 +46,7 @@ export declare namespace adminProto {
     MeasureProcess: { kind: 'unary'; request: MeasureProcessRequest; response: MeasureProcessResponse };
     PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
     PrintStack: { kind: 'unary'; request: PrintStackRequest; response: PrintStackResponse };
+    PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
     PurgeTopic: { kind: 'unary'; request: PurgeTopicRequest; response: PurgeTopicResponse };
     PutGroup: { kind: 'unary'; request: PutGroupRequest; response: AdminResult };
     PutQuota: { kind: 'unary'; request: PutQuotaRequest; response: AdminResult };
@@ -683,6 +684,19 @@ export declare namespace adminProto {
     readonly stack: string;
     readonly clientIds: readonly string[];
   }
+  interface PromoteSlaveRequest {
+    readonly brokerGroup: string;
+    readonly dryRun: boolean;
+  }
+  interface PromoteSlaveResponse {
+    readonly result: AdminResult | null;
+    readonly nodeId: number;
+    readonly oldMasterId: number;
+    readonly synchronous: boolean;
+    readonly lastIndex: number;
+    readonly lastStoredAtMs: number;
+    readonly logUnverified: boolean;
+  }
   interface PurgeTopicRequest {
     readonly topic: string;
     readonly beforeMs: number;
@@ -790,6 +804,8 @@ export declare namespace adminProto {
     readonly replicas: readonly ReplicaAddress[];
     readonly recovery: string;
     readonly installedBytes: number;
+    readonly pairMode: string;
+    readonly slaveId: number;
   }
   interface ReadRecordsRequest {
     readonly topic: string;

@@ -7,6 +7,7 @@ export declare namespace peerProto {
     AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
     AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
     AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
+    AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
     AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
     ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
     FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
@@ -32,6 +33,16 @@ export declare namespace peerProto {
     readonly connectionId: string;
     readonly frame: Buffer;
     readonly timeoutMs: number;
+  }
+  interface AttachSlaveRequest {
+    readonly cluster: string;
+    readonly brokerGroup: string;
+    readonly replica: string;
+    readonly hasLog: boolean;
+    readonly offsets: readonly SlaveOffset[];
+  }
+  interface AttachSlaveResponse {
+    readonly refused: string;
   }
   interface AwaitAppliedRequest {
     readonly index: number;
@@ -133,6 +144,13 @@ export declare namespace peerProto {
     readonly expressionType: string;
     readonly subString: string;
     readonly subVersion: number;
+  }
+  interface SlaveOffset {
+    readonly group: string;
+    readonly topic: string;
+    readonly queueId: number;
+    readonly offset: number;
+    readonly baseOffset: number;
   }
   interface SyncMetadataRequest {
     readonly cluster: string;

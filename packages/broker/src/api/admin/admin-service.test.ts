@@ -63,6 +63,7 @@ beforeEach(() => {
           lastIndex: 9,
           commitIndex: 8,
           installedBytes: 0,
+          slaveId: null,
         }) as never,
       appliedIndex: 7,
       digest: () => Promise.resolve({ appliedIndex: 7, hex: 'abc' }),

@@ -242,6 +242,11 @@ async function listGroups(
 }
 
 async function transfer(source: AdminSource, target: number): Promise<void> {
+  if (target !== source.nodeId && source.raft.status().slaveId !== null)
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `${source.group} is a master-slave pair: stop the master, then run "raftmq raft promote ${source.group}"`,
+    );
   if (target >= 0 && !source.voters().includes(target)) {
     throw new MqError(
       'BAD_REQUEST',
@@ -278,5 +283,7 @@ async function raftStatus(
     digest,
     voters: source.voters(),
     replicas: source.replicas(),
+    pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
+    slaveId: status.slaveId ?? 0,
   };
 }

@@ -138,6 +138,10 @@ export const ADMIN_AUDIT: { readonly [M in keyof Admin]: Describe<M> | null } = 
     details: { change: kind, replica, stage: response?.stage },
     repeats: 'operation',
   }),
+  PromoteSlave: ({ brokerGroup }, response) => ({
+    resource: `BrokerGroup:${brokerGroup}`,
+    details: { lastIndex: response?.lastIndex },
+  }),
   PrepareMove: ({ brokerGroup }) => ({
     resource: `BrokerGroup:${brokerGroup}`,
     repeats: 'operation',

@@ -133,6 +133,7 @@ export const ADMIN_PERMISSIONS = {
   TransferLeadership: cluster('Update'),
   // The leader connects to the address in the request, and sends the whole log there.
   ChangeReplicas: superUser,
+  PromoteSlave: superUser,
   PrepareMove: cluster('Update'),
   JoinCluster: cluster('Update'),
   RetireFromCluster: cluster('Update'),

@@ -36,8 +36,6 @@ export interface ReplicaChangesOptions {
   readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
   readonly removed: () => readonly number[];
   readonly addresses: GroupAddresses;
-  /** The port that this replica listens on. */
-  readonly grpcPort: () => number;
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly channel: (address: string) => RpcChannel;
   /** The Raft driver's clock. */
@@ -93,6 +91,13 @@ export class ReplicaChanges {
     const id = peer.nodeId;
     const address = memberAddress(peer);
     const member = driver.status().members.find((each) => each.id === id);
+    const { slaveId, peersConnected } = driver.status();
+    if (member?.slave !== undefined)
+      throw refused(
+        `replica ${id} is the slave of this pair, and attaches by itself. To grow the pair into a group of three, add a replica with a new id`,
+      );
+    if (slaveId !== null && member === undefined && !peersConnected.includes(slaveId))
+      throw refused(`slave ${slaveId} is down and has to become a voter too: start or remove it`);
     if (member?.address === address) return this.#progressOf(id);
     if (settings.forgetPeers)
       throw refused(
@@ -125,21 +130,14 @@ export class ReplicaChanges {
 
   /** A single-replica group opens its Raft port only now. */
   async #knownAddresses({ kind }: MemberChange): Promise<ReadonlyMap<number, string>> {
-    const { addresses, transport, settings, grpcPort } = this.#options;
+    const { addresses, transport, settings } = this.#options;
     const known = new Map(addresses.peers.map((peer) => [peer.nodeId, memberAddress(peer)]));
     if (kind !== 'add') return known;
     await transport.listen().catch((error: unknown) => {
       throw refused(`${errorText(error)}. Start replica ${settings.nodeId} with another raftPort`);
     });
     const { nodeId } = settings;
-    const { host } = addresses;
-    const own = {
-      nodeId,
-      raftHost: host,
-      raftPort: transport.port,
-      grpcHost: host,
-      grpcPort: grpcPort(),
-    };
+    const own = addresses.ownPeer(transport.port);
     return known.has(nodeId) ? known : known.set(nodeId, memberAddress(own));
   }
 
@@ -202,7 +200,7 @@ export class ReplicaChanges {
   #refusal(refusal: Exclude<ChangeRefusal, 'not-ready'>, id: number): MqError {
     const { members } = this.#options.driver.status();
     const ids = members.map((member) => member.id).join(', ');
-    const learner = members.find(({ voter }) => !voter)?.id;
+    const learner = members.find(({ voter, slave }) => !voter && slave === undefined)?.id;
     const stillThere = `replica ${id} is still running: stop it first; or add the new machine with a new id, and then remove this one`;
     const reasons = {
       'change-in-progress': `replica ${learner} is still being added: wait for it, or cancel that with "raftmq raft remove"`,
@@ -212,6 +210,7 @@ export class ReplicaChanges {
       'no-majority': `without replica ${id} the reachable replicas would not be a majority: first start, replace or remove those that "raftmq raft status" shows as down`,
       leads: stillThere,
       'still-there': stillThere,
+      'not-alone': `the group has the replicas ${ids}, and only a single replica takes a slave`,
       'too-many': `the group has ${members.length} replicas, which is the maximum: remove one first`,
       'address-too-long': `the addresses of replica ${id} are too long: use shorter host names`,
     };

@@ -26,6 +26,8 @@ export class ApiProbe {
   /** Settings pushed to consumers because their group's configuration changed. */
   settingsPushed = 0;
   telemetryRefused = 0;
+  /** Messages that this replica read for remoting consumers as a follower or slave. */
+  followerReads = 0;
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
     this.traffic = new Traffic(clock);

@@ -7,13 +7,15 @@ import {
   OK_STATUS,
   protocolLimits,
   resolveTopic,
+  statusCode,
   statusOf,
   topicTypeFor,
   validateSendContent,
   type DecodedMessage,
+  type Status,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { type SendOutcome } from '../../messaging.js';
+import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { admitSend, countStored, releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { unaryMethod } from './pipeline.js';
@@ -69,9 +71,9 @@ export function sendMessage(services: ApiServices): RawMethod {
       const result = await services.messaging.sends.send(topic, messages, call.clientId);
       const { firstQueueOffset, outcomes } = result;
       countStored(services, topic, messages, outcomes);
-      return outcomes === null
+      return outcomes === null && result.slaveFailure === undefined
         ? encodeSendOkResponse(messages, firstQueueOffset)
-        : encodeOutcomes(services, call, messages, outcomes);
+        : encodeOutcomes(services, call, messages, result);
     };
     try {
       return await services.forwarder.unary(call, request, group, store, hasMoved);
@@ -91,6 +93,12 @@ export function sendMessage(services: ApiServices): RawMethod {
   });
 }
 
+/** The statuses that RocketMQ's proxy uses for these send results. */
+function slaveStatus(failure: SlaveFailure): Status {
+  const name = failure === 'FLUSH_SLAVE_TIMEOUT' ? 'SLAVE_PERSISTENCE_TIMEOUT' : 'HA_NOT_AVAILABLE';
+  return { code: statusCode[name], message: SLAVE_FAILURE_TEXTS[failure] };
+}
+
 function hasMessageGroup({ messageGroup }: DecodedMessage): boolean {
   return messageGroup !== null;
 }
@@ -99,13 +107,19 @@ function encodeOutcomes(
   services: ApiServices,
   { language }: ApiCall,
   messages: readonly DecodedMessage[],
-  outcomes: readonly SendOutcome[],
+  result: SendResult,
 ): Buffer {
+  const outcomes: NonNullable<SendResult['outcomes']> =
+    result.outcomes ??
+    messages.map((_, i) => {
+      return { offset: result.firstQueueOffset + i, recallHandle: '', isNew: true, error: null };
+    });
+  const stored = result.slaveFailure === undefined ? OK_STATUS : slaveStatus(result.slaveFailure);
   for (const error of new Set(outcomes.map((outcome) => outcome.error)))
     if (error !== null && !isMqError(error)) reportUnexpected(services, 'SendMessage', error);
   const entries = messages.map(({ messageId }, i) => {
     const { offset, recallHandle, error, transactionId = messageId } = outcomes[i]!;
-    const status = error === null ? OK_STATUS : statusOf(error, language);
+    const status = error === null ? stored : statusOf(error, language);
     return { status, messageId, transactionId, offset, recallHandle };
   });
   const status = commonStatus(entries.map((entry) => entry.status));

@@ -8,6 +8,7 @@ import {
   type StoredHost,
   type Values,
 } from '@raftmq/protocol';
+import { type RaftStatus } from '@raftmq/raft';
 import {
   type CallContext,
   type Frame,
@@ -38,6 +39,7 @@ export interface RemotingServices extends ApiServices {
   readonly live: Pick<LiveSettings, 'recordOf'>;
   readonly messaging: MessagingService;
   readonly admin: AdminSource;
+  readonly raftStatus: () => RaftStatus;
   readonly disk: ApiServices['disk'] &
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
@@ -99,6 +101,14 @@ export type Method = {
         call: Call,
         connection: RemotingConnection,
       ) => Frame['fields'] | Promise<Frame['fields']> | void;
+      /** Runs instead of `atLeader` on a slave whose master is down. */
+      readonly withoutMaster?: (services: RemotingServices, call: Call) => Response;
+      /** Runs on a follower in place of `forward`, which gets the leader's response. */
+      readonly atFollower?: (
+        services: RemotingServices,
+        call: Call,
+        forward: () => Promise<FrameContent>,
+      ) => Response;
       /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;
     }

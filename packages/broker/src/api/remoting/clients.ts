@@ -17,15 +17,12 @@ export const clientMethods: Methods = {
     },
   },
   GET_CONSUMER_LIST_BY_GROUP: {
-    async atLeader(services, { fields }) {
-      const group = fields.group();
-      const consumerIdList = await memberIds(services, group);
-      if (consumerIdList.length === 0)
-        throw new MqError(
-          'PRECONDITION_FAILED',
-          `no member of group ${group} has sent a heartbeat yet`,
-        );
-      return jsonResponse({ consumerIdList });
+    atLeader: async (services, { fields }) =>
+      memberList(fields.group(), await memberIds(services, fields.group())),
+    // Consumers send heartbeats to the slave too, so it needs no other replica.
+    withoutMaster({ registry }, { fields }) {
+      const members = registry.remoting.find({ kind: 'consumer', name: fields.group() });
+      return memberList(fields.group(), [...new Set(members.map(({ clientId }) => clientId))]);
     },
   },
   LOCK_BATCH_MQ: {
@@ -61,6 +58,11 @@ export async function memberIds(
     ...members.map(({ clientId }) => clientId),
     ...Array.from({ length }, (_, i) => `~v5-${i}`),
   ];
+}
+
+function memberList(group: string, consumerIdList: readonly string[]): FrameContent {
+  if (consumerIdList.length > 0) return jsonResponse({ consumerIdList });
+  throw new MqError('PRECONDITION_FAILED', `no member of group ${group} has sent a heartbeat yet`);
 }
 
 async function heartbeat(

@@ -1,5 +1,5 @@
 import { onGroup, onTopic } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import {
   responseCode,
   consumeLimits,
@@ -17,7 +17,12 @@ import {
 import { frameFlag, type Frame, type FrameContent } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { type PullClient } from '../../leader/offsets/client-managed-offsets.js';
-import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
+import {
+  type GroupQueue,
+  type OffsetQuery,
+  type PullRequest,
+  type PullResult,
+} from '../../messaging.js';
 import { groupBehavior } from '../common/services.js';
 import {
   admitConsumer,
@@ -25,11 +30,20 @@ import {
   consumedTopic,
   noteReader,
   remotingReader,
+  requireOwnQueue,
   type Call,
+  type Method,
   type Methods,
   type RemotingServices,
 } from './call.js';
 import { readablePull } from '../common/readable-bodies.js';
+import {
+  encodeFollowerRead,
+  FOLLOWER_READ_FIELD,
+  followerReadOf,
+  isFarBehind,
+  suggestedBrokerId,
+} from './follower-reads.js';
 import { recordForTool } from './tool-records.js';
 
 /** Bits of the field `sysFlag` of a pull. */
@@ -40,22 +54,51 @@ const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
  */
 const YOUNG_BYTES = 1024 * 1024 * 1024;
 
+/** Nothing arrives at a slave without a master, so an empty pull only pauses for this long. */
+const IDLE_PULL_MS = 2_000;
+
+const pullMethod: Method = {
+  admit: admitConsumer,
+  before: beforePull,
+  atLeader: pull,
+  atFollower: pullAtFollower,
+  withoutMaster: pullWithoutMaster,
+};
+
 /** Pull consumption with long polling, and consumer offsets. */
 export const pullMethods: Methods = {
-  PULL_MESSAGE: { admit: admitConsumer, before: beforePull, atLeader: pull },
-  LITE_PULL_MESSAGE: { admit: admitConsumer, before: beforePull, atLeader: pull },
-  QUERY_CONSUMER_OFFSET: { before: identify, atLeader: committedOffset },
-  UPDATE_CONSUMER_OFFSET: { before: identify, atLeader: commitOffset },
-  GET_MIN_OFFSET: {
-    atLeader: async (services, call) =>
-      fieldsResponse({ offset: await offsetOf(services, call, { kind: 'beginning' }) }),
+  PULL_MESSAGE: pullMethod,
+  LITE_PULL_MESSAGE: pullMethod,
+  QUERY_CONSUMER_OFFSET: {
+    before: identify,
+    atLeader: committedOffset,
+    withoutMaster(services, call) {
+      const queue = namedQueue(services, call);
+      return offsetResponse(
+        services,
+        call,
+        queue,
+        services.messaging.replicaReads.committed(queue),
+      );
+    },
   },
-  GET_MAX_OFFSET: {
-    atLeader: async (services, call) =>
-      fieldsResponse({ offset: await offsetOf(services, call, { kind: 'end' }) }),
+  UPDATE_CONSUMER_OFFSET: {
+    before: identify,
+    atLeader: commitOffset,
+    withoutMaster(services, call) {
+      const offset = call.fields.between('commitOffset', 0, Number.MAX_SAFE_INTEGER);
+      services.messaging.replicaReads.commit(namedQueue(services, call), offset);
+      return SUCCESS;
+    },
   },
-  SEARCH_OFFSET_BY_TIMESTAMP: { atLeader: offsetByTime },
-  GET_EARLIEST_MSG_STORETIME: { atLeader: earliestTime },
+  GET_MIN_OFFSET: offsetMethod(async (find) =>
+    fieldsResponse({ offset: await find({ kind: 'beginning' }) }),
+  ),
+  GET_MAX_OFFSET: offsetMethod(async (find) =>
+    fieldsResponse({ offset: await find({ kind: 'end' }) }),
+  ),
+  SEARCH_OFFSET_BY_TIMESTAMP: offsetMethod(offsetByTime),
+  GET_EARLIEST_MSG_STORETIME: offsetMethod(earliestTime),
   CHECK_CLIENT_CONFIG: {
     here(_, { request }) {
       const subscription = Values.ofJson(request.body).object('subscriptionData');
@@ -78,15 +121,28 @@ export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: numb
 
 /** Counts the records as delivered, and returns them. */
 export function deliver(
+  services: RemotingServices,
+  call: Call,
+  source: Omit<GroupQueue, 'queueId'>,
+  records: readonly Buffer[],
+): readonly Buffer[] {
+  countDelivered(services, call, source, records.length, bodyBytesOf(records));
+  return records;
+}
+
+function countDelivered(
   { probe, quotas }: RemotingServices,
   { caller }: Call,
   { topic, group }: Omit<GroupQueue, 'queueId'>,
-  records: readonly Buffer[],
-): readonly Buffer[] {
-  const sizeBytes = records.reduce((total, record) => total + storedBodySizeBytes(record), 0);
-  probe.received(topic, group, records.length, sizeBytes);
-  quotas.consumed(caller, topic, records.length, sizeBytes);
-  return records;
+  count: number,
+  sizeBytes: number,
+): void {
+  probe.received(topic, group, count, sizeBytes);
+  quotas.consumed(caller, topic, count, sizeBytes);
+}
+
+function bodyBytesOf(records: readonly Buffer[]): number {
+  return records.reduce((total, record) => total + storedBodySizeBytes(record), 0);
 }
 
 /** Adds to a request what only the client's own replica knows about the client. */
@@ -113,6 +169,9 @@ function clientOf({ fields, connectionId }: Call, isPush = false, commits = fals
 
 function beforePull(services: RemotingServices, call: Call): ReturnType<typeof subscriptionOf> {
   noteReader(services, call);
+  // Only a follower may set this field.
+  if (call.request.fields[FOLLOWER_READ_FIELD] !== undefined)
+    Object.assign(call.request.fields, { [FOLLOWER_READ_FIELD]: '' });
   identify(services, call);
   return subscriptionOf(services, call);
 }
@@ -152,14 +211,14 @@ function subscriptionOf(
 }
 
 async function pull(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { keptOffsets, metadata, failedCopies } = services.messaging;
+  const { keptOffsets, metadata } = services.messaging;
   const { fields, signal } = call;
   const named = consumedQueue(services, call);
   const queue = named instanceof Promise ? await named : named;
   const { group, topic } = queue;
   const flags = fields.integer('sysFlag');
-  const offset = fields.integer('queueOffset');
-  const filter = remotingFilter(fields.text('expressionType', ''), fields.text('subscription', ''));
+  const request = pullRequest(services, call, queue);
+  const { filter, followerRead } = request;
   if (group === TOOLS_GROUP && metadata.group(group) === null)
     await metadata.putGroup(groupBehavior(services, group));
   const commits = (flags & pullFlag.COMMITS) !== 0;
@@ -171,52 +230,125 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   const client = clientOf(call, isPush, commits);
   if (fields.flag('isSubscribed') && client.model === 'CLUSTERING')
     services.subscriptions.used(call.connectionId, group, topic, filter.key);
-  const request = {
-    group,
-    topic,
-    queueId: queue.queueId,
-    offset,
-    filter,
-    signal,
-    batchSize: Math.max(1, Math.min(fields.integer('maxMsgNums'), consumeLimits.pullBatchSizeMax)),
-    pollingMs:
-      (flags & pullFlag.WAITS) === 0
-        ? 0
-        : pollingMs(services, call, fields.integer('suspendTimeoutMillis')),
-  };
   const committed = commits ? fields.integer('commitOffset') : null;
   const { quotas } = services;
   const admitted = quotas.isActive ? await quotas.admitPoll(call.caller, request, signal) : request;
   const found = await keptOffsets.pull(admitted, client, committed);
   if (found.misplaced !== null && isPush) services.resets.rebalanceLater(group);
-  const { records, nextOffset, misplaced } = await readablePull(
-    services,
-    found,
-    remotingReader(call.request),
-  );
-  let code: number = responseCode.SUCCESS;
-  if (misplaced !== null) code = responseCode.PULL_OFFSET_MOVED;
-  else if (nextOffset === offset) code = responseCode.PULL_NOT_FOUND;
-  else if (records.length === 0) code = responseCode.PULL_RETRY_IMMEDIATELY;
+  const result = await readablePull(services, found, remotingReader(call.request));
+  const { records, nextOffset, misplaced } = result;
   if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
-  let shown = records;
-  if (group === TOOLS_GROUP) shown = records.map((one) => recordForTool(services, one));
-  else if (isGroupTopic(topic) && topic === retryTopic(group))
-    shown = records.map((one) => failedCopies.shownRetry(one));
-  return pullResponse(services, queue, code, nextOffset, deliver(services, call, queue, shown));
+  const brokerId =
+    misplaced === null && group !== TOOLS_GROUP
+      ? suggestedBrokerId(services, queue, nextOffset)
+      : 0;
+  const shown = shownRecords(services, queue, records);
+  const response = pullResponse(services, request, result, shown, brokerId);
+  if (found.isFollowerRead === true) {
+    countDelivered(services, call, queue, followerRead!.count, followerRead!.sizeBytes);
+    return { ...response, fields: { ...response.fields, [FOLLOWER_READ_FIELD]: 'true' } };
+  }
+  deliver(services, call, queue, shown);
+  return response;
+}
+
+/** Reads the messages of a consumer that is far behind here, and lets the leader check the pull. */
+async function pullAtFollower(
+  services: RemotingServices,
+  call: Call,
+  forward: () => Promise<FrameContent>,
+): Promise<FrameContent> {
+  if (!services.settings.slaveReadEnable) return forward();
+  const request = pullRequest(services, call, namedQueue(services, call));
+  if (request.group === TOOLS_GROUP || !isFarBehind(services, request, request.offset))
+    return forward();
+  const found = await services.messaging.replicaReads.pull(request).catch((error: unknown) => {
+    // This replica may lack the group or a change of the topic, so the leader decides.
+    if (isMqError(error)) return null;
+    throw error;
+  });
+  if (found === null || found.records.length === 0) return forward();
+  const { records, nextOffset } = await readablePull(services, found, remotingReader(call.request));
+  const shown = shownRecords(services, request, records);
+  const { topicEpoch } = found;
+  const read = { topicEpoch, nextOffset, count: shown.length, sizeBytes: bodyBytesOf(shown) };
+  Object.assign(call.request.fields, { [FOLLOWER_READ_FIELD]: encodeFollowerRead(read) });
+  // The records are views, which may not outlive this turn.
+  const body = Buffer.concat(shown);
+  const response = await forward();
+  const { [FOLLOWER_READ_FIELD]: isAgreed, ...fields } = response.fields ?? {};
+  if (isAgreed === undefined) return response;
+  services.probe.followerReads += shown.length;
+  return { code: responseCode.SUCCESS, fields, body };
+}
+
+async function pullWithoutMaster(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { messaging, clock, probe } = services;
+  const request = pullRequest(services, call, namedQueue(services, call));
+  const found = await messaging.replicaReads.pull(request);
+  const result = await readablePull(services, found, remotingReader(call.request));
+  const shown = deliver(services, call, request, shownRecords(services, request, result.records));
+  probe.followerReads += shown.length;
+  // Clients use any broker while the route has no id 0, and return to the master once it has.
+  const response = pullResponse(services, request, result, shown, 0);
+  if (response.code === responseCode.PULL_NOT_FOUND && request.pollingMs > 0)
+    await new Promise<void>((resolve) => {
+      clock.setTimer(Math.min(request.pollingMs, IDLE_PULL_MS), resolve);
+    });
+  return response;
+}
+
+/** The queue of a request at a replica that cannot create a missing group or retry topic. */
+function namedQueue(services: RemotingServices, call: Call): GroupQueue {
+  requireOwnQueue(services, call);
+  const { fields } = call;
+  return { group: fields.group(), topic: fields.topic(), queueId: fields.integer('queueId') };
+}
+
+function pullRequest(services: RemotingServices, call: Call, queue: GroupQueue): PullRequest {
+  const { fields, signal } = call;
+  return {
+    group: queue.group,
+    topic: queue.topic,
+    queueId: queue.queueId,
+    offset: fields.integer('queueOffset'),
+    filter: remotingFilter(fields.text('expressionType', ''), fields.text('subscription', '')),
+    signal,
+    batchSize: Math.max(1, Math.min(fields.integer('maxMsgNums'), consumeLimits.pullBatchSizeMax)),
+    pollingMs:
+      (fields.integer('sysFlag') & pullFlag.WAITS) === 0
+        ? 0
+        : pollingMs(services, call, fields.integer('suspendTimeoutMillis')),
+    followerRead: followerReadOf(call),
+  };
+}
+
+/** The records as tools and the consumers of a retry topic expect them. */
+function shownRecords(
+  services: RemotingServices,
+  { group, topic }: GroupQueue,
+  records: readonly Buffer[],
+): readonly Buffer[] {
+  if (group === TOOLS_GROUP) return records.map((one) => recordForTool(services, one));
+  if (!isGroupTopic(topic) || topic !== retryTopic(group)) return records;
+  return records.map((one) => services.messaging.failedCopies.shownRetry(one));
 }
 
 function pullResponse(
   { stored }: RemotingServices,
-  { topic, queueId }: GroupQueue,
-  code: number,
-  nextBeginOffset: number,
+  { topic, queueId, offset }: PullRequest,
+  { nextOffset, misplaced }: PullResult,
   body: readonly Buffer[],
+  brokerId: number,
 ): FrameContent {
+  let code: number = responseCode.SUCCESS;
+  if (misplaced !== null) code = responseCode.PULL_OFFSET_MOVED;
+  else if (nextOffset === offset) code = responseCode.PULL_NOT_FOUND;
+  else if (body.length === 0) code = responseCode.PULL_RETRY_IMMEDIATELY;
   const { minOffset, maxOffset } = stored.rangeOf(topic, queueId);
   const fields = {
-    suggestWhichBrokerId: '0',
-    nextBeginOffset: String(nextBeginOffset),
+    suggestWhichBrokerId: String(brokerId),
+    nextBeginOffset: String(nextOffset),
     minOffset: String(minOffset),
     maxOffset: String(maxOffset),
   };
@@ -236,11 +368,17 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
   const offset = await (isConsumer
     ? keptOffsets.start(queue, clientOf(call))
     : consumers.committedOffset(queue));
+  return offsetResponse(services, call, queue, offset);
+}
+
+function offsetResponse(
+  { stored }: RemotingServices,
+  { fields }: Call,
+  { topic, queueId }: GroupQueue,
+  offset: number | null,
+): FrameContent {
   if (offset !== null) return fieldsResponse({ offset });
-  if (
-    call.fields.flag('setZeroIfNotFound', true) &&
-    services.stored.isYoung(queue.topic, queue.queueId, YOUNG_BYTES)
-  )
+  if (fields.flag('setZeroIfNotFound', true) && stored.isYoung(topic, queueId, YOUNG_BYTES))
     return fieldsResponse({ offset: 0 });
   return {
     code: responseCode.QUERY_NOT_FOUND,
@@ -273,32 +411,43 @@ async function commitOffset(services: RemotingServices, call: Call): Promise<Fra
   };
 }
 
-async function offsetOf(
-  services: RemotingServices,
-  call: Call,
-  query: OffsetQuery,
-): Promise<number> {
-  return services.messaging.consumers.queryOffset(
-    await consumedTopic(services, call),
-    call.fields.integer('queueId'),
-    query,
-  );
+/** Finds an offset in the queue of the request. */
+type FindOffset = (query: OffsetQuery) => Promise<number>;
+
+/** A request for an offset of a queue, to which the leader or a slave without a master responds. */
+function offsetMethod(
+  respond: (find: FindOffset, call: Call, services: RemotingServices) => Promise<FrameContent>,
+): Method {
+  const from =
+    (source: 'consumers' | 'replicaReads') =>
+    async (services: RemotingServices, call: Call): Promise<FrameContent> => {
+      const topic = await consumedTopic(services, call);
+      const queueId = call.fields.integer('queueId');
+      const find: FindOffset = (query) =>
+        services.messaging[source].queryOffset(topic, queueId, query);
+      return respond(find, call, services);
+    };
+  return { atLeader: from('consumers'), withoutMaster: from('replicaReads') };
 }
 
 /**
  * The first offset stored at or after a time; with boundary UPPER, the last one at or before it.
  */
-async function offsetByTime(services: RemotingServices, call: Call): Promise<FrameContent> {
+async function offsetByTime(find: FindOffset, call: Call): Promise<FrameContent> {
   const step = call.fields.text('boundaryType', '').toUpperCase() === 'UPPER' ? 1 : 0;
-  const offset = await offsetOf(services, call, {
+  const offset = await find({
     kind: 'timestamp',
     timestampMs: call.fields.integer('timestamp') + step,
   });
   return fieldsResponse({ offset: Math.max(0, offset - step) });
 }
 
-async function earliestTime(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const offset = await offsetOf(services, call, { kind: 'beginning' });
+async function earliestTime(
+  find: FindOffset,
+  call: Call,
+  services: RemotingServices,
+): Promise<FrameContent> {
+  const offset = await find({ kind: 'beginning' });
   const storedAtMs = await services.stored.storedAtMs(
     call.fields.topic(),
     call.fields.integer('queueId'),

@@ -196,7 +196,12 @@ export class RemotingApi {
     } catch (error) {
       if (!isNotAvailable(error)) throw error;
     }
-    return this.#forward(call, async () => method.atLeader(services, call));
+    const hasLeader = services.messaging.role.leaderId !== null;
+    if (method.withoutMaster !== undefined && !hasLeader && services.raftStatus().isWithoutMaster)
+      return method.withoutMaster(services, call);
+    const forward = (): Promise<FrameContent> =>
+      this.#forward(call, async () => method.atLeader(services, call));
+    return method.atFollower?.(services, call, forward) ?? forward();
   }
 
   async #forward(

@@ -217,7 +217,7 @@ function sendResponse(
   { stored, storeHost, ownGroup }: RemotingServices,
   topic: string,
   messages: readonly SentMessage[],
-  { queueId, firstQueueOffset, outcomes }: SendResult,
+  { queueId, firstQueueOffset, outcomes, slaveFailure }: SendResult,
 ): FrameContent {
   const first = messages[0]!;
   const outcome = outcomes?.[0];
@@ -241,7 +241,7 @@ function sendResponse(
     fields['recallHandle'] = Buffer.from(
       `v1 ${topic} ${ownGroup} 0 ${outcome.recallHandle}`,
     ).toString('base64url');
-  return { code: responseCode.SUCCESS, fields };
+  return { code: responseCode[slaveFailure ?? 'SUCCESS'], fields };
 }
 
 /** Clients parse the broker name from a recall handle, so ours is wrapped in RocketMQ's format. */

@@ -12,6 +12,7 @@ import {
   SUCCESS,
   TRACE_TOPIC,
   Values,
+  followerBrokerId,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
@@ -185,14 +186,16 @@ function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupCo
 }
 
 /** The settings that have a RocketMQ equivalent, under RocketMQ's names. */
-function brokerConfig({ settings, messaging }: RemotingServices): FrameContent {
+function brokerConfig({ settings, messaging, raftStatus }: RemotingServices): FrameContent {
   const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
   const leads = messaging.role.writable;
-  const master = settings.brokerRole === 'ASYNC' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
+  const { slaveId, slaveMode } = raftStatus();
+  const master =
+    settings.brokerRole === 'ASYNC' || slaveMode === 'async' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
   return settingsResponse({
     brokerClusterName: settings.cluster,
     brokerName: settings.brokerGroup,
-    brokerId: leads ? 0 : settings.nodeId + 1,
+    brokerId: leads ? 0 : followerBrokerId(settings.nodeId, slaveId === settings.nodeId),
     brokerRole: leads ? master : 'SLAVE',
     ...Object.fromEntries([...OUR_NAMES].map(([theirs, ours]) => [theirs, settings[ours]])),
     fileReservedTime: Math.round(settings.retentionMs / HOUR_MS),

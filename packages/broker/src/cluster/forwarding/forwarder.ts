@@ -25,6 +25,7 @@ import {
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
+import { SLAVE_FAILURE_TEXTS } from '../../messaging.js';
 import { FORWARD_HOPS_MAX, type ApiCall } from './api-call.js';
 import { type LeaderWatch } from './leader-watch.js';
 
@@ -287,6 +288,8 @@ export class Forwarder {
 
   #isRefusal(response: Buffer, group: string): boolean {
     if (peekStatusCode(response) !== errorTable.HA_NOT_AVAILABLE.status) return false;
+    // The protocol has the same status for a send that a master has stored without its slave.
+    if (response.includes(SLAVE_FAILURE_TEXTS.SLAVE_NOT_AVAILABLE)) return false;
     this.#options.suspect(group);
     return true;
   }

@@ -14,6 +14,8 @@ export interface UserSyncOptions {
   readonly peers: Pick<PeerCalls, 'ask' | 'askOthers'>;
   readonly role: () => RoleStatus;
   readonly appliedIndex: () => number;
+  /** A slave whose master is down has no leader to ask, and uses the users in its log. */
+  readonly isWithoutMaster?: () => boolean;
   readonly clock: Clock;
 }
 
@@ -39,7 +41,7 @@ export class UserSync {
    * ready after its first metadata sync, so a restored backup does not serve outdated users.
    */
   async start(): Promise<void> {
-    const { store, role, peers, appliedIndex } = this.#options;
+    const { store, role, peers, appliedIndex, isWithoutMaster } = this.#options;
     let readyAt = Infinity;
     while (!store.isReady && !this.#isStopped) {
       const { leaderId, role: own } = role();
@@ -47,7 +49,7 @@ export class UserSync {
         const leader = await peers.ask(leaderId, 'AwaitApplied', { index: 0 }, FOLLOWER_TIMEOUT_MS);
         if (leader?.hasUsers === true) readyAt = leader.appliedIndex;
       }
-      if (appliedIndex() >= readyAt) store.setReady();
+      if (appliedIndex() >= readyAt || isWithoutMaster?.() === true) store.setReady();
       else await this.#pause(READY_POLL_MS);
     }
   }

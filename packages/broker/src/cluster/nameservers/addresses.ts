@@ -1,5 +1,5 @@
 import { formatHostPort, tryParseHostPort } from '@raftmq/base';
-import { type Member } from '@raftmq/raft';
+import { slaveOf, type Member } from '@raftmq/raft';
 
 import { brokerDefaults, parseStoredHost, type StoredHost } from '@raftmq/protocol';
 import { type ReplicaAddress } from '../../messaging.js';
@@ -16,6 +16,7 @@ export class GroupAddresses {
   readonly #configured: readonly Peer[];
   #peers: readonly Peer[];
   #voters: readonly number[];
+  #slaveId: number | null = null;
   readonly #grpcPort: () => number;
   readonly #advertised = new Map<number, ReplicaAddress>();
   /** Host of this replica by its own settings. */
@@ -34,6 +35,7 @@ export class GroupAddresses {
   /** Applies a membership change. */
   follow(members: readonly Member[]): void {
     this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
+    this.#slaveId = slaveOf(members)?.id ?? null;
     // A single replica uses its configured address, not the one in the log.
     const isAlone = members.every(({ id }) => id === this.#settings.nodeId);
     this.#peers = members.flatMap(
@@ -45,6 +47,28 @@ export class GroupAddresses {
   /** Ids of the replicas that vote, ascending. */
   get voters(): readonly number[] {
     return this.#voters;
+  }
+
+  /** This replica's role in a master-slave pair, according to its log; '' in other groups. */
+  get pairRole(): 'master' | 'slave' | '' {
+    const { nodeId } = this.#settings;
+    if (this.#slaveId === nodeId) return 'slave';
+    return this.#slaveId !== null && this.#voters.includes(nodeId) ? 'master' : '';
+  }
+
+  /** Whether clients may be sent to the replica: it is a voter or a slave, and not a learner. */
+  serves(nodeId: number): boolean {
+    return nodeId === this.#slaveId || this.#voters.includes(nodeId);
+  }
+
+  /**
+   * This replica's entry for the log, with the ports that it listens on now.
+   * @param raftPort the open Raft port
+   */
+  ownPeer(raftPort: number): Peer {
+    const { host } = this;
+    const { nodeId } = this.#settings;
+    return { nodeId, raftHost: host, raftPort, grpcHost: host, grpcPort: this.#grpcPort() };
   }
 
   /** All replicas, learners too; none in a group of one without `peers`. */
@@ -110,7 +134,7 @@ export class GroupAddresses {
     const all = this.forClients();
     return this.#peers.length <= this.#voters.length
       ? all
-      : all.filter(({ nodeId }) => this.#voters.includes(nodeId));
+      : all.filter(({ nodeId }) => this.serves(nodeId));
   }
 
   /** All replicas of the group as clients reach them, ascending by id. */

@@ -88,6 +88,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     remotingAddress: formatHostPort(host, addresses.remotingPort ?? port),
     metricsAddress: formatHostPort(host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
+    pairRole: addresses.pairRole,
     term,
     leaderId: leaderId ?? -1,
     topicsVersion,

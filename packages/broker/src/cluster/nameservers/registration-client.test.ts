@@ -74,6 +74,7 @@ beforeEach(async () => {
     changedTopics: [],
     changedSinceVersion: 0,
     accessControl: '',
+    pairRole: '',
     verdict: null,
   };
   nameservers = [new FakeNameserver(), new FakeNameserver()];

@@ -15,7 +15,12 @@ import {
   writeStoredMessage,
   type PreparedMessage,
 } from '@raftmq/protocol';
-import { type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
+import {
+  type Proposal,
+  type RejectReason,
+  type SealContext,
+  type SlaveOutcome,
+} from '@raftmq/raft';
 import { type TopicConfig } from '../../messaging.js';
 import { encodeCommand, type Command } from '../../state/commands/index.js';
 import { topicAfter, type PutTopic } from '../../state/commands/topics.js';
@@ -27,6 +32,8 @@ export interface Proposer {
   /** Whether the proposer calls {@link Proposal.storedByLeader} (asynchronous replication). */
   readonly acknowledgesEarly?: boolean;
   propose(proposal: Proposal): void;
+  /** See `RaftDriver.awaitSlave`. */
+  awaitSlave?(): Promise<SlaveOutcome> | null;
 }
 
 /** The proposal is in the leader's log but was not committed in time. It may still commit. */

@@ -15,6 +15,7 @@ import { type MessagingSettings } from '../common/settings.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from './group-offsets.js';
 import { ABSENT_MS, Cursor, type PullCursors, type TopicCursors } from './pull-cursors.js';
+import { type SlaveOffset } from './replica-reads.js';
 
 export interface ClientManagedOffsetsOptions {
   readonly tables: Tables;
@@ -54,6 +55,8 @@ export interface PullClient {
 const OWNS_MS = 15_000;
 /** A consumer needs up to 30 s to move. If it still commits its old offset, notify it again. */
 const NOTIFY_AGAIN_MS = 45_000;
+/** Running consumers find a promoted slave within this time: they refresh routes every 30 s. */
+const PROMOTION_MS = 300_000;
 
 /**
  * Pulls, commits and start positions of consumers that track their own offsets, as remoting
@@ -64,6 +67,7 @@ const NOTIFY_AGAIN_MS = 45_000;
  */
 export class ClientManagedOffsets {
   readonly #options: ClientManagedOffsetsOptions;
+  #promotedAtMs = -Infinity;
 
   constructor(options: ClientManagedOffsetsOptions) {
     this.#options = options;
@@ -190,6 +194,32 @@ export class ClientManagedOffsets {
     )
       await groupOffsets.goBack(queue, offset);
     return true;
+  }
+
+  /**
+   * Commits the offsets that consumers left at a slave, except where the group has moved since.
+   * @throws MqError HA_NOT_AVAILABLE
+   */
+  async commitFromSlave(offsets: readonly SlaveOffset[]): Promise<void> {
+    const { groupOffsets, cursors, leadership } = this.#options;
+    const commits = offsets.map(async ({ offset, baseOffset, ...queue }) => {
+      if ((groupOffsets.committed(queue) ?? -1) !== baseOffset) return;
+      // The consumer may not have learned of a reset.
+      if (cursors.find(queue.group, queue.topic)?.resetOffsets.has(queue.queueId)) return;
+      await this.commit(queue, offset);
+    });
+    // A commit fails if its topic or group was deleted.
+    await Promise.allSettled(commits);
+    leadership.requireLeader();
+  }
+
+  /**
+   * This replica was promoted from a slave. A consumer may have read messages that only the old
+   * master had, and would skip the new messages at their offsets, so it must return to the
+   * committed offset.
+   */
+  promoted(): void {
+    this.#promotedAtMs = this.#options.clock.monotonicMs();
   }
 
   /** Registers a broadcasting member, which may not have pulled from this leader yet. */
@@ -383,8 +413,8 @@ export class ClientManagedOffsets {
   }
 
   /**
-   * Whether the queue was reset or recreated so recently that a running consumer may have missed
-   * it. The progress of other members says nothing about this consumer.
+   * Whether the queue was reset, recreated or promoted so recently that a running consumer may have
+   * missed it. The progress of other members says nothing about this consumer.
    */
   async #changedRecently(
     entry: TopicCursors,
@@ -399,7 +429,8 @@ export class ClientManagedOffsets {
       this.#isRecreated(topic) && (await groupOffsets.query(topic, queueId, since)) === 0;
     await entry.settled();
     leadership.requireLeader();
-    return isNew || entry.resetOffsets.has(queueId);
+    const isPromoted = clock.monotonicMs() < this.#promotedAtMs + PROMOTION_MS;
+    return isNew || isPromoted || entry.resetOffsets.has(queueId);
   }
 
   #isRecreated(topic: string): boolean {

@@ -271,6 +271,12 @@ export class MessageQueries {
     return consumeQueues.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
   }
 
+  /** The distance from a message to the end of the log; 0 if the queue does not have it. */
+  bytesBehind(topic: string, queueId: number, offset: number): number {
+    const { endPosition } = this.#source.log;
+    return endPosition - (this.positionsOf(topic, queueId, offset, 1)[0] ?? endPosition);
+  }
+
   /** When a message was stored, Unix milliseconds; 0 when the queue does not have it. */
   async storedAtMs(topic: string, queueId: number, offset: number): Promise<number> {
     const { consumeQueues, log } = this.#source;

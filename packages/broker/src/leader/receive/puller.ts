@@ -1,7 +1,7 @@
 import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
 import { consumeLimits, passesFilter } from '@raftmq/protocol';
 import { PULL_KEY, type PollRegistry } from './poll-registry.js';
-import { type PullRequest, type PullResult } from '../../messaging.js';
+import { type FollowerRead, type PullRequest, type PullResult } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
@@ -23,6 +23,8 @@ export interface PullerOptions {
   readonly probe: MessagingProbe;
   /** Returns null while this replica is the leader, otherwise the error for the client. */
   readonly refusal: () => MqError | null;
+  /** Whether a consumer group that does not exist may read. For a replica that cannot create it. */
+  readonly allowsUnknownGroups?: true;
 }
 
 /** The number of messages that an SQL filter evaluates per batch. */
@@ -50,27 +52,49 @@ export class Puller {
       const nextOffset = Math.min(Math.max(offset, min), max);
       return Promise.resolve({ records: [], nextOffset, misplaced });
     }
+    if (
+      request.followerRead !== undefined &&
+      this.#agreesWith(request, request.followerRead, max)
+    ) {
+      const { nextOffset, count } = request.followerRead;
+      this.#options.probe.messagesPulled += count;
+      return Promise.resolve({ records: [], nextOffset, misplaced: null, isFollowerRead: true });
+    }
     return new Promise((resolve, reject) => {
       const deadlineMs = clock.monotonicMs() + request.pollingMs;
       this.#serve(new PullCall(request, deadlineMs, this, polls, { resolve, reject }));
     });
   }
 
+  /** Whether the leader itself could respond with what the follower has read. */
+  #agreesWith(request: PullRequest, read: FollowerRead, maxOffset: number): boolean {
+    const { tables } = this.#options;
+    const group = tables.groups.get(request.group);
+    return (
+      group !== undefined &&
+      !isPaused(group.config) &&
+      request.isOrdered !== true &&
+      tables.topics.get(request.topic)?.epoch === read.topicEpoch &&
+      read.nextOffset <= maxOffset &&
+      read.count <= request.batchSize
+    );
+  }
+
   /** See {@link Poll.attempt}. */
   attempt(call: PullCall): number | null {
     const { tables, consumeQueues, placement, clock } = this.#options;
     const group = tables.groups.get(call.group);
-    if (group === undefined) {
+    if (group === undefined && this.#options.allowsUnknownGroups !== true) {
       call.failed(groupGone(call.group));
       return null;
     }
     // An update of the consumer group, such as resuming it, wakes its polls.
-    if (isPaused(group.config)) return Infinity;
+    if (group !== undefined && isPaused(group.config)) return Infinity;
     const { topic, queueId, request } = call;
     const { filter } = request;
     const row = request.isOrdered === true ? tables.topics.get(topic) : undefined;
     const end =
-      row === undefined
+      row === undefined || group === undefined
         ? Infinity
         : openEnd({ topic: row, group, consumeQueues, placement, filter, locks: [] }, queueId);
     if (call.nextOffset >= end) return clock.wallMs() + OTHER_QUEUES_LOOK_MS;

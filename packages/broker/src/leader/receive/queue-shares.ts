@@ -190,7 +190,7 @@ export class QueueShares {
       return { records: [], nextOffset: request.offset, misplaced: null };
     }
     const offset = firstUnconsumed(before, request.offset);
-    const result = await puller.pull({ ...request, offset, pollingMs });
+    const result = await puller.pull({ ...request, offset, pollingMs, followerRead: undefined });
     const state = stateNow();
     const isLeft = (record: Buffer): boolean =>
       state?.isConsumed(storedQueueOffset(record)) !== true;

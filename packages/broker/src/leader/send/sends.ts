@@ -3,7 +3,8 @@
  * normal storage, the timer service (delayed messages) or the transaction service (half messages).
  *
  * Invariants: a duplicate send within the deduplication window is stored only once, so retries are
- * idempotent (send-deduplicator.ts). HA_NOT_AVAILABLE means that nothing was stored.
+ * idempotent (send-deduplicator.ts). HA_NOT_AVAILABLE means that nothing was stored. On a
+ * synchronous master, every kind of send and every duplicate also waits for the slave.
  *
  * Callers: the gRPC and remoting APIs, through the messaging service.
  */
@@ -34,6 +35,7 @@ import { nameSalt } from '../../state/tables/id-table.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { notLeading, type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
+import { type Proposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Placement } from '../placement/placement.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
@@ -62,6 +64,7 @@ export interface SendsOptions {
       clientId: string,
     ): Promise<readonly StoredHalf[]>;
   };
+  readonly replication: Pick<Proposer, 'awaitSlave'>;
   readonly secret: ReceiptSecret;
   readonly storeHost: StoredHost;
   readonly probe: MessagingProbe;
@@ -84,23 +87,25 @@ export class Sends implements SendMessaging {
     clientId: string = '',
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
-    const { leadership, tables, placement } = this.#options;
+    const { leadership, tables, placement, replication } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
     const way = sendPathOf(name, topic?.config, messages);
     const refusal = placement.refusal(topic!.config, messages);
     if (refusal !== null) throw refusal;
-    switch (way) {
-      case 'one queue':
-        return await this.#store(topic!, messages, sender);
-      case 'parts':
-        return sendInParts(messages, (part, timed) =>
-          timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
-        );
-      case 'transaction':
-        return this.#storeHalves(topic!, messages, clientId);
-    }
+    let result: SendResult;
+    if (way === 'one queue') result = await this.#store(topic!, messages, sender);
+    else if (way === 'transaction') result = await this.#storeHalves(topic!, messages, clientId);
+    else
+      result = await sendInParts(messages, (part, timed) =>
+        timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
+      );
+    const waiting = replication.awaitSlave?.() ?? null;
+    const outcome = waiting === null ? 'stored' : await waiting;
+    if (outcome === 'stored') return result;
+    const slaveFailure = outcome === 'timeout' ? 'FLUSH_SLAVE_TIMEOUT' : 'SLAVE_NOT_AVAILABLE';
+    return { ...result, slaveFailure };
   }
 
   async #store(

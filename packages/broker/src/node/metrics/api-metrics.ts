@@ -127,6 +127,11 @@ export function apiMetrics({
       () => api.bodiesFailed + transactions.probe.bodiesFailed,
     ),
     counter(
+      'raftmq_follower_read_messages_total',
+      'Messages that this replica delivered from its own disk as a follower or slave.',
+      () => api.followerReads,
+    ),
+    counter(
       'raftmq_forward_requests_total',
       'Requests forwarded to a leader.',
       () => forwarder.counts.forwarded,

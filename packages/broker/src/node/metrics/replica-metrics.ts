@@ -157,6 +157,18 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       labels,
     ),
     counter(
+      'raftmq_slave_unavailable_total',
+      'Send requests to which a synchronous master responded with SLAVE_NOT_AVAILABLE.',
+      one(() => raft.slaveUnavailable),
+      labels,
+    ),
+    counter(
+      'raftmq_slave_timeouts_total',
+      'Log entries that the slave did not confirm within slaveTimeoutMs (FLUSH_SLAVE_TIMEOUT).',
+      one(() => raft.slaveTimeouts),
+      labels,
+    ),
+    counter(
       'raftmq_raft_campaigns_total',
       'Times this replica asked for pre-votes.',
       one(() => raft.campaigns),

@@ -5,7 +5,12 @@ import { type UnreadyReason } from './readiness.js';
 /** The health indicators of one replica. */
 export interface Vitals {
   readonly unready: readonly UnreadyReason[];
-  readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'>;
+  readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'> &
+    Partial<Pick<RaftStatus, 'id' | 'slaveId' | 'slaveMode' | 'peersConnected'>>;
+  /** Why the replica does not take its part in a master-slave pair. */
+  readonly pairObstacle?: string | null;
+  /** Where the data of this old master was set aside. */
+  readonly supersededDirectory?: string | null;
   readonly monotonicMs: number;
   readonly settings: { readonly diskWarnPercent: number; readonly maxReadyLagEntries: number };
   readonly diskUsedPercent: number;
@@ -48,7 +53,17 @@ const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
 
 /** What is wrong, and what to do about it. */
 export function* findings(vitals: Vitals): Iterable<HealthFinding> {
+  yield* ofPair(vitals);
+  const { id, slaveId = null } = vitals.raft;
+  const hasPairFinding = slaveId === id || (vitals.pairObstacle ?? null) !== null;
   for (const { reason, detail } of vitals.unready) {
+    // The usual remedies are for elections. `master-down` and `pair-blocked` describe a pair.
+    if (
+      hasPairFinding &&
+      (reason === 'no-leader' || reason === 'catching-up') &&
+      isLeaderless(vitals)
+    )
+      continue;
     const failing = reason === 'disk-full' && vitals.raft.writable;
     yield finding(reason, {}, detail, REMEDIES[reason] ?? WAIT, failing);
   }
@@ -64,6 +79,33 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
       true,
     );
   if (vitals.topicLimit !== null) yield finding('topic-limit', {}, vitals.topicLimit, FEWER_TOPICS);
+}
+
+function isLeaderless({ unready }: Vitals): boolean {
+  return unready.some(({ reason }) => reason === 'no-leader');
+}
+
+function* ofPair(vitals: Vitals): Iterable<HealthFinding> {
+  const { raft, pairObstacle: reason = null, supersededDirectory: directory = null } = vitals;
+  if (reason !== null)
+    yield finding('pair-blocked', { reason }, reason, 'see the guide to master-slave pairs');
+  const slave = raft.peers.find(({ id }) => id === raft.slaveId);
+  const hasSlave = slave?.recovery === 'none' && raft.peersConnected?.includes(slave.id) === true;
+  if (raft.writable && raft.slaveMode === 'sync' && !hasSlave)
+    yield finding(
+      'slave-missing',
+      {},
+      'this synchronous master has no slave that is connected and up to date, so sends get SLAVE_NOT_AVAILABLE',
+      'start its slave, or restart this broker with brokerRole ASYNC_MASTER',
+      true,
+    );
+  if (directory !== null)
+    yield finding(
+      'superseded-data',
+      { directory },
+      `its data from before the promotion is kept in ${directory}`,
+      'delete that directory when you no longer need the messages that only the old master had',
+    );
 }
 
 function* ofTls({

@@ -4,7 +4,8 @@ import { type RaftStatus } from '@raftmq/raft';
 type Status = Pick<
   RaftStatus,
   'role' | 'writable' | 'leaderId' | 'leaderCommitIndex' | 'appliedIndex'
->;
+> &
+  Partial<Pick<RaftStatus, 'isWithoutMaster'>>;
 
 const SAMPLE_MS = 50;
 const STALE_MS_MIN = 5_000;
@@ -14,7 +15,8 @@ const ELECTION_TIMEOUTS = 2.5;
 /**
  * Tracks how old this replica's state may be: the last time at which it had a leader, and for which
  * it has applied everything that the leader had committed. Access control trusts the users only
- * while that time is recent.
+ * while that time is recent. A slave without a master counts as current, because it has to serve
+ * consumers and accept its promotion.
  */
 export class LogFreshness {
   readonly #status: () => Status;
@@ -37,7 +39,9 @@ export class LogFreshness {
 
   start(): void {
     this.#cancel = this.#clock.setTimer(SAMPLE_MS, () => this.start());
-    const { role, writable, leaderId, leaderCommitIndex: index, appliedIndex } = this.#status();
+    const status = this.#status();
+    if (status.isWithoutMaster === true) this.#currentAtMs = this.#clock.monotonicMs();
+    const { role, writable, leaderId, leaderCommitIndex: index, appliedIndex } = status;
     const isLed = role === 'leader' ? writable : leaderId !== null && index > 0;
     if (this.#target !== null && appliedIndex >= this.#target.index) {
       this.#currentAtMs = this.#target.atMs;

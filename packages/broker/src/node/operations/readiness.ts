@@ -12,7 +12,12 @@ import { type NodeId, type RecoveryKind, type RoleStatus } from '@raftmq/raft';
 export interface ReadinessSource {
   readonly role: () => RoleStatus;
   readonly recovery: () => RecoveryKind;
+  /** Also true for a slave, which never votes. */
   readonly isVoter: () => boolean;
+  /** Whether `brokerRole` is that of a master or slave. Default: false. */
+  readonly isPaired?: () => boolean;
+  /** See `PairSupervisor.obstacle`. */
+  readonly pairObstacle?: () => string | null;
   /** Replicas of the group that this one is not connected to. */
   readonly missing: () => readonly NodeId[];
   /** Bytes received of a snapshot; null if none is being installed. */
@@ -70,12 +75,12 @@ export class Readiness {
       const detail =
         status.role === 'leader'
           ? 'this replica is elected, and serves when it has applied its log'
-          : `no leader is known in term ${status.term}`;
+          : (this.#source.pairObstacle?.() ?? `no leader is known in term ${status.term}`);
       reasons.push({ reason: 'no-leader', detail });
     } else if (lag === 0 && commitIndex() > 0) {
       this.#caughtUp = true;
     }
-    if (!this.#source.isVoter()) {
+    if (!this.#source.isVoter() && this.#source.isPaired?.() !== true) {
       const detail = led
         ? 'this replica is a learner, and becomes a voter when it has caught up'
         : 'this replica waits for "raftmq raft add" or "raftmq raft replace"';

@@ -63,6 +63,19 @@ const PROBLEMS: Texts = {
     'The limit on topics has stopped automatic creation.',
     '主题数量已达上限，自动创建已停止。',
   ],
+  'slave-missing': [
+    'The synchronous master has no slave that is connected and up to date, so sends get SLAVE_NOT_AVAILABLE.',
+    '同步 Master 没有已连接且已追平的 Slave，发送会得到 SLAVE_NOT_AVAILABLE。',
+  ],
+  'pair-blocked': ['The master-slave pair is blocked: {{reason}}', '主从复制受阻：{{reason}}'],
+  'superseded-data': [
+    'The data from before the promotion is kept in {{directory}}.',
+    '主从切换之前的数据保留在 {{directory}}。',
+  ],
+  'master-down': [
+    'The master of {{brokerGroup}} is down. Its slave accepts no messages.',
+    '{{brokerGroup}} 的 Master 已停止，其 Slave 无法接收消息。',
+  ],
   'follower-silent': [
     'The leader has no contact with replica {{nodeId}}.',
     'Leader 与副本 {{nodeId}} 失去联系。',
@@ -167,6 +180,19 @@ const REMEDIES: Texts = {
   ],
   'routes-omitted': FEWER_TOPICS,
   'topic-limit': FEWER_TOPICS,
+  'slave-missing': [
+    'Start the slave, or restart the master with brokerRole ASYNC_MASTER.',
+    '请启动 Slave，或以 brokerRole ASYNC_MASTER 重启 Master。',
+  ],
+  'pair-blocked': ['See the guide to master-slave pairs.', '请参阅主从部署指南。'],
+  'superseded-data': [
+    'Delete that directory when you no longer need the messages that only the old master had.',
+    '不再需要仅存于原 Master 的消息后，请删除该目录。',
+  ],
+  'master-down': [
+    'Start the master, or run "raftmq raft promote {{brokerGroup}}".',
+    '请启动 Master，或运行 "raftmq raft promote {{brokerGroup}}"。',
+  ],
   'follower-silent': [
     'Check that replica and the network path to its Raft port.',
     '请检查该副本及通往其 Raft 端口的网络。',

@@ -35,6 +35,8 @@ interface RemotingScenario {
   /** The simulated length of one second in the Java client's timers and the broker's locks. */
   readonly secondMs: number;
   readonly producers: number;
+  /** Set if `slaveReadEnable` is on. */
+  readonly slaveReadLagBytes?: number;
   readonly routePollMs: number;
   /** Mean time between two restarts of a consumer; Infinity = never. */
   readonly restartEveryMs: number;

@@ -57,13 +57,15 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   const logger: Logger = Object.assign(Object.create(context.logger) as Logger, {
     error: (fields: { readonly stack?: string }) => (lastError = fields.stack ?? lastError),
   });
-  const { secondMs } = scenario.remoting!;
+  const { secondMs, slaveReadLagBytes } = scenario.remoting!;
   const settings = {
     ...defaultsOf(brokerSettings),
     ...scenario.setup.messaging,
     nodeId,
     brokerGroup,
     autoCreateTopic: false,
+    slaveReadEnable: slaveReadLagBytes !== undefined,
+    slaveReadLagBytes: slaveReadLagBytes ?? 0,
     forwardHoldMs: Math.round(scenario.unitMs * 2),
   };
   // The port of a replica's address is its node id.
@@ -89,6 +91,11 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     settings,
     messaging,
     admin: unavailable<RemotingServices['admin']>('the admin API'),
+    raftStatus: () =>
+      site
+        .nodes()
+        .find(({ id }) => id === nodeId)!
+        .driver!.status(),
     live: unavailable<RemotingServices['live']>('live settings'),
     startedAtMs: clock.wallMs(),
     stored: new MessageQueries({

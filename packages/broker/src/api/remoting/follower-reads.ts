@@ -1,0 +1,60 @@
+/*
+ * Decides when a replica other than the leader reads messages for a remoting consumer.
+ *
+ * - With `slaveReadEnable`, the leader sends a consumer that is far behind to a follower. The
+ *   follower reads its own disk, and forwards the pull with a summary of what it read. The leader
+ *   still checks every pull, so offset resets, pauses, order and quotas apply unchanged.
+ * - A slave whose master is down serves pulls and offsets by itself.
+ */
+
+import { followerBrokerId } from '@raftmq/protocol';
+import { type FollowerRead, type GroupQueue } from '../../messaging.js';
+import { type Call, type RemotingServices } from './call.js';
+
+/** In a forwarded pull: the {@link FollowerRead}. In the response: the leader agrees with it. */
+export const FOLLOWER_READ_FIELD = 'raftmqFollowerRead';
+/** A follower that has not responded for this long gets no consumers. */
+const SILENT_MS = 1_000;
+
+/** Whether a follower should read the message at this offset. */
+export function isFarBehind(
+  { settings, stored }: RemotingServices,
+  { topic, queueId }: Omit<GroupQueue, 'group'>,
+  offset: number,
+): boolean {
+  if (!settings.slaveReadEnable || offset < 0) return false;
+  return stored.bytesBehind(topic, queueId, offset) > settings.slaveReadLagBytes;
+}
+
+/** The broker id at which the consumer should pull from `offset`; 0 is the leader. */
+export function suggestedBrokerId(
+  services: RemotingServices,
+  queue: GroupQueue,
+  offset: number,
+): number {
+  if (!isFarBehind(services, queue, offset)) return 0;
+  const { peers, peersConnected, members, commitIndex } = services.raftStatus();
+  const minIndex = commitIndex - services.settings.maxReadyLagEntries;
+  const newestMs = Math.max(...peers.map(({ contactMs }) => contactMs));
+  const ids = peers.flatMap(({ id, state, recovery, matchIndex, contactMs }) => {
+    const { voter, slave } = members.find((member) => member.id === id)!;
+    const isUp = peersConnected.includes(id) && newestMs - contactMs < SILENT_MS;
+    const isCurrent = state === 'replicate' && recovery === 'none' && matchIndex >= minIndex;
+    const serves = voter || slave !== undefined;
+    return isUp && isCurrent && serves ? [followerBrokerId(id, slave !== undefined)] : [];
+  });
+  // A queue stays at one follower, whose page cache then reads ahead.
+  return ids[queue.queueId % ids.length] ?? 0;
+}
+
+export function encodeFollowerRead(read: FollowerRead): string {
+  return [read.topicEpoch, read.nextOffset, read.count, read.sizeBytes].join(' ');
+}
+
+/** What the forwarding follower has read; undefined if it has read nothing. */
+export function followerReadOf({ fields }: Call): FollowerRead | undefined {
+  const text = fields.text(FOLLOWER_READ_FIELD, '');
+  if (text === '') return undefined;
+  const [topicEpoch = -1, nextOffset = 0, count = 0, sizeBytes = 0] = text.split(' ').map(Number);
+  return { topicEpoch, nextOffset, count, sizeBytes };
+}

@@ -1,0 +1,121 @@
+import { MqError } from '@raftmq/base';
+import { TOOLS_GROUP } from '@raftmq/protocol';
+import {
+  notAllowed,
+  READABLE,
+  type GroupQueue,
+  type OffsetQuery,
+  type PullRequest,
+  type PullResult,
+} from '../../messaging.js';
+import { type Tables } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { type MessagingSettings } from '../common/settings.js';
+import { groupGone } from '../metadata/group-behavior.js';
+import { type GroupOffsets } from './group-offsets.js';
+
+export interface ReplicaReadsOptions {
+  readonly tables: Tables;
+  readonly consumeQueues: Pick<ReadableQueues, 'maxOffset'>;
+  readonly groupOffsets: GroupOffsets;
+  /** Serves in any role, and allows unknown groups. */
+  readonly puller: { pull(request: PullRequest): Promise<PullResult> };
+  readonly settings: Pick<MessagingSettings, 'autoCreateGroup'>;
+}
+
+/** An offset that a consumer committed at a slave without a master. */
+export interface SlaveOffset extends GroupQueue {
+  readonly offset: number;
+  /** The replicated offset at that time, or -1. If that has changed, this offset is obsolete. */
+  readonly baseOffset: number;
+}
+
+const OFFSETS_MAX = 100_000;
+
+/**
+ * Reads that a follower or slave serves from its own state, which has only committed entries. It
+ * cannot write to the log, so offsets that consumers commit stay in memory until a master takes
+ * them. If they are lost, consumers get messages again.
+ */
+export class ReplicaReads {
+  readonly #options: ReplicaReadsOptions;
+  readonly #offsets = new Map<string, SlaveOffset>();
+
+  constructor(options: ReplicaReadsOptions) {
+    this.#options = options;
+  }
+
+  /** The number of offsets that wait for a master. */
+  get pendingCount(): number {
+    return this.#offsets.size;
+  }
+
+  /**
+   * Reads without long polling.
+   * @returns also the epoch of the topic that was read
+   * @throws MqError TOPIC_NOT_FOUND, FORBIDDEN, CONSUMER_GROUP_NOT_FOUND
+   */
+  async pull(request: PullRequest): Promise<PullResult & { readonly topicEpoch: number }> {
+    const { tables, groupOffsets, puller } = this.#options;
+    const { config, epoch } = groupOffsets.queueRow(request.topic, request.queueId);
+    if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
+    this.#checkGroup(request.group);
+    const order = tables.groups.get(request.group)?.config.fifo ? { isOrdered: true as const } : {};
+    return { ...(await puller.pull({ ...request, ...order, pollingMs: 0 })), topicEpoch: epoch };
+  }
+
+  /** @throws MqError as {@link pull} */
+  queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
+    return this.#options.groupOffsets.query(topic, queueId, query);
+  }
+
+  /** The group's offset, including a commit that waits for a master; null if it has none. */
+  committed(queue: GroupQueue): number | null {
+    const { groupOffsets } = this.#options;
+    groupOffsets.queueRow(queue.topic, queue.queueId);
+    const replicated = groupOffsets.committed(queue);
+    const own = this.#offsets.get(keyOf(queue));
+    return own?.baseOffset === (replicated ?? -1) ? own.offset : replicated;
+  }
+
+  /**
+   * Keeps a commit in memory. An offset never goes back, nor beyond this replica's messages.
+   * @throws MqError TOO_MANY_REQUESTS at the limit, and as {@link pull}
+   */
+  commit(queue: GroupQueue, given: number): void {
+    const { groupOffsets, consumeQueues } = this.#options;
+    const { group, topic, queueId } = queue;
+    const committed = this.committed(queue);
+    this.#checkGroup(group);
+    const offset = Math.min(given, consumeQueues.maxOffset(topic, queueId));
+    if (offset <= (committed ?? -1)) return;
+    if (this.#offsets.size >= OFFSETS_MAX && !this.#offsets.has(keyOf(queue)))
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `this slave already keeps ${OFFSETS_MAX} offsets for its master; start the master, or promote the slave`,
+      );
+    const baseOffset = groupOffsets.committed(queue) ?? -1;
+    this.#offsets.set(keyOf(queue), { group, topic, queueId, offset, baseOffset });
+  }
+
+  /** Hands up to `countMax` waiting offsets to `store`, and forgets them if it returns true. */
+  async handOver(
+    countMax: number,
+    store: (offsets: readonly SlaveOffset[]) => Promise<boolean>,
+  ): Promise<void> {
+    const offsets = [...this.#offsets.values()].slice(0, countMax);
+    if (!(await store(offsets))) return;
+    for (const one of offsets)
+      if (this.#offsets.get(keyOf(one)) === one) this.#offsets.delete(keyOf(one));
+  }
+
+  #checkGroup(group: string): void {
+    const { tables, settings } = this.#options;
+    if (!settings.autoCreateGroup && !tables.groups.has(group) && group !== TOOLS_GROUP)
+      throw groupGone(group);
+  }
+}
+
+function keyOf({ group, topic, queueId }: GroupQueue): string {
+  return `${group}\n${topic}\n${queueId}`;
+}
