@@ -1,5 +1,11 @@
 import { type Prng } from '@raftmq/base';
-import { decodeStoredMessage, requestCode, responseCode, retryTopic } from '@raftmq/protocol';
+import {
+  decodeStoredMessage,
+  requestCode,
+  responseCode,
+  retryTopic,
+  followerBrokerId,
+} from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { sqlOf, type SimGroup } from './broker-scenario.js';
 import { visibleIndex, type ClientTools } from './clients.js';
@@ -21,6 +27,8 @@ interface OwnedQueue extends Queue {
   /** The offset after the last message that was cached. */
   endOffset: number;
   dropped: boolean;
+  /** Where the next pull goes; 0 is the master. */
+  brokerId: number;
   lockedUntilMs: number;
   /** The number of threads that run the listener. */
   threads: number;
@@ -157,6 +165,7 @@ export class RemotingPushConsumer {
       waiting: [],
       nextOffset: offset,
       endOffset: offset,
+      brokerId: 0,
       dropped: false,
       lockedUntilMs,
       threads: 0,
@@ -187,18 +196,22 @@ export class RemotingPushConsumer {
     const commitOffset = this.#offsets.get(keyOf(queue))?.offset ?? 0;
     const waitMs = Math.round(15 * this.#secondMs);
     const { expressionType, subVersion } = this.#subscription(queue.topic);
+    // The client pulls from the suggested broker, and commits with a pull only at the master.
+    const node = nodes.find(({ id }) => followerBrokerId(id, false) === queue.brokerId);
+    const commits = commitOffset > 0 && node === undefined;
     const request = requestOf('PULL_MESSAGE', {
       ...this.#fields(queue),
       queueOffset: queue.nextOffset,
       commitOffset,
       maxMsgNums: scenario.receiveBatchMax * 2,
-      sysFlag: pullFlag.WAITS | (commitOffset > 0 ? pullFlag.COMMITS : 0),
+      sysFlag: pullFlag.WAITS | (commits ? pullFlag.COMMITS : 0),
       suspendTimeoutMillis: waitMs,
       expressionType,
       subVersion,
     });
     const sinceIndex = visibleIndex(nodes, watch);
-    const response = await this.session.request(request, { waitMs });
+    const response = await this.session.request(request, node ? { waitMs, node } : { waitMs });
+    queue.brokerId = Number(response?.fields['suggestWhichBrokerId'] ?? 0);
     const nextOffset = Number(response?.fields['nextBeginOffset']);
     switch (response?.code) {
       case responseCode.SUCCESS:

@@ -68,3 +68,10 @@ export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScen
     },
   };
 }
+
+/** As {@link withRemoting}, and consumers that are behind are sent to followers. */
+export function withFollowerReads(drawn: BrokerScenario, random: Prng): BrokerScenario {
+  const scenario = withRemoting(drawn, random);
+  const slaveReadLagBytes = random.pick([0, 0, 2_000]);
+  return { ...scenario, remoting: { ...scenario.remoting!, slaveReadLagBytes } };
+}

@@ -123,6 +123,18 @@ export const mutations = {
     workload: 'replicas',
     what: 'a new replica reports its admission before persisting it',
   },
+  'slave-not-awaited': {
+    workload: 'pairs',
+    what: 'a synchronous master confirms entries that it has only sent to its slave',
+  },
+  'slave-ahead-of-master': {
+    workload: 'pairs',
+    what: 'a master sends its slave entries that it has not stored yet',
+  },
+  'promotion-in-next-term': {
+    workload: 'pairs',
+    what: 'a promoted slave takes the next term, so its old master does not notice the promotion',
+  },
 } as const;
 export type Mutation = keyof typeof mutations;
 

@@ -52,6 +52,8 @@ interface NodeContext {
   readonly mayLoseWrites: () => boolean;
   /** A process exited; its pending calls will get no response. */
   readonly onDeath: (node: SimNode) => void;
+  /** See `RaftDriverOptions.onSuperseded`. */
+  readonly onSuperseded?: (node: SimNode) => void;
 }
 
 /** One simulated machine: a disk, and at most one process that runs the production code. */
@@ -460,6 +462,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         ? {}
         : { logVerification: manifest }),
       installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },
+      onSuperseded: () => this.#shared.onSuperseded?.(this),
       transport: network.transport(simProcess),
       stateMachine: machine,
       clock,
@@ -471,6 +474,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         commitsOldTerms: mutation === 'commit-old-term',
         changesMembersEarly: mutation === 'members-before-noop',
         countsLearners: mutation === 'learners-counted',
+        confirmsSentEntries: mutation === 'slave-not-awaited',
+        sendsUnsyncedToSlave: mutation === 'slave-ahead-of-master',
+        promotesInNextTerm: mutation === 'promotion-in-next-term',
       },
     });
     this.#driver = driver;

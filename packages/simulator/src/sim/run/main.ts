@@ -6,7 +6,7 @@ import { mutatedProgram } from './mutated-program.js';
 import { failureReport } from './report.js';
 import { type RunResult, type WorkloadName } from './run-seed.js';
 
-const WORKLOADS: readonly WorkloadName[] = ['raft', 'broker', 'groups', 'replicas'];
+const WORKLOADS: readonly WorkloadName[] = ['raft', 'broker', 'groups', 'replicas', 'pairs'];
 
 const COMMAND = {
   ...PROGRAMS.sim,
@@ -15,7 +15,8 @@ const COMMAND = {
       value: 'NAME',
       doc:
         'raft (replication only), broker (messaging and clients on top of it), groups (two ' +
-        'broker groups), replicas (membership changes), or all',
+        'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
+        'reads), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

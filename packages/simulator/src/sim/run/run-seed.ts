@@ -9,22 +9,25 @@ import { createPrng, errorText, type Prng } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
-import { withRemoting } from '../broker/remoting-scenario.js';
+import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
+import { type LoadCounts } from '../cluster/load.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
 import { onlyGroup } from '../groups/only-group.js';
 import { TwoGroups } from '../groups/two-groups.js';
+import { Pair, withPair } from '../pairs/pair.js';
 import { ValueLoad } from '../values/value-load.js';
 import { type Violation, World } from '../world.js';
 
 /**
  * What the simulated machines run. `raft`: replication with a checksum as state machine. `broker`:
  * the broker with its clients. `groups`: two broker groups of one cluster. `replicas`: membership
- * changes, with the broker for every fourth seed.
+ * changes, with the broker for every fourth seed. `pairs`: a master-slave pair; every fourth seed
+ * instead runs the broker with remoting consumers that read from followers.
  */
-export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas';
+export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas' | 'pairs';
 
 export interface RunOptions {
   readonly seed: number;
@@ -69,6 +72,15 @@ interface Phases {
   livenessPhase(): Promise<void>;
 }
 
+/** What a run reports about one broker group. */
+type Reported = Pick<
+  Cluster,
+  'scenario' | 'nemesis' | 'committed' | 'losses' | 'installs' | 'table'
+> & {
+  readonly operator: { readonly changes: number } | null;
+  readonly load: { readonly counts: LoadCounts };
+};
+
 interface RunFailure {
   readonly invariant: string;
   readonly message: string;
@@ -91,6 +103,7 @@ const runners: Readonly<
   broker: runBroker,
   groups: runGroups,
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
+  pairs: (options, world) => (options.seed % 4 === 3 ? runBroker : runPair)(options, world),
 };
 
 function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
@@ -99,6 +112,7 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
 
 function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng): BrokerScenario {
   const scenario = drawBrokerScenario(seed, random.fork('broker scenario'));
+  if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
   const hasRemoting =
     workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
   return hasRemoting ? withRemoting(scenario, random.fork('remoting scenario')) : scenario;
@@ -116,6 +130,13 @@ function runRaft(options: RunOptions, world: World): Promise<RunResult> {
     (forLoad, acked) => new ValueLoad(world, forLoad, scenario, acked),
   );
   return run(options, world, [cluster], cluster);
+}
+
+function runPair(options: RunOptions, world: World): Promise<RunResult> {
+  const random = createPrng(options.seed);
+  const scenario = withPair(drawScenario(options.seed, random.fork('scenario')));
+  const pair = new Pair(world, scenario, random, options.mutation ?? null);
+  return run(options, world, [pair], pair);
 }
 
 function runBroker(options: RunOptions, world: World): Promise<RunResult> {
@@ -156,7 +177,7 @@ function runGroups(options: RunOptions, world: World): Promise<RunResult> {
 async function run(
   { seed, workload = 'raft', remoting }: RunOptions,
   world: World,
-  clusters: readonly Cluster[],
+  clusters: readonly Reported[],
   phases: Phases,
 ): Promise<RunResult> {
   let failure: RunFailure | null = null;
@@ -166,7 +187,7 @@ async function run(
   } catch (error) {
     failure = describe(error, world, clusters);
   }
-  const sum = (count: (cluster: Cluster) => number): number =>
+  const sum = (count: (cluster: Reported) => number): number =>
     clusters.reduce((total, cluster) => total + count(cluster), 0);
   return {
     seed,
@@ -189,7 +210,7 @@ async function run(
   };
 }
 
-function describe(error: unknown, world: World, clusters: readonly Cluster[]): RunFailure {
+function describe(error: unknown, world: World, clusters: readonly Reported[]): RunFailure {
   const known =
     typeof error === 'object' &&
     error !== null &&

@@ -1,0 +1,22 @@
+import { expect, it } from '@jest/globals';
+import { baseSeed, expectClean, foundWithin } from './runs.js';
+
+const FRESH_SEEDS = 16;
+
+it(`pairs and follower reads hold in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
+  let changes = 0;
+  for (let seed = baseSeed; seed < baseSeed + FRESH_SEEDS; seed++)
+    changes += (await expectClean('pairs', seed)).replicaChanges;
+  expect(changes).toBeGreaterThan(FRESH_SEEDS);
+});
+
+it('a seed gives the same world twice', async () => {
+  expect(await expectClean('pairs', 1)).toEqual(await expectClean('pairs', 1));
+});
+
+it.each(['slave-not-awaited', 'slave-ahead-of-master', 'promotion-in-next-term'] as const)(
+  '%s is found',
+  async (mutation) => {
+    expect(await foundWithin('pairs', mutation, 200)).not.toBeNull();
+  },
+);
