@@ -6,6 +6,7 @@ import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/argumen
 import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, GRPC_CLIENTS, type ClientName } from './clients/sdk.js';
 import { FAMILIES, FAULTS } from './faults/catalog.js';
+import { FAULTS_OF_A_PAIR } from './faults/pairs.js';
 import { WORKLOADS, type Workload } from './history/events.js';
 import { externalTarget } from './targets/external.js';
 import { localTarget } from './targets/local.js';
@@ -53,6 +54,11 @@ const COMMAND = {
       doc:
         'mirror to a standby cluster, and end with a planned switchover to it; implies ' +
         '--durability SYNC_FLUSH',
+    },
+    pair: {
+      doc:
+        'test a synchronous master and its slave, with slaveReadEnable, under the faults that a ' +
+        'pair survives; implies --durability SYNC_FLUSH',
     },
     secure: {
       doc: 'enforce authentication and mutual TLS, and check that no broker serves a client without credentials',
@@ -170,6 +176,7 @@ export function readOptions(argv: readonly string[]): Options | string {
     throw new Error(
       'the remoting client needs --remoting-jars, a directory that contains rocketmq-client-VERSION.jar',
     );
+  const isPair = values.pair === 'true';
   const hasStandby = values.switchover === 'true';
   if (clients.includes('apache') && apacheSdkPath() === null)
     throw new Error(
@@ -179,14 +186,18 @@ export function readOptions(argv: readonly string[]): Options | string {
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
   const words = given
-    .filter(([name]) => !['out', 'seed', 'switchover', 'secure'].includes(name))
+    .filter(([name]) => !['out', 'seed', 'switchover', 'secure', 'pair'].includes(name))
     .map(([name, value]) => `--${name} ${quoted(value)}`)
-    .concat(hasStandby ? '--switchover' : [], values.secure === 'true' ? '--secure' : []);
+    .concat(hasStandby ? '--switchover' : [], values.secure === 'true' ? '--secure' : [])
+    .concat(isPair ? '--pair' : []);
   return {
     targets: targetsOf(values, parsed.values.get('set') ?? [], hasStandby),
     faults: [...FAULTS]
       .filter(([name, { family }]) => mix.includes(name) || mix.includes(family))
       .filter(([, { needs }]) => hasStandby || !needs.includes('mirror'))
+      .filter(([name, { family }]) =>
+        isPair ? FAULTS_OF_A_PAIR.includes(name) : family !== 'pair',
+      )
       .map(([name]) => name),
     workloads: listOf('workload', valueOf('workloads'), WORKLOADS),
     clients,
@@ -213,7 +224,10 @@ function hasRemotingClient(directory = ''): boolean {
 }
 
 function targetsOf(values: Values, assignments: readonly string[], hasStandby: boolean): Target[] {
-  const replicas = Number(known('number of replicas', values.replicas ?? '3', ['3', '5']));
+  const isPair = values.pair === 'true';
+  const replicas = isPair
+    ? 2
+    : Number(known('number of replicas', values.replicas ?? '3', ['3', '5']));
   const settings = assignments.map((setting) => {
     const [, name, value] = /^(\w+)=(.*)$/.exec(setting) ?? [];
     if (name === undefined) throw new Error(`--set ${setting}: write it as name=value`);
@@ -222,8 +236,17 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
   const refuse = (why: string, ...flags: (keyof typeof values)[]): void => {
     for (const flag of flags) if (values[flag] !== undefined) throw new Error(`--${flag} ${why}`);
   };
+  if (isPair)
+    refuse(
+      'cannot be used with --pair',
+      'durability',
+      'replicas',
+      'switchover',
+      'endpoints',
+      'rocketmq',
+    );
   // In the other modes, the active cluster may lose messages that the standby already has.
-  const modes = values.durability ?? (hasStandby ? 'SYNC_FLUSH' : 'all');
+  const modes = values.durability ?? (hasStandby || isPair ? 'SYNC_FLUSH' : 'all');
   if (hasStandby && modes !== 'SYNC_FLUSH')
     refuse('must be SYNC_FLUSH with --switchover', 'durability');
   if (hasStandby) refuse('cannot be used with --switchover', 'endpoints', 'rocketmq');

@@ -241,3 +241,26 @@ test('checkers import only each other and the event types', () => {
   );
   expect(imports.filter((one) => !/'(\.\/\w+|\.\.\/history\/events)\.js'/.test(one))).toEqual([]);
 });
+
+describe('around a promotion', () => {
+  const PAIR = { ...STRICT, promotionLossMs: 1_000 };
+  const times = { fromMs: 1_500, toMs: 2_000, wholeMs: 2_500 };
+  const promotion: Fault = {
+    op: 'fault',
+    kind: 'promote',
+    detail: '',
+    struck: true,
+    failovers: 1,
+    ...times,
+  };
+  const unconfirmed = [send(1, { outcome: 'unknown' }), delivery(1)];
+
+  test('an acknowledged send must survive', () => {
+    expect(broken([promotion, send(1), delivery(1)], PAIR)).toEqual(['lost']);
+  });
+
+  test('a message that was only delivered may be lost, but not without the promotion', () => {
+    expect(broken([promotion, ...unconfirmed], PAIR)).toEqual([]);
+    expect(broken([{ ...promotion, kind: 'kill-master' }, ...unconfirmed], PAIR)).toEqual(['lost']);
+  });
+});

@@ -32,10 +32,16 @@ export class Evidence {
   readonly failoverLosses: ReadonlyMap<Span, number> = new Map();
   readonly #guarantees: Guarantees;
   readonly #blackouts: readonly Span[];
+  /** The times in which a promotion may undo calls other than sends. */
+  readonly #promotions: readonly Span[];
 
   constructor(events: readonly Event[], guarantees: Guarantees) {
     this.#guarantees = guarantees;
     this.#blackouts = guarantees.blackoutLossMs > 0 ? only(events, 'blackout') : [];
+    const { promotionLossMs = 0 } = guarantees;
+    this.#promotions = only(events, 'fault')
+      .filter(({ kind }) => promotionLossMs > 0 && kind.startsWith('promote'))
+      .map(({ fromMs, wholeMs }) => ({ fromMs: fromMs - promotionLossMs, toMs: wholeMs }));
     this.deliveries = only(events, 'delivery').sort((a, b) => a.toMs - b.toMs);
     for (const send of only(events, 'send')) this.#messageHistory(send.id).send = send;
     for (const delivery of this.deliveries)
@@ -77,7 +83,10 @@ export class Evidence {
   }
 
   /** Whether the result of `call` is guaranteed to survive all faults in the history. */
-  isGuaranteed(call: Span): boolean {
+  isGuaranteed(call: Span & { readonly op: Event['op'] }): boolean {
+    const overlaps = ({ fromMs, toMs }: Span): boolean =>
+      call.toMs >= fromMs && call.fromMs <= toMs;
+    if (call.op !== 'send' && this.#promotions.some(overlaps)) return false;
     return this.blackoutAfter(call) === undefined && !this.failoverLosses.has(call);
   }
 

@@ -26,6 +26,11 @@ export interface Guarantees {
   readonly blackoutLossMs: number;
   /** A leader failure may lose this long a window of undelivered sends; 0 = none. */
   readonly failoverLossMs: number;
+  /**
+   * A promotion may undo the deliveries, acks and offset commits from this long before its fault
+   * on, but never an acknowledged send; 0 or absent = nothing.
+   */
+  readonly promotionLossMs?: number;
   readonly notPromised: readonly Rule[];
   /** By workload, the kinds of duplicate that its protocol allows. */
   readonly duplicates?: Partial<Record<Workload, readonly ('duplicated' | 'repeated')[]>>;

@@ -9,6 +9,7 @@ import { type FaultKind, type FaultKinds } from './fault.js';
 import { fileFaults } from './files.js';
 import { linkFaults } from './links.js';
 import { clockFaults, diskFaults, powerFaults } from './machines.js';
+import { pairFaults } from './pairs.js';
 import { operatorFaults, processFaults } from './processes.js';
 
 /** The fault families. `--mix` accepts a family name for all its faults. */
@@ -20,6 +21,7 @@ export const FAMILIES: Readonly<Record<string, FaultKinds>> = {
   files: fileFaults,
   clock: clockFaults,
   operator: operatorFaults,
+  pair: pairFaults,
 };
 
 export const FAULTS: ReadonlyMap<string, FaultKind & { readonly family: string }> = new Map(

@@ -24,6 +24,10 @@ function losses({ rules, promises, failoverLoss, oldestLossMs }: Summary): strin
     allowances.push(
       `Each leader failure may lose a window of ${figure(promises.failoverLossMs)} ms of sends: ${figure(failoverLoss.count)} were lost, in windows of up to ${failoverLoss.longestMs} ms.`,
     );
+  if ((promises.promotionLossMs ?? 0) > 0)
+    allowances.push(
+      `A promotion may lose messages that were delivered but never acknowledged to their producer: ${figure(allowed)} were.`,
+    );
   if (allowances.length === 0)
     return [`Lost: ${figure(broken + allowed)}. The guarantees allow no loss.`];
   return [

@@ -32,6 +32,11 @@ const SETTINGS = {
   diskRefusePercent: 99,
 };
 
+/** Consumers that lag at all read from the slave. */
+const PAIR_SETTINGS = { slaveReadEnable: true, slaveReadLagBytes: 1024 };
+/** The slave stores an entry within this time, unless a fault delays it. */
+const UNCONFIRMED_MS = 1_000;
+
 type Settings = Readonly<Record<string, unknown>>;
 
 /** What the active cluster and the standby share. */
@@ -39,20 +44,29 @@ interface Setup {
   readonly ports: PortAllocator;
   readonly settings: Settings;
   readonly security: Security | null;
+  readonly isPair: boolean;
 }
 
-/** Two NameServers and one RaftMQ broker group, as local processes; optionally with a standby. */
+/**
+ * Two NameServers and one RaftMQ broker group, as local processes; optionally with a standby.
+ * @param replicas 2 is a synchronous master and its slave
+ */
 export function localTarget(
   durability: Durability,
   replicas: number,
   settings: Settings,
   { hasStandby, isSecure }: { readonly hasStandby: boolean; readonly isSecure: boolean },
 ): Target {
+  const isPair = replicas === 2;
+  const layout = isPair
+    ? `SYNC_MASTER and SLAVE, ${durability}`
+    : `${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`;
   return {
     name: durability,
-    title: `RaftMQ, ${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}${isSecure ? ', authentication and mutual TLS' : ''}`,
-    guarantees: guaranteesOf(durability),
-    hasDefiniteErrors: true,
+    title: `RaftMQ, ${layout}${isSecure ? ', authentication and mutual TLS' : ''}`,
+    guarantees: { ...guaranteesOf(durability), promotionLossMs: isPair ? UNCONFIRMED_MS : 0 },
+    // gRPC has one status for a refusal and for a send that only the master has stored.
+    hasDefiniteErrors: !isPair,
     capabilities: [
       'kill',
       'stop',
@@ -66,14 +80,20 @@ export function localTarget(
       'files',
       'clock',
       ...(hasStandby ? (['mirror'] as const) : []),
+      ...(isPair ? (['pair'] as const) : []),
     ],
     workloads: WORKLOADS,
     clients: CLIENTS,
     async open(env) {
       const ports = new PortAllocator(loopbackPortIsFree, Math.random);
-      const all = { ...SETTINGS, ...DURABILITIES[durability], ...settings };
+      const all = {
+        ...SETTINGS,
+        ...DURABILITIES[durability],
+        ...(isPair && PAIR_SETTINGS),
+        ...settings,
+      };
       const security = isSecure ? createSecurity(join(env.machinesDirectory, 'secrets')) : null;
-      const setup = { ports, settings: all, security };
+      const setup = { ports, settings: all, security, isPair };
       const cluster = await open(env, setup, '', replicas);
       if (hasStandby) cluster.standby = await openStandby(env, setup, cluster.endpoints);
       return cluster;
@@ -127,7 +147,7 @@ async function openStandby(faulty: Environment, setup: Setup, from: string): Pro
 /** @param prefix starts the names of the machines */
 async function open(
   env: Environment,
-  { ports, settings, security }: Setup,
+  { ports, settings, security, isPair }: Setup,
   prefix: string,
   count: number,
 ): Promise<RaftMqCluster> {
@@ -159,6 +179,7 @@ async function open(
         bootIdFile: machine.bootIdFile,
         ...security?.brokerSettings,
         ...settings,
+        ...(isPair && { peers: [], brokerId: id, brokerRole: id === 0 ? 'SYNC_MASTER' : 'SLAVE' }),
       }),
     );
     return { id, server, address: `${HOST}:${grpc}`, raftAddress: `${HOST}:${raft}` };

@@ -152,6 +152,8 @@ export class RaftMqCluster implements Cluster {
       if (replica?.up !== true) throw new Error(`${server.name} does not respond`);
       if (replica.recovery !== undefined)
         throw new Error(`${server.name} is recovering (${replica.recovery})`);
+      if (replica.superseded === true)
+        throw new Error(`${server.name} has not rejoined as the slave`);
       if (replica.appliedIndex < (goalIndex ?? 0))
         throw new Error(
           `${server.name} has applied ${replica.appliedIndex} of ${goalIndex} entries`,
@@ -172,6 +174,10 @@ export class RaftMqCluster implements Cluster {
     return this.#admin.brokerGroups.transferLeadership(this.#group, {
       to: this.#replicas.find(({ server }) => server === to)!.id,
     });
+  }
+
+  async promote(): Promise<void> {
+    await this.#admin.replicas.promote({ brokerGroup: this.#group });
   }
 
   get canAdd(): boolean {

@@ -23,7 +23,8 @@ export type Capability =
   | 'disk'
   | 'files'
   | 'clock'
-  | 'mirror';
+  | 'mirror'
+  | 'pair';
 
 export type TopicType = 'NORMAL' | 'FIFO' | 'TRANSACTION' | 'DELAY' | 'MIXED';
 export const QUEUES = 4;
@@ -70,6 +71,8 @@ export interface Cluster {
   /** @throws Error unless all replicas have the same state */
   checkEqual?(): Promise<void>;
   transfer?(to: Server): Promise<void>;
+  /** Makes the slave of a pair its master. */
+  promote?(): Promise<void>;
   /** False when the group has used all node ids. */
   readonly canAdd?: boolean;
   /** Idempotent. A removed broker gets a new id at its next start, and can then be added. */
