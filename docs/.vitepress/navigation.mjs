@@ -26,7 +26,7 @@ const sections = [
     'Operate',
     'operate',
     `install compose kubernetes console load-balancers production security users tls audit quotas
-     monitoring scaling upgrade
+     monitoring scaling master-slave upgrade
      backup disaster-recovery mirror migration troubleshooting`,
     true,
   ),
