@@ -1,4 +1,4 @@
-import { settingIn, type requestCode } from '@raftmq/protocol';
+import { settingsIn, type requestCode } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
 import { type Change } from './audit-log.js';
 import { PASSWORD_MASK } from './user.js';
@@ -39,7 +39,9 @@ const inBody =
 
 /** No setting that can be changed is a secret, but a rejected value might be one. */
 const setting: RemotingChange = ({ body }, hasSucceeded) => {
-  const { name, value } = settingIn(body);
+  const settings = settingsIn(body);
+  const name = settings.map((one) => one.name).join(',');
+  const value = settings.map((one) => one.value).join(',');
   return { resource: `Setting:${name}`, details: hasSucceeded ? { value } : {} };
 };
 

@@ -345,6 +345,7 @@ export {
   offsetTableBody,
   type OffsetTableRow,
   settingIn,
+  settingsIn,
   settingsResponse,
   TEMPLATE_QUEUES,
   TOOLS_GROUP,
@@ -360,3 +361,11 @@ export {
   type QuotaLimit,
 } from './model/quota.js';
 export { adminPortError, adminPortIn } from './model/admin-port.js';
+export {
+  acceptsValue,
+  keyRows,
+  NETWORK_KEYS,
+  scaledValue,
+  type KeyRule,
+  type KeyRules,
+} from './remoting/config-keys.js';

@@ -14,7 +14,7 @@ import {
   tryParseHostPort,
   type SettingsOf,
 } from '@raftmq/base';
-import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
+import { BROKER_NAME_PATTERN, protocolLimits } from '@raftmq/protocol';
 import { checkTlsSettings, tlsSettings } from '@raftmq/rpc';
 
 /**
@@ -61,6 +61,7 @@ export const nodeSettings = {
     scope: 'cluster',
     doc:
       'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
+      'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them advertises. ' +
       'List 1, 3 or 5, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
       'or `replace` has changed the group, the membership in its log applies instead.',
   }),
@@ -215,6 +216,17 @@ export const nodeSettings = {
     max: 100,
     doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
   }),
+  retentionHours: text({
+    default: '',
+    pattern: /^(([01]?\d|2[0-3])(;([01]?\d|2[0-3]))*)?$/,
+    doc: 'Hours of the day, in local time, in which files older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
+  }),
+  retentionDiskPercent: count({
+    default: 75,
+    min: 1,
+    max: 100,
+    doc: 'Disk usage in percent from which files older than retentionMs are also deleted outside retentionHours. They are also deleted while the disk is nearly full.',
+  }),
   diskCheckIntervalMs: ms({
     default: 3_000,
     min: 100,
@@ -244,6 +256,13 @@ export const nodeSettings = {
     min: 0,
     max: 1e9,
     doc: 'A replica further behind the committed log than this is not ready.',
+  }),
+  maxMessageBytes: bytes({
+    default: protocolLimits.bodySizeBytesMax,
+    min: 1024,
+    max: protocolLimits.bodySizeBytesMax,
+    scope: 'cluster',
+    doc: 'Maximum size of a message body as it is sent, or of a whole remoting batch. A larger send fails with MESSAGE_BODY_TOO_LARGE.',
   }),
   maxReceiveFrameBytes: bytes({
     default: 130 * 1024 * 1024,
@@ -407,11 +426,17 @@ function parsePeer(item: string): Peer {
   );
 }
 
+/** The gRPC port of a replica; undefined for `auto`, which is stored as the Raft address again. */
+export function listedGrpcPort(peer: Peer | undefined): number | undefined {
+  const isOmitted = peer?.grpcPort === peer?.raftPort && peer?.grpcHost === peer?.raftHost;
+  return isOmitted ? undefined : peer?.grpcPort;
+}
+
 /** @returns null when it does not read as {@link PEER_FORM} */
 export function readPeer(item: string): Peer | null {
   const match = /^(\d{1,2})@([^@]+)@([^@]+)$/.exec(item);
   const raft = match === null ? null : tryParseHostPort(match[2]!);
-  const grpc = match === null ? null : tryParseHostPort(match[3]!);
+  const grpc = match === null ? null : tryParseHostPort(match[match[3] === 'auto' ? 2 : 3]!);
   if (match === null || raft === null || grpc === null) return null;
   return {
     nodeId: Number(match[1]),

@@ -23,7 +23,7 @@ import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
-import { configuredPeers, type Peer } from '../config/node-settings.js';
+import { configuredPeers, listedGrpcPort, type Peer } from '../config/node-settings.js';
 import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
@@ -32,7 +32,7 @@ import { LogFreshness } from './operations/log-freshness.js';
 import { v8Heap } from './operations/gc-tuner.js';
 import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
 import { type UnreadyReason } from './operations/readiness.js';
-import { RetentionLoop } from './operations/retention-loop.js';
+import { isRetentionDue, RetentionLoop } from './operations/retention-loop.js';
 import { findWaiting } from './operations/waiting-messages.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
@@ -188,6 +188,11 @@ export class Broker {
     return this.#servers.readiness.reasons().length === 0;
   }
 
+  /** Whether a NameServer has accepted this replica's latest registration. */
+  get isRegistered(): boolean {
+    return (this.#registration?.registeredCount ?? 0) > 0;
+  }
+
   #isUnready(why: UnreadyReason['reason']): boolean {
     return this.#servers.readiness.reasons().some(({ reason }) => reason === why);
   }
@@ -211,7 +216,8 @@ export class Broker {
   #warnOfPorts(): void {
     const { nodeId, grpcPort, raftPort } = this.#settings;
     const own = this.#peers.find((peer) => peer.nodeId === nodeId);
-    if (own === undefined || (own.grpcPort === grpcPort && own.raftPort === raftPort)) return;
+    if (own === undefined) return;
+    if ((listedGrpcPort(own) ?? grpcPort) === grpcPort && own.raftPort === raftPort) return;
     this.#logger.warn(
       { grpcPort, raftPort, peersGrpcPort: own.grpcPort, peersRaftPort: own.raftPort },
       "listening ports differ from this replica's entry in peers",
@@ -364,7 +370,7 @@ export class Broker {
     });
     await this.#servers.open();
     await this.#replica.driver.start();
-    this.#startLoops();
+    this.#startLoops(disk);
     this.#serves = true;
     this.#registerOnce();
     metadataSync.start();
@@ -389,7 +395,7 @@ export class Broker {
     return messaging;
   }
 
-  #startLoops(): void {
+  #startLoops(disk: DiskWatermark): void {
     const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
     checkpoints.start();
     this.#pair.start();
@@ -408,6 +414,7 @@ export class Broker {
       findWaiting: (endPosition, sinceMs) =>
         findWaiting(state.tables, consumeQueues, endPosition, sinceMs),
       settings: this.#settings,
+      isDue: (wallMs) => isRetentionDue(this.#settings, wallMs, disk.usedPercent),
       // Retention may have been made longer while this replica was away.
       mayDelete: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
       clock: this.#groupClock,

@@ -222,6 +222,7 @@ export class ApiFixture {
         groupMaxAttempts: 17,
         maxLiteSubscriptions: 3,
         maxRequestTimeoutMs: 60_000,
+        maxMessageBytes: 4 * 1024 * 1024,
         routeAddress: '',
         maxSettingsBytes: 4096,
         maxSettingsPerMinute: 5,

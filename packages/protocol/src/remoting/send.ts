@@ -109,8 +109,14 @@ export function encodeSendPart({ flag, body, properties }: SendPart): Buffer {
  *
  * @throws MqError MESSAGE_CORRUPTED, PAYLOAD_TOO_LARGE, MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE
  */
-export function decodeSendParts(header: SendHeader, body: Buffer): SendPart[] {
-  checkBody({ body }, isGroupTopic(header.topic) ? RETRY_LIMITS : protocolLimits);
+export function decodeSendParts(
+  header: SendHeader,
+  body: Buffer,
+  maxBytes = protocolLimits.bodySizeBytesMax,
+): SendPart[] {
+  const limits =
+    body.length > maxBytes ? { ...protocolLimits, bodySizeBytesMax: maxBytes } : protocolLimits;
+  checkBody({ body }, isGroupTopic(header.topic) ? RETRY_LIMITS : limits);
   if (!header.isBatch)
     return [{ flag: header.flag, body, properties: parseProperties(header.properties) }];
   const parts: SendPart[] = [];

@@ -155,13 +155,25 @@ export function fieldsResponse(
   return { code: responseCode.SUCCESS, fields };
 }
 
-/** The body of a request that changes a setting. @throws MqError BAD_REQUEST */
+/** The body of a request that changes settings: `name=value` lines. @throws MqError BAD_REQUEST */
+export function settingsIn(body: Buffer): { name: string; value: string }[] {
+  const lines = (body.length > SETTING_BYTES_MAX ? '' : body.toString()).trimEnd().split(/\r?\n/);
+  return lines.map((line) => {
+    const [, name, value] = /^(\w+)=(.+)$/.exec(line) ?? [];
+    if (name !== undefined && value !== undefined) return { name, value };
+    throw new MqError(
+      'BAD_REQUEST',
+      `write each setting as a line name=value, in at most ${SETTING_BYTES_MAX} bytes altogether`,
+    );
+  });
+}
+
+/** Like {@link settingsIn}, for exactly one setting. */
 export function settingIn(body: Buffer): { name: string; value: string } {
-  const [, name, value] =
-    /^(\w+)=(.+)\n?$/.exec(body.length > SETTING_BYTES_MAX ? '' : body.toString()) ?? [];
-  if (name === undefined || value === undefined)
+  const [first, second] = settingsIn(body);
+  if (second !== undefined)
     throw new MqError('BAD_REQUEST', 'change one setting at a time, as name=value');
-  return { name, value };
+  return first!;
 }
 
 /** Success, with lines of `name=value`. */

@@ -37,6 +37,7 @@ export interface ApiServices {
     | 'groupMaxAttempts'
     | 'maxLiteSubscriptions'
     | 'maxRequestTimeoutMs'
+    | 'maxMessageBytes'
     | 'routeAddress'
     | 'maxSettingsBytes'
     | 'maxSettingsPerMinute'

@@ -37,6 +37,7 @@ export function sendMessage(services: ApiServices): RawMethod {
   ): Promise<Buffer> => {
     const nowMs = services.clock.wallMs();
     const send = decodeSendMessageRequest(request, { peer: call.peer, nowMs });
+    limits.bodySizeBytesMax = services.settings.maxMessageBytes;
     validateSendContent(send, limits, nowMs);
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];

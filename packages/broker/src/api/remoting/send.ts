@@ -96,7 +96,7 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
       'FORBIDDEN',
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
-  const parts = decodeSendParts(header, call.request.body);
+  const parts = decodeSendParts(header, call.request.body, services.settings.maxMessageBytes);
   const sender = senderOf(call, header.producerGroup);
   let { topic } = header;
   let messages: readonly SentMessage[] = parts.map((part, i) =>

@@ -5,14 +5,9 @@ import {
   jsonResponse,
   noGroup,
   noTopic,
-  protocolLimits,
   retryTopic,
-  settingIn,
-  settingsResponse,
   SUCCESS,
-  TRACE_TOPIC,
   Values,
-  followerBrokerId,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
@@ -21,17 +16,7 @@ import { checkTopic, requireNoMembers } from '../admin/admin-service.js';
 import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
-
-const HOUR_MS = 3_600_000;
-/** Maps RocketMQ's names to the settings that can change at run time. */
-const OUR_NAMES = new Map<string, keyof RemotingServices['settings']>([
-  ['autoCreateTopicEnable', 'autoCreateTopic'],
-  ['autoCreateSubscriptionGroup', 'autoCreateGroup'],
-  ['defaultTopicQueueNums', 'autoCreateTopicQueues'],
-  ['transactionTimeOut', 'transactionCheckFirstMs'],
-  ['transactionCheckInterval', 'transactionCheckIntervalMs'],
-  ['transactionCheckMax', 'transactionCheckMax'],
-]);
+import { brokerConfig, putSettings } from './tool-settings.js';
 
 /**
  * Admin requests for topics, consumer groups and settings. Deleting something that does not exist
@@ -86,7 +71,7 @@ export const configMethods: Methods = {
   },
   SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
   GET_BROKER_CONFIG: { here: brokerConfig },
-  UPDATE_BROKER_CONFIG: { atLeader: putSetting },
+  UPDATE_BROKER_CONFIG: { atLeader: putSettings },
 };
 
 /** @throws MqError TOPIC_NOT_FOUND */
@@ -183,42 +168,4 @@ function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupCo
     consumeMessageOrderly: fifo,
     retryMaxTimes: maxAttempts - 1,
   };
-}
-
-/** The settings that have a RocketMQ equivalent, under RocketMQ's names. */
-function brokerConfig({ settings, messaging, raftStatus }: RemotingServices): FrameContent {
-  const { namesrvAddr, flushDiskType, messageDelayLevel, defaultMessageRequestMode } = settings;
-  const leads = messaging.role.writable;
-  const { slaveId, slaveMode } = raftStatus();
-  const master =
-    settings.brokerRole === 'ASYNC' || slaveMode === 'async' ? 'ASYNC_MASTER' : 'SYNC_MASTER';
-  return settingsResponse({
-    brokerClusterName: settings.cluster,
-    brokerName: settings.brokerGroup,
-    brokerId: leads ? 0 : followerBrokerId(settings.nodeId, slaveId === settings.nodeId),
-    brokerRole: leads ? master : 'SLAVE',
-    ...Object.fromEntries([...OUR_NAMES].map(([theirs, ours]) => [theirs, settings[ours]])),
-    fileReservedTime: Math.round(settings.retentionMs / HOUR_MS),
-    maxMessageSize: protocolLimits.bodySizeBytesMax,
-    enablePropertyFilter: true,
-    msgTraceTopicName: TRACE_TOPIC,
-    namesrvAddr,
-    flushDiskType,
-    messageDelayLevel,
-    defaultMessageRequestMode,
-  });
-}
-
-/** Changes a setting for the whole cluster. Accepts RocketMQ's name or RaftMQ's. */
-async function putSetting(
-  { live, messaging }: RemotingServices,
-  { request: { body } }: Call,
-): Promise<FrameContent> {
-  const { name, value } = settingIn(body);
-  const record =
-    name === 'fileReservedTime'
-      ? live.recordOf('retentionMs', String(HOUR_MS * new Values({ [name]: value }).integer(name)))
-      : live.recordOf(OUR_NAMES.get(name) ?? name, value);
-  await messaging.cluster.put(...record);
-  return SUCCESS;
 }

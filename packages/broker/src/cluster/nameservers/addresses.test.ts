@@ -33,6 +33,21 @@ test('clients get what each replica advertises, replicas what peers lists', () =
   ]);
 });
 
+test('with auto in peers, replicas reach each other at the listed host and the advertised port', () => {
+  const addresses = addressesOf({ peers: '0@a:1@auto;1@b:1@auto;2@c:1@c:30' });
+  expect(addresses.advertised).toBe('a:8081');
+  addresses.learn(1, 'public.example.org:20');
+  addresses.learn(2, 'public.example.org:443');
+  expect(addresses.forPeers().map(({ host, port }) => `${host}:${port}`)).toEqual([
+    'a:8081',
+    'b:20',
+    'c:30',
+  ]);
+  // The log keeps the entries after a membership change.
+  addresses.follow(['a:1@a:1', 'b:1@b:1'].map((address, id) => ({ id, address, voter: true })));
+  expect([addresses.advertised, addresses.forPeers()[1]!.port]).toEqual(['a:8081', 20]);
+});
+
 test('a group of one has its own address alone', () => {
   expect(shown(addressesOf({ host: '127.0.0.1' }))).toEqual(['127.0.0.1:8081']);
   const mapped = addressesOf({ host: '127.0.0.1', advertisedPort: '30081' });

@@ -3,7 +3,13 @@ import { slaveOf, type Member } from '@raftmq/raft';
 
 import { brokerDefaults, parseStoredHost, type StoredHost } from '@raftmq/protocol';
 import { type ReplicaAddress } from '../../messaging.js';
-import { advertisedHost, readPeer, storeAddress, type Peer } from '../../config/node-settings.js';
+import {
+  advertisedHost,
+  listedGrpcPort,
+  readPeer,
+  storeAddress,
+  type Peer,
+} from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
 /**
@@ -81,7 +87,7 @@ export class GroupAddresses {
     const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
     // A port in `peers` may be one that a proxy or container maps to ours.
     const peer = lineOf(this.#peers, nodeId);
-    const port = advertisedPort === 0 ? (peer?.grpcPort ?? this.#grpcPort()) : advertisedPort;
+    const port = advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort;
     return { nodeId, host: givenHost === '' ? (peer?.grpcHost ?? this.host) : givenHost, port };
   }
 
@@ -92,10 +98,12 @@ export class GroupAddresses {
     const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
     const peer = lineOf(this.#configured, nodeId);
     const isConfigured = peer !== undefined && this.#peers.includes(peer);
-    if (!isConfigured && givenHost === '' && advertisedPort === 0) return '';
+    const isListed = listedGrpcPort(lineOf(this.#peers, nodeId)) !== undefined;
+    const isKnown = isListed || this.#peers.length === 0;
+    if (!isConfigured && isKnown && givenHost === '' && advertisedPort === 0) return '';
     return formatHostPort(
       this.host,
-      advertisedPort === 0 ? (peer?.grpcPort ?? this.#grpcPort()) : advertisedPort,
+      advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort,
     );
   }
 
@@ -149,11 +157,11 @@ export class GroupAddresses {
   /** All replicas of the group as they reach each other, ascending by id. */
   forPeers(): readonly ReplicaAddress[] {
     if (this.#peers.length === 0) return [this.own];
-    return this.#peers.map(({ nodeId, grpcHost, grpcPort }) => ({
-      nodeId,
-      host: grpcHost,
-      port: grpcPort,
-    }));
+    return this.#peers.map((peer) => {
+      const { nodeId, grpcHost: host, grpcPort } = peer;
+      const advertised = nodeId === this.#settings.nodeId ? this.own : this.#advertised.get(nodeId);
+      return { nodeId, host, port: listedGrpcPort(peer) ?? advertised?.port ?? grpcPort };
+    });
   }
 
   /** `host:port` of a replica's raft port; '' in a group of one. */

@@ -6,7 +6,7 @@ import { FakeClock } from '../../testing/api-fixture.js';
 import { DiskWatermark } from './disk-watermark.js';
 import { ApiProbe } from '../../api/common/api-probe.js';
 import { Readiness } from './readiness.js';
-import { RetentionLoop } from './retention-loop.js';
+import { isRetentionDue, RetentionLoop } from './retention-loop.js';
 
 const leader: RoleStatus = { role: 'leader', term: 1, leaderId: 0, writable: true };
 const follower: RoleStatus = { role: 'follower', term: 1, leaderId: 1, writable: false };
@@ -276,6 +276,35 @@ describe('retention', () => {
     };
     expect([await savesWith(800), await savesWith(801)]).toEqual([0, 1]);
     expect([await savesWith(900), await savesWith(901)]).toEqual([1, 2]);
+    await loop.close();
+  });
+
+  it('deletes expired files only in retentionHours, or when the disk fills', async () => {
+    const clock = new FakeClock();
+    const log = { ...positions, retain: jest.fn<CommitLog['retain']>(async () => null) };
+    const limits = { retentionHours: '04;14', retentionDiskPercent: 95, diskRefusePercent: 90 };
+    let [hour, usedPercent] = [0, 0];
+    const loop = new RetentionLoop({
+      ...settings,
+      log,
+      status: () => ({ peers: [] }) as never,
+      savedIndex: () => 100,
+      isDue: () => isRetentionDue(limits, new Date(2026, 0, 1, hour).getTime(), usedPercent),
+      clock,
+      onFatal: unexpected,
+    });
+    const deletesAt = async (...state: [number, number]): Promise<boolean> => {
+      [hour, usedPercent] = state;
+      await clock.advance(4_000);
+      return log.retain.mock.lastCall![0].maxAgeMs !== Infinity;
+    };
+    loop.start();
+    expect([await deletesAt(4, 10), await deletesAt(5, 10)]).toEqual([true, false]);
+    expect([await deletesAt(5, 88), await deletesAt(5, 89)]).toEqual([false, true]);
+    limits.retentionDiskPercent = 50;
+    expect([await deletesAt(5, 49), await deletesAt(5, 50)]).toEqual([false, true]);
+    limits.retentionHours = '';
+    expect(await deletesAt(5, 10)).toBe(true);
     await loop.close();
   });
 

@@ -24,6 +24,8 @@ export interface RetentionLoopOptions {
     | 'absentReplicaBytes'
     | 'waitingMessagesBytes'
   >;
+  /** Whether files may be deleted for their age at this time. Default: always. */
+  readonly isDue?: (wallMs: number) => boolean;
   /** False while the settings may be out of date. */
   readonly mayDelete: () => boolean;
   /** Tells the time of the group. */
@@ -41,6 +43,20 @@ const UNSAVED_SHARE = 1 / 8;
 const PRESENT_MS = 10_000;
 /** The minimum time that a message is kept after its redelivery is due. */
 const WAITING_MIN_MS = 3_600_000;
+
+/** Whether expired files are deleted now: in one of `retentionHours`, or because the disk fills. */
+export function isRetentionDue(
+  settings: Pick<BrokerSettings, 'retentionHours' | 'retentionDiskPercent' | 'diskRefusePercent'>,
+  wallMs: number,
+  diskUsedPercent: number,
+): boolean {
+  const { retentionHours, retentionDiskPercent, diskRefusePercent } = settings;
+  return (
+    retentionHours === '' ||
+    diskUsedPercent >= Math.min(retentionDiskPercent, diskRefusePercent - 1) ||
+    retentionHours.split(';').map(Number).includes(new Date(wallMs).getHours())
+  );
+}
 
 /**
  * Retention: deletes old commit log files. Keeps entries after the last checkpoint and, on the
@@ -107,7 +123,7 @@ export class RetentionLoop {
     const { log, clock, machineClock } = this.#options;
     const { retentionMs, retentionBytes } = this.#options.settings;
     const reason = await log.retain({
-      maxAgeMs: retentionMs,
+      maxAgeMs: this.#options.isDue?.(machineClock.wallMs()) === false ? Infinity : retentionMs,
       maxTotalBytes: retentionBytes,
       nowWallMs: clock.wallMs(),
       machineWallMs: machineClock.wallMs(),
