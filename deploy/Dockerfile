@@ -15,7 +15,7 @@ FROM node:24-bookworm-slim
 COPY --from=install /install/node_modules /opt/raftmq/node_modules
 # RocksDB needs libatomic, which slim images lack.
 RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
-  && ln -s /opt/raftmq/node_modules/.bin/raftmq /usr/local/bin/raftmq \
+  && for name in raftmq mqnamesrv mqbroker mqproxy mqshutdown; do ln -s /opt/raftmq/node_modules/.bin/$name /usr/local/bin/; done \
   && mkdir /var/lib/raftmq && chown node:node /var/lib/raftmq
 # Without these settings, glibc keeps much of the memory that a broker has freed.
 ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=4194304 \
@@ -25,7 +25,8 @@ WORKDIR /var/lib/raftmq
 VOLUME /var/lib/raftmq
 # Clients, NameServer, replicas, metrics, console.
 EXPOSE 8081 9876 10909 10911 10912 5557 8080
-ENTRYPOINT ["raftmq"]
+# Runs `raftmq` with the arguments, or one of RocketMQ's start scripts: see docs/operate/rocketmq-scripts.md.
+ENTRYPOINT ["sh", "/opt/raftmq/node_modules/@raftmq/cli/bin/container-entrypoint.sh"]
 # No server starts by default: one that other machines can reach needs a cluster secret, and access control or
 # --allow-anonymous. See docs/operate/compose.md.
 CMD ["--help"]

@@ -15,6 +15,8 @@ const PROGRAMS = {
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
   // What `raftmq console` loads.
   'packages/cli/bundle/console': 'packages/console/src/index.ts',
+  // mqnamesrv, mqbroker, mqproxy, mqshutdown and `raftmq config convert`.
+  'packages/cli/bundle/start-scripts': 'packages/start-scripts/src/main.ts',
   'packages/cli/bundle/sim': 'packages/simulator/src/sim/run/main.ts',
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.

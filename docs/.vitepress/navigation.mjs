@@ -25,7 +25,8 @@ const sections = [
   section(
     'Operate',
     'operate',
-    `install compose kubernetes console load-balancers production security users tls audit quotas
+    `install rocketmq-scripts compose kubernetes console load-balancers
+     production security users tls audit quotas
      monitoring scaling master-slave upgrade
      backup disaster-recovery mirror migration troubleshooting`,
     true,
@@ -33,7 +34,7 @@ const sections = [
   section(
     'Reference',
     'reference',
-    `cli settings metrics errors permissions client-api/index admin-api http-api compatibility remoting
+    `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
     limitations glossary`,
     true,
   ),

@@ -27,6 +27,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   client: ['.', 'consumer', 'producer', 'admin'],
   console: ['.', 'api', 'server'],
   cli: ['.', 'dev', 'bench', 'copy', 'mirror', 'verify', 'migrate', 'restore', 'commands'],
+  'start-scripts': ['.'],
   testkit: ['embedded'],
   simulator: ['model', 'sim', 'suites', 'fixtures'],
   chaos: [

@@ -17,6 +17,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   console: ['base', 'client'],
   // Backups are commit logs and saved states, also where no broker runs.
   cli: ['base', 'rpc', 'protocol', 'auth', 'client', 'console', 'broker-store'],
+  'start-scripts': ['base', 'protocol', 'auth', 'namesrv', 'broker'],
   testkit: ['base', 'broker', 'client'],
   simulator: ['base', 'rpc', 'protocol', 'raft', 'broker-store', 'namesrv', 'broker', 'client'],
 };
@@ -26,6 +27,7 @@ const UNUSED_EXPORTS: Readonly<Record<string, readonly string[]>> = {
   // The launcher starts the bundles of these.
   'packages/broker/src/main.ts': ['main'],
   'packages/namesrv/src/main.ts': ['main'],
+  'packages/start-scripts/src/main.ts': ['main', 'convert'],
   // Compiled declarations of every settings table name it.
   'packages/base/src/index.ts': ['Setting'],
 };
@@ -61,6 +63,7 @@ describe('dependencies between packages', () => {
             ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
           const open =
             entryPoint === '/internal' ||
+            (entryPoint === '/main' && name === 'start-scripts') ||
             (['/arguments', '/command-line'].includes(entryPoint ?? '') && name !== 'client') ||
             (entryPoint === '/testing' && isForTests(source));
           return !allowed || (entryPoint !== undefined && !open);

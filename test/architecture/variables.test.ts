@@ -13,10 +13,14 @@ const LINE_LENGTH_MAX = 120;
 
 /** Variables that the commands read. */
 function flagVariables(): string[] {
-  const directory = join(packages, 'cli/src');
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  return ['cli/src', 'start-scripts/src']
+    .flatMap((folder) =>
+      readdirSync(join(packages, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
+        join(packages, folder, name),
+      ),
+    )
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
-    .map((name) => readFileSync(join(directory, name), 'utf8'))
+    .map((name) => readFileSync(name, 'utf8'))
     .flatMap((source) => source.match(/(?<=')RAFTMQ_\w+(?=')/g) ?? []);
 }
 

@@ -10,11 +10,13 @@ import { cliPage } from '../docs/cli-page.js';
 import { errorsPage } from '../docs/errors-page.js';
 import { httpApiPage, openApiDocument } from '../docs/http-api-page.js';
 import { definedMetrics, METRIC_NAME, metricsPage } from '../docs/metrics-page.js';
+import { rocketMqKeysPage } from '../docs/rocketmq-keys-page.js';
 import { settingsPage } from '../docs/settings-page.js';
 
 test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/cli.md', cliPage],
   ['docs/reference/settings.md', settingsPage],
+  ['docs/reference/rocketmq-keys.md', rocketMqKeysPage],
   ['docs/reference/metrics.md', metricsPage],
   ['docs/reference/errors.md', errorsPage],
   ['docs/reference/admin-api.md', adminApiPage],

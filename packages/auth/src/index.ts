@@ -37,7 +37,7 @@ export {
   type Permission,
 } from './permission.js';
 export { keyIdOf, PasswordCipher } from './password-cipher.js';
-export { checkBrokerAccess, checkNamesrvAccess } from './start-rules.js';
+export { checkBrokerAccess, checkNamesrvAccess, isLoopback } from './start-rules.js';
 export {
   checkPassword,
   checkUserName,

@@ -10,7 +10,8 @@ const CREATE_SECRET =
   'create a file with "openssl rand -hex 32", copy it to all brokers and NameServers, and pass --cluster-secret-file FILE';
 const STAY_LOCAL = 'To serve only this machine, pass --host 127.0.0.1.';
 
-function isLoopback(host: string): boolean {
+/** Whether only this machine can reach a host name or address. */
+export function isLoopback(host: string): boolean {
   return host === 'localhost' || new AddressRanges(['127.0.0.0/8', '::1']).has(host);
 }
 

@@ -31,9 +31,16 @@ export function createLogger(options: {
   readonly level: LogLevel;
   readonly format: 'text' | 'json';
   readonly fields?: LogFields;
+  /** Also receives every line, as it is written. Must not throw. */
+  readonly copy?: ((line: string) => void) | undefined;
 }): Logger & { level: string } {
   const stderr = pino.destination({ fd: 2, sync: true, maxLength: UNWRITTEN_BYTES_MAX });
   stderr.on('error', () => undefined);
+  const write = (json: string): void => {
+    const line = options.format === 'json' ? json : logText(json);
+    stderr.write(line);
+    options.copy?.(line);
+  };
   return pino(
     {
       level: options.level,
@@ -41,7 +48,7 @@ export function createLogger(options: {
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (level) => ({ level }) },
     },
-    options.format === 'json' ? stderr : { write: (line) => void stderr.write(logText(line)) },
+    { write },
   );
 }
 

@@ -8,4 +8,5 @@
  */
 
 export { Broker } from './node/broker.js';
-export { brokerSettings } from './config/settings.js';
+export { BROKER_KEYS, rocketMqSettings } from './config/rocketmq-keys.js';
+export { brokerSettings, checkBrokerSettings } from './config/settings.js';

@@ -50,8 +50,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     process.stderr.write(`raftmq broker: ${error.message}\n`);
     return EXIT_USAGE;
   }
-  // Takes effect because nothing has used the thread pool yet.
-  process.env['UV_THREADPOOL_SIZE'] ??= String(THREADS_PER_GROUP * groups.length);
+  sizeThreadPool(groups.length);
   const anyMetricsPort = !command.given.has('metricsPort');
   const orders = groups.map((settings) => ({ settings, anyMetricsPort }));
   return orders.length === 1
@@ -59,9 +58,37 @@ export async function main(argv: readonly string[]): Promise<number> {
     : runOnThreads(__filename, orders, stopSignal());
 }
 
+/** Takes effect only if nothing has used the thread pool yet. */
+function sizeThreadPool(groups: number): void {
+  process.env['UV_THREADPOOL_SIZE'] ??= String(THREADS_PER_GROUP * groups);
+}
+
+/** What `mqbroker` adds to a replica. */
+interface RunHooks {
+  readonly copyLog?: (line: string) => void;
+  /** Default: RAFTMQ_ADMIN_PASSWORD. */
+  readonly adminPassword?: string | undefined;
+  /** Also called after the restart that follows a snapshot install. */
+  readonly onListening?: (broker: Broker) => void;
+}
+
+/**
+ * Like {@link main}, for one broker group whose settings are already loaded and checked.
+ * @param signalled resolves with the name of the signal that stops the replica
+ */
+export function runBroker(
+  spec: ReplicaSpec,
+  signalled: Promise<string>,
+  hooks: RunHooks,
+): Promise<number> {
+  sizeThreadPool(1);
+  return run({ ...spec, settings: settingsOfGroups(spec.settings)[0]! }, signalled, hooks);
+}
+
 async function run(
   { settings, anyMetricsPort }: ReplicaSpec,
   signalled: Promise<string>,
+  hooks: RunHooks = {},
 ): Promise<number> {
   const { brokerGroup: group, logLevel, logFormat } = settings;
   const nodeId = await nodeIdOf(settings);
@@ -69,6 +96,7 @@ async function run(
     level: logLevel,
     format: logFormat,
     fields: { groupId: group, nodeId },
+    copy: hooks.copyLog,
   });
   logUnknownVariables(process.env, logger);
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
@@ -94,18 +122,20 @@ async function run(
         logger,
         onFatal,
         anyMetricsPort,
-        adminPassword: process.env['RAFTMQ_ADMIN_PASSWORD'],
+        adminPassword: hooks.adminPassword ?? process.env['RAFTMQ_ADMIN_PASSWORD'],
         onAdminPassword: showAdminPassword,
         onRestart,
         onDismissed,
       });
     } catch (error) {
       process.stderr.write(`raftmq broker: ${errorText(error)}\n`);
+      hooks.copyLog?.(`${errorText(error)}\n`);
       if (!isMqError(error)) logger.error({ stack: (error as Error).stack }, 'start failed');
       return EXIT_FAILED;
     }
     const { grpcPort, metricsPort } = broker;
     logger.info({ grpcPort, metricsPort, address: broker.grpcAddress }, 'listening');
+    hooks.onListening?.(broker);
     const readyWatch = setInterval(() => {
       if (wasReady) return clearInterval(readyWatch);
       if (!broker.isReady) return;

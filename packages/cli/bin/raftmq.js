@@ -4,12 +4,18 @@
 // so that the other commands never load them. This file is plain JavaScript because it must run,
 // and report a missing build, before anything is built.
 const { existsSync } = require('node:fs');
-const { resolve } = require('node:path');
+const { basename, resolve } = require('node:path');
 const { endWithNpm } = require('./end-with-npm.js');
 
 const PROGRAMS = new Set(['namesrv', 'broker', 'sim', 'chaos']);
 
-const [bundle, args] = route(process.argv.slice(2));
+/** RocketMQ's start scripts. Each has a file beside this one, which only loads this one. */
+const SCRIPTS = new Set(['mqnamesrv', 'mqbroker', 'mqproxy', 'mqshutdown']);
+
+const script = basename(require.main.filename);
+const [bundle, args] = SCRIPTS.has(script)
+  ? ['start-scripts', [script, ...process.argv.slice(2)]]
+  : route(process.argv.slice(2));
 const path = resolve(__dirname, `../bundle/${bundle}.js`);
 
 /** Returns the bundle that handles the command line, and the arguments for its `main`. */
@@ -30,7 +36,9 @@ if (process.env.RAFTMQ_STOP_WITH_PARENT === '1') {
   process.stdin.unref?.();
   // Child processes must not inherit the variable.
   delete process.env.RAFTMQ_STOP_WITH_PARENT;
-} else if (/^'?raftmq'?( [^&]*)?$/.test(process.env.npm_lifecycle_script ?? '')) {
+} else if (
+  /^'?(raftmq|mq(namesrv|broker|proxy))'?( [^&]*)?$/.test(process.env.npm_lifecycle_script ?? '')
+) {
   // Started by `npx raftmq`, or in the foreground by a package.json script.
   endWithNpm();
 }

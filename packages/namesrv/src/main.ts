@@ -1,7 +1,7 @@
 import { createLogger, errorText, isMqError, stopSignal, logUnknownVariables } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
 import { Namesrv } from './namesrv.js';
-import { namesrvSettings } from './settings.js';
+import { namesrvSettings, type NamesrvConfig } from './settings.js';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
@@ -25,24 +25,41 @@ export async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(command.text);
     return 0;
   }
-  const { settings, given } = command;
+  return runNamesrv(command, stopSignal());
+}
+
+/**
+ * Like {@link main}, with settings that are already loaded.
+ * @param signalled resolves with the name of the signal that stops the NameServer
+ * @param hooks what `mqnamesrv` adds
+ */
+export async function runNamesrv(
+  { settings, given }: { readonly settings: NamesrvConfig; readonly given: ReadonlySet<string> },
+  signalled: Promise<string>,
+  hooks: {
+    readonly copyLog?: (line: string) => void;
+    readonly onListening?: (port: number) => void;
+  } = {},
+): Promise<number> {
   const logger = createLogger({
     level: settings.logLevel,
     format: settings.logFormat,
     fields: { role: 'namesrv' },
+    copy: hooks.copyLog,
   });
   logUnknownVariables(process.env, logger);
-  const signalled = stopSignal();
   let namesrv: Namesrv;
   try {
     namesrv = new Namesrv(settings, logger, !given.has('metricsPort'));
     await namesrv.start();
   } catch (error) {
     process.stderr.write(`raftmq namesrv: ${errorText(error)}\n`);
+    hooks.copyLog?.(`${errorText(error)}\n`);
     return EXIT_FAILED;
   }
   const { port, metricsPort } = namesrv;
   process.stdout.write(`${JSON.stringify({ ready: true, port, metricsPort, pid: process.pid })}\n`);
+  hooks.onListening?.(port);
   const signal = await signalled;
   logger.info({ signal }, 'stopping');
   await namesrv.stop();

@@ -401,6 +401,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       example: 'raftmq config unset retentionMs',
       load: async () => (await import('./config.js')).configUnsetCommand,
     },
+    {
+      name: 'config convert',
+      summary: "Convert RocketMQ's broker.conf or namesrv.conf to a RaftMQ configuration file",
+      example: 'raftmq config convert broker.conf > broker.yaml',
+      load: async () => (await import('./config-convert.js')).configConvertCommand,
+    },
   ],
   'Users and permissions': [
     {

@@ -1,0 +1,82 @@
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatHostPort, tryParseHostPort } from '@raftmq/base';
+import {
+  checkBrokerSettings,
+  rocketMqSettings,
+  type Broker,
+  type brokerSettings,
+} from '@raftmq/broker';
+import { runBroker } from '@raftmq/broker/main';
+import { translateBrokerConf, type BrokerConf } from './broker-conf.js';
+import { invalid } from './entries.js';
+import { checkExposure, type Hosting, type Server, type Sources } from './server.js';
+
+const POLL_MS = 20;
+/**
+ * How long "boot success" waits for the broker to serve clients. A script may wait for the line
+ * before it starts the nodes that this broker needs, so the line is printed in any case.
+ */
+const MAX_BOOT_WAIT_MS = { alone: 10_000, withOthers: 2_000 };
+/** Names in a store of RocketMQ that a data directory of RaftMQ never has. */
+const ROCKETMQ_FILE = /^(abort|checkpoint|config|dledger-.+)$/;
+
+/** @throws MqError CONFIG_INVALID */
+export function configure(sources: Sources): Server<typeof brokerSettings> {
+  const conf = translateBrokerConf(sources);
+  const { settings, given, adminPassword } = conf;
+  const { brokerId, brokerRole, remotingPort: listenPort, raftPort: haListenPort } = settings;
+  return {
+    ...conf,
+    shown: { ...rocketMqSettings(settings), brokerId, brokerRole, listenPort, haListenPort },
+    check: () => check(conf),
+    run: (hosting) => {
+      const spec = { settings, anyMetricsPort: !given.has('metricsPort') };
+      const onListening = bootWatch(conf, sources.hasProxy, hosting);
+      const hooks = { copyLog: hosting.copyLog, adminPassword, onListening };
+      return runBroker(spec, hosting.signalled, hooks);
+    },
+  };
+}
+
+function check({ settings, exposure, isSecured }: BrokerConf): void {
+  const { dataDir, groups, host, advertisedHost } = settings;
+  if (/[\s#]/.test(advertisedHost))
+    throw invalid(`brokerIP1 is "${advertisedHost}": a comment needs a line of its own`);
+  checkExposure('broker', host, exposure, isSecured);
+  checkBrokerSettings(settings);
+  if (groups > 1) throw invalid('mqbroker runs one broker group; for more, use "raftmq broker"');
+  if (!existsSync(dataDir) || existsSync(join(dataDir, 'identity.json'))) return;
+  const found = readdirSync(dataDir).find((name) => ROCKETMQ_FILE.test(name));
+  if (found !== undefined)
+    throw invalid(
+      `${dataDir} holds data of Apache RocketMQ (${found}), which RaftMQ cannot read; nothing was changed. Set storePathRootDir to another directory. To copy the messages, use "raftmq migrate"`,
+    );
+}
+
+/** Prints RocketMQ's "boot success" line once. */
+function bootWatch(
+  { settings }: BrokerConf,
+  hasProxy: boolean,
+  { announce, signalled }: Hosting,
+): (broker: Broker) => void {
+  const { brokerGroup, brokerRole, namesrvAddr, peers, remotingPort } = settings;
+  const needsOthers = peers.length > 1 || brokerRole === 'SLAVE' || settings.join;
+  let timer: NodeJS.Timeout | undefined;
+  let isDone = false;
+  void signalled.then(() => (isDone = true));
+  return (broker) => {
+    clearInterval(timer);
+    const endMs = performance.now() + MAX_BOOT_WAIT_MS[needsOthers ? 'withOthers' : 'alone'];
+    timer = setInterval(() => {
+      if (isDone) return clearInterval(timer);
+      const serves = broker.isReady && (namesrvAddr.length === 0 || broker.isRegistered);
+      if (!serves && performance.now() < endMs) return;
+      isDone = true;
+      const address = formatHostPort(tryParseHostPort(broker.grpcAddress)!.host, remotingPort);
+      const names = namesrvAddr.length === 0 ? '' : ` and name server is ${namesrvAddr.join(';')}`;
+      announce(`The broker[${brokerGroup}, ${address}] boot success. serializeType=JSON${names}`);
+      if (hasProxy) announce(`${new Date().toString()} rocketmq-proxy startup successfully`);
+    }, POLL_MS);
+  };
+}

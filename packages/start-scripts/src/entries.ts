@@ -1,0 +1,85 @@
+/* The sources of configuration keys: properties files, the proxy's JSON file and JVM options. */
+import { readFileSync } from 'node:fs';
+import { Properties } from 'properties-file/parser';
+import { errorText, MqError } from '@raftmq/base';
+
+/** One key with its value. */
+export interface Entry {
+  readonly key: string;
+  readonly value: string;
+  /** The source, for messages: `broker.conf:3`. */
+  readonly from: string;
+}
+
+export type Variables = Readonly<Record<string, string | undefined>>;
+
+export const invalid = (message: string): MqError => new MqError('CONFIG_INVALID', message);
+
+function readText(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    throw invalid(`cannot read the config file ${path}: ${errorText(error)}`);
+  }
+}
+
+/**
+ * Reads a file in the syntax of Java properties. Unlike Java, it reads UTF-8, and drops white space
+ * after a value.
+ *
+ * @throws MqError CONFIG_INVALID
+ */
+export function propertiesIn(path: string): Entry[] {
+  return new Properties(readText(path)).getProperties().map((node) => ({
+    key: node.key,
+    value: node.value.trim(),
+    from: `${path}:${node.startingLineNumber}`,
+  }));
+}
+
+/** RocketMQ takes its TLS settings from system properties, which must not be overlooked. */
+export function tlsOptionsIn(variables: Variables): Entry[] {
+  return ['JAVA_OPT', 'JAVA_OPT_EXT'].flatMap((from) =>
+    [...(variables[from] ?? '').matchAll(/(?:^|\s)-D(tls\.[\w.]+)=(\S*)/g)].map(
+      ([, key, value]) => ({ key: key!, value: value!, from }),
+    ),
+  );
+}
+
+/** The keys of `rmq-proxy.json` that have an equivalent in `broker.conf`. */
+const PROXY_KEYS = new Map([
+  ['grpcServerPort', 'grpcPort'],
+  ['namesrvAddr', 'namesrvAddr'],
+  ['tlsCertPath', 'tlsCertFile'],
+  ['tlsKeyPath', 'tlsKeyFile'],
+]);
+const UNNEEDED_PROXY_KEYS =
+  /ClusterName$|^proxy(Name|Mode)$|^remoting|^localServeAddr$|^tlsTestModeEnable$|Thread|Loop|Cache/;
+
+/**
+ * Reads the configuration file of RocketMQ's proxy.
+ *
+ * @throws MqError CONFIG_INVALID for a key that would change what clients see
+ */
+export function proxyConfigIn(path: string): { entries: Entry[]; notes: string[] } {
+  const text = readText(path);
+  let config: object;
+  try {
+    config = { ...(JSON.parse(text) as object) };
+  } catch {
+    throw invalid(`the proxy config file ${path} is not valid JSON`);
+  }
+  const entries: Entry[] = [];
+  const unneeded: string[] = [];
+  for (const [name, value] of Object.entries(config)) {
+    const key = PROXY_KEYS.get(name);
+    if (key !== undefined) entries.push({ key, value: String(value), from: path });
+    else if (UNNEEDED_PROXY_KEYS.test(name)) unneeded.push(name);
+    else
+      throw invalid(
+        `${name} (${path}) is not supported: remove it. RaftMQ reads ${[...PROXY_KEYS.keys()].join(', ')} from this file; put other settings into broker.conf`,
+      );
+  }
+  const note = `not needed: ${unneeded.join(', ')} (the broker serves gRPC itself, and remoting on listenPort)`;
+  return { entries, notes: unneeded.length === 0 ? [] : [note] };
+}

@@ -1,0 +1,31 @@
+import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { errorText } from '@raftmq/base';
+
+const MAX_LOG_BYTES = 64 * 1024 * 1024;
+
+/**
+ * Returns a function that appends to a log file, and never throws. A full file is renamed to
+ * `PATH.1`, which replaces the previous one. Several processes may share the file.
+ *
+ * @param warn receives the first failure
+ */
+export function logFile(
+  path: string,
+  warn: (line: string) => void,
+  maxBytes = MAX_LOG_BYTES,
+): (text: string) => void {
+  let hasWarned = false;
+  return (text) => {
+    try {
+      const stats = statSync(path, { throwIfNoEntry: false });
+      if (stats === undefined) mkdirSync(dirname(path), { recursive: true });
+      else if (stats.size >= maxBytes) renameSync(path, `${path}.1`);
+      appendFileSync(path, text);
+    } catch (error) {
+      if (!hasWarned)
+        warn(`cannot write ${path}, so the log is only on stderr: ${errorText(error)}`);
+      hasWarned = true;
+    }
+  };
+}

@@ -1,0 +1,143 @@
+/*
+ * `mqshutdown`, and the part of a server that responds to it. No process is ever signaled, so a
+ * reused process ID is harmless, and Windows gets a graceful shutdown too.
+ *
+ * A server listens on a loopback port, and describes it in a file that only its user can read. It
+ * greets a connection with the ID from that file, and stops when it receives the token.
+ */
+import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { LOOPBACK } from './server.js';
+
+/** `proxy` is a broker that was started with `--enable-proxy`. */
+export type Kind = 'namesrv' | 'broker' | 'proxy';
+
+interface RunFile {
+  readonly kind: Kind;
+  readonly hostname: string;
+  readonly pid: number;
+  readonly port: number;
+  readonly id: string;
+  readonly token: string;
+}
+
+const MAX_CONNECTIONS = 16;
+const GREETING_TIMEOUT_MS = 10_000;
+const EXIT_TIMEOUT_MS = 120_000;
+
+/** Creates a file that only this user can read, and deletes it when the process exits. */
+export function writeRunFile(directory: string, name: string, text: string): string {
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  const path = join(directory, name);
+  writeFileSync(path, text, { mode: 0o600, flag: 'wx' });
+  process.on('exit', () => rmSync(path, { force: true }));
+  return path;
+}
+
+export const randomName = (): string => randomBytes(16).toString('hex');
+
+/**
+ * Lets `mqshutdown` find this process.
+ *
+ * @throws if the directory is not writable
+ */
+export async function acceptShutdown(
+  directory: string,
+  kind: Kind,
+  stop: () => void,
+): Promise<void> {
+  const [id, token] = [randomName(), randomName()];
+  const server = createServer((socket) => {
+    socket.on('error', () => undefined);
+    const timer = setTimeout(() => socket.destroy(), GREETING_TIMEOUT_MS);
+    socket.write(id);
+    socket.once('data', (data: Buffer) => {
+      clearTimeout(timer);
+      // The connection stays open, so that its end marks the exit of this process.
+      if (data.length === token.length && timingSafeEqual(data, Buffer.from(token))) stop();
+      else socket.destroy();
+    });
+  });
+  server.maxConnections = MAX_CONNECTIONS;
+  await once(server.listen(0, LOOPBACK), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const file: RunFile = { kind, hostname: hostname(), pid: process.pid, port, id, token };
+  writeRunFile(directory, `${id}.json`, JSON.stringify(file));
+}
+
+/**
+ * Stops this user's servers of a kind on this machine, and waits until they have exited.
+ *
+ * @returns the exit code: 1 if none was running, or if one did not stop
+ */
+export async function shutDown(
+  directory: string,
+  kind: Kind,
+  print: (line: string) => void,
+): Promise<number> {
+  const files = runFiles(directory).filter(
+    (file) => file.kind === kind || (kind === 'broker' && file.kind === 'proxy'),
+  );
+  const outcomes = await Promise.all(
+    files.map(async (file) => {
+      const outcome = await requestStop(file, () => {
+        if (file.kind === 'proxy' && kind === 'broker') {
+          print(`The mqbroker with proxy enable is running(${file.pid})...`);
+          print(`Send shutdown request to mqbroker with proxy enable OK(${file.pid})`);
+        } else {
+          print(`The mq${kind}(${file.pid}) is running...`);
+          print(`Send shutdown request to mq${kind}(${file.pid}) OK`);
+        }
+      });
+      const path = join(directory, `${file.id}.json`);
+      // The host name differs if machines or containers share the home directory.
+      if (outcome === 'gone' && file.hostname === hostname()) rmSync(path, { force: true });
+      if (outcome === 'stuck')
+        print(
+          `The mq${kind}(${file.pid}) has not stopped. If it no longer exists, delete ${path}.`,
+        );
+      return outcome;
+    }),
+  );
+  if (outcomes.every((outcome) => outcome === 'gone')) print(`No mq${kind} running.`);
+  return outcomes.includes('stopped') && !outcomes.includes('stuck') ? 0 : 1;
+}
+
+function runFiles(directory: string): RunFile[] {
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  return names.flatMap((name) => {
+    if (!name.endsWith('.json')) return [];
+    try {
+      return JSON.parse(readFileSync(join(directory, name), 'utf8')) as RunFile;
+    } catch {
+      // The server is just starting, or has just exited.
+      return [];
+    }
+  });
+}
+
+function requestStop(
+  { port, id, token }: RunFile,
+  onSent: () => void,
+): Promise<'stopped' | 'gone' | 'stuck'> {
+  return new Promise((resolve) => {
+    let isSent = false;
+    const socket = connect(port, LOOPBACK).setTimeout(GREETING_TIMEOUT_MS);
+    socket.on('error', () => undefined);
+    socket.on('close', () => resolve(isSent ? 'stopped' : 'gone'));
+    socket.on('timeout', () => {
+      resolve('stuck');
+      socket.destroy();
+    });
+    socket.once('data', (greeting) => {
+      if (String(greeting) !== id) return void socket.destroy();
+      socket.setTimeout(EXIT_TIMEOUT_MS).write(token);
+      isSent = true;
+      onSent();
+    });
+  });
+}
