@@ -17,6 +17,7 @@ beforeAll(async () => {
   broker = await startBroker({ dataDir, autoCreateTopic: 'true', advertisedHost: '127.0.0.1' });
   await waitFor(() => broker.isReady, 'the broker is ready');
   client = new TestRemotingClient(broker.grpcAddress);
+  await waitFor(async () => (await update('logLevel=info')) === '', 'the cluster is formed');
 });
 afterAll(async () => {
   client.socket.destroy();
