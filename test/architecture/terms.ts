@@ -53,7 +53,7 @@ const FIXED_NAMES: readonly RegExp[] = [
   // An event type in the history files of `raftmq chaos`.
   /['`]standstill['`]/g,
   // Names that belong to other programs and to the operating system.
-  /[A-Z_]*HOME\b|(\b|-D)(user|java|rocketmq)\.home\b|\bhome:|ProtectHome/g,
+  /[A-Z_]*HOME\b|(\b|-D)(user|java|rocketmq)\.home\b|\bhome:|ProtectHome|rocketmqHome|\/home\/rocketmq/g,
 ];
 
 const PATTERNS = TERMS.map(([pattern, instead]) => ({

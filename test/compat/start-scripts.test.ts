@@ -73,23 +73,23 @@ for (const [layout, files] of Object.entries(LAYOUTS))
   testWith('jdk', 'maven', 'namespaces')(
     `RocketMQ's quickstart with ${layout}`,
     async () => {
-      const home = mkdtempSync(join(tmpdir(), 'raftmq-quickstart-'));
+      const sandbox = mkdtempSync(join(tmpdir(), 'raftmq-quickstart-'));
       const idsIn = (name: string, pattern: RegExp): Set<string> =>
-        new Set([...readFileSync(join(home, name), 'utf8').matchAll(pattern)].map(([, id]) => id!));
+        new Set([...readFileSync(join(sandbox, name), 'utf8').matchAll(pattern)].map(([, id]) => id!));
       try {
-        mkdirSync(join(home, 'bin'));
+        mkdirSync(join(sandbox, 'bin'));
         for (const name of ['mqnamesrv', 'mqbroker', 'mqshutdown', 'raftmq.js'])
-          symlinkSync(join(dirname(RAFTMQ), name), join(home, 'bin', name));
-        const java = `java ${QUICK_JVM.join(' ')} -Duser.home="$HOME" -Dcom.rocketmq.remoting.client.connect.timeout=30000`;
+          symlinkSync(join(dirname(RAFTMQ), name), join(sandbox, 'bin', name));
+        const java = `java ${QUICK_JVM.join(' ')} -Duser.sandbox="$HOME" -Dcom.rocketmq.remoting.client.connect.timeout=30000`;
         writeFileSync(
-          join(home, 'bin', 'tools.sh'),
+          join(sandbox, 'bin', 'tools.sh'),
           `exec ${java} -cp "${remotingJars('5.5.0')}/*" "$@"\n`,
         );
         for (const [index, text] of files.entries())
-          writeFileSync(join(home, `${index}.conf`), text.replaceAll(' ', '\n'));
+          writeFileSync(join(sandbox, `${index}.conf`), text.replaceAll(' ', '\n'));
 
         const args = [...NAMESPACES, 'bash', '-ec', quickstart(files.length)];
-        const { lines, ended } = launch('unshare', args, '', home);
+        const { lines, ended } = launch('unshare', args, '', sandbox);
         await ended;
         expect(lines.join('\n')).toMatch(/\nfinished$/);
         const sent = idsIn('sent', /SEND_OK, msgId=(\w+)/g);
@@ -98,7 +98,7 @@ for (const [layout, files] of Object.entries(LAYOUTS))
         const stops = lines.filter((line) => line.startsWith('Send shutdown request to mq'));
         expect(stops).toHaveLength(Math.max(files.length, 1) + 1);
       } finally {
-        rmSync(home, { recursive: true, maxRetries: 10 });
+        rmSync(sandbox, { recursive: true, maxRetries: 10 });
       }
     },
     SUITE_TIMEOUT_MS,

@@ -31,20 +31,20 @@ interface Program {
   output: string;
 }
 
-let home: string;
+let sandbox: string;
 const programs: Program[] = [];
-beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'raftmq-home-'))));
+beforeEach(() => void (sandbox = mkdtempSync(join(tmpdir(), 'raftmq-scripts-'))));
 afterEach(async () => {
   for (const { child } of programs) child.kill('SIGKILL');
   await Promise.all(programs.splice(0).map(({ exited }) => exited));
-  rmSync(home, { recursive: true });
+  rmSync(sandbox, { recursive: true });
 });
 
 function start(command: string, args: readonly string[], variables = {}): Program {
-  const PATH = [join(home, 'bin'), BIN, dirname(process.execPath), process.env['PATH']].join(
+  const PATH = [join(sandbox, 'bin'), BIN, dirname(process.execPath), process.env['PATH']].join(
     delimiter,
   );
-  const child = spawn(command, args, { cwd: home, env: { PATH, HOME: home, ...variables } });
+  const child = spawn(command, args, { cwd: sandbox, env: { PATH, HOME: sandbox, ...variables } });
   const exited = once(child, 'close').then(([code]) => code as number | null);
   const program = { child, exited, output: '' };
   for (const stream of [child.stdout, child.stderr])
@@ -89,7 +89,7 @@ test(
     expect(namesrv.output).toContain(
       `\nThe Name Server boot success. serializeType=JSON, address 127.0.0.1:${namesrvPort}\n`,
     );
-    writeFileSync(join(home, 'broker.conf'), `brokerName=b1\nlistenPort=${port}\ndeleteWhen=04\n`);
+    writeFileSync(join(sandbox, 'broker.conf'), `brokerName=b1\nlistenPort=${port}\ndeleteWhen=04\n`);
     const broker = await booted(start('mqbroker', ['-n', namesrvAddr, '-c', 'broker.conf']));
     const line = `\nThe broker[b1, 127.0.0.1:${port}] boot success. serializeType=JSON and name server is ${namesrvAddr}\n`;
     expect(broker.output).toContain(line);
@@ -104,12 +104,12 @@ test(
       `The mqbroker(${pid}) is running...\nSend shutdown request to mqbroker(${pid}) OK\n`,
     ]);
     expect([await broker.exited, namesrv.child.exitCode]).toEqual([0, null]);
-    const log = readFileSync(join(home, 'logs', 'rocketmqlogs', 'broker.log'), 'utf8');
+    const log = readFileSync(join(sandbox, 'logs', 'rocketmqlogs', 'broker.log'), 'utf8');
     expect(log).toContain(line);
     expect(log).toMatch(/stopping.*mqshutdown/);
 
     await finished('sh', ['-c', `node "${RAFTMQ}" config convert broker.conf > broker.yaml`]);
-    expect(readFileSync(join(home, 'broker.yaml'), 'utf8')).toMatch(/^retentionHours: .04.$/m);
+    expect(readFileSync(join(sandbox, 'broker.yaml'), 'utf8')).toMatch(/^retentionHours: .04.$/m);
     await booted(start('node', [RAFTMQ, 'broker', '--config', 'broker.yaml']), '"ready":true');
     const client = new TestRemotingClient(`127.0.0.1:${port}`);
     expect(
@@ -118,7 +118,7 @@ test(
     expect(await finished('mqshutdown', ['broker'])).toEqual([1, 'No mqbroker running.\n']);
     expect((await finished('mqshutdown', ['namesrv']))[0]).toBe(0);
     expect(await namesrv.exited).toBe(0);
-    expect(readdirSync(join(home, '.raftmq', 'run'))).toEqual([]);
+    expect(readdirSync(join(sandbox, '.raftmq', 'run'))).toEqual([]);
   },
   TIMEOUT_MS,
 );
@@ -151,7 +151,7 @@ test(
   'mqshutdown leaves other processes alone, and a server stops only for its token',
   async () => {
     const namesrv = await booted(start('mqnamesrv', ['listenPort=0']));
-    const directory = join(home, '.raftmq', 'run');
+    const directory = join(sandbox, '.raftmq', 'run');
     const path = join(directory, readdirSync(directory)[0]!);
     const file = JSON.parse(readFileSync(path, 'utf8')) as { port: number; token: string };
     await once(
@@ -186,8 +186,8 @@ test(
 test(
   "the image's entry point takes raftmq's arguments and RocketMQ's commands",
   async () => {
-    mkdirSync(join(home, 'bin'));
-    symlinkSync(RAFTMQ, join(home, 'bin', 'raftmq'));
+    mkdirSync(join(sandbox, 'bin'));
+    symlinkSync(RAFTMQ, join(sandbox, 'bin', 'raftmq'));
     const run = async (args: string, variables = {}): Promise<string> =>
       (
         await finished('sh', [join(BIN, 'container-entrypoint.sh'), ...args.split(' ')], variables)
@@ -215,7 +215,7 @@ test(
     const variables = { RAFTMQ_CLUSTER_SECRET: 'dummy'.repeat(8), RAFTMQ_HOST: '127.0.0.1' };
     const user = { username: 'root', password: 'dummy-password' };
     const conf = `listenPort=${port}\naclEnable=true\ninitAuthenticationUser=${JSON.stringify(user)}`;
-    writeFileSync(join(home, 'broker.conf'), conf);
+    writeFileSync(join(sandbox, 'broker.conf'), conf);
     await booted(start('mqnamesrv', [`listenPort=${namesrvPort}`], variables));
     await booted(
       start('mqbroker', ['-n', `localhost:${namesrvPort}`, '-c', 'broker.conf'], variables),

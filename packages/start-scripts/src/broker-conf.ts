@@ -25,7 +25,7 @@ const PAIR_ROLE = /^(A?SYNC_MASTER|SLAVE)$/;
 export function translateBrokerConf(sources: Sources): BrokerConf {
   const keys = new Translation(brokerSettings, BROKER_KEYS, sources.entries, sources.variables);
   keys.setDefault('autoCreateTopic', true);
-  keys.setDefault('dataDir', join(sources.homeDirectory, 'store'));
+  keys.setDefault('dataDir', join(sources.userDirectory, 'store'));
   const { diskWarnPercent, diskRefusePercent } = keys.peek().settings;
   if (diskWarnPercent > diskRefusePercent) keys.setDefault('diskWarnPercent', diskRefusePercent);
   takePorts(keys, sources.hasProxy);

@@ -10,12 +10,12 @@ import { tlsOptionsIn, type Variables } from './entries.js';
 import { configure as configureNamesrv, NAMESRV_KEYS } from './namesrv.js';
 import { type Sources } from './server.js';
 
-const home = mkdtempSync(join(tmpdir(), 'raftmq-conf-'));
-afterAll(() => rmSync(home, { recursive: true }));
+const sandbox = mkdtempSync(join(tmpdir(), 'raftmq-conf-'));
+afterAll(() => rmSync(sandbox, { recursive: true }));
 
 function fileWith(name: string, text: string): string {
-  writeFileSync(join(home, name), text);
-  return join(home, name);
+  writeFileSync(join(sandbox, name), text);
+  return join(sandbox, name);
 }
 
 /** @param conf the lines of the file, separated by `|` */
@@ -23,7 +23,7 @@ function sourcesOf(conf: string, args: string[] = [], variables: Variables = {})
   const path = fileWith('broker.conf', conf.replaceAll('|', '\n'));
   const { entries, hasProxy } = readCommandLine('mqbroker', ['-c', path, ...args]);
   const all = [...tlsOptionsIn(variables), ...entries];
-  return { entries: all, hasProxy, variables, homeDirectory: home };
+  return { entries: all, hasProxy, variables, userDirectory: sandbox };
 }
 
 function broker(...sources: Parameters<typeof sourcesOf>): ReturnType<typeof configure> {
@@ -57,7 +57,7 @@ describe('a broker', () => {
       raftPort: 10_912,
       autoCreateTopic: true,
       brokerRole: 'ASYNC_MASTER',
-      dataDir: join(home, 'store'),
+      dataDir: join(sandbox, 'store'),
     });
     expect(broker('', ['--enable-proxy']).settings).toMatchObject({
       grpcPort: 8081,
@@ -132,7 +132,7 @@ describe('a broker', () => {
   ])('refuses %s', (conf, message) => expect(() => broker(conf)).toThrow(message));
 
   test("refuses a directory with RocketMQ's data", () => {
-    const store = join(home, 'old');
+    const store = join(sandbox, 'old');
     mkdirSync(join(store, 'commitlog'), { recursive: true });
     broker('', [`storePathRootDir=${store}`]);
     fileWith('old/checkpoint', '');

@@ -39,7 +39,7 @@ export async function main([script, ...args]: readonly string[]): Promise<number
     const server = await configure(kind, {
       entries: [...tlsOptionsIn(process.env), ...line.entries],
       variables: withSecretFile(process.env),
-      homeDirectory: homedir(),
+      userDirectory: homedir(),
       hasProxy: line.hasProxy,
     });
     if (line.action !== 'run') {
@@ -78,7 +78,7 @@ export async function convert(
   kind: 'broker' | 'namesrv',
   path: string,
 ): Promise<{ settings: object; notes: readonly string[] }> {
-  const sources = { entries: propertiesIn(path), variables: {}, homeDirectory: homedir() };
+  const sources = { entries: propertiesIn(path), variables: {}, userDirectory: homedir() };
   const server = await configure(kind, { ...sources, hasProxy: false });
   const obstacle = obstacleOf(server);
   const notes = [

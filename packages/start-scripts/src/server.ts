@@ -7,7 +7,7 @@ import { type Translated } from './translation.js';
 export interface Sources {
   readonly entries: readonly Entry[];
   readonly variables: Variables;
-  readonly homeDirectory: string;
+  readonly userDirectory: string;
   /** `--enable-proxy`: gRPC clients get a port of their own. */
   readonly hasProxy: boolean;
 }

@@ -94,7 +94,7 @@ export async function shutDown(
         }
       });
       const path = join(directory, `${file.id}.json`);
-      // The host name differs if machines or containers share the home directory.
+      // The host name differs if machines or containers share this directory.
       if (outcome === 'gone' && file.hostname === hostname()) rmSync(path, { force: true });
       if (outcome === 'stuck')
         print(
