@@ -403,8 +403,8 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'config convert',
-      summary: "Convert RocketMQ's broker.conf or namesrv.conf to a RaftMQ configuration file",
-      example: 'raftmq config convert broker.conf > broker.yaml',
+      summary: "Convert RocketMQ's broker.conf or namesrv.conf to RaftMQ's YAML",
+      example: 'raftmq config convert broker.conf --for broker',
       load: async () => (await import('./config-convert.js')).configConvertCommand,
     },
   ],
