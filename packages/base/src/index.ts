@@ -69,4 +69,4 @@ export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
 export { atOnce, runYielding, pauseOn, type Steps } from './steps.js';
 export { stopSignal } from './stop-signal.js';
-export { VERSION } from './version.js';
+export { checkFormatVersion, FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, VERSION } from './version.js';

@@ -1,2 +1,25 @@
+import { MqError } from './errors.js';
+
 /** The version of RaftMQ. A test compares it with the version in `package.json`. */
 export const VERSION = '0.1.0';
+
+/** The oldest format version that this build reads and writes. */
+export const FORMAT_VERSION_MIN = 1;
+
+/**
+ * The newest format version that this build reads and writes. A format version covers everything
+ * that a broker group stores and replicates; `docs/internals/formats/index.md` lists the versions.
+ */
+export const FORMAT_VERSION_MAX = 2;
+
+/**
+ * @param subject what has the version, such as a path
+ * @throws MqError VERSION_UNSUPPORTED if this build is too old for the format version
+ */
+export function checkFormatVersion(subject: string, version: number): void {
+  if (version <= FORMAT_VERSION_MAX) return;
+  throw new MqError(
+    'VERSION_UNSUPPORTED',
+    `${subject} has format version ${version}, and RaftMQ ${VERSION} reads up to ${FORMAT_VERSION_MAX}; start the newer version`,
+  );
+}

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { nodeDisk } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, nodeDisk } from '@raftmq/base';
 import { createIdentity, readIdentity } from './identity.js';
 
 let directory: string;
@@ -60,7 +60,7 @@ describe('identity', () => {
     const identity = await create();
     writeFileSync(
       join(directory, 'identity.json'),
-      JSON.stringify({ ...identity, formatVersion: 2 }),
+      JSON.stringify({ ...identity, formatVersion: FORMAT_VERSION_MAX + 1 }),
     );
     await expect(readIdentity(nodeDisk, directory, me)).rejects.toMatchObject({
       code: 'VERSION_UNSUPPORTED',

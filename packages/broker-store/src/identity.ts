@@ -1,8 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { crc32, MqError, type Disk } from '@raftmq/base';
+import { checkFormatVersion, crc32, FORMAT_VERSION_MIN, MqError, type Disk } from '@raftmq/base';
+import { readText, writeText } from './text-files.js';
 
-/** Format of the whole data directory. */
-const DATA_FORMAT_VERSION = 1;
 const FILE_NAME = 'identity.json';
 
 /** Identifies the node that owns a data directory. */
@@ -17,6 +16,7 @@ export interface Identity {
   readonly incarnation: string;
   /** Creation time, in Unix milliseconds. */
   readonly createdAtMs: number;
+  /** The format version of the whole directory. A build that does not know it refuses to start. */
   readonly formatVersion: number;
 }
 
@@ -35,14 +35,7 @@ export async function readIdentity(
 ): Promise<Identity | null> {
   const path = `${dataDirectory}/${FILE_NAME}`;
   if (!(await disk.exists(path))) return null;
-  const file = await disk.open(path, { create: false });
-  let written: string;
-  try {
-    written = (await file.read(0, file.sizeBytes())).toString('utf8');
-  } finally {
-    await file.close();
-  }
-  const identity = decodeIdentity(path, written);
+  const identity = decodeIdentity(path, await readText(disk, path));
   for (const key of ['cluster', 'group', 'nodeId'] as const) {
     if (identity[key] === expected[key]) continue;
     throw new MqError(
@@ -74,22 +67,48 @@ export async function createIdentity(
     nodeId: expected.nodeId,
     incarnation: random(8).toString('hex') + (beginning === '' ? '' : `/${beginning}`),
     createdAtMs: nowWallMs,
-    formatVersion: DATA_FORMAT_VERSION,
+    formatVersion: FORMAT_VERSION_MIN,
   };
   await disk.makeDirectory(dataDirectory);
-  const path = `${dataDirectory}/${FILE_NAME}`;
-  const temporary = `${path}.tmp`;
-  const file = await disk.open(temporary, { create: true });
-  try {
-    await file.truncate(0);
-    await file.write([encodeIdentity(identity)], 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await disk.rename(temporary, path);
-  await disk.syncDirectory(dataDirectory);
+  await writeIdentity(disk, dataDirectory, identity);
   return identity;
+}
+
+/** Marks the data directory with the format version of its contents, so that older builds refuse it. */
+export class DataFormat {
+  readonly #write: (formatVersion: number) => Promise<void>;
+  #version: number;
+  #writing = Promise.resolve();
+
+  constructor(disk: Disk, dataDirectory: string, identity: Identity) {
+    this.#version = identity.formatVersion;
+    this.#write = (formatVersion) =>
+      writeIdentity(disk, dataDirectory, { ...identity, formatVersion });
+  }
+
+  /** The version that is durably in `identity.json`. */
+  get version(): number {
+    return this.#version;
+  }
+
+  /** A lower or equal version has no effect. */
+  raise(version: number): Promise<void> {
+    return (this.#writing = this.#writing.then(async () => {
+      if (version <= this.#version) return;
+      await this.#write(version);
+      this.#version = version;
+    }));
+  }
+
+  /** Waits for a write in progress, whose error goes to the caller of {@link raise}. */
+  close(): Promise<void> {
+    return this.#writing.catch(() => undefined);
+  }
+}
+
+function writeIdentity(disk: Disk, dataDirectory: string, identity: Identity): Promise<void> {
+  const text = JSON.stringify({ ...identity, checksum: checksumOf(identity) }, null, 2);
+  return writeText(disk, dataDirectory, FILE_NAME, `${text}\n`);
 }
 
 /**
@@ -104,11 +123,6 @@ export function sharedBackupIndex(incarnation: string, other: string): number {
 /** The file's content before validation. */
 type WrittenIdentity = Partial<Record<keyof Identity | 'checksum', unknown>>;
 
-function encodeIdentity(identity: Identity): Buffer {
-  const checksum = checksumOf(identity);
-  return Buffer.from(`${JSON.stringify({ ...identity, checksum }, null, 2)}\n`, 'utf8');
-}
-
 function decodeIdentity(path: string, written: string): Identity {
   let value: WrittenIdentity | null = null;
   try {
@@ -118,12 +132,7 @@ function decodeIdentity(path: string, written: string): Identity {
   }
   if (typeof value !== 'object' || value === null) throw damaged(path);
   const { cluster, group, nodeId, incarnation, createdAtMs, formatVersion, checksum } = value;
-  if (typeof formatVersion === 'number' && formatVersion > DATA_FORMAT_VERSION) {
-    throw new MqError(
-      'VERSION_UNSUPPORTED',
-      `${path} has format version ${formatVersion}, this program reads ${DATA_FORMAT_VERSION}; start the newer version`,
-    );
-  }
+  if (typeof formatVersion === 'number') checkFormatVersion(path, formatVersion);
   if (typeof cluster !== 'string' || typeof group !== 'string' || typeof nodeId !== 'number')
     throw damaged(path);
   if (

@@ -25,7 +25,13 @@ export { CommitLog, type CommitLogOptions } from './commitlog/commit-log.js';
 export { commitLogSettings } from './commitlog/settings.js';
 export { FileConsumeQueueStore } from './consumequeue/consume-queue-store.js';
 export { lockDataDirectory } from './directory-lock.js';
-export { sharedBackupIndex, createIdentity, readIdentity, type Identity } from './identity.js';
+export {
+  sharedBackupIndex,
+  createIdentity,
+  DataFormat,
+  readIdentity,
+  type Identity,
+} from './identity.js';
 export { InstallInbox } from './install/install-inbox.js';
 export { SavedStateSource } from './install/saved-state-source.js';
 export { MemoryKvEngine } from './kv/memory-engine.js';

@@ -13,7 +13,7 @@ export {
   type SyncMetadataResponse,
   type SyncMetadataRequest,
 } from './cluster/metadata/metadata-exchange.js';
-export { FEATURES, MetadataSync } from './cluster/metadata/metadata-sync.js';
+export { MetadataSync } from './cluster/metadata/metadata-sync.js';
 export { ownersOf, type PlacementSources } from './api/grpc/send-placement.js';
 export { MessagingService } from './leader/messaging-service.js';
 export { messagingServiceSettings, type MessagingServiceSettings } from './leader/settings.js';

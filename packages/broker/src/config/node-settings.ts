@@ -4,6 +4,8 @@ import {
   choice,
   count,
   flag,
+  FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
   formatHostPort,
   list,
   MqError,
@@ -86,6 +88,14 @@ export const nodeSettings = {
     doc:
       'For a group with ASYNC_FLUSH that lost power and permanently lost a replica: start the others once with this, so that ' +
       'a majority of them elects a leader. Entries that only the missing replica had are lost.',
+  }),
+  initialFormatVersion: count({
+    default: FORMAT_VERSION_MAX,
+    min: FORMAT_VERSION_MIN,
+    max: FORMAT_VERSION_MAX,
+    doc:
+      'The format version of a new cluster. Set a lower one if the cluster must be able to go back to an older RaftMQ. An existing ' +
+      'cluster keeps its version until "raftmq cluster upgrade finalize", and a new broker group takes that of its cluster.',
   }),
   joinAlone: flag({
     default: false,

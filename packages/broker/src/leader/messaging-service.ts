@@ -64,6 +64,7 @@ import { FenceManager } from './reassignment/fence-manager.js';
 import { GroupReassignment } from './reassignment/group-reassignment.js';
 import { Placement, PLACEMENT_RECORD_KINDS } from './placement/placement.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
+import { GroupFormat } from './metadata/group-format.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
 import { ClientManagedOffsets } from './offsets/client-managed-offsets.js';
@@ -108,6 +109,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly timers: TimerService;
   /** The metadata shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
+  readonly format: GroupFormat;
   readonly placement: Placement;
   readonly fences: FenceManager;
   readonly moves: GroupReassignment;
@@ -149,7 +151,7 @@ export class MessagingService implements Messaging, StateListener {
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
     const offsets = new NextOffsets(tables);
-    const proposer = new RecordsProposer(options.proposer, offsets);
+    const proposer = new RecordsProposer(options.proposer, offsets, tables);
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
     this.placement = new Placement(tables.metadata, clock);
@@ -174,8 +176,9 @@ export class MessagingService implements Messaging, StateListener {
     const polls = new PollRegistry(clock, settings);
     const shares = (this.shares = new QueueShares({ ...shared, polls }));
     const cursors = (this.#cursors = new PullCursors({ ...shared, consumeQueues, polls }));
+    this.format = new GroupFormat(shared);
     this.cluster = new ClusterMetadata(shared);
-    const names = new TopicsAndGroups({ ...shared, consumeQueues, cluster: this.cluster });
+    const names = new TopicsAndGroups({ ...shared, consumeQueues });
     const moving = { ...shared, consumeQueues, names, cluster: this.cluster };
     this.moves = new GroupReassignment(moving);
     this.fences = new FenceManager({

@@ -334,7 +334,12 @@ export class Broker {
       logger: this.#logger,
     };
     const offsets = this.#messaging.keptOffsets;
-    const pairChanges = new PairChanges({ ...this.#replica, ...pair, offsets });
+    const pairChanges = new PairChanges({
+      ...this.#replica,
+      ...pair,
+      offsets,
+      tables: this.#replica.state.tables,
+    });
     this.#pair = new PairSupervisor({
       ...pair,
       replica: this.#replica,

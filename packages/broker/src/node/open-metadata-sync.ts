@@ -27,13 +27,12 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     brokerGroup: settings.brokerGroup,
     role: () => messaging.role,
     metadata: messaging.cluster,
+    format: messaging.format,
+    initialFormatVersion: settings.initialFormatVersion,
     sweep: () => messaging.fences.sweep(),
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
     nameservers: api.nameservers,
     peers: api.peers,
-    get peerCount() {
-      return addresses.forPeers().length - 1;
-    },
     replicas: () => addresses.forRoutes(),
     channel: api.channel,
     joinAlone: settings.joinAlone,
@@ -41,8 +40,6 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     logger,
   });
   messaging.metadata.holdBack(() => sync.refusal());
-  messaging.cluster.askBeforeShrinking(() => sync.shrinkRefusal());
-  messaging.retention.askBeforeTrimming(() => sync.needTrimming());
   lifecycle.opened('shared topics and groups', () => sync.stop());
   return sync;
 }

@@ -16,6 +16,7 @@ import {
   type CommitLog,
   sharedBackupIndex,
   createIdentity,
+  DataFormat,
   ElectionFile,
   FileConsumeQueueStore,
   InstallInbox,
@@ -83,6 +84,7 @@ export interface ReplicaOptions {
 /** One replica's data and its part in Raft, opened and not yet taking part. */
 export interface Replica {
   readonly identity: Identity;
+  readonly dataFormat: DataFormat;
   readonly log: CommitLog;
   readonly consumeQueues: ConsumeQueueStore;
   readonly messageIndex: MessageIndex;
@@ -186,6 +188,10 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     mayBeMissing: hasPeers,
     onFatal,
   });
+  const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
+  lifecycle.opened('format version', () => dataFormat.close());
+  await dataFormat.raise(state.tables.shared.formatVersion);
+  state.setFormatWatch((version) => void dataFormat.raise(version).catch(onFatal));
   const messageIndex = await MessageIndex.open({
     disk: nodeDisk,
     directory: `${dataDir}/index`,
@@ -248,6 +254,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   lifecycle.opened('raft', () => driver.stop());
   return {
     identity,
+    dataFormat,
     log,
     consumeQueues,
     messageIndex,

@@ -38,6 +38,7 @@ import { ReplicaChanges } from '../api/admin/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
 import { messagingApi } from '../api/grpc/permissions.js';
 import { settingsRefused } from '../api/grpc/telemetry.js';
+import { formatHandlers } from '../cluster/peers/replica-formats.js';
 import { peerHandlers } from '../api/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type ApiServices } from '../api/common/services.js';
@@ -168,6 +169,7 @@ export class Servers {
     apis.open({ name: 'peer', needOf: () => 'broker' }, [
       ...protoMethods(PEER_SERVICE, {
         ...peerHandlers(services),
+        ...formatHandlers(() => this.#parts.replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
         AttachSlave: {
@@ -345,7 +347,6 @@ export class Servers {
         transport: this.#parts.replica.transport,
         removed: () => this.#parts.replica.log.membership?.removed ?? [],
         addresses: this.#parts.addresses,
-        peers: this.#parts.services.peers,
         channel: this.#parts.services.channel,
         clock: this.#parts.groupClock,
       }),
@@ -375,11 +376,7 @@ export class Servers {
       groupProgress: (name) => progress.of(name),
       queries,
       moves: this.#parts.messaging.moves,
-      needMoves: () => this.#parts.metadataSync.needMoves(),
-      records: {
-        ...this.#parts.messaging.records,
-        needCursors: () => this.#parts.metadataSync.needCursors(),
-      },
+      records: this.#parts.messaging.records,
       users: this.#parts.users,
       copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
     };

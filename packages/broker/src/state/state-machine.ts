@@ -85,6 +85,7 @@ export class BrokerStateMachine implements StateMachine {
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   #listener: StateListener | null = null;
   #onRoute: () => void = () => undefined;
+  #onFormat: (version: number) => void = () => undefined;
   #terms: AppliedTermSink | null = null;
   /** Deleted topics whose ConsumeQueue files stay until the next checkpoint, for crash recovery. */
   #deletedTopics = new Set<string>();
@@ -153,6 +154,11 @@ export class BrokerStateMachine implements StateMachine {
   /** Calls `onRoute` when the role, term, leader or topics change, which NameServers must learn. */
   setRouteWatch(onRoute: () => void): void {
     this.#onRoute = onRoute;
+  }
+
+  /** Calls `onFormat` when an applied entry has set the format version. */
+  setFormatWatch(onFormat: (version: number) => void): void {
+    this.#onFormat = onFormat;
   }
 
   /**
@@ -278,7 +284,7 @@ export class BrokerStateMachine implements StateMachine {
       const result = applyCommand(this.#context, command, this.#terms, entry.position);
       if (command.kind === 'put-timer' && typeof result === 'number') {
         this.#rememberTimer(command.record, result, { position: entry.position + at, sizeBytes });
-      }
+      } else if (command.kind === 'set-format') this.#onFormat(this.tables.shared.formatVersion);
       return result;
     }
     throw new MqError(

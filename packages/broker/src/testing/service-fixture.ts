@@ -1,4 +1,4 @@
-import { defaultsOf, isMqError, silentLogger } from '@raftmq/base';
+import { defaultsOf, FORMAT_VERSION_MAX, isMqError, silentLogger } from '@raftmq/base';
 import { ALL_MESSAGES, storedBody } from '@raftmq/protocol';
 import { type PublishMessage, type ReceiveRequest } from '../messaging.js';
 import { openBrokerState } from '../state/recovery.js';
@@ -74,7 +74,12 @@ export class ServiceFixture {
   }
 
   /** A service that leads. */
-  static async start(overrides: Partial<MessagingServiceSettings> = {}): Promise<ServiceFixture> {
+  static async start({
+    initialFormatVersion = FORMAT_VERSION_MAX,
+    ...overrides
+  }: Partial<
+    MessagingServiceSettings & { initialFormatVersion: number }
+  > = {}): Promise<ServiceFixture> {
     const clock = new ManualClock();
     const node = new SingleNode(clock);
     const consumeQueues = new MemoryConsumeQueueStore();
@@ -89,6 +94,7 @@ export class ServiceFixture {
     const fixture = new ServiceFixture(clock, node, consumeQueues, state, overrides);
     state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
     await settle();
+    await fixture.service.format.raise(initialFormatVersion);
     return fixture;
   }
 

@@ -82,6 +82,9 @@ export declare namespace peerProto {
   }
   interface GetFeaturesResponse {
     readonly features: readonly string[];
+    readonly version: string;
+    readonly formatVersionMax: number;
+    readonly dataFormatVersion: number;
   }
   interface GroupMember {
     readonly group: string;
@@ -168,6 +171,7 @@ export declare namespace peerProto {
     readonly buckets: readonly number[];
     readonly records: readonly MetadataRecord[];
     readonly forgotten: number;
+    readonly formatVersion: number;
   }
   interface SyncResult {
     readonly code: number;

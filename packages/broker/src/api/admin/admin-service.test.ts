@@ -78,7 +78,6 @@ beforeEach(() => {
     },
     groupProgress: () => Promise.resolve([progress]),
     moves: {} as AdminSource['moves'],
-    needMoves: () => Promise.resolve(),
     records: {} as AdminSource['records'],
     copies: null as never,
     resets: {

@@ -64,10 +64,7 @@ export interface CopySource {
 }
 
 /** Reads and appends messages exactly as they are stored. */
-export type RecordSource = MessagingService['records'] & {
-  /** @throws MqError PRECONDITION_FAILED while a replica is too old to keep copy cursors */
-  readonly needCursors: () => Promise<void>;
-};
+export type RecordSource = MessagingService['records'];
 
 /** Everything that administration needs from the broker. */
 export interface AdminSource {
@@ -85,10 +82,6 @@ export interface AdminSource {
   readonly groupProgress: (group: string) => Promise<readonly GroupProgress[]>;
   readonly queries: QuerySource;
   readonly moves: Pick<GroupReassignment, 'readers' | 'join' | 'decommission'>;
-  /**
-   * @throws MqError PRECONDITION_FAILED while this broker group cannot take part in a reassignment
-   */
-  readonly needMoves: () => Promise<void>;
   readonly users: UserSource;
   readonly copies: CopySource;
   readonly records: RecordSource;

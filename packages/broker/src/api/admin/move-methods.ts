@@ -7,7 +7,6 @@ import { type AdminSource } from './admin-source.js';
 export function moveMethods(context: AdminContext, source: AdminSource): readonly RawMethod[] {
   return [
     atLeader(context, 'PrepareMove', inResult, async ({ brokerGroup }) => {
-      await source.needMoves();
       return {
         brokerGroupState: encodeGroupStateName(
           context.services.messaging.metadata.brokerGroupState(brokerGroup),

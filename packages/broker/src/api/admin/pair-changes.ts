@@ -12,6 +12,8 @@ import { adminStub } from '../../cluster/peers/peer-calls.js';
 import { memberAddress, readPeer } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type ClientManagedOffsets } from '../../leader/offsets/client-managed-offsets.js';
+import { formatFeature, formatRefusal } from '../../state/format.js';
+import { type Tables } from '../../state/tables/tables.js';
 import { type ApiServices } from '../common/services.js';
 import { adminContext, asFailure, DONE, here } from './admin-method.js';
 
@@ -26,6 +28,7 @@ export interface PairChangesOptions {
   readonly log: Pick<LogStorage, 'lastStoreTimestampMs'>;
   readonly addresses: GroupAddresses;
   readonly offsets: Pick<ClientManagedOffsets, 'commitFromSlave' | 'promoted'>;
+  readonly tables: Pick<Tables, 'shared' | 'metadata'>;
   readonly channel: (address: string) => RpcChannel;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -46,7 +49,7 @@ export class PairChanges {
    * @returns why the caller is refused, or ''
    */
   async attach(request: peerProto.AttachSlaveRequest): Promise<string> {
-    const { settings, driver, offsets } = this.#options;
+    const { settings, driver, offsets, tables } = this.#options;
     const { cluster, brokerGroup, brokerRole } = settings;
     const peer = readPeer(request.replica);
     if (peer === null || request.cluster !== cluster || request.brokerGroup !== brokerGroup)
@@ -62,6 +65,9 @@ export class PairChanges {
       return `the leader has brokerRole ${brokerRole}: start it as SYNC_MASTER or ASYNC_MASTER`;
     if (member === undefined && request.hasLog)
       return `the master does not know this slave, whose data belongs to another history of ${brokerGroup}. To keep that data, stop the master and run "raftmq raft promote ${brokerGroup}"; otherwise start the slave with an empty data directory`;
+    const tooOld = member === undefined ? formatRefusal(tables.shared, formatFeature.PAIRS) : null;
+    if (tooOld !== null)
+      return tables.metadata.joined ? tooOld.message : 'the master has not joined its cluster yet';
     const refusal = await this.record(id, memberAddress(peer));
     if (refusal === '' && request.offsets.length > 0)
       await offsets.commitFromSlave(request.offsets);

@@ -32,8 +32,6 @@ export function recordMethods(context: AdminContext, source: RecordSource): read
     }),
     atLeader(context, 'AppendRecords', inResult, async (request) => {
       checkDiskSpace(services);
-      // An existing cursor shows that the log already has commands of this kind.
-      if (request.version === 0) await source.needCursors();
       return { cursor: cursorSnapshot(await source.appender.append(request)) };
     }),
     atLeader(context, 'ListTimers', inResult, async ({ topic, from }) => {

@@ -6,7 +6,6 @@ import {
   type TcpTransport,
 } from '@raftmq/raft';
 import { type adminProto, type RpcChannel } from '@raftmq/rpc';
-import { feature } from '../../cluster/metadata/metadata-sync.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import {
   memberAddress,
@@ -15,7 +14,7 @@ import {
   type NodeSettings,
   type Peer,
 } from '../../config/node-settings.js';
-import { adminStub, type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { adminStub } from '../../cluster/peers/peer-calls.js';
 
 const ASK_TIMEOUT_MS = 2_000;
 /** A replica that has not responded for this long is reported as `connecting`. */
@@ -36,7 +35,6 @@ export interface ReplicaChangesOptions {
   readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
   readonly removed: () => readonly number[];
   readonly addresses: GroupAddresses;
-  readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly channel: (address: string) => RpcChannel;
   /** The Raft driver's clock. */
   readonly clock: Clock;
@@ -116,7 +114,6 @@ export class ReplicaChanges {
 
   async #begin(change: MemberChange, then: Stage): Promise<ChangeProgress> {
     const { driver } = this.#options;
-    await this.#checkVersions();
     const refusal = driver.changeMembers(change, await this.#knownAddresses(change));
     if (refusal === null) return this.#at(then);
     const { membersCommitted, peersConnected } = driver.status();
@@ -139,18 +136,6 @@ export class ReplicaChanges {
     const { nodeId } = settings;
     const own = addresses.ownPeer(transport.port);
     return known.has(nodeId) ? known : known.set(nodeId, memberAddress(own));
-  }
-
-  /** An older broker version would crash on the first membership entry. */
-  async #checkVersions(): Promise<void> {
-    const { peers, driver } = this.#options;
-    if (driver.status().members.some(({ address }) => address !== '')) return;
-    const responses = await peers.askOthers('GetFeatures', {}, ASK_TIMEOUT_MS);
-    const old = responses.find(({ response }) => !response.features.includes(feature.MEMBERS));
-    if (old !== undefined)
-      throw refused(
-        `replica ${old.nodeId} runs a version without membership changes; upgrade it first`,
-      );
   }
 
   /** Verifies the new broker, so that a typo neither uses up an id nor adds a foreign log. */

@@ -1,6 +1,5 @@
 import { isMqError } from '@raftmq/base';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
-import { FEATURES } from '../../cluster/metadata/metadata-sync.js';
 import { MEMBERS_MAX } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
 import { type ApiServices } from '../common/services.js';
@@ -15,7 +14,6 @@ export function peerHandlers({
   'registry' | 'clientCommands' | 'lostClients'
 >): UnaryHandlers<peerProto.Peer> {
   return {
-    GetFeatures: { unary: () => ({ features: FEATURES }) },
     FindProducers: {
       unary: ({ topic, countMax }) => ({
         clientIds: registry.grpc.producersOf(topic, Math.min(countMax, PRODUCERS_MAX)),

@@ -1,4 +1,4 @@
-import { MqError, type Logger } from '@raftmq/base';
+import { FORMAT_VERSION_MIN, MqError, type Logger } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
@@ -14,13 +14,20 @@ import {
 export type SyncMetadataRequest = peerProto.SyncMetadataRequest;
 export type SyncMetadataResponse = Omit<peerProto.SyncMetadataResponse, 'result'>;
 
-/** The state of another broker group: `new` has no metadata yet; `closed` cannot share it yet. */
-export type OtherState = 'joined' | 'new' | 'closed';
+/** What another broker group reports about itself. */
+export interface OtherState {
+  /** `new` has no metadata yet; `closed` cannot share it yet. */
+  readonly state: 'joined' | 'new' | 'closed';
+  /** Its format version; until it has joined, the version with which it would start a cluster. */
+  readonly formatVersion: number;
+}
 
 export interface MetadataExchangeOptions {
   readonly cluster: string;
   readonly brokerGroup: string;
   readonly metadata: ClusterMetadata;
+  readonly format: { readonly version: number };
+  readonly initialFormatVersion: number;
   readonly logger: Logger;
 }
 
@@ -60,7 +67,8 @@ export class MetadataExchange {
         forgotten,
         awaitFollowers: false,
       });
-      if (!response.open) return 'closed';
+      const formatVersion = response.formatVersion || FORMAT_VERSION_MIN;
+      if (!response.open) return { state: 'closed', formatVersion };
       const theirs = response.records.map(fromWire);
       const versions = new Map(theirs.map(({ key, version }) => [key, version]));
       records = response.buckets.flatMap((bucket) =>
@@ -70,7 +78,7 @@ export class MetadataExchange {
       );
       await this.#take(theirs, response.forgotten);
       const last = response.buckets.at(-1);
-      if (last === undefined) return response.joined ? 'joined' : 'new';
+      if (last === undefined) return { state: response.joined ? 'joined' : 'new', formatVersion };
       fromBucket = Math.max(last, fromBucket) + 1;
     }
   }
@@ -94,7 +102,7 @@ export class MetadataExchange {
    * @throws MqError BAD_REQUEST if it belongs to another cluster or has this broker group's name
    */
   async respond(request: SyncMetadataRequest): Promise<SyncMetadataResponse> {
-    const { cluster, brokerGroup, metadata } = this.#options;
+    const { cluster, brokerGroup, metadata, format, initialFormatVersion } = this.#options;
     if (request.cluster !== cluster || request.brokerGroup === brokerGroup) {
       throw new MqError(
         'BAD_REQUEST',
@@ -102,8 +110,9 @@ export class MetadataExchange {
       );
     }
     const { table } = metadata;
-    const { isOpen: open } = table;
-    if (!open) return { open, joined: false, buckets: [], records: [], forgotten: 0 };
+    const { isOpen: open, joined } = table;
+    const own = { open, joined, formatVersion: joined ? format.version : initialFormatVersion };
+    if (!open) return { ...own, buckets: [], records: [], forgotten: 0 };
     await this.#take(request.records.map(fromWire), request.forgotten);
     const checksums = encodeChecksums(table.checksums);
     const buckets: number[] = [];
@@ -115,7 +124,7 @@ export class MetadataExchange {
       for (const record of table.inBucket(at)) records.push(...withPlacement(table, record));
       if (records.length >= RECORDS_PER_RESPONSE) break;
     }
-    return { open, joined: table.joined, buckets, records, forgotten: table.forgotten };
+    return { ...own, buckets, records, forgotten: table.forgotten };
   }
 
   async #take(records: readonly MetadataRecord[], forgotten: number): Promise<void> {

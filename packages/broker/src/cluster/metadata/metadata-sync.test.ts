@@ -5,7 +5,7 @@ import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { settle } from '../../testing/single-node.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { type SyncMetadataRequest } from './metadata-exchange.js';
-import { FEATURES, MetadataSync, type MetadataSyncOptions } from './metadata-sync.js';
+import { MetadataSync, type MetadataSyncOptions } from './metadata-sync.js';
 
 const orders = { name: 'orders', type: 'NORMAL', queues: 2, permission: 6 } as const;
 
@@ -54,7 +54,7 @@ const channel = (address: string): RpcChannel => {
 };
 
 async function start(name: string, options: Partial<MetadataSyncOptions> = {}): Promise<Member> {
-  const fixture = await ServiceFixture.start();
+  const fixture = await ServiceFixture.start({ initialFormatVersion: 1 });
   const { service, state, clock } = fixture;
   const { topics, groups } = state.tables;
   const sync = new MetadataSync({
@@ -66,7 +66,8 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     isEmpty: () => topics.size + groups.size === 0,
     nameservers,
     peers: { askOthers: async () => [] },
-    peerCount: 0,
+    format: service.format,
+    initialFormatVersion: 2,
     replicas: () => [{ nodeId: 0, host: name, port: 1 }],
     channel,
     joinAlone: false,
@@ -161,18 +162,40 @@ test('what changes while a broker group is away reaches it later, also without N
   expect(names()).toEqual(['a']);
 });
 
-test('nothing new is written while a replica of the group cannot read it', async () => {
-  let features: readonly string[] = [];
-  const askOthers = async (): Promise<{ nodeId: number; response: never }[]> => [
-    { nodeId: 1, response: { features } as never },
-  ];
-  const a = await start('a', { peers: { askOthers }, peerCount: 1 });
-  await until(() => a.sync.refusal() === null);
-  expect(a.fixture.service.cluster.table.isOpen).toBe(false);
-  await a.fixture.service.metadata.putTopic(orders, { here: true });
-  expect((await a.sync.shrinkRefusal())?.code).toBe('PRECONDITION_FAILED');
-  features = FEATURES;
-  expect(await a.sync.shrinkRefusal()).toBeNull();
+const formatOf = ({ fixture }: Member): number => fixture.service.format.version;
+
+/** A replica of a build from before format versions. */
+const oldPeer = {
+  askOthers: async () => [{ nodeId: 1, response: { formatVersionMax: 0 } as never }],
+};
+
+test.each([
+  ['with NameServers', {}, 2],
+  ['without NameServers', { nameservers: null }, 2],
+  ['with a lower initial version', { initialFormatVersion: 1 }, 1],
+  ['with an older replica', { peers: oldPeer }, 1],
+  ['with an older replica and no NameServers', { peers: oldPeer, nameservers: null }, 1],
+])('the format version of a new cluster %s', async (_name, options, version) => {
+  const a = await start('a', options);
   await until(() => joined(a));
-  expect(a.fixture.service.metadata.clusterTopic('orders')?.topic).toEqual(orders);
+  expect(formatOf(a)).toBe(version);
+});
+
+test.each([
+  [1, 2],
+  [2, 1],
+])('a new broker group takes format version %d from its cluster', async (version, other) => {
+  const a = await start('a', { initialFormatVersion: version });
+  await until(() => joined(a));
+  const b = await start('b', { initialFormatVersion: other });
+  await until(() => joined(b));
+  expect([formatOf(a), formatOf(b)]).toEqual([version, version]);
+});
+
+test('a broker group with an older replica does not join a finalized cluster', async () => {
+  const a = await start('a');
+  await until(() => joined(a));
+  const b = await start('b', { peers: oldPeer });
+  await until(() => b.sync.waitsFor?.includes('has format version 2') === true);
+  expect([joined(b), formatOf(b)]).toEqual([false, 1]);
 });

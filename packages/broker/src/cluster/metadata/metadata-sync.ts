@@ -9,6 +9,7 @@
 
 import {
   errorText,
+  FORMAT_VERSION_MAX,
   formatHostPort,
   LogRateLimiter,
   MqError,
@@ -18,13 +19,15 @@ import {
 } from '@raftmq/base';
 import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
-import { isRpcError, type RpcChannel } from '@raftmq/rpc';
+import { type RpcChannel } from '@raftmq/rpc';
 import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
+import { type GroupFormat } from '../../leader/metadata/group-format.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ReplicaAddress } from '../../messaging.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
+import { formatsOfOthers } from '../peers/replica-formats.js';
 import {
   MetadataExchange,
   type OtherState,
@@ -33,22 +36,14 @@ import {
 } from './metadata-exchange.js';
 import { callSyncMetadata } from './sync-call.js';
 
-export const feature = {
-  MEMBERS: 'members',
-  METADATA: 'cluster-metadata',
-  FEWER_QUEUES: 'fewer-queues',
-  TRIM: 'trim-topic',
-  MOVES: 'moving-homes',
-  CURSORS: 'copy-cursors',
-} as const;
-/** The response to `Peer.GetFeatures`: the log formats that this version can apply. */
-export const FEATURES: readonly string[] = Object.values(feature);
-
 export interface MetadataSyncOptions {
   readonly cluster: string;
   readonly brokerGroup: string;
   readonly role: () => RoleStatus;
   readonly metadata: ClusterMetadata;
+  readonly format: Pick<GroupFormat, 'version' | 'raise'>;
+  /** The setting `initialFormatVersion`. */
+  readonly initialFormatVersion: number;
   /** Cleans up obsolete records; called in each round. */
   readonly sweep: () => Promise<void>;
   /** Whether this broker group has no topics and no consumer groups. */
@@ -57,8 +52,6 @@ export interface MetadataSyncOptions {
   readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
   /** The other replicas of this broker group. */
   readonly peers: Pick<PeerCalls, 'askOthers'>;
-  /** Read each time: replicas come and go. */
-  readonly peerCount: number;
   /** The replicas of this broker group. */
   readonly replicas: () => readonly ReplicaAddress[];
   readonly channel: (address: string) => RpcChannel;
@@ -108,8 +101,6 @@ export class MetadataSync {
   #running = false;
   #again = false;
   #stopped = false;
-  /** A replica is unreachable or too old for metadata records, so metadata stays local for now. */
-  #cannotOpen = false;
   #waitsFor = 'its leader has not contacted the other broker groups yet';
 
   constructor(options: MetadataSyncOptions) {
@@ -169,49 +160,10 @@ export class MetadataSync {
   refusal(): MqError | null {
     const { metadata, brokerGroup, isEmpty } = this.#options;
     const { isOpen, joined } = metadata.table;
-    if (joined || (!isOpen && (this.#cannotOpen || !isEmpty()))) return null;
+    if (joined || (!isOpen && !isEmpty())) return null;
     return new MqError(
       'HA_NOT_AVAILABLE',
       `broker group ${brokerGroup} is new and has not yet synced topics and consumer groups: ${this.#waitsFor}`,
-    );
-  }
-
-  /**
-   * Unreachable replicas are ignored.
-   * @throws MqError PRECONDITION_FAILED if a running replica is too old to trim topics
-   */
-  needTrimming(): Promise<void> {
-    return this.#need(feature.TRIM, 'drop messages of a topic');
-  }
-
-  /** The error for reducing a topic's queues; null if that is allowed now. */
-  async shrinkRefusal(): Promise<MqError | null> {
-    const { brokerGroup, peerCount } = this.#options;
-    const able = await this.#othersWith(feature.FEWER_QUEUES);
-    if (able >= peerCount) return null;
-    return new MqError(
-      'PRECONDITION_FAILED',
-      `a topic gets fewer queues only while all replicas of broker group ${brokerGroup} are running this version, and ` +
-        `${able} of ${peerCount} others are; start or update the rest, and try again`,
-    );
-  }
-
-  /** @throws MqError PRECONDITION_FAILED if a running replica is too old to honor fences */
-  needMoves(): Promise<void> {
-    return this.#need(feature.MOVES, 'move message groups');
-  }
-
-  /** @throws MqError PRECONDITION_FAILED if a running replica is too old to keep copy cursors */
-  needCursors(): Promise<void> {
-    return this.#need(feature.CURSORS, 'store copied messages');
-  }
-
-  async #need(wanted: string, what: string): Promise<void> {
-    const others = await this.#featuresOfOthers();
-    if (others.every((features) => features.includes(wanted))) return;
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `a replica of broker group ${this.#options.brokerGroup} has an older version, which cannot ${what}; update it first`,
     );
   }
 
@@ -231,13 +183,13 @@ export class MetadataSync {
     }
     this.#running = false;
     const { role, metadata } = this.#options;
-    const isWaiting = role().writable && !metadata.table.joined && !this.#cannotOpen;
+    const isWaiting = role().writable && !metadata.table.joined;
     this.#arm(this.#again ? CHANGE_PAUSE_MS : isWaiting ? JOIN_INTERVAL_MS : INTERVAL_MS);
   }
 
   async #sync(): Promise<void> {
     const { metadata } = this.#options;
-    if (!metadata.table.isOpen && !(await this.#open())) return;
+    if (!metadata.table.isOpen) await this.#open();
     await this.#announce();
     const { others, isComplete } = await this.#others();
     const states = await Promise.all(others.map((other) => this.#exchangeWith(other)));
@@ -248,31 +200,18 @@ export class MetadataSync {
     await this.#options.sweep();
   }
 
-  /** @returns whether metadata records are enabled now */
-  async #open(): Promise<boolean> {
-    const { metadata, brokerGroup, peerCount, isEmpty, nameservers } = this.#options;
-    const able = await this.#othersWith(feature.METADATA);
-    this.#cannotOpen = able < peerCount;
-    if (this.#cannotOpen) {
-      this.#warn(
-        'metadata sync is disabled until all replicas of this broker group are running this version',
-        `${able} of ${peerCount} others are`,
-      );
-      return false;
-    }
+  async #open(): Promise<void> {
+    const { metadata, brokerGroup, isEmpty, nameservers, format, initialFormatVersion } =
+      this.#options;
+    if (nameservers === null && isEmpty())
+      await format.raise(Math.min(initialFormatVersion, await this.#supportedFormat()));
     await metadata.open(brokerGroup, nameservers === null || !isEmpty());
-    return true;
   }
 
-  /** The number of other replicas that support a feature. */
-  async #othersWith(name: string): Promise<number> {
-    return (await this.#featuresOfOthers()).filter((features) => features.includes(name)).length;
-  }
-
-  async #featuresOfOthers(): Promise<readonly (readonly string[])[]> {
-    const { peers } = this.#options;
-    const responses = await peers.askOthers('GetFeatures', {}, CALL_TIMEOUT_MS);
-    return responses.map(({ response }) => response.features);
+  /** The newest format version that all running replicas of this broker group support. */
+  async #supportedFormat(): Promise<number> {
+    const others = await formatsOfOthers(this.#options.peers);
+    return Math.min(FORMAT_VERSION_MAX, ...others.map((other) => other.formatVersionMax));
   }
 
   /** Publishes this broker group's addresses, or removes them after it was decommissioned. */
@@ -337,8 +276,6 @@ export class MetadataSync {
         this.probe.exchanges++;
         return state;
       } catch (error) {
-        // That broker group runs a version without metadata sync.
-        if (isRpcError(error) && error.status === 'UNIMPLEMENTED') return 'new';
         failure = error;
       }
     }
@@ -356,12 +293,15 @@ export class MetadataSync {
     states: readonly (OtherState | null)[],
     isComplete: boolean,
   ): Promise<void> {
-    const { metadata, brokerGroup, joinAlone, logger } = this.#options;
+    const { metadata, brokerGroup, joinAlone, logger, format, initialFormatVersion } =
+      this.#options;
     const silent = others.filter(
-      ({ hasLed }, i) => hasLed && (states[i] === null || states[i] === 'closed'),
+      ({ hasLed }, i) => hasLed && (states[i]?.state ?? 'closed') === 'closed',
     );
     const names = silent.map((other) => other.brokerGroup).join(', ');
-    if (!states.includes('joined') && !joinAlone && (silent.length > 0 || !isComplete)) {
+    const responded = states.filter((other) => other !== null);
+    const joined = responded.filter(({ state }) => state === 'joined');
+    if (joined.length === 0 && !joinAlone && (silent.length > 0 || !isComplete)) {
       if (silent.length > 0) this.#waitsFor = `no response from ${names}`;
       this.#warn(
         'new broker group is waiting for the metadata of the other broker groups; if they are permanently lost, start it once with --join-alone true',
@@ -369,6 +309,22 @@ export class MetadataSync {
       );
       return;
     }
+    // Adding a broker group must neither finalize an upgrade nor undo one.
+    const supported = await this.#supportedFormat();
+    const version =
+      joined.length > 0
+        ? Math.min(...joined.map((other) => other.formatVersion))
+        : Math.min(
+            initialFormatVersion,
+            supported,
+            ...responded.map((other) => other.formatVersion),
+          );
+    if (version > supported) {
+      this.#waitsFor = `the cluster has format version ${version}, and a replica of this broker group reads up to ${supported}; upgrade it`;
+      this.#warn('new broker group is too old for its cluster', this.#waitsFor);
+      return;
+    }
+    await format.raise(version);
     await metadata.open(brokerGroup, true);
     logger.info({ others: others.length, silent: names }, 'broker group joined the cluster');
   }

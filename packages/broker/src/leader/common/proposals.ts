@@ -22,7 +22,7 @@ import {
   type SlaveOutcome,
 } from '@raftmq/raft';
 import { type TopicConfig } from '../../messaging.js';
-import { encodeCommand, type Command } from '../../state/commands/index.js';
+import { commandRefusal, encodeCommand, type Command } from '../../state/commands/index.js';
 import { topicAfter, type PutTopic } from '../../state/commands/topics.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -197,8 +197,10 @@ export class RecordsProposer {
   readonly #puts = new Map<string, number>();
   readonly #proposer: Proposer;
   readonly #offsets: NextOffsets;
+  readonly #tables: Tables;
 
-  constructor(proposer: Proposer, offsets: NextOffsets) {
+  constructor(proposer: Proposer, offsets: NextOffsets, tables: Tables) {
+    this.#tables = tables;
     this.#proposer = proposer;
     this.#offsets = offsets;
   }
@@ -206,12 +208,17 @@ export class RecordsProposer {
   /**
    * @param late called with the results if the entry commits after the promise was rejected with
    *   REQUEST_TIMEOUT
-   * @throws MqError see {@link rejectionError}
+   * @throws MqError see {@link rejectionError}; PRECONDITION_FAILED if a command needs a newer
+   *   format version
    */
   propose(
     records: readonly ProposedRecord[],
     late?: (results: readonly unknown[]) => void,
   ): Promise<readonly unknown[]> {
+    for (const record of records) {
+      const refusal = 'command' in record ? commandRefusal(this.#tables, record.command) : null;
+      if (refusal !== null) return Promise.reject(refusal);
+    }
     const outcome = new Promise<readonly unknown[]>((resolve, reject) => {
       this.#proposer.propose(new RecordsProposal(records, this.#offsets, resolve, reject, late));
     });

@@ -37,7 +37,7 @@ async function diskResponses(): Promise<void> {
 async function anotherTerm(...commands: readonly Command[]): Promise<void> {
   const { state, node } = fixture;
   state.roleChanged({ role: 'follower', term: ++term, leaderId: 1, writable: false });
-  const other = new RecordsProposer(node, new NextOffsets(state.tables));
+  const other = new RecordsProposer(node, new NextOffsets(state.tables), state.tables);
   for (const command of commands) await other.command(command);
   state.roleChanged({ role: 'leader', term: ++term, leaderId: 0, writable: true });
 }

@@ -353,7 +353,7 @@ describe('lite topics', () => {
     const lite = new LiteService({
       tables: state.tables,
       queues: new DeliveryQueues(consumeQueues, state.tables.lite),
-      proposer: new RecordsProposer(node, new NextOffsets(state.tables)),
+      proposer: new RecordsProposer(node, new NextOffsets(state.tables), state.tables),
       offsetByTime: () => Promise.resolve(0),
       clock,
       logger: silentLogger,

@@ -1,8 +1,8 @@
-import { beforeEach, describe, expect, test } from '@jest/globals';
-import { createPrng, MqError, type Prng } from '@raftmq/base';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { createPrng, type Prng } from '@raftmq/base';
 import { type TopicConfig } from '../../messaging.js';
 import { METADATA_BUCKETS, type MetadataRecord } from '../../state/tables/metadata-table.js';
-import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 
 const orders: TopicConfig = { name: 'orders', type: 'FIFO', queues: 2, permission: 6 };
@@ -77,30 +77,22 @@ describe('topics and consumer groups of several broker groups', () => {
     expect([...b.service.metadata.groups()]).toEqual([]);
   });
 
-  test('a topic gets fewer queues in all, and in one with an older replica once that is updated', async () => {
+  test('a topic gets fewer queues in all', async () => {
     await a.service.metadata.putTopic({ ...effects, queues: 4 });
     await tell(a, b);
-    let refusal: MqError | null = new MqError('PRECONDITION_FAILED', 'an older replica');
-    b.service.cluster.askBeforeShrinking(() => Promise.resolve(refusal));
-    expect(await codeOf(b.service.metadata.putTopic(effects))).toBe('PRECONDITION_FAILED');
     await a.service.metadata.putTopic(effects);
     await agree(a, b);
-    const queues = () => [a, b].map(({ service }) => service.metadata.topic('news')?.queues);
-    expect(queues()).toEqual([2, 4]);
-    refusal = null;
-    await b.service.cluster.follow();
-    await agree(a, b);
-    expect(queues()).toEqual([2, 2]);
+    expect([a, b].map(({ service }) => service.metadata.topic('news')?.queues)).toEqual([2, 2]);
   });
 
   test('a topic that is changed while an older change of another broker group is followed keeps its own', async () => {
     await a.service.metadata.putTopic({ ...effects, queues: 4 });
     await tell(a, b);
     const { cluster, metadata } = b.service;
-    cluster.askBeforeShrinking(() => Promise.resolve(new MqError('PRECONDITION_FAILED', 'wait')));
+    const follow = jest.spyOn(cluster, 'follow').mockResolvedValue();
     await a.service.metadata.putTopic(effects);
     await tell(a, b);
-    cluster.askBeforeShrinking(() => Promise.resolve(null));
+    follow.mockRestore();
     b.node.hold = true;
     const changes = [metadata.putTopic({ ...effects, queues: 5 }), cluster.follow()];
     await settle();

@@ -10,7 +10,7 @@
 
 import { isMqError, MqError, type Logger } from '@raftmq/base';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
-import { type Command } from '../../state/commands/index.js';
+import { commandRefusal, type Command } from '../../state/commands/index.js';
 import { type PutTopic } from '../../state/commands/topics.js';
 import {
   decodeClusterGroup,
@@ -43,22 +43,10 @@ const NAMES_PER_ENTRY = 200;
  */
 export class ClusterMetadata {
   readonly #options: ClusterMetadataOptions;
-  #shrinkRefusal: () => Promise<MqError | null> = () => Promise.resolve(null);
   #published: () => void = () => undefined;
 
   constructor(options: ClusterMetadataOptions) {
     this.#options = options;
-  }
-
-  /** @param refusal returns an error if any replica cannot apply a reduction of the queue count */
-  askBeforeShrinking(refusal: () => Promise<MqError | null>): void {
-    this.#shrinkRefusal = refusal;
-  }
-
-  /** @throws MqError PRECONDITION_FAILED while queue counts cannot be reduced */
-  async needShrinking(): Promise<void> {
-    const refusal = await this.#shrinkRefusal();
-    if (refusal !== null) throw refusal;
   }
 
   /** The metadata table, for reading only. */
@@ -67,7 +55,7 @@ export class ClusterMetadata {
   }
 
   /**
-   * Enables shared metadata. All replicas of the broker group must support it.
+   * Enables shared metadata.
    * @param joined whether this broker group may serve clients
    */
   async open(brokerGroup: string, joined: boolean): Promise<void> {
@@ -120,17 +108,16 @@ export class ClusterMetadata {
 
   /** Reconciles local topics and consumer groups with the pending records, where possible. */
   async follow(): Promise<void> {
-    const shrinks = (row: MetadataRow): boolean => this.#shrinks(row);
-    const mayShrink =
-      [...this.table.pending].some(shrinks) && (await this.#shrinkRefusal()) === null;
+    const { tables } = this.#options;
     const rows = [...this.table.pending];
     for (let at = 0; at < rows.length; at += NAMES_PER_ENTRY) {
       // Decide and propose without an await in between, so that the commands reflect every change
       // acknowledged so far and precede every later change.
-      const part = rows
-        .slice(at, at + NAMES_PER_ENTRY)
-        .filter((row) => this.table.pending.has(row) && (mayShrink || !shrinks(row)));
-      const commands = part.flatMap((row) => this.#stepsOf(row));
+      const commands = rows.slice(at, at + NAMES_PER_ENTRY).flatMap((row) => {
+        const steps = this.table.pending.has(row) ? this.#stepsOf(row) : [];
+        // A record from a broker group with a newer format version waits for this one to have it.
+        return steps.some((step) => commandRefusal(tables, step) !== null) ? [] : steps;
+      });
       if (commands.length === 0) continue;
       const { proposer, logger } = this.#options;
       const results = await proposer.propose(commands.map((command) => ({ command })));
@@ -140,14 +127,6 @@ export class ClusterMetadata {
           'failed to apply a metadata change from another broker group; will retry',
         );
     }
-  }
-
-  /** Whether the topic here has more queues than its record says. */
-  #shrinks({ record: { key, value }, pending }: MetadataRow): boolean {
-    const isRecreated = pending === pendingWork.RECREATE;
-    if (value === null || isRecreated || !key.startsWith('topic/')) return false;
-    const { topic } = decodeClusterTopic(value);
-    return topic.queues < (this.#options.tables.topics.get(topic.name)?.config.queues ?? 0);
   }
 
   #stepsOf({ record, pending }: MetadataRow): readonly Command[] {

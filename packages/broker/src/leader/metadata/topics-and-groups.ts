@@ -14,7 +14,6 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { type Placement } from '../placement/placement.js';
 import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
-import { type ClusterMetadata } from './cluster-metadata.js';
 import { TopicLimit } from './topic-limit.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type Leadership } from '../common/leadership.js';
@@ -27,7 +26,6 @@ export interface TopicsAndGroupsOptions {
   readonly leadership: Leadership;
   readonly settings: MessagingSettings;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
-  readonly cluster: Pick<ClusterMetadata, 'needShrinking'>;
   readonly placement: Placement;
   readonly probe: MessagingProbe;
 }
@@ -132,12 +130,11 @@ export class TopicsAndGroups implements Metadata {
   }
 
   async putTopic(topic: TopicConfig, reach: TopicReach = {}): Promise<void> {
-    const { proposer, tables, cluster, placement } = this.#options;
+    const { proposer, tables, placement } = this.#options;
     this.#requireWritable();
     const { here = false, onDemand = false } = reach;
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
-    if (shrinks) await cluster.needShrinking();
     const put: Command = {
       kind: 'put-topic',
       topic: known?.topic ?? topic,

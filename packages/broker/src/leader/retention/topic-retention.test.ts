@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { atOnce, MqError } from '@raftmq/base';
+import { atOnce } from '@raftmq/base';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { Tables, type TopicRow } from '../../state/tables/tables.js';
 import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
@@ -96,25 +96,26 @@ test('the newest messages of all queues stay within a size, until the limit is t
 test('neither limits nor a purge affect a recreated topic', async () => {
   await limit(1_000);
   await f.send('a');
-  f.service.retention.askBeforeTrimming(async () => {
-    await f.service.metadata.deleteTopic('T');
-    await f.service.metadata.putTopic(T);
-    await f.send('b', 'c');
-  });
-  expect(await codeOf(purge())).toBe('TOPIC_NOT_FOUND');
+  const { metadata } = f.service;
+  f.node.hold = true;
+  const recreated = [metadata.deleteTopic('T'), metadata.putTopic(T)];
+  await settle();
+  const purged = codeOf(purge());
+  await settle();
+  f.node.hold = false;
+  f.node.commit();
+  await Promise.all(recreated);
+  await f.send('b', 'c');
+  expect(await purged).toBe('TOPIC_NOT_FOUND');
   await pass(10);
   expect([await got(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
 });
 
 test('what cannot be kept to is refused', async () => {
   await f.send('a');
-  f.service.retention.askBeforeTrimming(() =>
-    Promise.reject(new MqError('PRECONDITION_FAILED', 'old')),
-  );
-  expect(await Promise.all([limit(2e6), limit(-1), purge()].map(codeOf))).toEqual([
+  expect(await Promise.all([limit(2e6), limit(-1)].map(codeOf))).toEqual([
     'BAD_REQUEST',
     'BAD_REQUEST',
-    'PRECONDITION_FAILED',
   ]);
 });
 

@@ -68,9 +68,6 @@ export class TopicRetention {
   readonly #due = new Set<string>();
   readonly #logLimiter = new LogRateLimiter(60_000);
   #isWorking = false;
-  #needReplicas = (): Promise<void> => Promise.resolve();
-  /** The last term in which all replicas were found to support the `trim-topic` command. */
-  #checkedTerm = -1;
 
   constructor(options: TopicRetentionOptions) {
     this.#options = options;
@@ -81,11 +78,6 @@ export class TopicRetention {
       if (!this.#isWorking) void this.#work();
     });
     options.tables.metadata.watchKind('retention', (name) => this.#lookWithin(name, 0));
-  }
-
-  /** @param need rejects while any replica does not support the `trim-topic` command */
-  askBeforeTrimming(need: () => Promise<void>): void {
-    this.#needReplicas = need;
   }
 
   /** Called when leadership begins. */
@@ -131,7 +123,7 @@ export class TopicRetention {
   /**
    * Deletes the messages stored before `beforeMs`; Infinity deletes all.
    * @returns the number of messages
-   * @throws MqError TOPIC_NOT_FOUND; PRECONDITION_FAILED while a replica runs an older version
+   * @throws MqError TOPIC_NOT_FOUND
    */
   async purge(name: string, beforeMs: number, dryRun: boolean): Promise<number> {
     const topic = this.#topic(name);
@@ -244,14 +236,11 @@ export class TopicRetention {
   }
 
   async #trim(topic: TopicRow, startOffsets: readonly number[]): Promise<number> {
-    const { proposer, probe, leadership } = this.#options;
+    const { proposer, probe } = this.#options;
     // Also trim messages that this replica's log has already deleted: another replica may have
     // them.
     if (startOffsets.every((offset, id) => offset <= (topic.queues[id]?.startOffset ?? 0)))
       return 0;
-    const { term } = leadership.role;
-    if (this.#checkedTerm !== term) await this.#needReplicas();
-    this.#checkedTerm = term;
     const messages = this.#countBelow(topic, startOffsets);
     await proposer.command({
       kind: 'trim-topic',

@@ -50,7 +50,7 @@ async function lead(proposer: Proposer = node, remembers = true): Promise<void> 
   probe = createMessagingProbe();
   leads = true;
   const offsets = new NextOffsets(state.tables);
-  records = new RecordsProposer(proposer, offsets);
+  records = new RecordsProposer(proposer, offsets, state.tables);
   deduplicator = new SendDeduplicator({
     recent: state.recentSends,
     proposer,

@@ -706,7 +706,7 @@ describe('outcomes', () => {
       await send(id);
       await commit(id);
     }
-    const proposer = new RecordsProposer(node, new NextOffsets(state.tables));
+    const proposer = new RecordsProposer(node, new NextOffsets(state.tables), state.tables);
     const forget = {
       kind: 'forget-outcomes',
       firstOutcome: 1,

@@ -1,5 +1,6 @@
 import { type TermSink } from '@raftmq/broker-store';
 import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
+import { type FormatFeature } from '../format.js';
 import { type Tables } from '../tables/tables.js';
 
 /** The tables, and the log entry that contains the command being applied. */
@@ -24,6 +25,11 @@ export interface CommandKind<C> {
   /** 1 .. 255, unique among all kinds. */
   readonly number: number;
   write(writer: BinaryWriter, command: C): void;
+  /**
+   * The feature that this command uses, if builds with an older format version cannot apply it. The
+   * leader does not propose the command until the broker group has that version.
+   */
+  needs?(command: C): FormatFeature | null;
   /** Decodes the body. The result must not reference the reader's buffer. */
   read(reader: BinaryReader): C;
   /**

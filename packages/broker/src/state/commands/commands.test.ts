@@ -119,6 +119,7 @@ const commands: readonly Command[] = [
     ],
   },
   { kind: 'trim-topic', topic: 'T', topicEpoch: 4, startOffsets: [0, 2 ** 40] },
+  { kind: 'set-format', version: 2 },
   { kind: 'mark-resent', topic: '%DLQ%g', topicEpoch: 4, offset: 300, toTopic: 'T' },
   { kind: 'open-queues', group: 'g', topic: 'T', epoch: 7, places: [] },
   {

@@ -1,3 +1,4 @@
+import { formatFeature } from '../format.js';
 import { CursorRow, cursorName } from '../tables/cursor-row.js';
 import { type CommandKind } from './command-kind.js';
 
@@ -18,6 +19,7 @@ export interface AdvanceCursor {
 
 export const advanceCursorKind: CommandKind<AdvanceCursor> = {
   number: 55,
+  needs: () => formatFeature.COPY_CURSORS,
   write: (writer, command) => {
     writer.text(command.topic);
     writer.text(command.name);

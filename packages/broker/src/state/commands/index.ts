@@ -11,6 +11,8 @@
 import { MqError } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
+import { formatRefusal } from '../format.js';
+import { type Tables } from '../tables/tables.js';
 import { setClusterSecretKind, type SetClusterSecret } from './cluster-secret.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 import { advanceCursorKind, type AdvanceCursor } from './copies.js';
@@ -60,6 +62,7 @@ import {
   type OpenQueues,
   type ResetOffsets,
 } from './offsets.js';
+import { setFormatKind, type SetFormat } from './set-format.js';
 import { deleteTopicKind, putTopicKind, type DeleteTopic, type PutTopic } from './topics.js';
 import {
   countChecksKind,
@@ -97,6 +100,7 @@ export type Command =
   | PutGroup
   | DeleteGroup
   | SetClusterSecret
+  | SetFormat
   | Deliver
   | Ack
   | ChangeInvisible
@@ -135,6 +139,7 @@ const kinds: Kinds = {
   'put-group': putGroupKind,
   'delete-group': deleteGroupKind,
   'set-cluster-secret': setClusterSecretKind,
+  'set-format': setFormatKind,
   deliver: deliverKind,
   ack: ackKind,
   'change-invisible': changeInvisibleKind,
@@ -198,6 +203,12 @@ export function writeCommandHeader(
   target.writeUInt32BE(COMMAND_MAGIC + kinds[kind].number, at + 4);
   target[at + 8] = COMMAND_VERSION;
   return at + COMMAND_HEADER_SIZE_BYTES;
+}
+
+/** The error for a command that needs a newer format version than `tables` have; otherwise null. */
+export function commandRefusal(tables: Tables, command: Command): MqError | null {
+  const feature = (kinds[command.kind] as CommandKind<Command>).needs?.(command) ?? null;
+  return feature === null ? null : formatRefusal(tables.shared, feature);
 }
 
 /** Whether a record's magic is that of a command, of a known kind or not. */

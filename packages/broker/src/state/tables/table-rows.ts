@@ -1,5 +1,6 @@
+import { checkFormatVersion, FORMAT_VERSION_MIN } from '@raftmq/base';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
-import { BinaryWriter } from '../common/binary.js';
+import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { type LeaseSequence } from '../deliveries/delivery.js';
 import { GroupDeliveries } from '../deliveries/group-deliveries.js';
@@ -138,10 +139,14 @@ export class GroupRow implements Row {
   }
 }
 
-/** Singleton values: the last lease id and the secret that signs receipt handles. */
+/**
+ * Singleton values: the format version, the last lease id and the secret that signs receipt
+ * handles. The version byte of this row is the format version, so older builds refuse the state.
+ */
 export class SharedRow implements Row, LeaseSequence {
   readonly key = 'shared/values';
   changed = false;
+  formatVersion = FORMAT_VERSION_MIN;
   lastLeaseId = 0;
   secret: Buffer | null = null;
 
@@ -151,14 +156,16 @@ export class SharedRow implements Row, LeaseSequence {
 
   encode(): Buffer {
     const writer = new BinaryWriter();
-    writer.byte(rowVersion);
+    writer.byte(this.formatVersion);
     writer.varint(this.lastLeaseId);
     writer.bytes(this.secret ?? Buffer.alloc(0));
     return writer.finish();
   }
 
   decode(row: Buffer): void {
-    const reader = openRow(row, this.key);
+    const reader = new BinaryReader(row, 0, row.length, `row ${this.key}`);
+    this.formatVersion = reader.byte();
+    checkFormatVersion('the state of this broker group', this.formatVersion);
     this.lastLeaseId = reader.varint();
     const secret = reader.bytes();
     this.secret = secret.length === 0 ? null : secret;

@@ -12,6 +12,7 @@
 import { type Steps } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
+import { formatFeature, hasFormat } from '../format.js';
 import { LiteTable } from '../lite/lite-table.js';
 import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
@@ -72,7 +73,7 @@ export class Tables {
   readonly shrunkTopics = new Set<TopicRow>();
   readonly groups = new Map<string, GroupRow>();
   readonly shared = new SharedRow();
-  readonly timers = new TimersRow();
+  readonly timers = new TimersRow(() => hasFormat(this.shared, formatFeature.TIMER_SIZES));
   /** The cluster-wide metadata, including the topics of other broker groups. */
   readonly metadata: MetadataTable;
   /** Rows on disk only. */
@@ -366,6 +367,7 @@ export class Tables {
 
 /** The load order: rows that other rows depend on come first. */
 function loadRank(key: string): number {
+  if (key === 'shared/values') return -1;
   if (key.startsWith('topic/') || key.startsWith('group/')) return 0;
   return key.startsWith('lite-client/') ? 2 : 1;
 }

@@ -1,6 +1,5 @@
-import { MqError, type Prng } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, MqError, type Prng } from '@raftmq/base';
 import {
-  FEATURES,
   MetadataSync,
   type SyncMetadataResponse,
   type SyncMetadataRequest,
@@ -86,15 +85,9 @@ export class GroupLinks {
       sweep: () => messaging.fences.sweep(),
       isEmpty: () => [...metadata.topics(), ...metadata.groups()].length === 0,
       nameservers: { cluster: async () => this.#routes() },
-      peers: {
-        askOthers: async <T extends object>() =>
-          own().flatMap(({ id, serving }) =>
-            id === simProcess.node || !serving
-              ? []
-              : [{ nodeId: id, response: { features: FEATURES } as T }],
-          ),
-      },
-      peerCount: own().length - 1,
+      format: messaging.format,
+      initialFormatVersion: FORMAT_VERSION_MAX,
+      peers: { askOthers: async () => [] },
       replicas: () => own().map(({ id }) => ({ nodeId: id, host: hostOf(id), port: 1 })),
       channel: (address) => this.#channel(address, () => simProcess.alive),
       joinAlone: false,

@@ -1,0 +1,51 @@
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, VERSION } from '@raftmq/base';
+import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
+import { type PeerCalls } from './peer-calls.js';
+
+const CALL_TIMEOUT_MS = 3_000;
+
+/** Leaders from before format versions ask for these parts of version 1 by name. */
+const FORMAT_1_FEATURES = [
+  'members',
+  'cluster-metadata',
+  'fewer-queues',
+  'trim-topic',
+  'moving-homes',
+];
+
+/** What a running replica supports. */
+export interface ReplicaFormat {
+  readonly nodeId: number;
+  /** The version of its build; '' for a build from before format versions. */
+  readonly version: string;
+  readonly formatVersionMax: number;
+  /** The format version that its data directory is marked with. */
+  readonly dataFormatVersion: number;
+}
+
+/** Serves {@link formatsOfOthers}. */
+export function formatHandlers(dataFormatVersion: () => number): UnaryHandlers<peerProto.Peer> {
+  return {
+    GetFeatures: {
+      unary: () => ({
+        features: FORMAT_1_FEATURES,
+        version: VERSION,
+        formatVersionMax: FORMAT_VERSION_MAX,
+        dataFormatVersion: dataFormatVersion(),
+      }),
+    },
+  };
+}
+
+/** Asks the other replicas of this broker group. Omits those that do not respond. */
+export async function formatsOfOthers(
+  peers: Pick<PeerCalls, 'askOthers'>,
+): Promise<readonly ReplicaFormat[]> {
+  const responses = await peers.askOthers('GetFeatures', {}, CALL_TIMEOUT_MS);
+  return responses.map(({ nodeId, response }) => ({
+    nodeId,
+    version: response.version,
+    formatVersionMax: response.formatVersionMax || FORMAT_VERSION_MIN,
+    dataFormatVersion: response.dataFormatVersion || FORMAT_VERSION_MIN,
+  }));
+}

@@ -1,0 +1,62 @@
+import { expect, test } from '@jest/globals';
+import { FORMAT_VERSION_MAX } from '@raftmq/base';
+import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
+import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
+import { MemoryStateStore } from '../testing/single-node.js';
+import { type Command } from './commands/index.js';
+import { Tables } from './tables/tables.js';
+
+async function startAtFormat1(): Promise<
+  ServiceFixture & { propose: (command: Command) => Promise<unknown> }
+> {
+  const f = await ServiceFixture.start({ initialFormatVersion: 1 });
+  await f.service.metadata.putTopic({ name: 'T', type: 'DELAY', queues: 1, permission: 6 });
+  const { tables } = f.state;
+  const proposer = new RecordsProposer(f.node, new NextOffsets(tables), tables);
+  return Object.assign(f, { propose: (command: Command) => proposer.command(command) });
+}
+
+/** The tables of a replica that has restarted. */
+function reloaded(tables: Tables): Tables {
+  const copy = new Tables(new MemoryStateStore());
+  copy.load(new Map([...tables.rows()].map((row) => [row.key, row.encode()])));
+  return copy;
+}
+
+test('a command of a newer format is refused, with the remedy, until the version is raised', async () => {
+  const f = await startAtFormat1();
+  const names = { topic: 'T', name: 'n', source: 's', note: '' };
+  const command = { kind: 'advance-cursor', ...names, nextOffset: 1, count: 0 } as const;
+  const { appliedIndex } = f.state;
+  await expect(f.propose(command)).rejects.toThrow('run "raftmq cluster upgrade finalize"');
+  expect(f.state.appliedIndex).toBe(appliedIndex);
+  await f.service.format.raise(2);
+  await expect(f.propose(command)).resolves.toMatchObject({ nextOffset: 1 });
+});
+
+test('the version never falls, and survives a restart', async () => {
+  const f = await startAtFormat1();
+  await f.propose({ kind: 'set-format', version: 2 });
+  await f.propose({ kind: 'set-format', version: 1 });
+  expect(reloaded(f.state.tables).shared.formatVersion).toBe(2);
+});
+
+test('the timers row gets its new field only with format 2, equal on a replica that restarted', async () => {
+  const f = await startAtFormat1();
+  const later = { ...testMessage('later'), deliveryTimestampMs: f.clock.wallMs() + 60_000 };
+  await f.publish(later);
+  const { timers } = f.state.tables;
+  expect([...timers.encode()]).toEqual([1, 1, 1, 0]);
+  const restarted = reloaded(f.state.tables);
+  await f.service.format.raise(2);
+  expect(reloaded(f.state.tables).timers.encode().length).toBeGreaterThan(4);
+  expect(timers.recordBytesMax).toBe(restarted.timers.recordBytesMax);
+});
+
+test('a state of a newer format is refused before any other row is read', () => {
+  const rows = new Map([
+    ['topic/T', Buffer.from('unreadable')],
+    ['shared/values', Buffer.from([FORMAT_VERSION_MAX + 1, 0, 0])],
+  ]);
+  expect(() => new Tables(new MemoryStateStore()).load(rows)).toThrow('start the newer version');
+});
