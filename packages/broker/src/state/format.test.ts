@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
-import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
+import { ServiceFixture } from '../testing/service-fixture.js';
 import { MemoryStateStore } from '../testing/single-node.js';
 import { type Command } from './commands/index.js';
 import { Tables } from './tables/tables.js';
@@ -39,18 +39,6 @@ test('the version never falls, and survives a restart', async () => {
   await f.propose({ kind: 'set-format', version: 2 });
   await f.propose({ kind: 'set-format', version: 1 });
   expect(reloaded(f.state.tables).shared.formatVersion).toBe(2);
-});
-
-test('the timers row gets its new field only with format 2, equal on a replica that restarted', async () => {
-  const f = await startAtFormat1();
-  const later = { ...testMessage('later'), deliveryTimestampMs: f.clock.wallMs() + 60_000 };
-  await f.publish(later);
-  const { timers } = f.state.tables;
-  expect([...timers.encode()]).toEqual([1, 1, 1, 0]);
-  const restarted = reloaded(f.state.tables);
-  await f.service.format.raise(2);
-  expect(reloaded(f.state.tables).timers.encode().length).toBeGreaterThan(4);
-  expect(timers.recordBytesMax).toBe(restarted.timers.recordBytesMax);
 });
 
 test('a state of a newer format is refused before any other row is read', () => {

@@ -19,7 +19,6 @@ export interface FormatFeature {
 export const formatFeature = {
   COPY_CURSORS: { version: 2, action: 'store copied messages' },
   PAIRS: { version: 2, action: 'attach a slave' },
-  TIMER_SIZES: { version: 2, action: 'record the size of delayed messages' },
 } as const satisfies Record<string, FormatFeature>;
 
 /** The holder of the version: `tables.shared`. */

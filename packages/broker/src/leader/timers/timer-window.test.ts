@@ -34,7 +34,7 @@ let cold: ColdRows;
 let window: TimerWindow;
 beforeEach(() => {
   store = new GatedStore();
-  timers = new TimersRow(() => true);
+  timers = new TimersRow();
   cold = new ColdRows(store, () => undefined);
   window = new TimerWindow({ cold, timers, countMax: 64, bytesMax: 16 * 1024 * 1024 });
 });

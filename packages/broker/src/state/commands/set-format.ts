@@ -1,5 +1,4 @@
 import { checkFormatVersion } from '@raftmq/base';
-import { formatFeature, hasFormat } from '../format.js';
 import { type CommandKind } from './command-kind.js';
 
 /** Raises the format version of the broker group. A lower or equal version has no effect. */
@@ -13,16 +12,11 @@ export const setFormatKind: CommandKind<SetFormat> = {
   write: (writer, command) => writer.varint(command.version),
   read: (reader) => ({ kind: 'set-format', version: reader.varint() }),
   apply: ({ tables }, { version }) => {
-    const { shared, timers } = tables;
+    const { shared } = tables;
     if (version <= shared.formatVersion) return null;
     checkFormatVersion('the log of this broker group', version);
-    const hadTimerSizes = hasFormat(shared, formatFeature.TIMER_SIZES);
     shared.formatVersion = version;
     tables.changed(shared);
-    if (!hadTimerSizes) {
-      timers.forgetSizes();
-      tables.changed(timers);
-    }
     return null;
   },
 };

@@ -12,7 +12,6 @@
 import { type Steps } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
-import { formatFeature, hasFormat } from '../format.js';
 import { LiteTable } from '../lite/lite-table.js';
 import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
@@ -73,7 +72,7 @@ export class Tables {
   readonly shrunkTopics = new Set<TopicRow>();
   readonly groups = new Map<string, GroupRow>();
   readonly shared = new SharedRow();
-  readonly timers = new TimersRow(() => hasFormat(this.shared, formatFeature.TIMER_SIZES));
+  readonly timers = new TimersRow();
   /** The cluster-wide metadata, including the topics of other broker groups. */
   readonly metadata: MetadataTable;
   /** Rows on disk only. */

@@ -60,18 +60,6 @@ export class TimersRow {
   /** The changes since this field was last taken; null if there are none. */
   effects: { readonly put: StoredTimer[]; readonly over: number[] } | null = null;
 
-  readonly #savesSizes: () => boolean;
-
-  /** @param savesSizes whether the format version has {@link recordBytesMax} */
-  constructor(savesSizes: () => boolean) {
-    this.#savesSizes = savesSizes;
-  }
-
-  /** Makes the bound equal on all replicas, whether or not they restarted while it was not saved. */
-  forgetSizes(): void {
-    if (this.pending > 0) this.recordBytesMax = RECORD_SIZE_BYTES_MAX;
-  }
-
   /** Counts a new timer. */
   put(timer: StoredTimer): void {
     this.pending++;
@@ -92,7 +80,7 @@ export class TimersRow {
     writer.varint(this.pending);
     writer.varint(this.lastId);
     writer.varint(this.firedThroughMs);
-    if (this.pending > 0 && this.#savesSizes()) writer.varint(this.recordBytesMax);
+    if (this.pending > 0) writer.varint(this.recordBytesMax);
     return writer.finish();
   }
 
@@ -101,7 +89,7 @@ export class TimersRow {
     this.pending = reader.varint();
     this.lastId = reader.varint();
     this.firedThroughMs = reader.varint();
-    // Rows of format version 1 end here.
+    // Older rows end here.
     if (this.pending > 0)
       this.recordBytesMax = reader.remainingBytes > 0 ? reader.varint() : RECORD_SIZE_BYTES_MAX;
     reader.finish();
