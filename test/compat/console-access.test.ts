@@ -154,7 +154,7 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await page.getByRole('tab', { name: 'Audit log' }).click();
     for (const action of ['CreateUser', 'ChangeAcl'])
       await page
-        .getByRole('row', { name: new RegExp(`admin.*${action}.*shop.*Succeeded`) })
+        .getByRole('row', { name: new RegExp(`admin.*${action}.*User:shop\\b.*Succeeded`) })
         .waitFor();
   });
 
