@@ -26,7 +26,7 @@ export const GROUP_SORTS = [
 /** Accepts figures that a broker has already computed. */
 export interface FreshnessOptions {
   /**
-   * How old the figures may be in milliseconds, at most 10,000. Set it when you poll, so that all
+   * How old the figures may be in milliseconds, at most 35,000. Set it when you poll, so that all
    * callers share one computation. Default: 0.
    */
   readonly maxAgeMs?: number | undefined;

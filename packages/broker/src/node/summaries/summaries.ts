@@ -38,6 +38,8 @@ import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
 const NAMES_PER_STEP = 64;
 const OPEN_MESSAGES_MAX = 1_000;
 const LIST_MEMBERS_TIMEOUT_MS = 1_000;
+/** From this many calls per second, summaries leave most of the core to clients. */
+const BUSY_CALLS_RATE = 50;
 
 type TopicSummary = ProtoComplete<adminProto.TopicSummary> & {
   readonly topic: { readonly name: string };
@@ -93,7 +95,7 @@ export class Summaries implements SummarySource {
       this.#summarizeGroups(this.#tables.groups.values()),
     );
     this.#topicCount = new SharedResult(clock, version, () =>
-      new Pacer().run(countTopics(this.#tables)),
+      this.#pacer().run(countTopics(this.#tables)),
     );
     this.#allTopics = new SharedResult(clock, version, () =>
       this.#summarizeTopics(this.#tables.topics.values()),
@@ -112,7 +114,7 @@ export class Summaries implements SummarySource {
       this.#readers(name, maxAgeMs),
     ]);
     const readers = new Map<string, adminProto.GroupLag[]>();
-    const pacer = new Pacer();
+    const pacer = this.#pacer();
     for (const { group, topics: read } of groups) {
       await pacer.pause();
       if (!visible.group(group.name)) continue;
@@ -141,7 +143,7 @@ export class Summaries implements SummarySource {
     const { topic, filter, maxAgeMs } = request;
     const groups = await this.#readers(topic, maxAgeMs);
     const matches = nameFilter(filter, visible.group);
-    const shown = await new Pacer().run(selected(groups, ({ group }) => matches(group.name)));
+    const shown = await this.#pacer().run(selected(groups, ({ group }) => matches(group.name)));
     function* rows(): Iterable<ProtoComplete<adminProto.GroupSummary>> {
       for (const row of shown) {
         const topics = row.topics.filter((one) => topic === '' || one.topic === topic);
@@ -196,7 +198,7 @@ export class Summaries implements SummarySource {
 
   async #summarizeTopics(topics: Iterable<TopicRow>): Promise<readonly TopicSummary[]> {
     const { services, clock } = this.#options;
-    const [pacer, budget] = [new Pacer(), new SizeBudget()];
+    const [pacer, budget] = [this.#pacer(), new SizeBudget()];
     const rows: TopicSummary[] = [];
     for (const topic of topics) {
       const { messages, sizeBytes, sizeEstimated } = await this.#sizes.of(topic, budget, pacer);
@@ -221,13 +223,21 @@ export class Summaries implements SummarySource {
     return rows;
   }
 
+  #pacer(): Pacer {
+    const { services, clock } = this.#options;
+    const { sent, received } = services.probe.traffic;
+    const nowMs = clock.wallMs();
+    const rate = total([sent, received], (meter) => rateOf(meter, BROKER_RECENT, nowMs, 'calls'));
+    return new Pacer(rate >= BUSY_CALLS_RATE);
+  }
+
   /** A replica that does not respond is skipped: its clients reconnect to the others. */
   async #pass(stalledAfterMs: number): Promise<Pass> {
     const { registry, peers } = this.#options.services;
     const others = await peers.askOthers('ListMembers', {}, LIST_MEMBERS_TIMEOUT_MS);
     const all = [...registry.members(), ...others.flatMap(({ response }) => response.members)];
     const members = groupBy(all, ({ group }) => group);
-    return { pacer: new Pacer(), budget: new ReadBudget(), members, stalledAfterMs };
+    return { pacer: this.#pacer(), budget: new ReadBudget(), members, stalledAfterMs };
   }
 }
 
