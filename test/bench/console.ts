@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
 import { DevCluster, raftmq } from '@raftmq/simulator';
-import { fillCluster, giveWayToLeaders } from '../large-cluster.js';
+import { fillCluster } from '../large-cluster.js';
 import { say } from '../say.js';
 
 const { values } = parseArgs({
@@ -138,7 +138,7 @@ async function main(): Promise<void> {
     );
     say(`one call per group: ${singlyMs.toFixed(0)} ms`);
     say(`topics by lag, not cached: ${median(times.topics).toFixed(0)} ms`);
-    await giveWayToLeaders([cluster]);
+
     const p99s = { closed: [] as number[], open: [] as number[] };
     // The first run warms up.
     await whileOpen(cluster, PAGES, sendP99Ms(cluster));
