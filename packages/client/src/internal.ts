@@ -1,6 +1,7 @@
 /*
  * Internals for the tools in this repository. They are not public API.
  */
+export { pageOfGroups, pageOfTopics } from './admin/summaries.js';
 export { ClientCore } from './client-core.js';
 export { MessageIdGenerator } from './ids.js';
 export { messagingPath } from './messaging-rpc.js';

@@ -6,6 +6,7 @@ import {
   type ClientOptions,
   type Identity,
 } from '@raftmq/client';
+import { SharedLists } from './shared-lists.js';
 
 /** Where the cluster is. The console has no credentials of its own. */
 export type ClusterAddress = Pick<AdminClientOptions, 'namesrv' | 'endpoints' | 'tls'>;
@@ -19,6 +20,7 @@ export class Caller {
   readonly key: string;
   readonly credentials: ClientCredentials | null;
   readonly admin: AdminClient;
+  readonly lists: SharedLists;
   readonly #cluster: ClusterAddress;
   #known: Identity | null = null;
   #checkedAtMs = -Infinity;
@@ -31,6 +33,7 @@ export class Caller {
     this.key = key;
     this.credentials = credentials;
     this.admin = new AdminClient({ ...cluster, credentials });
+    this.lists = new SharedLists(this.admin);
   }
 
   /** The latest result of {@link identify}; null before the first. */

@@ -4,6 +4,7 @@ import { type AdminClient, type Identity } from '@raftmq/client';
 import { type Caller } from './caller.js';
 import { History, MAX_POINTS, MAX_SERIES } from './history.js';
 import { SAMPLE_INTERVAL_MS, Sampler } from './sampler.js';
+import { SharedLists } from './shared-lists.js';
 
 /** A cluster as one user sees it. Every call for its totals returns a higher lag. */
 function fakeAdmin() {
@@ -32,7 +33,8 @@ function fakeAdmin() {
     },
     consumerGroups: { summarize: async () => ({ items: [], total: 0, missing: [] }) },
   };
-  return Object.assign(state, { admin: admin as unknown as AdminClient });
+  const client = admin as unknown as AdminClient;
+  return Object.assign(state, { admin: client, lists: new SharedLists(client) });
 }
 
 function fakeCaller(key: string, type: 'Super' | 'Normal' | null) {
@@ -43,7 +45,13 @@ function fakeCaller(key: string, type: 'Super' | 'Normal' | null) {
   } as Identity;
   const state = Object.assign(fakeAdmin(), { identity, uses: 0 });
   const retain = () => (state.uses++, () => state.uses--);
-  const caller = { key, admin: state.admin, identify: async () => state.identity, retain };
+  const caller = {
+    key,
+    admin: state.admin,
+    lists: state.lists,
+    identify: async () => state.identity,
+    retain,
+  };
   return Object.assign(state, { caller: caller as unknown as Caller });
 }
 
@@ -54,9 +62,10 @@ test('a history keeps the newest points of a limited number of series', async ()
   const [history, cluster] = [new History(), fakeAdmin()];
   for (let i = 0; i < MAX_POINTS + 5; i++) {
     cluster.topics = [`topic-${i}`];
-    await history.sample(cluster.admin);
+    cluster.lists.forget();
+    await history.sample(cluster);
   }
-  const points = await history.read(cluster.admin, 'cluster');
+  const points = await history.read(cluster, 'cluster');
   expect([points.length, points[0]!.lag, points.at(-1)!.lag]).toEqual([
     MAX_POINTS,
     6,
@@ -67,27 +76,28 @@ test('a history keeps the newest points of a limited number of series', async ()
 
 test('an outage, a partial total and a pause are gaps, and the history continues', async () => {
   const [history, cluster] = [new History(), fakeAdmin()];
-  const lags = async () => (await history.read(cluster.admin, 'cluster')).map(({ lag }) => lag);
-  await history.sample(cluster.admin);
+  const lags = async () => (await history.read(cluster, 'cluster')).map(({ lag }) => lag);
+  await history.sample(cluster);
   cluster.error = new MqError('HA_NOT_AVAILABLE');
-  await history.sample(cluster.admin);
+  await history.sample(cluster);
   expect(await lags()).toEqual([1, null]);
   Object.assign(cluster, { error: null, missing: [{ brokerGroup: 'broker-b' }] });
-  await history.sample(cluster.admin);
+  await history.sample(cluster);
   cluster.missing = [];
   jest.advanceTimersByTime(120_000);
-  await history.sample(cluster.admin);
+  await history.sample(cluster);
   expect(await lags()).toEqual([1, null, null, null, 5]);
 });
 
 test('a user who loses a permission loses the series, and a refused call is not repeated', async () => {
   const [history, cluster] = [new History(), fakeAdmin()];
   cluster.topics = ['orders'];
-  expect(await history.read(cluster.admin, 'topic orders')).toHaveLength(1);
+  expect(await history.read(cluster, 'topic orders')).toHaveLength(1);
   Object.assign(cluster, { topics: [], error: new MqError('UNAUTHORIZED'), statsCalls: 0 });
-  for (let i = 0; i < 3; i++) await history.sample(cluster.admin);
+  cluster.lists.forget();
+  for (let i = 0; i < 3; i++) await history.sample(cluster);
   expect(cluster.statsCalls).toBe(1);
-  await expect(history.read(cluster.admin, 'topic orders')).rejects.toThrow(MqError);
+  await expect(history.read(cluster, 'topic orders')).rejects.toThrow(MqError);
 });
 
 test('Super users share one query per interval, and other users have their own', async () => {
@@ -124,10 +134,27 @@ test('a long list is read less often than the samples, and leaves no gaps', asyn
   cluster.topics = Array.from({ length: 2_000 }, () => 'orders');
   const summarize = jest.spyOn(cluster.admin.topics, 'summarize');
   for (let i = 0; i < 6; i++) {
-    await history.sample(cluster.admin);
+    await history.sample(cluster);
     jest.advanceTimersByTime(SAMPLE_INTERVAL_MS);
   }
   expect(summarize).toHaveBeenCalledTimes(2);
-  const points = await history.read(cluster.admin, 'topic orders');
+  const points = await history.read(cluster, 'topic orders');
   expect(points.map(({ sentPerSecond }) => sentPerSecond)).toEqual([2, 2, 2, 2, 2, 2]);
+});
+
+test('all pages and charts share one load of a list, until a change or a failure', async () => {
+  const cluster = fakeAdmin();
+  cluster.topics = ['orders', 'Payments', '%RETRY%billing'];
+  const summarize = jest.spyOn(cluster.admin.topics, 'summarize');
+  const names = async (options: object): Promise<string[]> =>
+    (await cluster.lists.topics.page(options)).items.map(({ name }) => name);
+  await new History().sample(cluster);
+  expect(await names({ system: false, descending: true })).toEqual(['Payments', 'orders']);
+  expect(await names({ filter: 'pAY' })).toEqual(['Payments']);
+  expect(summarize).toHaveBeenCalledTimes(1);
+  cluster.lists.forget();
+  cluster.topics = ['refunds'];
+  summarize.mockRejectedValueOnce(new MqError('HA_NOT_AVAILABLE'));
+  await expect(names({})).rejects.toThrow(MqError);
+  expect(await names({})).toEqual(['refunds']);
 });

@@ -1,11 +1,6 @@
 import { isMqError } from '@raftmq/base';
-import {
-  type AdminClient,
-  type ConsumerGroupSummary,
-  type TopicSummary,
-  type TrafficStats,
-} from '@raftmq/client';
-import { listIntervalMs } from './list-interval.js';
+import { type ConsumerGroupSummary, type TopicSummary, type TrafficStats } from '@raftmq/client';
+import { type Caller } from './caller.js';
 
 /** A topic, a consumer group, or the whole cluster. */
 export type Subject = `topic ${string}` | `group ${string}` | 'cluster';
@@ -24,6 +19,9 @@ export interface HistoryPoint {
   readonly lagMs: number | null;
 }
 
+/** The part of a caller with which samples are read. */
+type Source = Pick<Caller, 'admin' | 'lists'>;
+
 /** The values of a {@link HistoryPoint}, in its order; NaN if unknown. */
 type Values = readonly [number, number, number, number];
 type Reading = readonly [Subject, Values];
@@ -41,8 +39,6 @@ const REFUSED_MS = 300_000;
 /** A chart must not draw a line across a longer time without samples. */
 const MAX_GAP_MS = 60_000;
 const UNKNOWN = { sentPerSecond: null, consumedPerSecond: null, lag: null, lagMs: null };
-const FRESHNESS = { maxAgeMs: 2_000 };
-const LONG_FRESHNESS = { maxAgeMs: 10_000 };
 /** A list with a longer interval than the samples is long. */
 const LONG_INTERVAL_MS = 5_000;
 
@@ -59,14 +55,10 @@ const isRefusal = (error: unknown): boolean =>
   isMqError(error) && (error.code === 'UNAUTHORIZED' || error.code === 'FORBIDDEN');
 
 /** A total that lacks a broker group would be a false drop in a chart, so it is left out. */
-async function readOne(
-  admin: AdminClient,
-  subject: Subject,
-  freshness = FRESHNESS,
-): Promise<Reading[]> {
+async function readOne({ admin, lists }: Source, subject: Subject): Promise<Reading[]> {
   const name = subject.slice('topic '.length);
   if (subject === 'cluster') {
-    const stats = await admin.cluster.stats(freshness);
+    const stats = await admin.cluster.stats(lists.freshness);
     return stats.missing.length > 0 ? [] : [[subject, ofCluster(stats)]];
   }
   if (subject.startsWith('topic ')) {
@@ -83,18 +75,18 @@ interface ListReadings {
   readonly intervalMs: number;
 }
 
-async function readTopics(admin: AdminClient): Promise<ListReadings> {
-  const list = await admin.topics.summarize({ ...FRESHNESS, sort: 'rate', limit: TOP });
+async function readTopics({ lists }: Source): Promise<ListReadings> {
+  const list = await lists.topics.page({ sort: 'rate', limit: TOP });
   const items = list.missing.length > 0 ? [] : list.items;
   const readings = items.map((one): Reading => [`topic ${one.name}`, ofTopic(one)]);
-  return { readings, intervalMs: listIntervalMs(list) };
+  return { readings, intervalMs: lists.topics.intervalMs };
 }
 
-async function readGroups(admin: AdminClient): Promise<ListReadings> {
-  const list = await admin.consumerGroups.summarize({ ...FRESHNESS, sort: 'lag', limit: TOP });
+async function readGroups({ lists }: Source): Promise<ListReadings> {
+  const list = await lists.groups.page({ sort: 'lag', limit: TOP });
   const items = list.missing.length > 0 ? [] : list.items;
   const readings = items.map((one): Reading => [`group ${one.name}`, ofGroup(one)]);
-  return { readings, intervalMs: listIntervalMs(list) };
+  return { readings, intervalMs: lists.groups.intervalMs };
 }
 
 /**
@@ -107,8 +99,6 @@ export class History {
   readonly #series = new Map<Subject, Float64Array>();
   readonly #watchedUntilMs = new Map<Subject, number>();
   readonly #refusedUntilMs = new Map<string, number>();
-  /** Long lists are not read for every sample. Their last readings stand in until `untilMs`. */
-  readonly #longLists = new Map<string, { readings: Reading[]; untilMs: number }>();
   /** The subjects that the cluster returned for the latest sample. */
   #current = new Set<Subject>();
   #count = 0;
@@ -121,11 +111,11 @@ export class History {
   }
 
   /** Adds a point to every series. It never fails: what cannot be read is unknown. */
-  sample(admin: AdminClient): Promise<void> {
-    return (this.#sampling ??= this.#sample(admin).finally(() => (this.#sampling = null)));
+  sample(source: Source): Promise<void> {
+    return (this.#sampling ??= this.#sample(source).finally(() => (this.#sampling = null)));
   }
 
-  async #sample(admin: AdminClient): Promise<void> {
+  async #sample(source: Source): Promise<void> {
     const nowMs = Date.now();
     const attempt = async (call: string, read: () => Promise<Reading[]>): Promise<Reading[]> => {
       if (nowMs < (this.#refusedUntilMs.get(call) ?? 0)) return [];
@@ -134,31 +124,24 @@ export class History {
         return [];
       });
     };
+    // A long list may be older than a sample, so the watched subjects are read singly.
     const reused: Reading[] = [];
     const list = (call: string, read: typeof readTopics): Promise<Reading[]> =>
       attempt(call, async () => {
-        const last = this.#longLists.get(call);
-        if (last !== undefined && nowMs < last.untilMs) {
-          reused.push(...last.readings);
-          return [];
-        }
-        this.#longLists.delete(call);
-        const { readings, intervalMs } = await read(admin);
-        if (intervalMs > LONG_INTERVAL_MS)
-          this.#longLists.set(call, { readings, untilMs: nowMs + intervalMs });
-        return readings;
+        const { readings, intervalMs } = await read(source);
+        if (intervalMs <= LONG_INTERVAL_MS) return readings;
+        reused.push(...readings);
+        return [];
       });
-    // The total lag needs all consumer groups.
-    const freshness = this.#longLists.has('groups') ? LONG_FRESHNESS : FRESHNESS;
     const lists = await Promise.all([
-      this.isRestricted ? [] : attempt('cluster', () => readOne(admin, 'cluster', freshness)),
+      this.isRestricted ? [] : attempt('cluster', () => readOne(source, 'cluster')),
       list('topics', readTopics),
       list('groups', readGroups),
     ]);
     const readings = new Map(lists.flat());
     const others = [...this.#watchedUntilMs]
       .filter(([subject, untilMs]) => untilMs > nowMs && !readings.has(subject))
-      .map(([subject]) => readOne(admin, subject).catch(() => []));
+      .map(([subject]) => readOne(source, subject).catch(() => []));
     const more = (await Promise.all(others)).flat();
     const slot = this.#count++ % MAX_POINTS;
     this.#timesMs[slot] = nowMs;
@@ -182,10 +165,10 @@ export class History {
    * Returns the points of a subject, oldest first, and includes it in the next samples.
    * @throws MqError if the subject does not exist, or the user may not see it
    */
-  async read(admin: AdminClient, subject: Subject): Promise<HistoryPoint[]> {
-    if (this.#count === 0) await this.sample(admin);
+  async read(source: Source, subject: Subject): Promise<HistoryPoint[]> {
+    if (this.#count === 0) await this.sample(source);
     if (!this.#current.has(subject)) {
-      const readings = await readOne(admin, subject).catch((error: unknown) => {
+      const readings = await readOne(source, subject).catch((error: unknown) => {
         // The past remains readable during an outage.
         if (isMqError(error) && error.retryable) return [];
         throw error;

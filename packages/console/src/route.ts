@@ -22,6 +22,7 @@ import {
 import { type HistoryPoint, type Subject } from './history.js';
 import { type Json } from './json.js';
 import { type Session } from './session.js';
+import { type SharedLists } from './shared-lists.js';
 
 /** The input of a handler. */
 export interface Context<Params = unknown, Query = unknown, Body = unknown> {
@@ -31,6 +32,8 @@ export interface Context<Params = unknown, Query = unknown, Body = unknown> {
   readonly body: Body;
   /** Acts as the caller. It is shared between requests: do not close it. */
   readonly admin: AdminClient;
+  /** The caller's lists of topics and consumer groups, shared between requests. */
+  readonly lists: SharedLists;
   /** Starts a producer that acts as the caller. It is closed after the request. */
   readonly producer: () => Promise<Producer>;
   /** Starts a consumer that acts as the caller. It is closed after the request. */
@@ -67,8 +70,6 @@ export interface Route<
   readonly example?: NoInfer<Values<B>>;
   /** For a GET that pages poll: a user's equal requests share one response for this long. */
   readonly cacheMs?: number;
-  /** Overrides `cacheMs` for one response. */
-  cacheMsOf?(response: NoInfer<Response>): number;
   /** For a POST that changes nothing, so that read-only mode allows it. */
   readonly readOnly?: true;
   /** For the routes of the login itself. */

@@ -58,7 +58,7 @@ export class Sampler {
     const audience = this.#join(audienceOf(caller, identity)!, caller);
     audience.readAtMs = Date.now();
     audience.history.isRestricted = identity.restricted;
-    return audience.history.read(caller.admin, subject);
+    return audience.history.read(caller, subject);
   }
 
   /** Stops using the credentials of a caller who has logged out. */
@@ -97,7 +97,7 @@ export class Sampler {
       const hasLeft = isUnread && identity?.mode !== 'off';
       if (hasLeft || identity === null || audienceOf(caller, identity) !== key)
         stopSampling(audience);
-      else await audience.history.sample(caller.admin);
+      else await audience.history.sample(caller);
     });
     await Promise.all(samples);
   }

@@ -17,14 +17,7 @@ import {
 } from './model.js';
 import { STALLED_AFTER_MS } from './group-diagnosis.js';
 import { leaderFirst } from './replica-view.js';
-import {
-  groupSortKeys,
-  known,
-  mergeGroup,
-  openMessageOf,
-  pageOf,
-  sharesByName,
-} from './summaries.js';
+import { known, mergeGroup, openMessageOf, pageOfGroups, sharesByName } from './summaries.js';
 import {
   type ConsumerGroupDetail,
   type ConsumerGroupSummary,
@@ -73,7 +66,7 @@ export class ConsumerGroupsApi {
   async summarize(
     options: SummarizeGroupsOptions = {},
   ): Promise<SummaryPage<ConsumerGroupSummary>> {
-    const { topic, filter, maxAgeMs, unhealthy = false } = options;
+    const { topic, filter, maxAgeMs } = options;
     const { responses, missing } = await this.#calls.gather(
       'SummarizeGroups',
       { topic, filter, maxAgeMs },
@@ -88,10 +81,8 @@ export class ConsumerGroupsApi {
       responses,
       ({ groups }) => groups,
       ({ group }) => group!.name,
-    )
-      .map((shares) => mergeGroup(shares, context))
-      .filter(({ diagnosis }) => !unhealthy || diagnosis.severity !== 'ok');
-    return { ...pageOf(rows, groupSortKeys, options), missing };
+    ).map((shares) => mergeGroup(shares, context));
+    return { ...pageOfGroups(rows, options), missing };
   }
 
   /**

@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { parseTopicType, retryTopic } from '@raftmq/protocol';
+import { isGroupTopic, isSystemTopic, parseTopicType, retryTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import {
   diagnoseGroup,
@@ -11,7 +11,10 @@ import {
 import {
   type ConsumerGroupSummary,
   type GROUP_SORTS,
+  type SummarizeGroupsOptions,
+  type SummarizeTopicsOptions,
   type SummaryOptions,
+  type SummaryPage,
   type TOPIC_SORTS,
   type TopicSummary,
 } from './summary-model.js';
@@ -27,7 +30,7 @@ type SortKeys<Sort extends string, Row> = Readonly<
   Record<Sort, (row: Row) => readonly (number | null)[]>
 >;
 
-export const topicSortKeys: SortKeys<(typeof TOPIC_SORTS)[number], TopicSummary> = {
+const topicSortKeys: SortKeys<(typeof TOPIC_SORTS)[number], TopicSummary> = {
   name: () => [],
   messages: ({ messages }) => [messages],
   size: ({ sizeBytes }) => [sizeBytes],
@@ -37,7 +40,7 @@ export const topicSortKeys: SortKeys<(typeof TOPIC_SORTS)[number], TopicSummary>
 
 const SEVERITIES = ['ok', 'warning', 'error'];
 
-export const groupSortKeys: SortKeys<(typeof GROUP_SORTS)[number], ConsumerGroupSummary> = {
+const groupSortKeys: SortKeys<(typeof GROUP_SORTS)[number], ConsumerGroupSummary> = {
   name: () => [],
   lag: ({ lag }) => [lag],
   delay: ({ lagMs }) => [lagMs],
@@ -47,11 +50,31 @@ export const groupSortKeys: SortKeys<(typeof GROUP_SORTS)[number], ConsumerGroup
   state: ({ diagnosis, lag }) => [SEVERITIES.indexOf(diagnosis.severity), lag],
 };
 
+/** Filters and sorts topics, and returns one page. See {@link pageOf}. */
+export function pageOfTopics(
+  rows: readonly TopicSummary[],
+  options: SummarizeTopicsOptions,
+): Omit<SummaryPage<TopicSummary>, 'missing'> {
+  const { system = true } = options;
+  const shown = rows.filter(({ name }) => system || !(isGroupTopic(name) || isSystemTopic(name)));
+  return pageOf(shown, topicSortKeys, options);
+}
+
+/** Filters and sorts consumer groups, and returns one page. See {@link pageOf}. */
+export function pageOfGroups(
+  rows: readonly ConsumerGroupSummary[],
+  options: Omit<SummarizeGroupsOptions, 'topic'>,
+): Omit<SummaryPage<ConsumerGroupSummary>, 'missing'> {
+  const { unhealthy = false } = options;
+  const shown = rows.filter(({ diagnosis }) => !unhealthy || diagnosis.severity !== 'ok');
+  return pageOf(shown, groupSortKeys, options);
+}
+
 /**
- * Sorts the rows and returns one page. Unknown values come last in both directions.
+ * Filters the rows by name, sorts them, and returns one page. Unknown values come last in both directions.
  * @throws MqError BAD_REQUEST for an unknown order, or a negative offset or limit
  */
-export function pageOf<Sort extends string, Row extends { readonly name: string }>(
+function pageOf<Sort extends string, Row extends { readonly name: string }>(
   rows: readonly Row[],
   keys: SortKeys<Sort | 'name', Row>,
   options: SummaryOptions<Sort | 'name'>,
@@ -67,7 +90,9 @@ export function pageOf<Sort extends string, Row extends { readonly name: string 
   const sign = descending ? -1 : 1;
   const nameSign = sort === 'name' ? sign : 1;
   const { compare } = new Intl.Collator('en', { numeric: true });
+  const part = options.filter?.toLowerCase() ?? '';
   const sorted = rows
+    .filter(({ name }) => name.toLowerCase().includes(part))
     .map((row) => ({ row, values: keys[sort](row) }))
     .sort((a, b) => {
       for (const [i, value] of a.values.entries()) {
@@ -77,7 +102,10 @@ export function pageOf<Sort extends string, Row extends { readonly name: string 
       }
       return nameSign * compare(a.row.name, b.row.name);
     });
-  return { items: sorted.slice(offset, offset + limit).map(({ row }) => row), total: rows.length };
+  return {
+    items: sorted.slice(offset, offset + limit).map(({ row }) => row),
+    total: sorted.length,
+  };
 }
 
 /** Collects the rows of all broker groups by name. */

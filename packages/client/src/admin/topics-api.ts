@@ -1,4 +1,4 @@
-import { isGroupTopic, isSystemTopic, noTopic, parseTopicType } from '@raftmq/protocol';
+import { noTopic, parseTopicType } from '@raftmq/protocol';
 import {
   type AdminCalls,
   type AdminRequest,
@@ -10,7 +10,7 @@ import {
 } from './admin-calls.js';
 import { type TopicInfo, type TopicStatus } from './model.js';
 import { leaderFirst } from './replica-view.js';
-import { mergeTopic, pageOf, sharesByName, topicSortKeys } from './summaries.js';
+import { mergeTopic, pageOfTopics, sharesByName } from './summaries.js';
 import {
   type SummarizeTopicsOptions,
   type SummaryPage,
@@ -77,7 +77,7 @@ export class TopicsApi {
    * group, and reports a broker group that is down in `missing`.
    */
   async summarize(options: SummarizeTopicsOptions = {}): Promise<SummaryPage<TopicSummary>> {
-    const { filter, maxAgeMs, system = true } = options;
+    const { filter, maxAgeMs } = options;
     const { responses, missing } = await this.#calls.gather(
       'SummarizeTopics',
       { filter, maxAgeMs },
@@ -87,10 +87,8 @@ export class TopicsApi {
       responses,
       ({ topics }) => topics,
       ({ topic }) => topic!.name,
-    )
-      .map(mergeTopic)
-      .filter(({ name }) => system || !(isGroupTopic(name) || isSystemTopic(name)));
-    return { ...pageOf(rows, topicSortKeys, options), missing };
+    ).map(mergeTopic);
+    return { ...pageOfTopics(rows, options), missing };
   }
 
   /**

@@ -24,7 +24,7 @@ export const clusterRoutes = area('Cluster', {
   'GET /cluster/stats': route({
     summary: 'Show rates, lag and dead letters, in total and for each broker group.',
     cacheMs: 1_000,
-    handle: ({ admin }) => admin.cluster.stats({ maxAgeMs: 2_000 }),
+    handle: ({ admin, lists }) => admin.cluster.stats(lists.freshness),
   }),
   'GET /cluster/elections': route({
     summary: 'List the leader elections with their cause and downtime, newest first.',

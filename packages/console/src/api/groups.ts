@@ -1,9 +1,8 @@
 import { GROUP_SORTS, type ResetQueue, type ResetTarget } from '@raftmq/client';
 import { type Static, type TObject, Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
-import { listIntervalMs } from '../list-interval.js';
 import { area, type Context, oneOf, route } from '../route.js';
-import { LIST_MAX_AGE_MS, pageQuery, summaryQuery } from './lists.js';
+import { pageQuery, summaryQuery } from './lists.js';
 
 const text = (description: string) => Type.Optional(Type.String({ description }));
 const flag = (description: string) => Type.Optional(Type.Boolean({ description }));
@@ -104,12 +103,12 @@ export const groupRoutes = area('Consumer groups and clients', {
       unhealthy: flag('Only groups whose diagnosis is a warning or an error.'),
     },
     cacheMs: 1_000,
-    handle: async ({ admin, query }) => {
-      const options = { ...query, maxAgeMs: LIST_MAX_AGE_MS };
-      const { items, ...page } = await admin.consumerGroups.summarize(options);
+    handle: async ({ admin, lists, query }) => {
+      const { items, ...page } = await (query.topic === undefined
+        ? lists.groups.page(query)
+        : admin.consumerGroups.summarize({ ...query, ...lists.freshness }));
       return { groups: items, ...page };
     },
-    cacheMsOf: listIntervalMs,
   }),
   'POST /groups': route({
     summary: 'Create a consumer group.',

@@ -1,9 +1,6 @@
 import { type TBoolean, type TOptional, type TString, type TUnsafe, Type } from '@sinclair/typebox';
 import { oneOf } from '../route.js';
 
-/** Pages poll every 2 s, so all consoles share one computation at each broker. */
-export const LIST_MAX_AGE_MS = 2_000;
-
 /** The query parameters of a page of a list. */
 export const pageQuery = {
   offset: Type.Optional(Type.Integer({ minimum: 0, description: 'The number of rows to skip.' })),

@@ -2,11 +2,9 @@ import { errorText, isMqError } from '@raftmq/base';
 import { Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
 import { type Subject } from '../history.js';
-import { listIntervalMs } from '../list-interval.js';
 import { area, route } from '../route.js';
 import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 
-const FRESHNESS = { maxAgeMs: 2_000 };
 const LAGGING_GROUPS = 8;
 
 /** A part of the overview that could not be read. */
@@ -22,7 +20,7 @@ export const overviewRoutes = area('Overview', {
     summary: 'Show health, rates, totals, and the consumer groups that need attention or lag most.',
     description: 'A part that cannot be read is null, and `unavailable` says why.',
     cacheMs: 1_000,
-    handle: async ({ admin, session }) => {
+    handle: async ({ admin, lists, session }) => {
       const unavailable: UnavailablePart[] = [];
       const read = <T>(part: UnavailablePart['part'], result: Promise<T>): Promise<T | null> =>
         result.catch((error: unknown) => {
@@ -32,7 +30,7 @@ export const overviewRoutes = area('Overview', {
           return null;
         });
       // A group whose filter matches nothing has no lag, but needs attention.
-      const worst = { ...FRESHNESS, sort: 'state', limit: LAGGING_GROUPS } as const;
+      const worst = { sort: 'state', limit: LAGGING_GROUPS } as const;
       // The brokers would audit a refusal at every refresh, and report the user as a failing client.
       const { restricted } = session.describe();
       if (restricted)
@@ -40,12 +38,11 @@ export const overviewRoutes = area('Overview', {
           unavailable.push({ part, code: 'FORBIDDEN', message: 'you lack Get on the cluster' });
       const [health, stats, laggingGroups] = await Promise.all([
         restricted ? null : read('health', admin.cluster.diagnose()),
-        restricted ? null : read('stats', admin.cluster.stats(FRESHNESS)),
-        read('laggingGroups', admin.consumerGroups.summarize(worst)),
+        restricted ? null : read('stats', admin.cluster.stats(lists.freshness)),
+        read('laggingGroups', lists.groups.page(worst)),
       ]);
       return { health, stats, laggingGroups, unavailable };
     },
-    cacheMsOf: ({ laggingGroups }) => listIntervalMs(laggingGroups),
   }),
   'GET /history': route({
     summary: 'Show rates and lag over time: of the cluster, a topic or a consumer group.',

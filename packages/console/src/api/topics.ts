@@ -1,8 +1,7 @@
 import { TOPIC_SORTS, type TopicSummary } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
-import { listIntervalMs } from '../list-interval.js';
 import { area, oneOf, route } from '../route.js';
-import { LIST_MAX_AGE_MS, summaryQuery } from './lists.js';
+import { summaryQuery } from './lists.js';
 
 const TYPES = ['NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'MIXED', 'LITE', 'PRIORITY'] as const;
 
@@ -42,12 +41,10 @@ export const topicRoutes = area('Topics', {
       ),
     },
     cacheMs: 1_000,
-    handle: async ({ admin, query }) => {
-      const options = { system: false, ...query, maxAgeMs: LIST_MAX_AGE_MS };
-      const { items, ...page } = await admin.topics.summarize(options);
+    handle: async ({ lists, query }) => {
+      const { items, ...page } = await lists.topics.page({ system: false, ...query });
       return { topics: items, ...page };
     },
-    cacheMsOf: listIntervalMs,
   }),
   'POST /topics': route({
     summary: 'Create a topic.',

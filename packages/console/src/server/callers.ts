@@ -44,6 +44,12 @@ export class Callers {
     caller.close();
   }
 
+  /** Drops the lists of all callers, after a change. */
+  forgetLists(): void {
+    this.anonymous.lists.forget();
+    for (const { caller } of this.#byKey.values()) caller.lists.forget();
+  }
+
   /** Closes the connections that have not been used for this long. */
   sweep(idleMs = IDLE_MS): void {
     for (const { caller, usedAtMs } of this.#byKey.values())

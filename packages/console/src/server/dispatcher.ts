@@ -87,6 +87,7 @@ export class Dispatcher {
       query,
       body: checkInput('field', route.body ?? {}, request.body ?? {}),
       admin: caller.admin,
+      lists: caller.lists,
       user: visit.identity.user?.name ?? null,
       history: (subject) => this.#authenticator.sampler.read(caller, visit.identity, subject),
       session: this.#authenticator.sessionOf(request, reply, visit),
@@ -103,16 +104,17 @@ export class Dispatcher {
     const handler = (dryRun ? route.preview : route.handle) as (
       context: Context,
     ) => Promise<unknown>;
-    let response: unknown;
-    const load = async (): Promise<string> => toJson((response = await handler(context)) ?? {});
+    const load = async (): Promise<string> => toJson((await handler(context)) ?? {});
     try {
       if (!isShared) return await load();
-      const keepMs = (): number => route.cacheMsOf?.(response) ?? route.cacheMs!;
-      return await this.cache.get(`${caller.key} ${request.url}`, keepMs, load);
+      return await this.cache.get(`${caller.key} ${request.url}`, route.cacheMs!, load);
     } finally {
       for (const client of clients) client.close().catch(() => undefined);
-      if (changes) this.cache.clear();
-      if (changes) this.#logChange(request, context.user);
+      if (changes) {
+        this.cache.clear();
+        this.#authenticator.callers.forgetLists();
+        this.#logChange(request, context.user);
+      }
     }
   }
 

@@ -16,11 +16,8 @@ export class ResponseCache {
     return this.#entries.size;
   }
 
-  /**
-   * @param key must identify the caller, whose permissions shape the response
-   * @param keepMs a function is called when the response is loaded
-   */
-  get(key: string, keepMs: number | (() => number), load: () => Promise<string>): Promise<string> {
+  /** @param key must identify the caller, whose permissions shape the response */
+  get(key: string, keepMs: number, load: () => Promise<string>): Promise<string> {
     this.#trim();
     const found = this.#entries.get(key);
     if (found !== undefined) return found.text;
@@ -28,7 +25,7 @@ export class ResponseCache {
     this.#entries.set(key, entry);
     entry.text.then(
       (text) => {
-        entry.expiresAtMs = performance.now() + (typeof keepMs === 'number' ? keepMs : keepMs());
+        entry.expiresAtMs = performance.now() + keepMs;
         entry.characters = text.length;
         this.#trim();
       },
