@@ -4,6 +4,7 @@ import { build } from 'esbuild';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { buildVersion } from './build-version.mjs';
 import { bundleWeb } from './bundle-web.mjs';
 import { root } from './run.mjs';
 import { thirdPartyNotices } from './third-party-notices.mjs';
@@ -52,6 +53,7 @@ export async function bundle(entryPoints) {
     // As globals these are getters, which cost 25 ns at each use.
     banner: { js: '"use strict";\nconst { Buffer, process } = globalThis;' },
     loader: { '.c': 'copy', '.java': 'copy' },
+    define: { BUNDLED_VERSION: JSON.stringify(buildVersion()) },
     logLevel: 'warning',
     metafile: true,
     write: false,

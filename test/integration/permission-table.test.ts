@@ -128,6 +128,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   TransferLeadership: '',
   ChangeReplicas: '',
   PromoteSlave: '',
+  FinalizeUpgrade: '',
   PrepareMove: '',
   JoinCluster: '',
   RetireFromCluster: '',

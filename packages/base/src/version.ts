@@ -1,7 +1,16 @@
 import { MqError } from './errors.js';
 
-/** The version of RaftMQ. A test compares it with the version in `package.json`. */
-export const VERSION = '0.1.0';
+/** Defined by `scripts/bundle.mjs`. */
+declare const BUNDLED_VERSION: string | undefined;
+
+/** The version in `package.json`. A test compares the two. */
+const PACKAGE_VERSION = '0.1.0';
+
+/**
+ * The version of this build: {@link PACKAGE_VERSION} for a release and for code that is not
+ * bundled, otherwise with the commit, as in `0.1.0+g1a2b3c4d5e6f`.
+ */
+export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
 /** The oldest format version that this build reads and writes. */
 export const FORMAT_VERSION_MIN = 1;

@@ -3,8 +3,9 @@ import {
   createLogger,
   errorText,
   isMqError,
-  stopSignal,
   logUnknownVariables,
+  stopSignal,
+  VERSION,
   type Logger,
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
@@ -134,7 +135,10 @@ async function run(
       return EXIT_FAILED;
     }
     const { grpcPort, metricsPort } = broker;
-    logger.info({ grpcPort, metricsPort, address: broker.grpcAddress }, 'listening');
+    logger.info(
+      { grpcPort, metricsPort, address: broker.grpcAddress, version: VERSION },
+      'listening',
+    );
     hooks.onListening?.(broker);
     const readyWatch = setInterval(() => {
       if (wasReady) return clearInterval(readyWatch);

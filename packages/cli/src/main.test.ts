@@ -1,6 +1,11 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { AssertionFailure, MqError } from '@raftmq/base';
-import { type ConsumerGroupStatus, type RaftGroupStatus, type TopicStatus } from '@raftmq/client';
+import {
+  type ConsumerGroupStatus,
+  type RaftGroupStatus,
+  type TopicStatus,
+  type UpgradeStatus,
+} from '@raftmq/client';
 import { main } from './main.js';
 import { MemoryOutput } from './testing.js';
 
@@ -42,6 +47,16 @@ function summariesOf({
     },
   };
 }
+
+const PENDING_UPGRADE: UpgradeStatus = {
+  state: 'pending',
+  formatVersion: 1,
+  targetFormatVersion: 2,
+  obstacles: [],
+  replicas: [
+    { brokerGroup: 'broker-a', nodeId: 1, version: '1.2.3', formatVersion: 1, formatVersionMax: 2 },
+  ],
+};
 
 jest.mock('./connection.js', () => {
   const real = jest.requireActual<object>('./connection.js');
@@ -109,6 +124,7 @@ jest.mock('./connection.js', () => {
                 },
               ],
             };
+            if (name === 'cluster.upgradeStatus') return Promise.resolve(PENDING_UPGRADE);
             const [status] = responses['consumerGroups'] as ConsumerGroupStatus[];
             if (name === 'topics.inspect' && fake.topics.length === 0)
               return Promise.reject(new Error('there is no such topic'));
@@ -357,11 +373,30 @@ describe('administration', () => {
           group: 'broker-a',
           term: 2,
           leader: 1,
-          replicas: [{ id: 1, grpc: 'h:1', remoting: 'h:2', metrics: 'h:3' }],
+          replicas: [
+            {
+              id: 1,
+              grpc: 'h:1',
+              remoting: 'h:2',
+              metrics: 'h:3',
+              version: '1.2.3',
+              formatVersion: 1,
+            },
+          ],
         },
       ],
+      upgrade: 'pending',
     });
-    expect((await run('cluster list')).data).toContain('leader');
+    expect((await run('cluster list')).data).toMatch(
+      /leader .* 1\.2\.3 +1\n.*"raftmq cluster upgrade finalize"/,
+    );
+  });
+
+  test('cluster upgrade changes nothing unless the action is finalize', async () => {
+    expect((await run('cluster upgrade')).data).toContain('all brokers support 2');
+    expect(fake.calls).toEqual([['cluster.upgradeStatus']]);
+    expect((await run('cluster upgrade finalise')).code).toBe(2);
+    expect(fake.calls).toEqual([]);
   });
 
   test('cluster forget', async () => {

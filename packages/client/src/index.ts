@@ -42,7 +42,13 @@ export {
   type VerifiedMessage,
   type VerifyMessageOptions,
 } from './admin/clients-api.js';
-export { type ClusterApi, type RaftStatusOptions } from './admin/cluster-api.js';
+export {
+  type ClusterApi,
+  type FinalizeUpgradeOptions,
+  type FormatChange,
+  type RaftStatusOptions,
+} from './admin/cluster-api.js';
+export { type ReplicaVersions, type UpgradeStatus } from './admin/upgrade.js';
 export {
   type GroupDiagnosis,
   type GroupDiagnosisCode,

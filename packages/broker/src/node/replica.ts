@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import {
   createPrng,
   errorText,
+  FORMAT_VERSION_MAX,
   formatHostPort,
   isMqError,
   MqError,
@@ -220,6 +221,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const transport = openTransport(
     options,
     peerRegistry,
+    dataFormat,
     (caller) => log.lastIndex > sharedBackupIndex(identity.incarnation, caller),
   );
   state.setRouteWatch(options.changed);
@@ -318,6 +320,7 @@ async function openPeerRegistry(
 function openTransport(
   options: ReplicaOptions,
   peerRegistry: PeerRegistry,
+  dataFormat: DataFormat,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
   const { settings, authorizer, tls, peers, addresses, logger, clock } = options;
@@ -332,6 +335,7 @@ function openTransport(
     peers: new Map(
       peers.map((peer) => [peer.nodeId, formatHostPort(peer.raftHost, peer.raftPort)]),
     ),
+    versions: () => ({ min: dataFormat.version, max: FORMAT_VERSION_MAX }),
     clientAddress: () => addresses.advertised,
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',

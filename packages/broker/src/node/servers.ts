@@ -65,6 +65,8 @@ import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLockTable } from '../cluster/peers/orderly-lock-table.js';
 import { type RemotingApi } from '../api/remoting/remoting-api.js';
+import { upgradeMethods, type UpgradeSource } from '../api/admin/upgrade-methods.js';
+import { versionMetrics } from './metrics/version-metrics.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -158,6 +160,7 @@ export class Servers {
     apis.open(adminApi, adminMethods(services, admin));
     const { messaging, replica, metadataSync, users, pairChanges } = this.#parts;
     apis.open(adminApi, pairMethods(services, pairChanges));
+    apis.open(adminApi, upgradeMethods(services, this.#upgradeSource()));
     apis.open(
       adminApi,
       browseMethods(services, {
@@ -192,6 +195,7 @@ export class Servers {
       ...tls.metrics(),
       ...authorizer.metrics(),
       ...services.quotas.metrics(),
+      ...versionMetrics(replica.state.tables.shared),
       ...userMetrics(this.#parts.users.store),
     ]);
     apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
@@ -335,16 +339,19 @@ export class Servers {
     const { driver, state } = this.#parts.replica;
     const consumeQueues = this.#parts.messaging.queues;
     const { cluster, brokerGroup: group, nodeId } = this.#parts.settings;
+    const formatVersion = (): number => state.tables.shared.formatVersion;
     return {
       cluster,
       group,
       nodeId,
       resets: this.#parts.services.resets,
       voters: () => this.#parts.addresses.voters,
+      formatVersion,
       changes: new ReplicaChanges({
         settings: this.#parts.settings,
         driver,
         transport: this.#parts.replica.transport,
+        formatVersion,
         removed: () => this.#parts.replica.log.membership?.removed ?? [],
         addresses: this.#parts.addresses,
         channel: this.#parts.services.channel,
@@ -379,6 +386,19 @@ export class Servers {
       records: this.#parts.messaging.records,
       users: this.#parts.users,
       copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
+    };
+  }
+
+  #upgradeSource(): UpgradeSource {
+    const { settings, messaging, replica, addresses, services, clock } = this.#parts;
+    return {
+      brokerGroup: settings.brokerGroup,
+      format: messaging.format,
+      hasJoined: () => messaging.cluster.table.joined,
+      members: () => addresses.forPeers().map(({ nodeId }) => nodeId),
+      dataFormatVersion: () => replica.dataFormat.version,
+      peers: services.peers,
+      clock,
     };
   }
 

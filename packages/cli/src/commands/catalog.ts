@@ -324,6 +324,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./cluster.js')).clusterNodesCommand,
     },
     {
+      name: 'cluster upgrade',
+      summary: 'Show the versions of the brokers, or finalize an upgrade',
+      example: 'raftmq cluster upgrade finalize',
+      load: async () => (await import('./cluster-upgrade.js')).clusterUpgradeCommand,
+    },
+    {
       name: 'cluster join',
       summary: 'Rebalance ordered topics onto a new broker group',
       example: 'raftmq cluster join broker-b',

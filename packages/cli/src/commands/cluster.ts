@@ -1,17 +1,30 @@
+import { setTimeout } from 'node:timers/promises';
 import { formatDuration } from '@raftmq/base';
-import { type NodeFacts, type ReplicaInfo } from '@raftmq/client';
+import { type NodeFacts, type ReplicaInfo, type ReplicaVersions } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
+import { upgradeText } from './cluster-upgrade.js';
+
+const VERSIONS_TIMEOUT_MS = 3_000;
 
 /** `raftmq cluster list`. */
 export const clusterListCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
-    const groups = await withAdmin(options, (admin) =>
-      admin.brokerGroups.list({ includeDown: true }),
+    const [groups, upgrade] = await withAdmin(options, (admin) =>
+      Promise.all([
+        admin.brokerGroups.list({ includeDown: true }),
+        // The list is most needed when brokers are unreachable, so it does not depend on them.
+        Promise.race([
+          admin.cluster.upgradeStatus().catch(() => null),
+          setTimeout(VERSIONS_TIMEOUT_MS, null, { ref: false }),
+        ]),
+      ]),
     );
+    const versionsOf = (group: string, id: number): ReplicaVersions | undefined =>
+      upgrade?.replicas.find(({ brokerGroup, nodeId }) => brokerGroup === group && nodeId === id);
     if (options.flag('json')) {
       const shown = groups.map(({ cluster, name: group, term, leaderId, replicas, isDown }) => ({
         cluster,
@@ -24,10 +37,12 @@ export const clusterListCommand: Command = {
           grpc: replica.grpcAddress,
           remoting: replica.remotingAddress,
           metrics: replica.metricsAddress,
+          version: versionsOf(group, replica.nodeId)?.version ?? null,
+          formatVersion: versionsOf(group, replica.nodeId)?.formatVersion ?? null,
           ...(replica.pairRole ? { pairRole: replica.pairRole } : {}),
         })),
       }));
-      output.data(JSON.stringify({ groups: shown }));
+      output.data(JSON.stringify({ groups: shown, upgrade: upgrade?.state ?? 'unknown' }));
       return 0;
     }
     const rows = groups.flatMap((group) =>
@@ -41,10 +56,14 @@ export const clusterListCommand: Command = {
           replica.grpcAddress,
           replica.remotingAddress,
           replica.metricsAddress,
+          versionsOf(group.name, replica.nodeId)?.version ?? '-',
+          versionsOf(group.name, replica.nodeId)?.formatVersion ?? '-',
         ]),
     );
     const heads = ['CLUSTER', 'BROKER GROUP', 'ID', 'ROLE', 'GRPC', 'REMOTING', 'METRICS'];
-    for (const line of table(heads, rows)) output.data(line);
+    for (const line of table([...heads, 'VERSION', 'FORMAT'], rows)) output.data(line);
+    if (upgrade?.state === 'pending' || upgrade?.state === 'incomplete')
+      output.data(upgradeText(upgrade));
     return 0;
   },
 };

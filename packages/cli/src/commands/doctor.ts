@@ -79,7 +79,19 @@ function linesOf(diagnosis: Diagnosis, wholeHistory: boolean): readonly string[]
       ? `all is well: ${counted(brokerGroups, 'broker group')}, ${counted(replicas, 'replica')}`
       : `${verdict.toUpperCase()}: ${mostSevere}`,
     ...others.map((text) => `  also ${text}`),
+    ...versionLines(diagnosis.nodes),
     ...(wholeHistory ? leaderChanges : recent).map(changeText),
+  ];
+}
+
+function versionLines(nodes: Diagnosis['nodes']): readonly string[] {
+  const distinct = (values: readonly (string | number)[]): string =>
+    [...new Set(values)].sort().join(', ');
+  const running = nodes.filter(({ up }) => up);
+  if (running.length === 0) return [];
+  const builds = distinct(running.map(({ facts }) => facts?.version ?? 'unknown'));
+  return [
+    `  RaftMQ ${builds}; format version ${distinct(running.flatMap((node) => node.formatVersion ?? []))}`,
   ];
 }
 

@@ -1,12 +1,14 @@
+import { MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { callFailure, isTransportFailure } from '../status-error.js';
-import { type AdminCalls } from './admin-calls.js';
+import { CHANGE_TIMEOUT_MS, checkResult, type AdminCalls } from './admin-calls.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { callEveryReplica } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
 import { totalOf } from './group-diagnosis.js';
-import { mostUpToDate, summarize } from './replica-view.js';
+import { leaderFirst, mostUpToDate, summarize } from './replica-view.js';
 import { type ClusterStats, type FreshnessOptions, type TrafficStats } from './summary-model.js';
+import { upgradeStatusOf, type UpgradeStatus } from './upgrade.js';
 
 /** Options of {@link ClusterApi.raftStatus}. */
 export interface RaftStatusOptions {
@@ -15,6 +17,20 @@ export interface RaftStatusOptions {
    * `digest` is then empty. Default: true.
    */
   readonly digest?: boolean | undefined;
+}
+
+/** Options of {@link ClusterApi.finalizeUpgrade}. */
+export interface FinalizeUpgradeOptions {
+  /** Only checks that the upgrade can be finalized. Default: false. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** The result of {@link ClusterApi.finalizeUpgrade}. */
+export interface FormatChange {
+  /** The lowest format version of any broker group before the call. */
+  readonly from: number;
+  /** The format version of all broker groups after it. Equal to `from` if nothing was pending. */
+  readonly to: number;
 }
 
 /** Reports on the whole cluster. Available as `AdminClient.cluster`. */
@@ -32,6 +48,43 @@ export class ClusterApi {
    */
   async diagnose(): Promise<Diagnosis> {
     return diagnose(await callEveryReplica(this.#calls, 'GetHealth', {}));
+  }
+
+  /** Returns the build and format versions of every replica, and whether an upgrade is pending. */
+  async upgradeStatus(): Promise<UpgradeStatus> {
+    return upgradeStatusOf(
+      await callEveryReplica(this.#calls, 'GetRaftStatus', { withoutDigest: true }),
+    );
+  }
+
+  /**
+   * Raises the format version of all broker groups to the newest that the brokers support. Older
+   * brokers refuse the data from then on. If the call is interrupted, repeat it.
+   * @throws MqError `PRECONDITION_FAILED` if a replica is down or older; nothing was changed then
+   */
+  async finalizeUpgrade({ dryRun = false }: FinalizeUpgradeOptions = {}): Promise<FormatChange> {
+    const { formatVersion: from, targetFormatVersion: to, obstacles } = await this.upgradeStatus();
+    if (obstacles.length > 0)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `cannot finalize the upgrade: ${obstacles.join('; ')}`,
+      );
+    if (from === to) return { from, to };
+    const groups = await this.#calls.allBrokerGroups();
+    // No broker group changes unless the leaders of all of them agree.
+    for (const isCheck of dryRun ? [true] : [true, false])
+      for (const group of groups) {
+        const request = { formatVersion: to, dryRun: isCheck };
+        checkResult(
+          await this.#calls.unary(
+            leaderFirst(group),
+            'FinalizeUpgrade',
+            request,
+            CHANGE_TIMEOUT_MS,
+          ),
+        );
+      }
+    return { from, to };
   }
 
   /** Returns the rates and totals of the cluster, with one call per broker group. */

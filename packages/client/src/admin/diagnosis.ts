@@ -3,6 +3,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
 import { nodesOf, type NodeInfo } from './nodes.js';
 import { pairRoleOf } from './replica-view.js';
+import { upgradeStatusOf } from './upgrade.js';
 
 /** A problem found by a health check. */
 export interface Finding extends HealthFinding {
@@ -76,6 +77,7 @@ const UNSTEADY_WINDOW_MS = 600_000;
 export function diagnose(groups: readonly Replicas[]): Diagnosis {
   const findings = groups
     .flatMap((replicas) => [...ofGroup(replicas), ...ofReplicas(replicas)])
+    .concat([...ofVersions(groups)])
     .sort((a, b) => Number(b.failing) - Number(a.failing));
   const [gravest] = findings;
   return {
@@ -86,6 +88,38 @@ export function diagnose(groups: readonly Replicas[]): Diagnosis {
     leaderChanges: groups.flatMap(leaderChanges).sort((a, b) => a.electedAtMs - b.electedAtMs),
     nodes: groups.flatMap(nodesOf),
   };
+}
+
+function* ofVersions(groups: readonly Replicas[]): Iterable<Finding> {
+  const cluster = { brokerGroup: '', nodeIds: [] };
+  // A new broker group has no format version of its own until it has joined.
+  const isServing = (replicas: Replicas): boolean =>
+    replicas.some(({ status }) => (status?.leaderId ?? -1) >= 0) &&
+    !replicas.some(({ response }) => response?.findings.some(({ code }) => code === 'joining'));
+  const { state, formatVersion, targetFormatVersion, replicas } = upgradeStatusOf(
+    groups.filter(isServing),
+  );
+  const versions = [...new Set(replicas.flatMap(({ version }) => version ?? []))].sort();
+  if (versions.length > 1)
+    yield {
+      ...cluster,
+      ...finding(
+        'versions-differ',
+        { versions: versions.join(', ') },
+        `the brokers run different versions: ${versions.join(', ')}`,
+        'finish the upgrade, or go back; "raftmq cluster upgrade status" shows the version of each replica',
+      ),
+    };
+  if (state === 'pending')
+    yield {
+      ...cluster,
+      ...finding(
+        'upgrade-pending',
+        { formatVersion, targetFormatVersion },
+        `the upgrade is not finalized: the format version is ${formatVersion}, and all brokers support ${targetFormatVersion}`,
+        'run "raftmq cluster upgrade finalize" once you no longer need to go back',
+      ),
+    };
 }
 
 function* ofGroup(replicas: Replicas): Iterable<Finding> {

@@ -1,6 +1,7 @@
 import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
 import { type ReplicaRole } from './model.js';
+import { versionsOf } from './upgrade.js';
 
 /** The version and resource usage of a replica. */
 export interface NodeFacts {
@@ -40,6 +41,10 @@ export interface NodeInfo {
   readonly appliedIndex: number | null;
   /** How many entries that are committed in the broker group the replica has not applied yet. */
   readonly lagEntries: number | null;
+  /** The format version of the broker group, as far as the replica has applied the log. */
+  readonly formatVersion: number | null;
+  /** The newest format version that the replica supports. */
+  readonly formatVersionMax: number | null;
   /** The version and resource usage; also null if the replica runs an older version. */
   readonly facts: NodeFacts | null;
 }
@@ -49,15 +54,21 @@ export function nodesOf(
   replicas: readonly ReplicaResponse<adminProto.GetHealthResponse>[],
 ): readonly NodeInfo[] {
   const commitIndex = Math.max(...replicas.map(({ status }) => status?.commitIndex ?? 0));
-  return replicas.map(({ brokerGroup, nodeId, address, status, response }) => ({
-    brokerGroup,
-    nodeId,
-    address,
-    up: status !== null,
-    role: (status?.role ?? 'unknown') as ReplicaRole,
-    term: status?.term ?? null,
-    appliedIndex: status?.appliedIndex ?? null,
-    lagEntries: status === null ? null : commitIndex - status.appliedIndex,
-    facts: response?.facts ?? null,
-  }));
+  return replicas.map((replica) => {
+    const { brokerGroup, nodeId, address, status, response } = replica;
+    const { formatVersion, formatVersionMax } = versionsOf(replica);
+    return {
+      brokerGroup,
+      nodeId,
+      address,
+      up: status !== null,
+      role: (status?.role ?? 'unknown') as ReplicaRole,
+      term: status?.term ?? null,
+      appliedIndex: status?.appliedIndex ?? null,
+      lagEntries: status === null ? null : commitIndex - status.appliedIndex,
+      formatVersion,
+      formatVersionMax,
+      facts: response?.facts ?? null,
+    };
+  });
 }

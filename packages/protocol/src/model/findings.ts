@@ -41,6 +41,8 @@ export const FINDING_PARAMETERS = {
   'replica-down': ['address'],
   'not-examined': ['error'],
   'leader-unsteady': ['count', 'minutes'],
+  'versions-differ': ['versions'],
+  'upgrade-pending': ['formatVersion', 'targetFormatVersion'],
   unreachable: ['error'],
 } as const;
 

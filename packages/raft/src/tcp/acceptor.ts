@@ -123,7 +123,7 @@ export class Acceptor {
         'until its connection times out';
     }
     const { incarnation, session } = self;
-    const version = refused === null ? commonVersion(hello) : 0;
+    const version = refused === null ? commonVersion(hello, self) : 0;
     const respond = (known: boolean, hasLog: boolean): void => {
       const fields = { refused: refused ?? '', incarnation, session, version, known, hasLog };
       connection.send(

@@ -11,9 +11,13 @@ import {
   writeText,
 } from './frame.js';
 
-/** Protocol versions of this build. A message may change its meaning only with a new version. */
-const PROTOCOL_VERSION_MIN = 1;
-const PROTOCOL_VERSION_MAX = 1;
+/** The protocol versions that a replica accepts. */
+export interface VersionRange {
+  readonly min: number;
+  readonly max: number;
+}
+
+const FIRST_VERSION: VersionRange = { min: 1, max: 1 };
 
 /** The address that a replica advertises, and how up to date the log that names it is (R13). */
 export interface Claim {
@@ -100,6 +104,8 @@ export interface Identity extends PeerEpoch {
   readonly nodeId: NodeId;
   /** As in {@link Hello}. */
   readonly clientAddress: string;
+  /** Default: only version 1. */
+  readonly versions?: VersionRange | undefined;
 }
 
 /** @returns the first frame of a connection from `self` to `to` */
@@ -111,11 +117,12 @@ export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signat
     sizeBytes + (signature === '' ? 0 : textSizeBytes(signature)),
     0,
   );
+  const { min, max } = self.versions ?? FIRST_VERSION;
   let at = FRAME_PREFIX_SIZE_BYTES;
   at = frame.writeUInt32BE(self.nodeId, at);
   at = frame.writeUInt32BE(to, at);
-  at = frame.writeUInt16BE(PROTOCOL_VERSION_MIN, at);
-  at = frame.writeUInt16BE(PROTOCOL_VERSION_MAX, at);
+  at = frame.writeUInt16BE(min, at);
+  at = frame.writeUInt16BE(max, at);
   at = writeInt64(frame, self.admittedAt, at);
   at = writeInt64(frame, self.starts, at);
   for (const text of texts) at = writeText(frame, text, at);
@@ -172,15 +179,16 @@ export function refusalOf(hello: Hello, self: Identity): string | null {
     if (Buffer.byteLength(text) > PEER_EPOCH_TEXT_SIZE_BYTES_MAX)
       return `an incarnation or a session is longer than ${PEER_EPOCH_TEXT_SIZE_BYTES_MAX} bytes`;
   }
-  if (hello.versionMin > PROTOCOL_VERSION_MAX || hello.versionMax < PROTOCOL_VERSION_MIN) {
-    return `VERSION_UNSUPPORTED: the peer speaks raft protocol ${hello.versionMin} to ${hello.versionMax}, this node ${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}: upgrade the older one step by step`;
+  const { min, max } = self.versions ?? FIRST_VERSION;
+  if (hello.versionMin > max || hello.versionMax < min) {
+    return `VERSION_UNSUPPORTED: node ${hello.from} supports format versions ${hello.versionMin} to ${hello.versionMax}, and node ${self.nodeId} ${min} to ${max}: upgrade the older one`;
   }
   return null;
 }
 
 /** @returns the highest version that both ends support; valid only for an accepted hello */
-export function commonVersion(hello: Hello): number {
-  return Math.min(hello.versionMax, PROTOCOL_VERSION_MAX);
+export function commonVersion(hello: Hello, self: Identity): number {
+  return Math.min(hello.versionMax, (self.versions ?? FIRST_VERSION).max);
 }
 
 /** Flag bits of the handshake response. */

@@ -32,7 +32,13 @@ import { type PeerEpoch } from '../log/peer-record.js';
 import { type GroupView, type Transport, type TransportReceiver } from '../ports.js';
 import { Acceptor } from './acceptor.js';
 import { dial, type Connect } from './connection.js';
-import { type Hello, type HelloResponse, type HelloGuard, type Identity } from './hello.js';
+import {
+  type Hello,
+  type HelloGuard,
+  type HelloResponse,
+  type Identity,
+  type VersionRange,
+} from './hello.js';
 import { PeerLink } from './peer-link.js';
 import { RaftPort } from './port.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
@@ -60,6 +66,11 @@ export interface TcpTransportOptions {
   readonly clientAddress?: () => string;
   /** Called with a peer's advertised client address each time the peer connects. */
   readonly clientAddressOf?: (peer: NodeId, address: string) => void;
+  /**
+   * The versions that this replica can work with now: from that of its data to the newest that it
+   * reads. A peer without a common version gets no connection. Default: only version 1.
+   */
+  readonly versions?: () => VersionRange;
   /** If omitted, peers are not authenticated. */
   readonly guard?: HelloGuard;
   /** If omitted, the port accepts plaintext only. */
@@ -177,7 +188,8 @@ export class TcpTransport implements Transport {
   get #self(): Identity {
     const { cluster, group, nodeId, peerRegistry } = this.#options;
     const clientAddress = this.#options.clientAddress?.() ?? '';
-    return { cluster, group, nodeId, clientAddress, ...peerRegistry.peerEpoch };
+    const versions = this.#options.versions?.();
+    return { cluster, group, nodeId, clientAddress, versions, ...peerRegistry.peerEpoch };
   }
 
   /** Counters per peer. */

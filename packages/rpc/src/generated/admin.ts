@@ -17,6 +17,7 @@ export declare namespace adminProto {
     DeleteTopic: { kind: 'unary'; request: DeleteTopicRequest; response: AdminResult };
     DeleteUser: { kind: 'unary'; request: DeleteUserRequest; response: AccessChange };
     DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
+    FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
     ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     GetHealth: { kind: 'unary'; request: GetHealthRequest; response: GetHealthResponse };
     GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
@@ -289,6 +290,10 @@ export declare namespace adminProto {
     readonly topics: readonly TopicQueues[];
     readonly brokerGroups: readonly BrokerGroupStateEntry[];
     readonly groups: readonly GroupCreation[];
+  }
+  interface FinalizeUpgradeRequest {
+    readonly formatVersion: number;
+    readonly dryRun: boolean;
   }
   interface Finding {
     readonly code: string;
@@ -806,6 +811,9 @@ export declare namespace adminProto {
     readonly installedBytes: number;
     readonly pairMode: string;
     readonly slaveId: number;
+    readonly version: string;
+    readonly formatVersion: number;
+    readonly formatVersionMax: number;
   }
   interface ReadRecordsRequest {
     readonly topic: string;

@@ -80,6 +80,7 @@ beforeEach(() => {
     moves: {} as AdminSource['moves'],
     records: {} as AdminSource['records'],
     copies: null as never,
+    formatVersion: () => 2,
     resets: {
       reset: async (...request) => ({
         queues: await api.messaging.consumers.resetOffset(...request),

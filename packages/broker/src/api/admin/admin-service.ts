@@ -8,7 +8,7 @@
  */
 
 import { type Caller } from '@raftmq/auth';
-import { formatHostPort, measureProcess, MqError } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, formatHostPort, measureProcess, MqError, VERSION } from '@raftmq/base';
 import {
   brokerDefaults,
   checkGroupName,
@@ -285,5 +285,8 @@ async function raftStatus(
     replicas: source.replicas(),
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
     slaveId: status.slaveId ?? 0,
+    version: VERSION,
+    formatVersion: source.formatVersion(),
+    formatVersionMax: FORMAT_VERSION_MAX,
   };
 }

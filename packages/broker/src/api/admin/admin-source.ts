@@ -72,6 +72,7 @@ export interface AdminSource {
   readonly group: string;
   readonly nodeId: number;
   readonly voters: () => readonly number[];
+  readonly formatVersion: () => number;
   readonly changes: Pick<ReplicaChanges, 'advance'>;
   readonly replicas: () => readonly ReplicaAddresses[];
   readonly messaging: Messaging;

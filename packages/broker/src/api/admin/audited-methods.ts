@@ -142,6 +142,10 @@ export const ADMIN_AUDIT: { readonly [M in keyof Admin]: Describe<M> | null } = 
     resource: `BrokerGroup:${brokerGroup}`,
     details: { lastIndex: response?.lastIndex },
   }),
+  FinalizeUpgrade: ({ formatVersion, dryRun }) => ({
+    resource: CLUSTER,
+    details: { formatVersion, dryRun },
+  }),
   PrepareMove: ({ brokerGroup }) => ({
     resource: `BrokerGroup:${brokerGroup}`,
     repeats: 'operation',

@@ -134,6 +134,7 @@ export const ADMIN_PERMISSIONS = {
   // The leader connects to the address in the request, and sends the whole log there.
   ChangeReplicas: superUser,
   PromoteSlave: superUser,
+  FinalizeUpgrade: superUser,
   PrepareMove: cluster('Update'),
   JoinCluster: cluster('Update'),
   RetireFromCluster: cluster('Update'),

@@ -1,4 +1,4 @@
-import { errorText, formatHostPort, MqError, type Clock } from '@raftmq/base';
+import { errorText, FORMAT_VERSION_MIN, formatHostPort, MqError, type Clock } from '@raftmq/base';
 import {
   type ChangeRefusal,
   type MemberChange,
@@ -33,6 +33,7 @@ export interface ReplicaChangesOptions {
   readonly settings: NodeSettings;
   readonly driver: Pick<RaftDriver, 'status' | 'changeMembers' | 'transferLeadership'>;
   readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
+  readonly formatVersion: () => number;
   readonly removed: () => readonly number[];
   readonly addresses: GroupAddresses;
   readonly channel: (address: string) => RpcChannel;
@@ -153,6 +154,11 @@ export class ReplicaChanges {
     if (found.cluster !== cluster || found.group !== group || found.nodeId !== nodeId)
       throw refused(
         `the broker at ${address} is replica ${found.nodeId} of ${found.group} in ${found.cluster}: correct the address, or ${advice}`,
+      );
+    const formatVersion = this.#options.formatVersion();
+    if ((found.formatVersionMax || FORMAT_VERSION_MIN) < formatVersion)
+      throw refused(
+        `the broker at ${address} is too old for format version ${formatVersion} of ${group}: upgrade it`,
       );
     // A replacement may reuse the lost machine's disk.
     const isOwnGroup = found.recovery !== 'lost-disk' && (isNew || found.voters.length === 1);

@@ -93,12 +93,18 @@ function Replica({ node }: { node: NodeInfo }): ReactNode {
           [t('logSize'), <Bytes value={facts?.logBytes} />],
           [t('uptime'), <Duration ms={facts?.uptimeMs} />],
           [t('version'), facts?.version ?? <Unknown />],
+          [t('formatVersion'), formatOf(node)],
           [t('disk'), facts ? usage(facts.diskUsedBytes, facts.diskTotalBytes) : <Unknown />],
           [t('memory'), facts ? usage(facts.memoryUsedBytes, facts.memoryLimitBytes) : <Unknown />],
         ]}
       />
     </li>
   );
+}
+
+function formatOf({ formatVersion: version, formatVersionMax: max }: NodeInfo): ReactNode {
+  if (version === null || max === null) return <Unknown />;
+  return version < max ? t('formatPending', { version, max }) : version;
 }
 
 const usage = (used: number, total: number): ReactNode => (

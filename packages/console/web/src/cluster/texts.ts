@@ -23,6 +23,8 @@ export const t = defineTexts('cluster', {
   behind: ['Entries behind', '落后条目数'],
   logSize: ['Log size', '日志大小'],
   version: ['Version', '版本'],
+  formatVersion: ['Format version', '格式版本'],
+  formatPending: ['{{version}} (supports {{max}})', '{{version}}（支持 {{max}}）'],
   uptime: ['Uptime', '运行时长'],
   disk: ['Disk', '磁盘'],
   memory: ['Memory', '内存'],

@@ -109,6 +109,14 @@ const PROBLEMS: Texts = {
     'The broker group lost its leader {{count}} times in {{minutes}} minutes.',
     'Broker 组在 {{minutes}} 分钟内 {{count}} 次失去 Leader。',
   ],
+  'versions-differ': [
+    'The brokers run different versions: {{versions}}.',
+    '各 Broker 运行的版本不同：{{versions}}。',
+  ],
+  'upgrade-pending': [
+    'The upgrade is not finalized: the format version is {{formatVersion}}, and all brokers support {{targetFormatVersion}}.',
+    '升级尚未最终确认：当前格式版本为 {{formatVersion}}，所有 Broker 均已支持 {{targetFormatVersion}}。',
+  ],
   'users-unknown': [
     'The replica does not know the users yet, so it refuses requests.',
     '副本尚未获得用户信息，因此会拒绝请求。',
@@ -228,6 +236,14 @@ const REMEDIES: Texts = {
   'leader-unsteady': [
     'Check the CPU, memory and network of its machines. The elections show the causes.',
     '请检查其机器的 CPU、内存和网络。原因见选举记录。',
+  ],
+  'versions-differ': [
+    'Finish the upgrade, or go back to the previous version.',
+    '请完成升级，或回退到之前的版本。',
+  ],
+  'upgrade-pending': [
+    'Run "raftmq cluster upgrade finalize" once you no longer need to go back.',
+    '确认不再需要回退后，请运行 "raftmq cluster upgrade finalize"。',
   ],
   'users-unknown': [
     'Check that the replica reaches its leader.',

@@ -1,0 +1,87 @@
+import { FORMAT_VERSION_MIN } from '@raftmq/base';
+import { type ReplicaResponse } from './every-replica.js';
+
+/** The versions of one replica. All are null if the replica does not respond. */
+export interface ReplicaVersions {
+  /** The broker group. */
+  readonly brokerGroup: string;
+  /** The ID of the replica within its broker group. */
+  readonly nodeId: number;
+  /**
+   * The version of its build, such as `0.1.0+g1a2b3c4d5e6f`; `unknown` for a build from before format
+   * versions.
+   */
+  readonly version: string | null;
+  /** The format version of its broker group, as far as the replica has applied the log. */
+  readonly formatVersion: number | null;
+  /** The newest format version that its build supports. */
+  readonly formatVersionMax: number | null;
+}
+
+/** The result of `AdminClient.cluster.upgradeStatus`. */
+export interface UpgradeStatus {
+  /**
+   * - `finalized`: the cluster has the newest format version that any running broker supports.
+   * - `pending`: all brokers support a newer format version, and the upgrade can be finalized.
+   * - `incomplete`: some brokers support a newer format version, and others are older or down.
+   * - `unknown`: the running brokers need no finalization, but a whole broker group is down.
+   */
+  readonly state: 'finalized' | 'pending' | 'incomplete' | 'unknown';
+  /** The lowest format version of any broker group that responds. */
+  readonly formatVersion: number;
+  /** The newest format version that any running broker supports. */
+  readonly targetFormatVersion: number;
+  /** What prevents finalizing, with the remedies; empty unless the state is `incomplete` or `unknown`. */
+  readonly obstacles: readonly string[];
+  /** Every replica, by broker group and node ID. */
+  readonly replicas: readonly ReplicaVersions[];
+}
+
+/** Reads the versions from the Raft status of a replica. */
+export function versionsOf({
+  brokerGroup,
+  nodeId,
+  status,
+}: ReplicaResponse<object>): ReplicaVersions {
+  return {
+    brokerGroup,
+    nodeId,
+    version: status && (status.version || 'unknown'),
+    formatVersion: status && (status.formatVersion || FORMAT_VERSION_MIN),
+    formatVersionMax: status && (status.formatVersionMax || FORMAT_VERSION_MIN),
+  };
+}
+
+/** @param groups the replicas of each broker group */
+export function upgradeStatusOf(
+  groups: readonly (readonly ReplicaResponse<object>[])[],
+): UpgradeStatus {
+  const byGroup = groups.map((group) => group.map(versionsOf));
+  const replicas = byGroup.flat();
+  const target = Math.max(FORMAT_VERSION_MIN, ...replicas.map((one) => one.formatVersionMax ?? 0));
+  // A follower may lag behind the version of its broker group. 0 = no replica responds.
+  const versions = byGroup.map((group) =>
+    Math.max(0, ...group.map((one) => one.formatVersion ?? 0)),
+  );
+  const formatVersion = Math.min(target, ...versions.filter((version) => version > 0));
+  const isDone = formatVersion === target;
+  const obstacles = byGroup
+    .filter((_, at) => versions[at]! < target)
+    .flat()
+    .flatMap((replica) => obstacleOf(replica, target));
+  const [clear, blocked] = isDone
+    ? (['finalized', 'unknown'] as const)
+    : (['pending', 'incomplete'] as const);
+  const state = obstacles.length === 0 ? clear : blocked;
+  return { state, formatVersion, targetFormatVersion: target, obstacles, replicas };
+}
+
+function obstacleOf(
+  { brokerGroup, nodeId, formatVersionMax }: ReplicaVersions,
+  target: number,
+): string[] {
+  const replica = `replica ${nodeId} of ${brokerGroup}`;
+  if (formatVersionMax === null) return [`${replica} does not respond: start it, or remove it`];
+  if (formatVersionMax >= target) return [];
+  return [`${replica} reads format versions up to ${formatVersionMax}: upgrade it`];
+}
