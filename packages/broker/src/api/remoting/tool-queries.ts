@@ -1,4 +1,4 @@
-import { onGroup } from '@raftmq/auth';
+import { onGroup, onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   responseCode,
@@ -93,7 +93,10 @@ async function topicStats(services: RemotingServices, call: Call): Promise<Frame
   });
 }
 
-async function consumeStats(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
+async function consumeStats(
+  services: RemotingServices,
+  { fields, caller }: Call,
+): Promise<FrameContent> {
   const topics = `${fields.text('topic', '')};${fields.text('topicList', '')}`
     .split(';')
     .filter((name) => name !== '');
@@ -123,10 +126,26 @@ async function consumeStats(services: RemotingServices, { fields }: Call): Promi
       },
     ]);
   }
+  // Connectors read an empty table as a failure, and offset 0 as "start at the beginning".
+  const read = new Set(rows.map(([name]) => name));
+  for (const topic of new Set(topics))
+    if (!read.has(topic) && caller.may(onTopic(topic, 'Sub', 'Get')))
+      rows.push(...unreadRows(services, topic));
   let consumeTps = 0;
-  for (const topic of new Set(rows.map(([name]) => name)))
+  for (const topic of read)
     consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
   return offsetTable(services, rows, { consumeTps });
+}
+
+function unreadRows({ messaging, admin }: RemotingServices, topic: string): OffsetTableRow[] {
+  if (messaging.metadata.topic(topic) === null) return [];
+  return admin
+    .queueStats(topic)
+    .map(({ queueId, maxOffset }) => [
+      topic,
+      queueId,
+      { brokerOffset: maxOffset, consumerOffset: 0, pullOffset: 0, lastTimestamp: 0 },
+    ]);
 }
 
 async function resetOffset(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
