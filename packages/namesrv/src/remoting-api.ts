@@ -83,8 +83,9 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
     case requestCode.GET_TOPICS_BY_CLUSTER:
       return jsonResponse({ topicList: table.topicNames(fields.text('cluster')) });
     case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS: {
-      const groups = table.cluster(clock.monotonicMs()).map(({ group }) => group);
-      return jsonResponse({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...groups] });
+      const all = table.cluster(clock.monotonicMs());
+      const names = new Set(all.flatMap(({ cluster, group }) => [cluster, group]));
+      return jsonResponse({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...names] });
     }
     case requestCode.DELETE_TOPIC_IN_NAMESRV:
       // Tools delete the topic on the brokers first, and the next registration removes its route.
@@ -139,15 +140,18 @@ function wipe({ table, logger }: ApiParts, group: string, isWiped: boolean): num
  * creates the topic, or explains how to); reply topics, whose messages are not stored; the name of
  * a broker group, to which `mqadmin clusterRT` sends; and a retry topic before its first use,
  * because a client that finds no route waits 30 s before it asks again.
+ * | Tools find all broker groups of a cluster in the route of the cluster's name. That route is
+ * therefore complete even if only some broker groups have such a topic.
  */
 function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   const routes = table.topicRoute(name, nowMs);
-  if (routes.length > 0) return routes;
+  if (routes.length > 0 && !routes.some(({ cluster }) => cluster === name)) return routes;
   const all = table.cluster(nowMs);
   const isOneCluster = all.every(({ cluster }) => cluster === all[0]!.cluster);
   const isEverywhere = name === TEMPLATE_TOPIC || (isOneCluster && name.startsWith(retryTopic('')));
   const groups = all.filter(
-    ({ cluster, group }) => isEverywhere || name === group || name === `${cluster}_REPLY_TOPIC`,
+    ({ cluster, group }) =>
+      isEverywhere || [group, cluster, `${cluster}_REPLY_TOPIC`].includes(name),
   );
   if (groups.length === 0) throw topicNotFound(name);
   const queues = name === TEMPLATE_TOPIC ? TEMPLATE_QUEUES : 1;
@@ -158,7 +162,8 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
     writeQueues: queues,
     permission: READ_WRITE,
   };
-  return groups.map((group) => ({ ...group, topic }));
+  const lacking = groups.filter(({ group }) => !routes.some((route) => route.group === group));
+  return [...routes, ...lacking.map((group) => ({ ...group, topic }))];
 }
 
 function routeResponse({ table, clock, config, kv }: ApiParts, name: string): FrameContent {

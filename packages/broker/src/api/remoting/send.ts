@@ -130,9 +130,9 @@ function chosenQueueOf({ queueId }: SendHeader): number | undefined {
   return queueId < 0 ? undefined : queueId;
 }
 
-/** The trace topic, and the topic named after the broker group, which `mqadmin clusterRT` uses. */
-function isSystemTopic({ ownGroup }: RemotingServices, name: string): boolean {
-  return name === TRACE_TOPIC || name === ownGroup;
+/** The trace topic, and the topics named after the cluster and the broker group. */
+function isSystemTopic({ ownGroup, settings }: RemotingServices, name: string): boolean {
+  return name === TRACE_TOPIC || name === ownGroup || name === settings.cluster;
 }
 
 /** System topics are created on first use even if `autoCreateTopic` is off. */
