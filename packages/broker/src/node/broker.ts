@@ -478,7 +478,9 @@ export class Broker {
     });
     registration.start();
     this.#registration = registration;
-    this.#messaging.metadata.topicLimit.nameserverMax = () => registration.maxTopics;
+    const { metadata } = this.#messaging;
+    metadata.topicLimit.nameserverMax = () => registration.maxTopics;
+    metadata.routesUpdated = () => registration.acknowledged(lists.versionOf(metadata));
     this.#lifecycle.opened('registration', () => registration.close());
   }
 

@@ -48,6 +48,8 @@ const RETRY_MAX_MS = 5_000;
 const KEEPALIVE_MS = 10_000;
 const TOPICS_PER_STEP = 64;
 const LOG_INTERVAL_MS = 30_000;
+/** Remoting clients wait 3 s for the response to a topic change. */
+const ACK_TIMEOUT_MS = 1_500;
 
 /** The Register stream to one NameServer, opened again whenever it breaks. */
 export class NameserverLink {
@@ -58,6 +60,10 @@ export class NameserverLink {
   #stream: RegisterStream | null = null;
   /** Topics version that the NameServer has from this stream. */
   #ackedVersion: number | null = null;
+  /** The callers of `acknowledged`, and the topics version that each waits for. */
+  readonly #waiting = new Map<() => void, number>();
+  /** A wait has timed out, and the NameServer has not responded since. */
+  #isSilent = false;
   #sentUnchanged = false;
   #isDue = false;
   #isSending = false;
@@ -127,12 +133,41 @@ export class NameserverLink {
     if (!this.#isSending) void this.#sendWhileDue();
   }
 
+  /**
+   * Resolves when the NameServer has acknowledged this topics version, when the stream breaks, or
+   * after a timeout. Resolves immediately while the NameServer is disconnected or silent.
+   */
+  async acknowledged(topicsVersion: number): Promise<void> {
+    if (this.#stream === null || this.#closed || this.#isSilent) return;
+    if (topicsVersion <= (this.#ackedVersion ?? -1)) return;
+    let cancel: CancelTimer = () => undefined;
+    await new Promise<void>((resolve) => {
+      this.#waiting.set(resolve, topicsVersion);
+      cancel = this.#options.clock.setTimer(ACK_TIMEOUT_MS, () => {
+        this.#isSilent = true;
+        this.#warn('routes may be outdated', `no response within ${ACK_TIMEOUT_MS} ms`);
+        this.#release(Infinity);
+      });
+    });
+    cancel();
+  }
+
   close(): void {
+    this.#release(Infinity);
     this.#closed = true;
     this.#registered = false;
     this.#cancelTimer();
     this.#stream?.end();
     this.#channel.close();
+  }
+
+  /** Ends the waits for this topics version and older ones. */
+  #release(topicsVersion: number): void {
+    for (const [resolve, wanted] of this.#waiting) {
+      if (wanted > topicsVersion) continue;
+      this.#waiting.delete(resolve);
+      resolve();
+    }
   }
 
   async #sendWhileDue(): Promise<void> {
@@ -167,7 +202,9 @@ export class NameserverLink {
 
   #acked({ topicsVersion, refused, maxTopics = 0, omittedTopics = 0 }: RegistrationAck): void {
     const { address, logger } = this.#options;
+    this.#isSilent = false;
     if (refused === '') {
+      this.#release(topicsVersion);
       if (!this.#registered) logger.info({ namesrv: address }, 'registered');
       this.#registered = true;
       this.#retryMs = RETRY_MIN_MS;
@@ -187,11 +224,13 @@ export class NameserverLink {
     this.#warn('registration refused', refused);
     // The NameServer may only lack the omitted topic list, so retry once with the full list.
     if (this.#sentUnchanged) this.send();
+    else this.#release(Infinity);
   }
 
   #lost(stream: RegisterStream, failure: Error | null): void {
     if (stream !== this.#stream || this.#closed) return;
     this.#stream = null;
+    this.#release(Infinity);
     this.#registered = false;
     this.#cancelTimer();
     this.#warn(

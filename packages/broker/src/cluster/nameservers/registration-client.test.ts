@@ -12,6 +12,7 @@ class FakeNameserver {
   readonly received: BrokerRegistration[] = [];
   readonly streams: Stream[] = [];
   closed = 0;
+  isSilent = false;
   refuse: (registration: BrokerRegistration) => string = () => '';
   #server: RpcServer;
 
@@ -25,6 +26,7 @@ class FakeNameserver {
           stream.listen({
             message: (registration) => {
               this.received.push(registration);
+              if (this.isSilent) return;
               stream.write({
                 topicsVersion: registration.topicsVersion,
                 refused: this.refuse(registration),
@@ -108,6 +110,24 @@ test('registers with all NameServers, and again after the interval, without the 
     expect(streams).toHaveLength(1);
   }
   expect(client.registeredCount).toBe(2);
+});
+
+test('a change waits for all NameServers, but only once for a silent one', async () => {
+  start();
+  await waitFor(() => client.registeredCount === 2, 'registered');
+  const change = (): Promise<void> => {
+    now = { ...now, topicsVersion: now.topicsVersion + 1 };
+    return client.acknowledged(now.topicsVersion);
+  };
+  await change();
+  expect(nameservers.map(({ received }) => received.at(-1)!.topicsVersion)).toEqual([8, 8]);
+
+  await nameservers[0]!.stop();
+  nameservers[1]!.isSilent = true;
+  await change();
+  expect(nameservers[1]!.received.at(-1)!.topicsVersion).toBe(9);
+  await change();
+  expect(nameservers[1]!.received.at(-1)!.topicsVersion).toBe(9);
 });
 
 test('tells changes at once and together, with the topics when they changed', async () => {

@@ -97,6 +97,15 @@ export class RegistrationClient {
     });
   }
 
+  /**
+   * Resolves when each connected NameServer has the topic list of this version or a newer one. A
+   * NameServer that is down or slow does not fail the caller; see {@link NameserverLink}.
+   */
+  async acknowledged(topicsVersion: number): Promise<void> {
+    this.changed();
+    await Promise.all(this.#links.map((link) => link.acknowledged(topicsVersion)));
+  }
+
   /** Closes the streams: NameServers take this replica out of the routes at once. */
   close(): void {
     for (const link of this.#links) link.close();

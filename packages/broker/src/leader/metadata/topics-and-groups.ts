@@ -33,6 +33,8 @@ export interface TopicsAndGroupsOptions {
 /** Reads, creates, updates and deletes topics and consumer groups. */
 export class TopicsAndGroups implements Metadata {
   readonly topicLimit: TopicLimit;
+  /** Resolves when the NameServers' routes show the current topics. Never rejects. */
+  routesUpdated = (): Promise<void> => Promise.resolve();
   readonly #options: TopicsAndGroupsOptions;
   #refusal: () => MqError | null = () => null;
   /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
@@ -154,6 +156,8 @@ export class TopicsAndGroups implements Metadata {
       proposer.propose([put, ...moves].map((command) => ({ command }))),
     );
     if (isMqError(result)) throw result;
+    // The send that creates a topic must not wait: later sends would overtake it.
+    if (!onDemand) await this.routesUpdated();
   }
 
   async deleteTopic(name: string): Promise<void> {
@@ -161,6 +165,7 @@ export class TopicsAndGroups implements Metadata {
     if (this.topic(name) === null && this.clusterTopic(name) === null)
       throw new MqError('TOPIC_NOT_FOUND', `topic ${name} does not exist`);
     await this.#options.proposer.command({ kind: 'delete-topic', name });
+    await this.routesUpdated();
   }
 
   async putGroup(group: GroupConfig): Promise<void> {
