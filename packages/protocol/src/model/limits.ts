@@ -29,7 +29,7 @@ export const protocolLimits = {
   /** The longest delay of a message; a broker may configure another. */
   delayMsMax: 40 * 24 * HOUR_MS,
   transactionRecoveryMsMax: HOUR_MS,
-  /** Ours: messages in one SendMessage call. */
+  /** Ours: messages in one SendMessage call of gRPC. The official SDKs send one. */
   messagesPerSendMax: 8192,
   /** Ours: keys of one send call together, which every replica indexes in one event loop turn. */
   keysPerSendMax: 512 * KIB,

@@ -105,9 +105,9 @@ export function encodeSendPart({ flag, body, properties }: SendPart): Buffer {
 }
 
 /**
- * Splits a send into its messages, at least one.
+ * Splits a send into its messages, at least one. The limit on the body also limits their number.
  *
- * @throws MqError MESSAGE_CORRUPTED, PAYLOAD_TOO_LARGE, MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE
+ * @throws MqError MESSAGE_CORRUPTED, MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE
  */
 export function decodeSendParts(
   header: SendHeader,
@@ -128,11 +128,6 @@ export function decodeSendParts(
       throw new MqError(
         'MESSAGE_CORRUPTED',
         `message ${parts.length + 1} of the batch is cut off, or has no body`,
-      );
-    if (parts.length === protocolLimits.messagesPerSendMax)
-      throw new MqError(
-        'PAYLOAD_TOO_LARGE',
-        `a batch has at most ${parts.length} messages; send several`,
       );
     const properties = parseProperties(body.toString('utf8', bodyEnd + 2, end));
     parts.push({

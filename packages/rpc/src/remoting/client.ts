@@ -15,6 +15,7 @@ import { WritePages } from './write-pages.js';
 const NOT_SUPPORTED: FrameContent = { code: 3 };
 const LIMITS = {
   callsPerConnectionMax: 1_024,
+  headerBytesMax: FRAME_BYTES_MAX,
   pendingBytesMax: 8 * FRAME_BYTES_MAX,
   pendingBytesPerConnectionMax: 8 * FRAME_BYTES_MAX,
 };

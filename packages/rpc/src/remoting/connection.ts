@@ -46,6 +46,8 @@ export interface RemotingLimits {
   readonly idleMs: number;
   /** A larger incoming frame closes the connection. Default: the protocol's limit. */
   readonly frameBytesMax?: number;
+  /** The same for its header. Default: the limit for clients. */
+  readonly headerBytesMax?: number;
 }
 
 /** What connections share. */
@@ -111,6 +113,7 @@ export class RemotingConnection {
       host.partialMemory,
       (frame) => this.#take(frame),
       host.limits.frameBytesMax,
+      host.limits.headerBytesMax,
     );
     const restricted = (this.#unauthenticated = host.unauthenticated?.of(socket) ?? null);
     if (restricted !== null) {

@@ -18,6 +18,7 @@ export class FrameReader {
   #memory: FrameMemory;
   readonly #take: (frame: Frame) => void;
   readonly #frameBytesMax: number;
+  readonly #headerBytesMax: number | undefined;
   readonly #prefix = Buffer.alloc(FRAME_PREFIX_BYTES);
   #frame = NOTHING;
   /**
@@ -26,8 +27,14 @@ export class FrameReader {
   #filledBytes = 0;
   #sizeBytes = 0;
 
-  constructor(memory: FrameMemory, take: (frame: Frame) => void, frameBytesMax = Infinity) {
+  constructor(
+    memory: FrameMemory,
+    take: (frame: Frame) => void,
+    frameBytesMax = Infinity,
+    headerBytesMax?: number,
+  ) {
     this.#frameBytesMax = frameBytesMax;
+    this.#headerBytesMax = headerBytesMax;
     this.nextMemory = this.#memory = memory;
     this.#take = take;
   }
@@ -42,7 +49,7 @@ export class FrameReader {
         while (at < bytes.length && this.#filledBytes < FRAME_PREFIX_BYTES)
           this.#prefix[this.#filledBytes++] = bytes[at++]!;
         if (this.#filledBytes < FRAME_PREFIX_BYTES) break;
-        const size = frameSizeBytes(this.#prefix, 0);
+        const size = frameSizeBytes(this.#prefix, 0, this.#headerBytesMax);
         if (typeof size !== 'number') return size;
         if (size > this.#frameBytesMax) return 'too_large';
         this.#sizeBytes = size;
@@ -53,7 +60,7 @@ export class FrameReader {
       at += bytes.copy(this.#frame, this.#filledBytes, at);
       this.#filledBytes = filledBytes;
       if (filledBytes < this.#sizeBytes) break;
-      const frame = decodeFrame(this.#frame);
+      const frame = decodeFrame(this.#frame, this.#headerBytesMax);
       this.release();
       if (frame === null) return 'malformed';
       this.#take(frame);

@@ -15,7 +15,10 @@ import { CompactFields } from './compact-fields.js';
 export const FRAME_PREFIX_BYTES = 8;
 /** The limit on a whole frame. Clients disconnect when they receive a larger one. */
 export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
-/** Fits 32 KiB of properties even if JSON escapes every byte as six characters. */
+/**
+ * The limit on a header from a client. Fits 32 KiB of properties even if JSON escapes every byte as
+ * six characters. A broker's response can be larger: it names each message of a batch.
+ */
 const HEADER_BYTES_MAX = 256 * 1024;
 const COMPACT_FIXED_BYTES = 21;
 /** The limit on a field name in a compact header. */
@@ -71,11 +74,15 @@ export interface Frame extends Required<FrameContent>, Envelope {
  *
  * @returns the size of the whole frame, or why the frame is invalid
  */
-export function frameSizeBytes(bytes: Buffer, at: number): number | 'too_large' | 'malformed' {
+export function frameSizeBytes(
+  bytes: Buffer,
+  at: number,
+  headerBytesMax = HEADER_BYTES_MAX,
+): number | 'too_large' | 'malformed' {
   const sizeBytes = 4 + readUInt32(bytes, at);
   const headerBytes = headerSizeBytes(bytes, at);
   if (bytes[at + 4]! > 1 || FRAME_PREFIX_BYTES + headerBytes > sizeBytes) return 'malformed';
-  return sizeBytes > FRAME_BYTES_MAX || headerBytes > HEADER_BYTES_MAX ? 'too_large' : sizeBytes;
+  return sizeBytes > FRAME_BYTES_MAX || headerBytes > headerBytesMax ? 'too_large' : sizeBytes;
 }
 
 /** Size of the header of the frame that begins at `bytes[at]`, without the prefix. */
@@ -88,9 +95,9 @@ export function headerSizeBytes(bytes: Buffer, at: number): number {
  *
  * @returns null unless `bytes` is one valid frame
  */
-export function decodeFrame(bytes: Buffer): Frame | null {
-  if (bytes.length < FRAME_PREFIX_BYTES || frameSizeBytes(bytes, 0) !== bytes.length) return null;
-  return decodeFrameStart(bytes);
+export function decodeFrame(bytes: Buffer, headerBytesMax = HEADER_BYTES_MAX): Frame | null {
+  if (bytes.length < FRAME_PREFIX_BYTES) return null;
+  return frameSizeBytes(bytes, 0, headerBytesMax) === bytes.length ? decodeFrameStart(bytes) : null;
 }
 
 /**

@@ -230,7 +230,8 @@ export class RemotingApi {
       ownGroup,
       async () => wrap(await local()),
     );
-    return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame);
+    // The response to a batch names each of its messages in the header.
+    return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame, Infinity);
   }
 
   async #forwarded(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
@@ -267,8 +268,8 @@ export class RemotingApi {
   }
 }
 
-function wholeFrame(bytes: Buffer): Frame {
-  const frame = decodeFrame(bytes);
+function wholeFrame(bytes: Buffer, headerBytesMax?: number): Frame {
+  const frame = decodeFrame(bytes, headerBytesMax);
   if (frame === null)
     throw new MqError(
       'BAD_REQUEST',
