@@ -159,8 +159,8 @@ function sentMessage(
   // The responder derives the reply topic from the cluster name.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
   const chosenQueueId = chosenQueueOf(header);
-  const message = Object.assign(remotingMessage(part, header, peer, seed), { chosenQueueId });
   const wait = isHalf ? decisionWait(properties) : timeWait(services, header, properties);
+  const message = Object.assign(remotingMessage(part, header, peer, seed), { chosenQueueId });
   if (wait === null) return message;
   if (header.isBatch)
     throw new MqError(
@@ -169,6 +169,13 @@ function sentMessage(
     );
   if (chosenQueueId !== undefined)
     message.userProperties.push(propertyName.CHOSEN_QUEUE, String(chosenQueueId));
+  const isTimer =
+    properties.has(propertyName.TIMER_DELAY_MS) || properties.has(propertyName.TIMER_DELAY_SEC);
+  if (isTimer && 'delayMs' in wait && !isGroupTopic(header.topic))
+    message.userProperties.push(
+      propertyName.TIMER_OUT_MS,
+      String(services.clock.wallMs() + wait.delayMs),
+    );
   return { ...message, ...wait };
 }
 
@@ -182,14 +189,25 @@ function decisionWait(
   };
 }
 
-/** The delay or delivery time of a message; null for immediate delivery. */
+/**
+ * The delay or delivery time of a message; null for immediate delivery. Changes `properties` to
+ * match. As in RocketMQ, `TIMER_OUT_MS` marks a received message that has already waited: when the
+ * application sends it on, only a delay level delays it again.
+ */
 function timeWait(
   { delayLevelsMs, settings, clock }: RemotingServices,
   header: SendHeader,
   properties: SendPart['properties'],
 ): Pick<SentMessage, 'delayMs' | 'deliveryTimestampMs'> | null {
   const level = numberIn(properties, propertyName.DELAY_LEVEL) ?? 0;
+  if (level > delayLevelsMs.length)
+    properties.set(propertyName.DELAY_LEVEL, String(delayLevelsMs.length));
   if (level > 0) return { delayMs: delayOfLevel(delayLevelsMs, level) };
+  if (properties.has(propertyName.TIMER_OUT_MS)) {
+    properties.delete(propertyName.TIMER_DELAY_SEC);
+    properties.delete(propertyName.TIMER_DELAY_MS);
+    return null;
+  }
   const seconds = numberIn(properties, propertyName.TIMER_DELAY_SEC);
   const relativeMs =
     seconds === null ? numberIn(properties, propertyName.TIMER_DELAY_MS) : 1_000 * seconds;
