@@ -33,9 +33,14 @@ const sqlFilters = new WeakMap<SqlFilter, MessageFilter>();
 /**
  * Reads a filter as clients send it.
  * @param type wire number of FilterType; unspecified means TAG
+ * @param allowsBar see {@link parseTagExpression}
  * @throws MqError ILLEGAL_FILTER_EXPRESSION
  */
-export function parseMessageFilter(type: number, expression: string): MessageFilter {
+export function parseMessageFilter(
+  type: number,
+  expression: string,
+  allowsBar = false,
+): MessageFilter {
   if (type === filterType.SQL) {
     const sql = compileSqlFilter(expression);
     let filter = sqlFilters.get(sql);
@@ -51,7 +56,7 @@ export function parseMessageFilter(type: number, expression: string): MessageFil
       `the filter type ${type} is unknown; use TAG or SQL`,
     );
   }
-  return tagFilter(parseTagExpression(expression));
+  return tagFilter(parseTagExpression(expression, allowsBar));
 }
 
 /** The filter that lets these tags through; null = all messages. */

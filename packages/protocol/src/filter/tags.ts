@@ -5,10 +5,14 @@ import { measureText } from '../model/names.js';
 /**
  * Reads a tag expression: `*` or nothing for all, else tags joined with `||`.
  *
+ * @param allowsBar whether a tag may contain a single `|`, as the tags of remoting clients may
  * @returns the tags without repeats, or null for all
  * @throws MqError ILLEGAL_FILTER_EXPRESSION when it is longer than 16 KiB, has control characters, or names no tag
  */
-export function parseTagExpression(expression: string): readonly string[] | null {
+export function parseTagExpression(
+  expression: string,
+  allowsBar = false,
+): readonly string[] | null {
   const trimmed = expression.trim();
   if (trimmed === '' || trimmed === '*') return null;
   if (expression.length > nameLimits.filterLengthMax) {
@@ -20,7 +24,7 @@ export function parseTagExpression(expression: string): readonly string[] | null
   const tags = new Set<string>();
   for (const part of trimmed.split('||')) {
     const tag = part.trim();
-    if (tag.includes('|')) throw illegal('has a single "|"; join tags with "||"');
+    if (!allowsBar && tag.includes('|')) throw illegal('has a single "|"; join tags with "||"');
     if (tag !== '') tags.add(tag);
   }
   if (tags.size === 0) throw illegal('names no tag; write "*" for all messages');

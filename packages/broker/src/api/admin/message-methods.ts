@@ -124,7 +124,7 @@ function countOf(countMax: number): number {
 
 function filtersOf({ tag, sql }: adminProto.ListMessagesRequest): readonly MessageFilter[] {
   return [
-    ...(tag === '' ? [] : [parseMessageFilter(filterType.TAG, tag)]),
+    ...(tag === '' ? [] : [parseMessageFilter(filterType.TAG, tag, true)]),
     ...(sql === '' ? [] : [parseMessageFilter(filterType.SQL, sql)]),
   ];
 }

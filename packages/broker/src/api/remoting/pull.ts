@@ -110,7 +110,8 @@ export const pullMethods: Methods = {
 
 /** @throws MqError ILLEGAL_FILTER_EXPRESSION */
 export function remotingFilter(type: string, expression: string): MessageFilter {
-  return parseMessageFilter(type === 'SQL92' ? filterType.SQL : filterType.TAG, expression || '*');
+  const wireType = type === 'SQL92' ? filterType.SQL : filterType.TAG;
+  return parseMessageFilter(wireType, expression || '*', true);
 }
 
 /** The long polling time: the requested time, capped by the limit and the deadline. */
