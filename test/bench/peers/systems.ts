@@ -164,8 +164,11 @@ export async function rocketMq(
   }
 }
 
+/** The same limit on a pull as in {@link SYNC_GROUP}. */
+const RAFTMQ_DEV = ['dev', '--no-console', '--set', 'maxRemotingPullMessages=512'];
+
 const raftMq = (): Promise<void> =>
-  launch('raftmq', [process.execPath, RAFTMQ, 'dev', '--no-console'], /Ctrl-C stops/);
+  launch('raftmq', [process.execPath, RAFTMQ, ...RAFTMQ_DEV], /Ctrl-C stops/);
 
 export const SYSTEMS: Readonly<Record<string, System>> = {
   raftmq: {

@@ -28,6 +28,7 @@ export const LIVE_SETTINGS: readonly Name[] = [
   'diskRefusePercent',
   'slaveReadEnable',
   'slaveReadLagBytes',
+  'maxRemotingPullMessages',
   'autoCreateTopic',
   'autoCreateTopicQueues',
   'autoCreateGroup',

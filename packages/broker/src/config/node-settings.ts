@@ -16,7 +16,7 @@ import {
   tryParseHostPort,
   type SettingsOf,
 } from '@raftmq/base';
-import { BROKER_NAME_PATTERN, protocolLimits } from '@raftmq/protocol';
+import { BROKER_NAME_PATTERN, consumeLimits, protocolLimits } from '@raftmq/protocol';
 import { checkTlsSettings, tlsSettings } from '@raftmq/rpc';
 
 /**
@@ -163,6 +163,13 @@ export const nodeSettings = {
     of: ['PULL', 'POP'],
     scope: 'cluster',
     doc: 'Consume mode of remoting push consumers with clientRebalance=false: PULL assigns each queue to one consumer; POP shares all queues, like gRPC consumers. "mqadmin setConsumeMode" overrides it per group and topic.',
+  }),
+  maxRemotingPullMessages: count({
+    default: 32,
+    min: 1,
+    max: consumeLimits.pullBatchSizeMax,
+    scope: 'cluster',
+    doc: 'Most messages in the response to a remoting pull, as in RocketMQ. Raise it together with pullBatchSize of your consumers for more throughput.',
   }),
   slaveReadEnable: flag({
     default: false,

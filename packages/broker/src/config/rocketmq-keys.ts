@@ -40,6 +40,7 @@ export const BROKER_KEYS: KeyRules = new Map([
   ...setting('timerMaxDelaySec', 'maxTimerDelayMs', SECOND_MS),
   ...setting('recallMessageEnable', 'recallEnable'),
   ...setting('defaultMessageRequestMode', 'defaultMessageRequestMode'),
+  ...setting('maxTransferCountOnMessageInMemory', 'maxRemotingPullMessages'),
   ...setting('popPollingSize', 'maxPollersPerQueue'),
   ...setting('maxPopPollingSize', 'maxPollers'),
   ...setting('channelExpiredTimeout', 'clientExpiryMs'),
@@ -300,7 +301,7 @@ export const BROKER_KEYS: KeyRules = new Map([
      liteSubscriptionCheckInterval liteSubscriptionCheckTimeoutMills
      persistConsumerOffsetIncrementally maxLiteSubscriptionCount maxClientEventCount
      liteEventFullDispatchDelayTime liteEventFullDispatchDelayTimeForWildcardGroup
-     maxFilterMessageSize maxTransferBytesOnMessageInMemory maxTransferCountOnMessageInMemory
+     maxFilterMessageSize maxTransferBytesOnMessageInMemory
      maxTransferBytesOnMessageInDisk maxTransferCountOnMessageInDisk recheckReputOffsetFromCq
      pullBatchMaxMessageCount coldDataScanEnable`,
   ),

@@ -315,7 +315,10 @@ function pullRequest(services: RemotingServices, call: Call, queue: GroupQueue):
     offset: fields.integer('queueOffset'),
     filter: remotingFilter(fields.text('expressionType', ''), fields.text('subscription', '')),
     signal,
-    batchSize: Math.max(1, Math.min(fields.integer('maxMsgNums'), consumeLimits.pullBatchSizeMax)),
+    batchSize: Math.max(
+      1,
+      Math.min(fields.integer('maxMsgNums'), services.settings.maxRemotingPullMessages),
+    ),
     pollingMs:
       (fields.integer('sysFlag') & pullFlag.WAITS) === 0
         ? 0
