@@ -428,7 +428,11 @@ function offsetMethod(
       const topic = await consumedTopic(services, call);
       const queueId = call.fields.integer('queueId');
       const find: FindOffset = (query) =>
-        services.messaging[source].queryOffset(topic, queueId, query);
+        services.messaging[source].queryOffset(topic, queueId, query).catch((error: unknown) => {
+          // As in RocketMQ, a queue that the topic does not have is empty.
+          if (isMqError(error) && error.code === 'FORBIDDEN') return 0;
+          throw error;
+        });
       return respond(find, call, services);
     };
   return { atLeader: from('consumers'), withoutMaster: from('replicaReads') };
