@@ -100,7 +100,7 @@ const run = (command: string) => raftmq([...command.split(' '), '--endpoints', g
 const reset = (name: string, to: string) =>
   run(`consumer reset --group ${name} --topic ${name} --to ${to}`);
 const progress = async (consumerGroup: string): Promise<string> =>
-  (await tool.ok('GET_CONSUME_STATS', { consumerGroup, topic: consumerGroup })).body.toString();
+  (await tool.ok('GET_CONSUME_STATS', { consumerGroup })).body.toString();
 const offsetTable = (topic: string, offset: number): string =>
   `{"offsetTable":{{"brokerName":"broker-a","queueId":0,"topic":"${topic}"}:${offset}}}`;
 
