@@ -8,6 +8,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { responseCode } from '@raftmq/protocol';
+import { type Frame } from '@raftmq/rpc';
 import { LocalGroup } from './local-group.js';
 import { batchOf, pullFields, sendFields, TestRemotingClient } from './remoting-client.js';
 
@@ -156,3 +157,37 @@ test.each(['GET_MAX_OFFSET', 'GET_MIN_OFFSET', 'SEARCH_OFFSET_BY_TIMESTAMP'] as 
     expect(fields['offset']).toBe('0');
   },
 );
+
+/** The request of `mqadmin updateStaticTopic`, whose body has numbers as keys. */
+function putStatic(topic: string, queues: number, totalQueues = queues, item = {}): Promise<Frame> {
+  const hosted = Array.from({ length: queues }, (_, queueId) => {
+    const first = { bname: 'broker-a', gen: 0, logicOffset: 0, queueId, startOffset: 0 };
+    return `${queueId}:${JSON.stringify([{ ...first, ...item }])}`;
+  });
+  const body = `{"bname":"broker-a","epoch":1,"hostedQueues":{${hosted.join()}},"scope":"__global__","topic":"${topic}","totalQueues":${totalQueues}}`;
+  const fields = { topic, readQueueNums: queues, writeQueueNums: queues, perm: 6, force: false };
+  return broker.call('UPDATE_AND_CREATE_STATIC_TOPIC', fields, Buffer.from(body));
+}
+
+test('a new static topic is a topic with that number of queues', async () => {
+  for (const _attempt of [1, 2]) expect((await putStatic('shuffle', 8)).code).toBe(0);
+  expect(await names.json('GET_ROUTEINFO_BY_TOPIC', { topic: 'shuffle' })).toMatchObject({
+    queueDatas: [{ readQueueNums: 8, writeQueueNums: 8 }],
+  });
+  // The tool also sends the mapping to the broker groups that get no queue.
+  expect((await putStatic('elsewhere', 0, 8)).code).toBe(0);
+  expect(await routeCode('elsewhere')).toBe(responseCode.TOPIC_NOT_EXIST);
+});
+
+test.each([
+  ['remapping', () => putStatic('moved', 2, 2, { gen: 1, logicOffset: 1_000 })],
+  ['remapping', () => putStatic('moved', 2, 2, { bname: 'broker-b' })],
+  ['same number of queues', () => putStatic('uneven', 3, 8)],
+  ['already exists', () => putStatic('first', 2)],
+  ['already exists', () => putStatic('first', 0, 2)],
+])('other requests for static topics are refused: %s', async (reason, request) => {
+  expect(await request()).toMatchObject({
+    code: responseCode.INVALID_PARAMETER,
+    remark: expect.stringContaining(reason),
+  });
+});

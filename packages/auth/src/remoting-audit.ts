@@ -70,6 +70,7 @@ const acl: RemotingChange = ({ fields, body }) => {
  */
 export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingChange | null>> = {
   UPDATE_AND_CREATE_TOPIC: inFields('Topic', 'topic', 'writeQueueNums', 'perm', 'attributes'),
+  UPDATE_AND_CREATE_STATIC_TOPIC: inFields('Topic', 'topic', 'writeQueueNums', 'perm'),
   DELETE_TOPIC_IN_BROKER: inFields('Topic', 'topic'),
   DELETE_TOPIC_IN_NAMESRV: inFields('Topic', 'topic'),
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: inBody(

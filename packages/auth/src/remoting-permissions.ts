@@ -105,6 +105,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
 
     // Topics.
     UPDATE_AND_CREATE_TOPIC: topic('Create'),
+    UPDATE_AND_CREATE_STATIC_TOPIC: topic('Create'),
     DELETE_TOPIC_IN_BROKER: topic('Delete'),
     DELETE_TOPIC_IN_NAMESRV: topic('Delete'),
     GET_TOPIC_CONFIG: topic('Get'),

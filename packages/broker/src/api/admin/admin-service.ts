@@ -36,7 +36,7 @@ import { userMethods } from './user-methods.js';
 import { groupFromWire, groupToWire, sameGroup, wireConflicts } from './wire-group.js';
 import { listDeadLetters, resendDeadLetters, resetOffset } from './offset-methods.js';
 
-const QUEUES_MAX = 1_024;
+export const QUEUES_MAX = 1_024;
 const MEASURE_MS_MAX = 10_000;
 
 /** The methods of `raftmq.admin.v1.Admin`. */

@@ -49,6 +49,7 @@ import { popMethods } from './pop.js';
 import { pullMethods } from './pull.js';
 import { retryMethods } from './retries.js';
 import { sendMethods } from './send.js';
+import { createStaticTopic } from './static-topic.js';
 import { configMethods } from './tool-config.js';
 import { insightMethods } from './tool-queries.js';
 import { statusMethods } from './tool-status.js';
@@ -64,6 +65,7 @@ const METHODS: Methods = {
   ...insightMethods,
   ...statusMethods,
   ...userMethods,
+  UPDATE_AND_CREATE_STATIC_TOPIC: { atLeader: createStaticTopic },
 };
 /** Remoting requests carry no deadline. Clients wait at most 30 s. */
 const TIMEOUT_MS = 28_000;
