@@ -18,6 +18,8 @@ const PROGRAMS = {
   'packages/cli/bundle/console': 'packages/console/src/index.ts',
   // mqnamesrv, mqbroker, mqproxy, mqshutdown and `raftmq config convert`.
   'packages/cli/bundle/start-scripts': 'packages/start-scripts/src/main.ts',
+  // What backups in S3 load.
+  'packages/cli/bundle/aws-client': 'packages/cli/src/aws-client.ts',
   'packages/cli/bundle/sim': 'packages/simulator/src/sim/run/main.ts',
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.

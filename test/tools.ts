@@ -43,6 +43,7 @@ const TOOLS = {
   nginx: apt('nginx -v', 'nginx'),
   promtool: apt('promtool --version', 'prometheus'),
   python: apt('python3 -m ensurepip --version', 'python3-venv'),
+  seaweedfs: { probe: 'weed version', install: 'micromamba install -c conda-forge seaweedfs' },
 } satisfies Record<string, ToolSpec>;
 
 export type Tool = keyof typeof TOOLS;

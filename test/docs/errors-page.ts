@@ -82,7 +82,9 @@ const OPERATOR_REMEDIES: Record<Exclude<ErrorCode, keyof typeof CLIENT_REMEDIES>
   LOG_CORRUPTED:
     'If the other replicas are healthy, move the data directory away and start the replica with an empty one. Otherwise see [disaster recovery](../operate/disaster-recovery.md).',
   BACKUP_DAMAGED:
-    'Run `raftmq backup verify` to find the damaged part. Use another backup, or take a new one into an empty directory.',
+    'Run `raftmq backup verify` to find the damaged part. Use an older generation, or take a new backup with `--full`.',
+  BACKUP_STORAGE_FAILED:
+    'Check the endpoint, the bucket, the credentials and their [permissions](../operate/backup.md#back-up-to-s3), then run the command again.',
   DISK_FAILED: 'Check the disk and the kernel log, then restart the replica.',
 };
 

@@ -195,6 +195,11 @@ export const errorTable = {
     retryable: false,
     summary: 'the commit log is corrupted',
   },
+  BACKUP_STORAGE_FAILED: {
+    status: 50001,
+    retryable: false,
+    summary: 'a request to the S3 storage of backups failed',
+  },
   BACKUP_DAMAGED: {
     status: 50001,
     retryable: false,

@@ -14,12 +14,19 @@
  * The broker opens these stores at startup; the CLI uses backup and restore.
  */
 
+export { diskBackupStore, type BackupFile, type BackupStore } from './backup/backup-store.js';
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
 export { ElectionFile } from './election-file.js';
-export { readManifest, type BackupManifest } from './backup/manifest.js';
-export { restoreBackup } from './backup/restore-backup.js';
+export {
+  generationAt,
+  listGenerations,
+  type BackupManifest,
+  type Generation,
+} from './backup/manifest.js';
+export { dataIn, restoreBackup } from './backup/restore-backup.js';
 export { readRestoredBackupId } from './backup/restored.js';
+export { expireGenerations } from './backup/retention.js';
 export { takeBackup } from './backup/take-backup.js';
 export { CommitLog, type CommitLogOptions } from './commitlog/commit-log.js';
 export { commitLogSettings } from './commitlog/settings.js';

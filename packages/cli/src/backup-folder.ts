@@ -1,72 +1,167 @@
-import { readdirSync } from 'node:fs';
 import { MqError, nodeDisk } from '@raftmq/base';
-import { readManifest, type BackupManifest } from '@raftmq/broker-store';
-import { type ParsedOptions, UsageError } from './command.js';
+import {
+  type BackupManifest,
+  type BackupStore,
+  diskBackupStore,
+  type Generation,
+  listGenerations,
+} from '@raftmq/broker-store';
+import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
+import { S3Store } from './s3-store.js';
 
-/** The backup of one broker group: a subdirectory of the backup directory. */
+const S3_HEADING = 'S3 options:';
+
+/** For a location in S3-compatible storage. */
+export const S3_OPTIONS: OptionTable = {
+  's3-endpoint': {
+    value: 'URL',
+    doc: 'the address of an S3-compatible server; default: Amazon S3',
+    env: ['RAFTMQ_S3_ENDPOINT'],
+    heading: S3_HEADING,
+  },
+  's3-region': {
+    value: 'REGION',
+    doc: 'the region; default: that of the AWS configuration, or us-east-1',
+    env: ['RAFTMQ_S3_REGION'],
+    heading: S3_HEADING,
+  },
+  's3-path-style': {
+    doc: 'put the bucket into the path instead of the host name',
+    env: ['RAFTMQ_S3_PATH_STYLE'],
+    heading: S3_HEADING,
+  },
+};
+
+/** For commands that read backups. */
+export const FROM_OPTIONS: OptionTable = {
+  from: { value: 'LOCATION', doc: 'the backup directory, or s3://BUCKET/PREFIX' },
+  ...S3_OPTIONS,
+};
+
+/** For commands that read one generation. */
+export const GENERATION_OPTION: OptionTable = {
+  generation: { value: 'ID', doc: 'a generation from "raftmq backup list"; default: the newest' },
+};
+
+/** A directory or an S3 prefix, with one subdirectory per broker group. */
+export interface BackupLocation {
+  readonly store: BackupStore;
+  readonly folder: string;
+}
+
+/** @throws UsageError if the value of `flag` or an S3 option is invalid */
+export async function locationOf(options: ParsedOptions, flag: string): Promise<BackupLocation> {
+  const folder = options.required(flag).replace(/(?<=[^/:])\/+$/, '');
+  if (!/^\w+:\//.test(folder)) {
+    const unused = Object.keys(S3_OPTIONS).find((name) => options.isFlag(name));
+    if (unused === undefined) return { store: diskBackupStore(nodeDisk), folder };
+    throw new UsageError(
+      `--${unused} needs --${flag} s3://BUCKET/PREFIX; ${folder} is a directory`,
+    );
+  }
+  if (!/^s3:\/\/[\w.-]+(\/[^/]+)*$/.test(folder))
+    throw new UsageError(`--${flag} must be a directory or s3://BUCKET/PREFIX`);
+  const endpoint = options.text('s3-endpoint');
+  if (endpoint !== '' && !(/^https?:\/\//.test(endpoint) && URL.canParse(endpoint)))
+    throw new UsageError('--s3-endpoint must be a URL, such as https://s3.example.com:9000');
+  const [region, pathStyle] = [options.text('s3-region'), options.flag('s3-path-style')];
+  return { store: await S3Store.create({ endpoint, region, pathStyle }), folder };
+}
+
+/** The backups of one broker group: a subdirectory of the location. */
 export interface FoundBackup {
   readonly group: string;
   readonly directory: string;
-  /** Null while it is incomplete. */
-  readonly manifest: BackupManifest | null;
+  /** Oldest first; empty until the first backup is complete. */
+  readonly generations: readonly Generation[];
 }
 
 /**
- * Lists the broker groups in a backup directory, including incomplete ones.
+ * Lists the broker groups in a location, including those without a complete backup.
  *
  * @throws MqError BACKUP_DAMAGED if there are none
  */
-export async function findBackups(folder: string): Promise<readonly FoundBackup[]> {
+export async function findBackups({
+  store,
+  folder,
+}: BackupLocation): Promise<readonly FoundBackup[]> {
   const found: FoundBackup[] = [];
-  for (const { name } of directoriesIn(folder)) {
-    const directory = `${folder}/${name}`;
-    const names = await nodeDisk.list(directory);
-    if (!names.some((one) => one === 'manifest.json' || /^(commitlog|state-.*)$/.test(one)))
-      continue;
-    found.push({ group: name, directory, manifest: await readManifest(nodeDisk, directory) });
+  for (const group of await store.list(folder)) {
+    // The root of a volume has this directory, which only root can read.
+    if (group === 'lost+found') continue;
+    const directory = `${folder}/${group}`;
+    const names = await store.list(directory);
+    if (names.some((name) => /^(manifest.*\.json|commitlog|state-.*)$/.test(name)))
+      found.push({ group, directory, generations: await listGenerations(store, directory) });
   }
   if (found.length > 0) return found;
   throw new MqError(
     'BACKUP_DAMAGED',
-    `${folder} holds no backup: name the directory that was given to \`raftmq backup --to\``,
+    `${folder} holds no backup: name the location that was given to \`raftmq backup --to\``,
   );
 }
 
-function directoriesIn(folder: string): readonly { readonly name: string }[] {
-  try {
-    return readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  } catch (error) {
-    throw new MqError('BACKUP_DAMAGED', `cannot read ${folder}: ${(error as Error).message}`);
-  }
+/**
+ * Returns the generation that `--generation` names, or the newest. It never falls back to an older
+ * generation.
+ *
+ * @throws MqError BACKUP_DAMAGED if it is damaged or incomplete, BAD_REQUEST if it does not exist
+ */
+export function chosenGeneration(
+  { directory, generations }: FoundBackup,
+  options: ParsedOptions,
+): BackupManifest {
+  if (generations.length === 0) throw incomplete(directory);
+  const wanted = options.text('generation');
+  const chosen = generations.findLast(({ id }) => wanted === '' || id === wanted);
+  if (chosen === undefined)
+    throw new MqError(
+      'BAD_REQUEST',
+      `${directory} has no generation "${wanted}"; the newest is ${generations.at(-1)!.id}, and "raftmq backup list" shows the others`,
+    );
+  if (chosen.error !== null) throw chosen.error;
+  return chosen.manifest;
 }
 
 /**
- * Returns the backup that `--broker-group` names, or the only one.
+ * Returns the backups of the broker group that `--broker-group` names, or of the only one.
  *
  * @throws UsageError if that is not exactly one
- * @throws MqError BACKUP_DAMAGED if it is incomplete
  */
 export async function chosenBackup(
-  folder: string,
+  location: BackupLocation,
   options: ParsedOptions,
-): Promise<FoundBackup & { readonly manifest: BackupManifest }> {
-  const all = await findBackups(folder);
+): Promise<FoundBackup> {
+  const all = await findBackups(location);
   const name = options.text('broker-group');
   const fitting = all.filter(({ group }) => name === '' || group === name);
   const names = all.map(({ group }) => group).join(', ');
   if (fitting.length === 0)
-    throw new UsageError(`${folder} has no backup of broker group "${name}"; it has ${names}`);
+    throw new UsageError(
+      `${location.folder} has no backup of broker group "${name}"; it has ${names}`,
+    );
   if (fitting.length > 1)
     throw new UsageError(`select a broker group with --broker-group, one of ${names}`);
-  const { manifest, ...rest } = fitting[0]!;
-  if (manifest !== null) return { ...rest, manifest };
-  throw incomplete(rest.directory);
+  return fitting[0]!;
+}
+
+/**
+ * With `--generation`, leaves out the broker groups that were not backed up in that run, unless
+ * that is true of all.
+ */
+export function withGeneration(
+  backups: readonly FoundBackup[],
+  options: ParsedOptions,
+): readonly FoundBackup[] {
+  const wanted = options.text('generation');
+  const fitting = backups.filter(({ generations }) => generations.some(({ id }) => id === wanted));
+  return fitting.length > 0 ? fitting : backups;
 }
 
 export function incomplete(directory: string): MqError {
   return new MqError(
     'BACKUP_DAMAGED',
-    `${directory} is incomplete: \`raftmq backup\` was interrupted. Run it again with the same directory to resume`,
+    `${directory} is incomplete: \`raftmq backup\` was interrupted. Run it again with the same location to resume`,
   );
 }
 

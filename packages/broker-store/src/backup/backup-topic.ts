@@ -1,4 +1,3 @@
-import { type Disk } from '@raftmq/base';
 import {
   groupOfGroupTopic,
   isStoredMessage,
@@ -15,8 +14,9 @@ import {
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { scanInSteps } from '../commitlog/scan.js';
 import { readBlocks } from '../install/install-inbox.js';
+import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';
-import { damaged, stateFileOf, type BackupManifest } from './manifest.js';
+import { damaged, openPart, stateFileOf, type BackupManifest } from './manifest.js';
 
 /** The fields of a `topic/<name>` row (`docs/internals/formats/commands.md`) that a restore needs. */
 interface TopicRow {
@@ -52,7 +52,7 @@ const HAS_LEFT = 2;
 export class BackupTopic {
   /** Whether message groups of the topic may have moved between broker groups. */
   wasReassigned = false;
-  readonly #disk: Disk;
+  readonly #store: BackupStore;
   readonly #stateFile: string;
   readonly #name: string;
   /** The rows of this topic, and of all retry and dead-letter topics. */
@@ -65,20 +65,20 @@ export class BackupTopic {
   /** The broker groups that have the topic's queues; empty means all. */
   #topicGroups: readonly string[] = [];
 
-  private constructor(disk: Disk, stateFile: string, name: string) {
-    this.#disk = disk;
+  private constructor(store: BackupStore, stateFile: string, name: string) {
+    this.#store = store;
     this.#stateFile = stateFile;
     this.#name = name;
   }
 
   /** Null when the broker group had no such topic at the time of the backup. */
   static async find(
-    disk: Disk,
+    store: BackupStore,
     directory: string,
     manifest: BackupManifest,
     name: string,
   ): Promise<BackupTopic | null> {
-    const topic = new BackupTopic(disk, stateFileOf(directory, manifest.index), name);
+    const topic = new BackupTopic(store, stateFileOf(directory, manifest), name);
     for await (const block of topic.#rows('r/'))
       for (const { key, value } of block) topic.#load(key.split('/').slice(1), value);
     return topic.#topics.has(name) ? topic : null;
@@ -213,7 +213,7 @@ export class BackupTopic {
             if (this.#isLive(record, index)) records.push(record);
         }
       };
-      const file = await this.#disk.open(path, { create: false });
+      const file = await openPart(this.#store, path);
       try {
         for (const steps = scanInSteps(file, origin, take); ;) {
           const step = await steps.next();
@@ -230,7 +230,7 @@ export class BackupTopic {
   }
 
   async *#rows(prefix: string): AsyncGenerator<readonly { key: string; value: Buffer }[], void> {
-    const file = await this.#disk.open(this.#stateFile, { create: false });
+    const file = await openPart(this.#store, this.#stateFile);
     try {
       for await (const block of readBlocks(file))
         if (block.kind === 'rows')

@@ -1,9 +1,11 @@
+import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defaultsOf, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
+import { crc32, defaultsOf, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { FileHardStateStore, type Entry } from '@raftmq/raft';
+import { CommitLog } from '../commitlog/commit-log.js';
 import { commitLogSettings } from '../commitlog/settings.js';
 import { sharedBackupIndex } from '../identity.js';
 import { InstallInbox } from '../install/install-inbox.js';
@@ -11,18 +13,26 @@ import { encodeEnd, encodeHead, encodeRows } from '../install/state-blocks.js';
 import { MemoryKvEngine } from '../kv/memory-engine.js';
 import { KvStateStore } from '../state-store/kv-state-store.js';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
+import { diskBackupStore, type BackupStore } from './backup-store.js';
 import { checkBackup } from './check-backup.js';
-import { readManifest, type BackupManifest } from './manifest.js';
+import { generationAt, listGenerations, type BackupManifest } from './manifest.js';
 import { restoreBackup } from './restore-backup.js';
 import { readRestoredBackupId } from './restored.js';
-import { takeBackup, type CopiedReplica } from './take-backup.js';
+import { expireGenerations } from './retention.js';
+import { takeBackup, type CopiedReplica, type TakeBackupOptions } from './take-backup.js';
 
 const SEGMENT_BYTES = 64 * 1024;
 const ME = { cluster: 'c', group: 'g', nodeId: 2 };
+const HOUR_MS = 3_600_000;
+const store = diskBackupStore(nodeDisk);
 
 let root: string;
+let directory: string;
+let nowMs: number;
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), 'raftmq-backup-'));
+  directory = join(root, 'backup');
+  nowMs = Date.UTC(2026, 0, 31);
 });
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
@@ -63,22 +73,41 @@ class FakeReplica implements CopiedReplica {
   }
 }
 
-const backup = (from: FakeReplica): Promise<BackupManifest> =>
+/** Each run starts an hour after the previous run. */
+const backup = (
+  from: FakeReplica,
+  more: Partial<TakeBackupOptions> = {},
+): Promise<BackupManifest> =>
   takeBackup({
-    ...{ disk: nodeDisk, clock: systemClock, logger: silentLogger, from },
-    directory: join(root, 'backup'),
-    about: { ...ME, raftmqVersion: '1' },
+    ...{ store, directory, from, clock: { wallMs: () => nowMs } },
+    about: { ...ME, raftmqVersion: '1', generation: generationAt((nowMs += HOUR_MS)) },
     committedIndex: from.log.length,
-    segmentSizeBytes: SEGMENT_BYTES,
+    segmentSizeBytes: SEGMENT_BYTES / 2,
     progress: () => undefined,
+    ...more,
   });
 
-async function restore(...names: string[]): Promise<void> {
-  const directory = join(root, 'backup');
-  const manifest = (await readManifest(nodeDisk, directory))!;
+const expire = (keep: number, keepForMs = 0, at = store): Promise<readonly string[]> =>
+  expireGenerations(at, directory, { keep, keepForMs }, nowMs);
+
+const files = (): string[] =>
+  readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name !== 'commitlog')
+    .sort();
+
+async function newest(): Promise<BackupManifest | null> {
+  const generation = (await listGenerations(store, directory)).at(-1);
+  if (generation?.error) throw generation.error;
+  return generation?.manifest ?? null;
+}
+
+const restore = async (...names: string[]): Promise<void> => restoreFrom((await newest())!, names);
+
+async function restoreFrom(manifest: BackupManifest, names: readonly string[]): Promise<void> {
   await restoreBackup({
-    ...{ disk: nodeDisk, directory, manifest, logger: silentLogger },
-    segments: await checkBackup(nodeDisk, directory, manifest),
+    ...{ disk: nodeDisk, store, directory, manifest, logger: silentLogger },
+    segments: await checkBackup(store, directory, manifest),
+    segmentSizeBytes: 2 * SEGMENT_BYTES,
     dataDirectories: names.map((name) => join(root, name)),
     progress: () => undefined,
   });
@@ -87,15 +116,18 @@ async function restore(...names: string[]): Promise<void> {
 /** What the first start of a replica finds. */
 async function opened(name: string) {
   const dataDir = join(root, name);
-  const directory = `${dataDir}/install`;
-  const inbox = await InstallInbox.open({ disk: nodeDisk, directory, logger: silentLogger });
+  const inbox = await InstallInbox.open({
+    disk: nodeDisk,
+    directory: `${dataDir}/install`,
+    logger: silentLogger,
+  });
   const log = await inbox.openLog({
     ...{ disk: nodeDisk, clock: systemClock, logger: silentLogger },
     directory: `${dataDir}/commitlog`,
     config: { ...defaultsOf(commitLogSettings), segmentSizeBytes: SEGMENT_BYTES },
   });
-  const store = new KvStateStore(new MemoryKvEngine());
-  await inbox.install(log, store);
+  const states = new KvStateStore(new MemoryKvEngine());
+  await inbox.install(log, states);
   await inbox.close();
   const votes = new FileHardStateStore({
     ...{ disk: nodeDisk, directory: `${dataDir}/raft`, logger: silentLogger },
@@ -104,7 +136,7 @@ async function opened(name: string) {
   await votes.close();
   const frames = log.read(log.firstIndex, log.lastIndex, Infinity).map(({ frame }) => frame);
   await log.close();
-  return { frames, term, state: await store.load(), firstIndex: log.firstIndex };
+  return { frames, term, state: await states.load(), firstIndex: log.firstIndex };
 }
 
 const grow = (replica: FakeReplica, count: number, term = 1): void => {
@@ -139,7 +171,7 @@ test('an interrupted backup is incomplete, and goes on where it was', async () =
   const replica = new FakeReplica(makeEntries({ count: 2_000 }));
   replica.readsLeft = 3;
   await expect(backup(replica)).rejects.toThrow('the connection broke');
-  expect(await readManifest(nodeDisk, join(root, 'backup'))).toBeNull();
+  expect(await newest()).toBeNull();
   replica.readsLeft = Infinity;
   replica.askedAfter.length = 0;
   expect((await backup(replica)).index).toBe(2_000);
@@ -178,24 +210,26 @@ test('a complete backup is not replaced by one of another history', async () => 
   await expect(backup(replica)).rejects.toThrow(/into an empty folder/);
   replica.log = makeEntries({ count: 10 });
   await expect(backup(replica)).rejects.toThrow(/into an empty folder/);
-  expect((await readManifest(nodeDisk, join(root, 'backup')))!.index).toBe(1_000);
+  expect((await newest())!.index).toBe(1_000);
   await restore('a');
 });
 
 describe('damage is found before anything is written', () => {
-  const files = ['manifest.json', 'state-2000', 'commitlog/00000000000000000000'];
-  test.each([...files, 'the last file', 'a missing file', 'a missing first file'])(
+  const parts = ['manifest-', 'state-', 'commitlog/00000000000000000000'];
+  test.each([...parts, 'the last file', 'a missing file', 'a missing first file'])(
     '%s',
     async (name) => {
       await backup(new FakeReplica(makeEntries({ count: 2_000 })));
-      const directory = join(root, 'backup');
-      const segments = readdirSync(`${directory}/commitlog`).filter((one) => /^\d+$/.test(one));
+      const segments = readdirSync(`${directory}/commitlog`);
       expect(segments.length).toBeGreaterThan(3);
       const path = (number: number): string => `${directory}/commitlog/${segments.at(number)!}`;
       if (name === 'a missing file') rmSync(path(1));
       else if (name === 'a missing first file') rmSync(path(0));
       else {
-        const damaged = name === 'the last file' ? path(-1) : `${directory}/${name}`;
+        const damaged =
+          name === 'the last file'
+            ? path(-1)
+            : `${directory}/${files().find((one) => one.startsWith(name))!}`;
         const bytes = readFileSync(damaged);
         const at = bytes.length - 40;
         bytes[at] = bytes[at]! ^ 1;
@@ -215,4 +249,172 @@ test('a restore needs empty directories, and one that was interrupted is done ag
   await expect(readRestoredBackupId(nodeDisk, join(root, 'a'), ME)).rejects.toThrow(/run the same/);
   await restore('a');
   expect((await opened('a')).frames.length).toBe(2_000);
+});
+
+describe('generations', () => {
+  let restores = 0;
+
+  /** Restores every listed generation, compares its log with the replica's, and returns its index. */
+  async function restorable({ log }: FakeReplica): Promise<number[]> {
+    const indexes = [];
+    for (const { manifest } of await listGenerations(store, directory)) {
+      const name = `restored-${restores++}`;
+      await restoreFrom(manifest!, [name]);
+      const { frames, firstIndex, state } = await opened(name);
+      const wanted = log.slice(firstIndex - 1, manifest!.index).map(({ frame }) => frame);
+      expect(Buffer.concat(frames).equals(Buffer.concat(wanted))).toBe(true);
+      indexes.push(state.appliedIndex);
+    }
+    return indexes;
+  }
+
+  /** Backs up after 500, 1000, ... entries. */
+  async function backedUp(count: number): Promise<FakeReplica> {
+    const replica = new FakeReplica(makeEntries({ count: 500 }));
+    for (let i = 0; i < count; i++) {
+      if (i > 0) grow(replica, 500, i);
+      await backup(replica);
+    }
+    return replica;
+  }
+
+  /** A store that fails from its nth change on, as if the process were killed. */
+  function failingAfter(changes: number): BackupStore {
+    const step = (): void => {
+      if (changes-- <= 0) throw new Error('killed');
+    };
+    return {
+      ...store,
+      write: async (path, chunks) => (step(), store.write(path, chunks)),
+      remove: async (path) => (step(), store.remove(path)),
+    };
+  }
+
+  test('share their log, and retention deletes only what no kept generation needs', async () => {
+    const replica = await backedUp(3);
+    const { segments } = (await newest())!;
+    expect(readdirSync(`${directory}/commitlog`)).toEqual(segments.map(({ name }) => name));
+    replica.gone = 1_000;
+    const last = await backup(replica);
+    expect(await restorable(replica)).toEqual([500, 1_000, 1_500, 1_500]);
+    writeFileSync(`${directory}/notes.txt`, '');
+
+    expect(await expire(5)).toEqual([]);
+    expect(await expire(1, 2.5 * HOUR_MS)).toEqual(['20260131T010000.000Z']);
+    expect(await expire(2)).toEqual(['20260131T020000.000Z']);
+    expect(await restorable(replica)).toEqual([1_500, 1_500]);
+    await expire(1);
+    expect(last.segments.length).toBeLessThan(segments.length);
+    expect(files()).toEqual([
+      ...last.segments.map(({ name }) => `commitlog/${name}`),
+      `manifest-${last.generation}.json`,
+      'notes.txt',
+      `state-${last.generation}`,
+    ]);
+    expect(await restorable(replica)).toEqual([1_500]);
+  });
+
+  test('a run that is killed at any step leaves only complete generations', async () => {
+    for (let changes = 0, isDone = false; !isDone; changes++) {
+      rmSync(directory, { recursive: true, force: true });
+      const replica = await backedUp(1);
+      grow(replica, 700);
+      replica.gone = 500;
+      const failing = failingAfter(changes);
+      isDone = await backup(replica, { store: failing })
+        .then(() => expire(1, 0, failing))
+        .then(
+          () => true,
+          () => false,
+        );
+      expect([[500], [500, 1_200], [1_200]]).toContainEqual(await restorable(replica));
+
+      // A day later, nothing of the killed run is left over.
+      nowMs += 25 * HOUR_MS;
+      const { segments } = await backup(replica);
+      await expire(1);
+      expect(files()).toHaveLength(segments.length + 2);
+      expect(await restorable(replica)).toEqual([1_200]);
+    }
+  });
+
+  test('a backup that is older than the retained log is followed by a full one', async () => {
+    const replica = await backedUp(1);
+    grow(replica, 1_000);
+    replica.gone = 900;
+    await backup(replica);
+    expect(await restorable(replica)).toEqual([500, 1_500]);
+  });
+
+  test.each(['missing', 'damaged', 'full'])(
+    'a new generation avoids a shared file: %s',
+    async (why) => {
+      const replica = await backedUp(2);
+      const { segments } = (await newest())!;
+      const path = `${directory}/commitlog/${segments.at(why === 'damaged' ? -1 : 0)!.name}`;
+      if (why === 'missing') rmSync(path);
+      else writeFileSync(path, readFileSync(path).fill(7, 13_000, 13_010));
+      await backup(replica, { isFull: why === 'full' });
+      await expire(1);
+      expect(await restorable(replica)).toEqual([1_000]);
+    },
+  );
+
+  test('a damaged manifest does not take the place of a good generation', async () => {
+    const replica = await backedUp(2);
+    writeFileSync(`${directory}/manifest-${(await newest())!.generation}.json`, '{');
+    await backup(replica);
+    const before = files();
+    nowMs += 25 * HOUR_MS;
+    expect(await expire(2)).toEqual([]);
+    expect(files()).toEqual(before);
+    expect(await expire(1)).toHaveLength(2);
+    expect(await restorable(replica)).toEqual([1_000]);
+  });
+
+  test('a clock that went back does not make retention delete the newest generation', async () => {
+    const replica = await backedUp(1);
+    grow(replica, 100);
+    nowMs -= 100 * HOUR_MS;
+    await backup(replica);
+    await expire(1);
+    expect(await restorable(replica)).toEqual([600]);
+  });
+
+  test('a backup of format 1 is restored, continued and expired', async () => {
+    const replica = new FakeReplica(makeEntries({ count: 1_000 }));
+    const last = replica.log.at(-1)!;
+    const blocks = [];
+    for await (const block of replica.state()) blocks.push(block);
+    await store.write(`${directory}/state-1000`, blocks);
+    const manifest = {
+      ...{ formatVersion: 1, ...ME, raftmqVersion: '1', takenAtMs: nowMs, index: 1_000, term: 1 },
+      storeTimestampMs: last.storeTimestampMs,
+      fromPosition: 0,
+      endPosition: last.position + last.frame.length,
+      stateSha256: createHash('sha256').update(Buffer.concat(blocks)).digest('hex'),
+    };
+    const checksum = crc32(Buffer.from(JSON.stringify(manifest)))
+      .toString(16)
+      .padStart(8, '0');
+    writeFileSync(`${directory}/manifest.json`, JSON.stringify({ ...manifest, checksum }));
+    // An interrupted run has continued the log past the manifest.
+    grow(replica, 50);
+    const log = await CommitLog.open({
+      ...{ disk: nodeDisk, clock: systemClock, logger: silentLogger },
+      directory: `${directory}/commitlog`,
+      config: { ...defaultsOf(commitLogSettings), segmentSizeBytes: SEGMENT_BYTES },
+    });
+    for (let at = 0; at < 1_050; at += 150) await log.append(replica.log.slice(at, at + 150));
+    await log.close();
+    expect(await restorable(replica)).toEqual([1_000]);
+
+    grow(replica, 450);
+    await backup(replica);
+    expect(replica.askedAfter[0]).toBe(1_000);
+    expect(await restorable(replica)).toEqual([1_000, 1_500]);
+    await expire(1);
+    expect(files()).not.toContain('state-1000');
+    expect(await restorable(replica)).toEqual([1_500]);
+  });
 });

@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { type Disk, type DiskFile } from '@raftmq/base';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
@@ -7,17 +6,44 @@ import {
   SEGMENT_HEAD_SIZE_BYTES,
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
-import { damaged, logDirectoryOf, stateFileOf, type BackupManifest } from './manifest.js';
+import { type BackupStore } from './backup-store.js';
+import {
+  damaged,
+  logDirectoryOf,
+  startOf,
+  stateFileOf,
+  withPart,
+  type BackupManifest,
+  type SegmentFile,
+} from './manifest.js';
 
 const CHUNK_SIZE_BYTES = 4 * 1024 ** 2;
 
 /** A CommitLog segment, limited to the part that belongs to the backup. */
-export interface BackupSegment {
+export interface BackupSegment extends SegmentFile {
   readonly path: string;
-  readonly name: string;
   readonly origin: SegmentOrigin;
-  /** Position after the last entry that belongs to the backup. */
-  readonly end: number;
+}
+
+/**
+ * Reads the header of a segment.
+ * @throws MqError BACKUP_DAMAGED if the file is missing or too short
+ */
+export function openSegment(
+  store: BackupStore,
+  directory: string,
+  { name, end }: SegmentFile,
+): Promise<BackupSegment> {
+  const path = `${logDirectoryOf(directory)}/${name}`;
+  return withPart(store, path, async (file) => {
+    const origin = decodeSegmentHeader(await file.read(0, SEGMENT_HEAD_SIZE_BYTES));
+    if (origin === null || origin === 'newer' || origin.start !== startOf(name))
+      throw damaged(path, 'the header of the file is damaged');
+    const fileEnd = origin.start + file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES;
+    if (fileEnd < end)
+      throw damaged(path, `the file ends at position ${fileEnd}, and the backup needs ${end}`);
+    return { path, name, origin, end };
+  });
 }
 
 /**
@@ -25,49 +51,17 @@ export interface BackupSegment {
  * @throws MqError BACKUP_DAMAGED if a segment is missing or does not belong to the log
  */
 async function segmentsOf(
-  disk: Disk,
+  store: BackupStore,
   directory: string,
-  { endPosition, fromPosition }: BackupManifest,
+  { endPosition, fromPosition, segments: files }: BackupManifest,
 ): Promise<readonly BackupSegment[]> {
-  const logDirectory = logDirectoryOf(directory);
-  const names = (await disk.list(logDirectory)).filter((name) => /^\d{20}$/.test(name));
   const segments: BackupSegment[] = [];
-  for (const name of names.filter((one) => Number(one) < endPosition)) {
-    const path = `${logDirectory}/${name}`;
-    const { head, sizeBytes } = await headOf(disk, path);
-    const origin = decodeSegmentHeader(head);
-    if (origin === null || origin === 'newer' || origin.start !== Number(name))
-      throw damaged(path, 'the header of the file is damaged');
-    const before = segments.at(-1);
-    if (before !== undefined && before.end !== origin.start)
-      throw damaged(
-        before.path,
-        `the file ends at position ${before.end}, and the next one begins at ${origin.start}`,
-      );
-    const end = origin.start + sizeBytes - SEGMENT_HEAD_SIZE_BYTES;
-    segments.push({ path, name, origin, end: Math.min(end, endPosition) });
-  }
-  if (segments.length === 0 ? fromPosition < endPosition : segments[0]!.origin.start > fromPosition)
-    throw damaged(logDirectory, `the file with position ${fromPosition} of the log is missing`);
-  const last = segments.at(-1);
-  if (last !== undefined && last.end < endPosition)
-    throw damaged(
-      last.path,
-      `the log ends at position ${last.end}, and the backup needs ${endPosition}`,
-    );
-  return segments;
-}
-
-async function headOf(
-  disk: Disk,
-  path: string,
-): Promise<{ readonly head: Buffer; readonly sizeBytes: number }> {
-  const file = await disk.open(path, { create: false });
-  try {
-    return { head: await file.read(0, SEGMENT_HEAD_SIZE_BYTES), sizeBytes: file.sizeBytes() };
-  } finally {
-    await file.close();
-  }
+  for (const file of files) segments.push(await openSegment(store, directory, file));
+  if ((segments[0]?.origin.start ?? endPosition) <= fromPosition) return segments;
+  throw damaged(
+    logDirectoryOf(directory),
+    `the file with position ${fromPosition} of the log is missing`,
+  );
 }
 
 /**
@@ -75,19 +69,18 @@ async function headOf(
  * @throws MqError BACKUP_DAMAGED naming the file and the position in it
  */
 export async function checkBackup(
-  disk: Disk,
+  store: BackupStore,
   directory: string,
   manifest: BackupManifest,
   progress: (readBytes: number) => void = () => undefined,
 ): Promise<readonly BackupSegment[]> {
-  await checkState(disk, directory, manifest);
-  const segments = await segmentsOf(disk, directory, manifest);
+  await checkState(store, directory, manifest);
+  const segments = await segmentsOf(store, directory, manifest);
   let { index: lastIndex, term: lastTerm } = manifest;
   let end = manifest.endPosition;
   for (const segment of segments) {
     const { path, origin } = segment;
-    const file = await disk.open(path, { create: false });
-    try {
+    await withPart(store, path, async (file) => {
       const scanned = await scanEntries(file, origin, (entry) => {
         const entryEnd = entry.position + entry.frame.length;
         if (entryEnd > segment.end) return;
@@ -99,9 +92,7 @@ export async function checkBackup(
           path,
           `entry ${scanned.nextIndex} is damaged, at byte ${fileOffsetOf(origin.start, scanned.end)} of the file`,
         );
-    } finally {
-      await file.close();
-    }
+    });
   }
   if (lastIndex !== manifest.index || lastTerm !== manifest.term)
     throw damaged(
@@ -112,21 +103,17 @@ export async function checkBackup(
 }
 
 /** @throws MqError BACKUP_DAMAGED */
-async function checkState(disk: Disk, directory: string, manifest: BackupManifest): Promise<void> {
-  const path = stateFileOf(directory, manifest.index);
+async function checkState(
+  store: BackupStore,
+  directory: string,
+  manifest: BackupManifest,
+): Promise<void> {
+  const path = stateFileOf(directory, manifest);
   const hash = createHash('sha256');
-  const file = await openPart(disk, path);
-  try {
+  await withPart(store, path, async (file) => {
     for (let at = 0; at < file.sizeBytes(); at += CHUNK_SIZE_BYTES)
       hash.update(await file.read(at, CHUNK_SIZE_BYTES));
-  } finally {
-    await file.close();
-  }
+  });
   if (hash.digest('hex') !== manifest.stateSha256)
     throw damaged(path, 'the file does not match the checksum in the manifest');
-}
-
-async function openPart(disk: Disk, path: string): Promise<DiskFile> {
-  if (!(await disk.exists(path))) throw damaged(path, 'the file is missing');
-  return disk.open(path, { create: false });
 }

@@ -1,14 +1,23 @@
-import { crc32, isMqError, MqError, type Disk } from '@raftmq/base';
-import { readText, writeText } from '../text-files.js';
+import { crc32, isMqError, MqError } from '@raftmq/base';
+import { type BackupFile, type BackupStore } from './backup-store.js';
 
-const FORMAT_VERSION = 1;
-const FILE_NAME = 'manifest.json';
+const FORMAT_VERSION = 2;
+/** Format 1 had a single generation, in `manifest.json`. */
+const MANIFEST_NAME = /^manifest(-\d{8}T\d{6}\.\d{3}Z)?\.json$/;
+const GENERATION = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z/;
 
-/**
- * `<backup>/<group>/manifest.json`, which describes a backup and exists only once it is complete.
- */
+/** A file in `commitlog/`. Its name starts with the position of its first entry, in 20 digits. */
+export interface SegmentFile {
+  readonly name: string;
+  /** Position after the last entry that belongs to the backup. */
+  readonly end: number;
+}
+
+/** Describes one generation of a broker group's backup. It exists only once that is complete. */
 export interface BackupManifest {
   readonly formatVersion: number;
+  /** The start time of the run, such as `20260131T120000.000Z`. */
+  readonly generation: string;
   readonly cluster: string;
   readonly group: string;
   /** The replica that it was taken from. */
@@ -27,21 +36,103 @@ export interface BackupManifest {
   readonly fromPosition: number;
   /** SHA-256 digest of the state file, in lowercase hex. */
   readonly stateSha256: string;
+  /** The log, oldest first. Generations share these files. */
+  readonly segments: readonly SegmentFile[];
+}
+
+/** A manifest file, which may be damaged. */
+export type Generation = { readonly id: string; readonly path: string } & (
+  | { readonly manifest: BackupManifest; readonly error: null }
+  | { readonly manifest: null; readonly error: MqError }
+);
+
+/** The ID of the generation that starts at a time in Unix milliseconds. */
+export function generationAt(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/[-:]/g, '');
+}
+
+/** The start time of the run that wrote a file, in Unix milliseconds; 0 for format 1. */
+export function writtenAtMs(path: string): number {
+  const [id] = GENERATION.exec(path.slice(path.lastIndexOf('/') + 1)) ?? [];
+  return id === undefined ? 0 : Date.parse(id.replace(GENERATION, '$1-$2-$3T$4:$5:$6Z'));
 }
 
 /** The paths within a broker group's backup. */
 export const logDirectoryOf = (directory: string): string => `${directory}/commitlog`;
-export const stateFileOf = (directory: string, index: number): string =>
-  `${directory}/state-${index}`;
+export const stateFileOf = (
+  directory: string,
+  of: Pick<BackupManifest, 'generation'> & Partial<BackupManifest>,
+): string => `${directory}/state-${of.formatVersion === 1 ? of.index : of.generation}`;
+
+/** The position of the first entry of a segment file. */
+export const startOf = (name: string): number => Number(name.slice(0, 20));
+
+/** @throws MqError BACKUP_DAMAGED if the file is missing */
+export async function openPart(store: BackupStore, path: string): Promise<BackupFile> {
+  const file = await store.open(path);
+  if (file === null) throw damaged(path, 'the file is missing');
+  return file;
+}
+
+/** Opens a file of a backup for the duration of `use`. */
+export async function withPart<T>(
+  store: BackupStore,
+  path: string,
+  use: (file: BackupFile) => T | Promise<T>,
+): Promise<T> {
+  const file = await openPart(store, path);
+  try {
+    return await use(file);
+  } finally {
+    await file.close();
+  }
+}
 
 /**
- * Reads the manifest in `directory`; null when there is none.
- * @throws MqError BACKUP_DAMAGED, VERSION_UNSUPPORTED
+ * Lists the generations in the backup directory of a broker group, oldest first.
+ * @throws MqError VERSION_UNSUPPORTED
  */
-export async function readManifest(disk: Disk, directory: string): Promise<BackupManifest | null> {
-  const path = `${directory}/${FILE_NAME}`;
-  if (!(await disk.exists(path))) return null;
-  const text = await readText(disk, path);
+export async function listGenerations(
+  store: BackupStore,
+  directory: string,
+): Promise<readonly Generation[]> {
+  const generations: Generation[] = [];
+  for (const name of await store.list(directory)) {
+    if (!MANIFEST_NAME.test(name)) continue;
+    const path = `${directory}/${name}`;
+    try {
+      const manifest = await readManifest(store, directory, path);
+      generations.push({ id: manifest.generation, path, manifest, error: null });
+    } catch (error) {
+      if (!isMqError(error) || error.code !== 'BACKUP_DAMAGED') throw error;
+      generations.push({ id: generationAt(writtenAtMs(name)), path, manifest: null, error });
+    }
+  }
+  generations.sort((a, b) => (a.id < b.id ? -1 : 1));
+  // The log decides between intact generations, because a clock can be wrong.
+  const intact = generations.filter(({ manifest }) => manifest !== null);
+  intact.sort((a, b) => a.manifest!.index - b.manifest!.index);
+  return generations.map((one) => (one.manifest === null ? one : intact.shift()!));
+}
+
+async function readManifest(
+  store: BackupStore,
+  directory: string,
+  path: string,
+): Promise<BackupManifest> {
+  const bytes = await withPart(store, path, (file) => file.read(0, file.sizeBytes()));
+  const manifest = decodeManifest(path, bytes.toString('utf8'));
+  if (manifest.formatVersion > 1) return manifest;
+  const { endPosition, takenAtMs } = manifest;
+  const names = (await store.list(logDirectoryOf(directory))).filter(
+    (name) => /^\d{20}$/.test(name) && startOf(name) < endPosition,
+  );
+  const ends = [...names.slice(1).map(startOf), endPosition];
+  const segments = names.map((name, i) => ({ name, end: ends[i]! }));
+  return { ...manifest, generation: generationAt(takenAtMs), segments };
+}
+
+function decodeManifest(path: string, text: string): BackupManifest {
   try {
     const { checksum, ...manifest } = JSON.parse(text) as BackupManifest & { checksum: string };
     if (manifest.formatVersion > FORMAT_VERSION)
@@ -57,15 +148,17 @@ export async function readManifest(disk: Disk, directory: string): Promise<Backu
   throw damaged(path, 'the file does not match its checksum');
 }
 
-/** Replaces the manifest; durable when it resolves. */
+/** Completes a generation; durable when it resolves. */
 export async function writeManifest(
-  disk: Disk,
+  store: BackupStore,
   directory: string,
   contents: Omit<BackupManifest, 'formatVersion'>,
 ): Promise<BackupManifest> {
   const manifest = { formatVersion: FORMAT_VERSION, ...contents };
   const text = JSON.stringify({ ...manifest, checksum: checksumOf(manifest) }, null, 2);
-  await writeText(disk, directory, FILE_NAME, `${text}\n`);
+  await store.write(`${directory}/manifest-${manifest.generation}.json`, [
+    Buffer.from(`${text}\n`, 'utf8'),
+  ]);
   return manifest;
 }
 
@@ -80,7 +173,7 @@ function checksumOf(manifest: object): string {
 export function damaged(path: string, what: string): MqError {
   return new MqError(
     'BACKUP_DAMAGED',
-    `${path}: ${what}. Nothing was restored. Use another copy of this backup, or an older one; if the cluster still runs, take a ` +
-      'new one into an empty folder.',
+    `${path}: ${what}. Use another copy of this backup, or an older --generation; if the ` +
+      'cluster still runs, take a new backup with --full.',
   );
 }

@@ -6,19 +6,25 @@ import {
   fileOffsetOf,
   markOffset,
   SEGMENT_HEAD_SIZE_BYTES,
+  segmentFileName,
 } from '../commitlog/segment-head.js';
-import { sidecarPath } from '../commitlog/sidecar.js';
 import { lockDataDirectory } from '../directory-lock.js';
+import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';
-import { stateFileOf, type BackupManifest } from './manifest.js';
+import { openPart, stateFileOf, withPart, type BackupManifest } from './manifest.js';
 import { markRestored, RESTORING } from './restored.js';
 
 const COPY_SIZE_BYTES = 8 * 1024 ** 2;
+/** A broker keeps each segment open, so the small segments of frequent backups are joined. */
+const JOINED_SIZE_BYTES = 128 * 1024 ** 2;
 /** A new file system contains this directory, so it does not count as content. */
 const NOT_OURS = 'lost+found';
 
 export interface RestoreOptions {
+  /** Has the data directories. */
   readonly disk: Disk;
+  /** Has the backup. */
+  readonly store: BackupStore;
   /** The backup directory of one broker group. */
   readonly directory: string;
   readonly manifest: BackupManifest;
@@ -26,6 +32,8 @@ export interface RestoreOptions {
   readonly segments: readonly BackupSegment[];
   /** The target data directories. Each must be empty, or left by an interrupted restore. */
   readonly dataDirectories: readonly string[];
+  /** Consecutive segments are joined up to this size. Default: 128 MiB. */
+  readonly segmentSizeBytes?: number;
   readonly logger: Logger;
   readonly progress: (writtenBytes: number) => void;
 }
@@ -38,7 +46,7 @@ export interface RestoreOptions {
  *   DATA_DIRECTORY_LOCKED
  */
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
-  const { disk, directory, manifest, segments, dataDirectories, logger } = options;
+  const { disk, directory, manifest, dataDirectories, logger } = options;
   for (const one of dataDirectories) await requireEmpty(disk, one);
   await requireSpace(options);
   const locks = [];
@@ -47,10 +55,13 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
       locks.push(await lockDataDirectory(one));
       await begin(disk, one);
     }
-    for (const segment of segments)
-      await copySegment(options, segment, segment === segments.at(-1));
-    const installs = dataDirectories.map((one) => `${one}/install/received`);
-    await copyFile(options, stateFileOf(directory, manifest.index), installs);
+    const runs = joined(options);
+    for (const run of runs) await copySegments(options, run, run === runs.at(-1));
+    await writeFiles(
+      options,
+      'install/received',
+      contents(options, stateFileOf(directory, manifest)),
+    );
     for (const one of dataDirectories) {
       const votes = new FileHardStateStore({ disk, directory: `${one}/raft`, logger });
       await votes.load();
@@ -64,9 +75,15 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   }
 }
 
-async function requireEmpty(disk: Disk, dataDirectory: string): Promise<void> {
+/** Lists what keeps a directory from being restored into. An interrupted restore does not. */
+export async function dataIn(disk: Disk, dataDirectory: string): Promise<readonly string[]> {
   const names = (await disk.list(dataDirectory)).filter((name) => name !== NOT_OURS);
-  if (names.length === 0 || names.includes(RESTORING)) return;
+  return names.includes(RESTORING) ? [] : names;
+}
+
+async function requireEmpty(disk: Disk, dataDirectory: string): Promise<void> {
+  const names = await dataIn(disk, dataDirectory);
+  if (names.length === 0) return;
   throw new MqError(
     'DATA_DIRECTORY_MISMATCH',
     `${dataDirectory} is not empty (it contains ${names.slice(0, 3).join(', ')}). A ` +
@@ -80,11 +97,10 @@ async function requireSpace({
   manifest,
   ...options
 }: RestoreOptions): Promise<void> {
-  const { segments, dataDirectories } = options;
-  const state = await disk.open(stateFileOf(directory, manifest.index), { create: false });
+  const { store, segments, dataDirectories } = options;
   // The state exists twice while the snapshot is installed.
-  let neededBytes = 2 * state.sizeBytes();
-  await state.close();
+  let neededBytes =
+    2 * (await withPart(store, stateFileOf(directory, manifest), (file) => file.sizeBytes()));
   for (const { origin, end } of segments) neededBytes += end - origin.start;
   const onSameDisk = new Map<number, number>();
   for (const one of dataDirectories) {
@@ -110,56 +126,81 @@ async function begin(disk: Disk, dataDirectory: string): Promise<void> {
   }
 }
 
-/**
- * Copies a segment with a new durable mark, because the source may extend past the backup's end.
- */
-async function copySegment(
-  options: RestoreOptions,
-  { path, name, origin, end }: BackupSegment,
-  isLast: boolean,
-): Promise<void> {
-  const { disk, dataDirectories } = options;
-  const targets = dataDirectories.map((one) => `${one}/commitlog/${name}`);
-  const head = Buffer.alloc(SEGMENT_HEAD_SIZE_BYTES);
-  encodeSegmentHeader(origin).copy(head);
-  const mark = { sequence: 1, durableEnd: end, batchEnd: end, strict: true, followed: !isLast };
-  encodeMark(head.subarray(markOffset(mark.sequence)), mark);
-  await copyFile(options, path, targets, { head, endOffset: fileOffsetOf(origin.start, end) });
-  // The sidecar is optional, but rebuilding it needs a scan of the whole segment.
-  if (!isLast && (await disk.exists(sidecarPath(path))))
-    await copyFile(options, sidecarPath(path), targets.map(sidecarPath));
+function joined({
+  segments,
+  segmentSizeBytes = JOINED_SIZE_BYTES,
+}: RestoreOptions): BackupSegment[][] {
+  const runs: BackupSegment[][] = [];
+  for (const segment of segments) {
+    const run = runs.at(-1);
+    if (run !== undefined && segment.end - run[0]!.origin.start <= segmentSizeBytes)
+      run.push(segment);
+    else runs.push([segment]);
+  }
+  return runs;
 }
 
-/** Reads the source once and durably writes it to all targets. */
-async function copyFile(
-  { disk, progress }: RestoreOptions,
+/** Writes consecutive segments as one, with a new durable mark. */
+function copySegments(
+  options: RestoreOptions,
+  run: readonly BackupSegment[],
+  isLast: boolean,
+): Promise<void> {
+  const [{ origin }, { end }] = [run[0]!, run.at(-1)!];
+  const head = Buffer.concat([encodeSegmentHeader(origin)], SEGMENT_HEAD_SIZE_BYTES);
+  const mark = { sequence: 1, durableEnd: end, batchEnd: end, strict: true, followed: !isLast };
+  encodeMark(head.subarray(markOffset(mark.sequence)), mark);
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield head;
+    for (const one of run)
+      yield* contents(options, one.path, head.length, fileOffsetOf(one.origin.start, one.end));
+  }
+  return writeFiles(options, `commitlog/${segmentFileName(origin.start)}`, chunks());
+}
+
+/** Yields a range of a backup file, and reads one chunk ahead. */
+async function* contents(
+  { store }: RestoreOptions,
   path: string,
-  targets: readonly string[],
-  part?: { readonly head: Buffer; readonly endOffset: number },
+  fromOffset = 0,
+  toOffset?: number,
+): AsyncGenerator<Buffer> {
+  const file = await openPart(store, path);
+  const endOffset = toOffset ?? file.sizeBytes();
+  const read = (at: number): Promise<Buffer> =>
+    file.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at));
+  let next = read(fromOffset);
+  try {
+    for (let at = fromOffset; at < endOffset;) {
+      const bytes = await next;
+      if (bytes.length === 0)
+        throw new MqError('BACKUP_DAMAGED', `${path} was truncated during the restore`);
+      at += bytes.length;
+      next = read(at);
+      next.catch(() => undefined);
+      yield bytes;
+    }
+  } finally {
+    await Promise.allSettled([next]);
+    await file.close();
+  }
+}
+
+/** Durably writes the same file into all data directories. */
+async function writeFiles(
+  { disk, dataDirectories, progress }: RestoreOptions,
+  name: string,
+  chunks: AsyncIterable<Buffer>,
 ): Promise<void> {
   const files: DiskFile[] = [];
   try {
-    const from = await disk.open(path, { create: false });
-    files.push(from);
-    const to: DiskFile[] = [];
-    for (const target of targets) to.push(await disk.open(target, { create: true }));
-    files.push(...to);
-    const endOffset = part?.endOffset ?? from.sizeBytes();
-    let at = part?.head.length ?? 0;
-    if (part !== undefined) for (const file of to) await file.write([part.head], 0);
-    let next = from.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at));
-    while (at < endOffset) {
-      const bytes = await next;
-      const begin = at;
-      at += bytes.length;
-      if (bytes.length === 0)
-        throw new MqError('BACKUP_DAMAGED', `${path} was truncated during the restore`);
-      next = from.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at));
-      await Promise.all(to.map((file) => file.write([bytes], begin)));
-      progress(bytes.length * to.length);
+    for (const one of dataDirectories)
+      files.push(await disk.open(`${one}/${name}`, { create: true }));
+    for await (const bytes of chunks) {
+      await Promise.all(files.map((file) => file.write([bytes], file.sizeBytes())));
+      progress(bytes.length * files.length);
     }
-    await next;
-    await Promise.all(to.map((file) => file.sync()));
+    await Promise.all(files.map((file) => file.sync()));
   } finally {
     for (const file of files) await file.close();
   }

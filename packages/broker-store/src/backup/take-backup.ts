@@ -1,31 +1,41 @@
 /*
  * Online, incremental backup of a broker group: a snapshot of the state plus the CommitLog up to
- * the same entry (`docs/internals/formats/backup.md`). check-backup.ts verifies a backup, restore-backup.ts
- * restores it, and backup-topic.ts reads a single topic from it.
+ * the same entry (`docs/internals/formats/backup.md`). check-backup.ts verifies a backup,
+ * restore-backup.ts restores it, backup-topic.ts reads a single topic from it, and retention.ts
+ * deletes old generations.
  *
- * Invariants: a backup is consistent as of one committed entry. The manifest is written last, so an
- * interrupted backup leaves the previous backup valid.
+ * Invariants: a generation is consistent as of one committed entry. A run only adds files, whose
+ * names contain its generation, and writes the manifest last. An interrupted run therefore leaves
+ * all earlier generations valid.
  *
  * Called by `raftmq backup` and `raftmq restore`.
  */
 
 import { createHash } from 'node:crypto';
-import { defaultsOf, MqError, type Clock, type Disk, type Logger } from '@raftmq/base';
-import { readEntry, type Entry } from '@raftmq/raft';
-import { CommitLog, type CommitLogOptions } from '../commitlog/commit-log.js';
-import { commitLogSettings } from '../commitlog/settings.js';
-import { decodeBlock, type StateHead } from '../install/state-blocks.js';
+import { isMqError, MqError, type Clock } from '@raftmq/base';
+import { membershipAfter, readEntry, type Entry } from '@raftmq/raft';
+import { scanEntries } from '../commitlog/scan.js';
 import {
+  encodeSegmentHeader,
+  SEGMENT_HEAD_SIZE_BYTES,
+  segmentFileName,
+  type SegmentOrigin,
+} from '../commitlog/segment-head.js';
+import { decodeBlock, type StateHead } from '../install/state-blocks.js';
+import { type BackupStore } from './backup-store.js';
+import { openSegment } from './check-backup.js';
+import {
+  listGenerations,
   logDirectoryOf,
-  readManifest,
+  startOf,
   stateFileOf,
+  withPart,
   writeManifest,
   type BackupManifest,
+  type SegmentFile,
 } from './manifest.js';
 
-const MIB = 1024 ** 2;
-/** The state file while it is being downloaded. */
-const INCOMING = 'state-incoming';
+const SEGMENT_SIZE_BYTES = 256 * 1024 ** 2;
 
 /** A replica that a backup is taken from. */
 export interface CopiedReplica {
@@ -36,202 +46,252 @@ export interface CopiedReplica {
 }
 
 export interface TakeBackupOptions {
-  readonly disk: Disk;
+  readonly store: BackupStore;
   /** The backup directory of this broker group. Created if missing. */
   readonly directory: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
+  readonly clock: Pick<Clock, 'wallMs'>;
   readonly from: CopiedReplica;
-  readonly about: Pick<BackupManifest, 'cluster' | 'group' | 'nodeId' | 'raftmqVersion'>;
+  readonly about: Pick<
+    BackupManifest,
+    'generation' | 'cluster' | 'group' | 'nodeId' | 'raftmqVersion'
+  >;
   /** The group's commit index. The backup includes at least this entry. */
   readonly committedIndex: number;
-  /**
-   * Finished segments never change, so smaller segments make incremental copies of a backup
-   * cheaper.
-   */
+  /** Shares no file with an earlier generation. */
+  readonly isFull?: boolean;
+  /** A killed run loses its unfinished segment. Default: 256 MiB. */
   readonly segmentSizeBytes?: number;
   /**
-   * Called as log data arrives.
+   * Called as data arrives.
    * @param share the fetched fraction of the missing log, up to 1
    */
   readonly progress: (newBytes: number, share: number) => void;
 }
 
+/** Stored segments, and the origin of the segment that continues them. */
+interface Log {
+  readonly segments: SegmentFile[];
+  next: SegmentOrigin;
+}
+
 /**
- * Backs up a broker group: first a snapshot of the state, then the log up to the snapshot's entry.
- * Log entries from an earlier or interrupted backup in the directory are not fetched again.
- * @throws MqError DATA_DIRECTORY_MISMATCH if the directory holds another group, or a log that the
- *   group's log does not continue
+ * Adds a generation: first a snapshot of the state, then the log up to the snapshot's entry. Log
+ * entries from an earlier or interrupted backup in the directory are not fetched again.
+ * @throws MqError DATA_DIRECTORY_MISMATCH if the directory holds another group, or another history
+ *   of this group
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<BackupManifest> {
-  const { disk, directory, about, committedIndex } = options;
-  await disk.makeDirectory(directory);
-  const before = await readManifest(disk, directory);
-  if (before !== null && (before.group !== about.group || before.cluster !== about.cluster))
+  const { store, directory, about } = options;
+  const earlier = (await listGenerations(store, directory)).flatMap((one) => one.manifest ?? []);
+  const last = earlier.at(-1);
+  if (last !== undefined && (last.group !== about.group || last.cluster !== about.cluster))
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
-      `${directory} is a backup of group "${before.group}" in cluster "${before.cluster}": choose another folder`,
+      `${directory} is a backup of group "${last.group}" in cluster "${last.cluster}": choose another folder`,
     );
-  const log = new BackupLog(options, before !== null);
-  await log.open();
-  try {
-    if (log.lastIndex > committedIndex) await log.restart(null);
-    const { head, stateSha256 } = await takeState(options, Math.max(committedIndex, log.lastIndex));
-    await log.follow(head);
-    const path = stateFileOf(directory, head.appliedIndex);
-    await disk.rename(`${directory}/${INCOMING}`, path);
-    const manifest = await writeManifest(disk, directory, {
-      ...about,
-      takenAtMs: options.clock.wallMs(),
-      index: head.appliedIndex,
-      term: head.at.term,
-      storeTimestampMs: head.at.storeTimestampMs,
-      fromPosition: head.base.endPosition,
-      endPosition: await log.durableEnd(),
-      stateSha256,
-    });
-    await log.dropThrough(head.base.index);
-    for (const name of await disk.list(directory)) {
-      const old = `${directory}/${name}`;
-      if (/^state-\d+$/.test(name) && old !== path) await disk.unlink(old);
-    }
-    return manifest;
-  } finally {
-    await log.close();
-  }
+  const { head, stateSha256 } = await takeState(options, last);
+  const log = await reusableLog(options, earlier, head);
+  await takeLog(options, log, head);
+  const segments = log.segments.filter(({ end }) => end > head.base.endPosition);
+  const names = new Set(await store.list(logDirectoryOf(directory)));
+  if (!segments.every(({ name }) => names.has(name)))
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `files in ${directory} were deleted during the backup: run one backup at a time`,
+    );
+  return writeManifest(store, directory, {
+    ...about,
+    takenAtMs: options.clock.wallMs(),
+    index: head.appliedIndex,
+    term: head.at.term,
+    storeTimestampMs: head.at.storeTimestampMs,
+    fromPosition: head.base.endPosition,
+    endPosition: log.next.start,
+    stateSha256,
+    segments,
+  });
 }
 
 async function takeState(
-  { disk, directory, from }: TakeBackupOptions,
-  throughIndex: number,
+  options: TakeBackupOptions,
+  last: BackupManifest | undefined,
 ): Promise<{ readonly head: StateHead; readonly stateSha256: string }> {
-  const file = await disk.open(`${directory}/${INCOMING}`, { create: true });
+  const { store, directory, from, about, committedIndex, progress } = options;
   const hash = createHash('sha256');
-  let head: StateHead | null = null;
-  let isWhole = false;
-  try {
-    await file.truncate(0);
-    let at = 0;
-    for await (const bytes of from.state(throughIndex)) {
+  let head: StateHead | undefined;
+  async function* blocks(): AsyncGenerator<Buffer> {
+    let isWhole = false;
+    for await (const bytes of from.state(committedIndex)) {
       const block = decodeBlock(bytes);
-      if (block.kind === 'head') head = block.head;
+      if (block.kind === 'head') {
+        head = block.head;
+        if (last !== undefined) await requireSameHistory(options, last, head);
+      }
       isWhole = block.kind === 'end';
       hash.update(bytes);
-      await file.write([bytes], at);
-      at += bytes.length;
+      progress(bytes.length, 0);
+      yield bytes;
     }
-    await file.sync();
-  } finally {
-    await file.close();
+    if (head === undefined || !isWhole)
+      throw new MqError('HA_NOT_AVAILABLE', 'the snapshot ended early: run the command again');
   }
-  if (head === null || !isWhole)
-    throw new MqError('HA_NOT_AVAILABLE', 'the snapshot ended early: run the command again');
-  return { head, stateSha256: hash.digest('hex') };
+  await store.write(stateFileOf(directory, about), blocks());
+  return { head: head!, stateSha256: hash.digest('hex') };
 }
 
-/** The backup's log. It is a regular CommitLog, so crash recovery resumes an interrupted backup. */
-class BackupLog {
-  readonly #options: TakeBackupOptions;
-  readonly #logOptions: CommitLogOptions;
-  /** Whether a complete backup depends on this log. */
-  readonly #isNeeded: boolean;
-  #log: CommitLog | null = null;
+/** Otherwise, the backups of a cluster that has lost its data would replace the good ones. */
+async function requireSameHistory(
+  { from, directory }: TakeBackupOptions,
+  last: BackupManifest,
+  head: StateHead,
+): Promise<void> {
+  const next = originAfter({ ...last, membership: null });
+  if (last.index < head.base.index || (await continues(from, next, head))) return;
+  throw new MqError(
+    'DATA_DIRECTORY_MISMATCH',
+    `the group's log does not continue the backup in ${directory}: the group was recreated, or ` +
+      'restored from an older generation. Take new backups into an empty folder.',
+  );
+}
 
-  constructor(options: TakeBackupOptions, isNeeded: boolean) {
-    const { disk, directory, clock, logger, segmentSizeBytes = 256 * MIB } = options;
-    this.#options = options;
-    this.#isNeeded = isNeeded;
-    const config = {
-      ...defaultsOf(commitLogSettings),
-      segmentSizeBytes,
-      flushDiskType: 'ASYNC_FLUSH' as const,
-      flushBytes: 32 * MIB,
-      cacheBytes: MIB,
-    };
-    this.#logOptions = { disk, directory: logDirectoryOf(directory), config, clock, logger };
+/** Whether the replica's log has the entry before `next`. */
+async function continues(
+  from: CopiedReplica,
+  { start, firstIndex, prevTerm, prevStoreTimestampMs }: SegmentOrigin,
+  { appliedIndex, at, base }: StateHead,
+): Promise<boolean> {
+  const index = firstIndex - 1;
+  if (index < base.index || index > appliedIndex) return false;
+  if (index === appliedIndex)
+    return prevTerm === at.term && prevStoreTimestampMs === at.storeTimestampMs;
+  const bytes = await from.entries(index, prevTerm, firstIndex);
+  return bytes !== null && entriesOf(bytes)[0]?.position === start;
+}
+
+/** Finds the longest stored log that the replica can continue. */
+async function reusableLog(
+  { store, directory, from, isFull = false }: TakeBackupOptions,
+  earlier: readonly BackupManifest[],
+  head: StateHead,
+): Promise<Log> {
+  const fromPosition = head.base.endPosition;
+  const logDirectory = logDirectoryOf(directory);
+  const names = new Set(await store.list(logDirectory));
+  const needed = (earlier.at(-1)?.segments ?? []).filter(({ end }) => end > fromPosition);
+  const shared = !isFull && needed.every(({ name }) => names.has(name)) ? needed : [];
+
+  for (const { segments } of earlier) for (const { name } of segments) names.delete(name);
+  const interrupted = [...names].filter((name) => /^\d{20}-.*Z$/.test(name));
+  const resumed = [...shared];
+  for (;;) {
+    const position = resumed.at(-1)?.end;
+    const name = interrupted.findLast((one) =>
+      position === undefined ? startOf(one) <= fromPosition : startOf(one) === position,
+    );
+    if (name === undefined) break;
+    const sizeBytes = await withPart(store, `${logDirectory}/${name}`, (file) => file.sizeBytes());
+    if (sizeBytes <= SEGMENT_HEAD_SIZE_BYTES) break;
+    resumed.push({ name, end: startOf(name) + sizeBytes - SEGMENT_HEAD_SIZE_BYTES });
   }
 
-  get lastIndex(): number {
-    return this.#log?.lastIndex ?? 0;
+  for (const segments of resumed.length > shared.length ? [resumed, shared] : [shared]) {
+    if (segments.length === 0 || startOf(segments[0]!.name) > fromPosition) continue;
+    const next = await originAfterFile(store, directory, segments.at(-1)!);
+    if (next !== null && (await continues(from, next, head))) return { segments, next };
   }
+  return { segments: [], next: originAfter(head.base) };
+}
 
-  async open(): Promise<void> {
-    const { disk, directory } = this.#logOptions;
-    const hasLog = (await disk.list(directory)).some((name) => /^\d{20}$/.test(name));
-    if (hasLog) this.#log = await CommitLog.open(this.#logOptions);
+/** @returns null if the file is damaged */
+async function originAfterFile(
+  store: BackupStore,
+  directory: string,
+  segment: SegmentFile,
+): Promise<SegmentOrigin | null> {
+  try {
+    const { path, origin, end } = await openSegment(store, directory, segment);
+    let next = origin;
+    await withPart(store, path, (file) =>
+      scanEntries(file, origin, (entry) => {
+        if (entry.position < end) next = advance(next, entry);
+      }),
+    );
+    return next.start === end ? next : null;
+  } catch (error) {
+    if (isMqError(error) && error.code === 'BACKUP_DAMAGED') return null;
+    throw error;
   }
+}
 
-  /**
-   * Discards the log and restarts it after `base`.
-   * @param base null if not yet known
-   */
-  async restart(base: StateHead['base'] | null): Promise<CommitLog | null> {
-    if (this.#isNeeded)
-      throw new MqError(
-        'DATA_DIRECTORY_MISMATCH',
-        `the group's log does not continue the backup in ${this.#options.directory}: the ` +
-          'backup is older than the retained log, or the group was restored since. Take a new ' +
-          'backup into an empty folder, then delete the old backup.',
-      );
-    await this.close();
-    this.#log = null;
-    if (base === null) return null;
-    await CommitLog.reset(this.#logOptions, base);
-    this.#log = await CommitLog.open(this.#logOptions);
-    return this.#log;
-  }
-
-  /** Fetches the missing entries up to the snapshot's applied index. */
-  async follow({ appliedIndex, base }: StateHead): Promise<void> {
-    const { from, progress } = this.#options;
-    let log = this.#log ?? (await this.restart(base))!;
-    const hadIndex = log.lastIndex;
-    let written = Promise.resolve();
-    while (log.lastIndex < appliedIndex) {
-      const { lastIndex } = log;
-      const bytes = await from.entries(lastIndex, log.termAt(lastIndex), appliedIndex);
-      await written;
-      if (bytes === null && lastIndex === base.index)
-        throw new MqError(
-          'HA_NOT_AVAILABLE',
-          'the group has deleted log files that the backup needs next: run the command again',
-        );
-      if (bytes === null) {
-        log = (await this.restart(base))!;
-        continue;
-      }
+/** Fetches the missing entries up to the snapshot's applied index, and stores them in segments. */
+async function takeLog(
+  options: TakeBackupOptions,
+  log: Log,
+  { appliedIndex }: StateHead,
+): Promise<void> {
+  const { store, directory, from, about, segmentSizeBytes = SEGMENT_SIZE_BYTES } = options;
+  const { firstIndex } = log.next;
+  const fetch = async (): Promise<Buffer | null> => {
+    if (log.next.firstIndex > appliedIndex) return null;
+    const bytes = await from.entries(log.next.firstIndex - 1, log.next.prevTerm, appliedIndex);
+    if (bytes !== null) return bytes;
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      'the group has deleted log files that the backup needs next: run the command again',
+    );
+  };
+  let fetched = fetch();
+  async function* segment(origin: SegmentOrigin): AsyncGenerator<Buffer> {
+    yield Buffer.concat([encodeSegmentHeader(origin)], SEGMENT_HEAD_SIZE_BYTES);
+    while (log.next.start - origin.start < segmentSizeBytes) {
+      // After a failed read, the segment is completed so that the next run can resume from it.
+      const bytes = await fetched.catch(() => null);
+      if (bytes === null) return;
+      log.next = entriesOf(bytes).reduce(advance, log.next);
       // Fetch the next entries while these are written.
-      written = log.append(entriesOf(bytes));
-      written.catch(() => undefined);
-      progress(bytes.length, (log.lastIndex - hadIndex) / (appliedIndex - hadIndex));
+      fetched = fetch();
+      fetched.catch(() => undefined);
+      const share = (log.next.firstIndex - firstIndex) / (appliedIndex + 1 - firstIndex);
+      options.progress(bytes.length, share);
+      yield bytes;
     }
-    await written;
   }
+  while ((await fetched) !== null) {
+    const name = `${segmentFileName(log.next.start)}-${about.generation}`;
+    await store.write(`${logDirectoryOf(directory)}/${name}`, segment(log.next));
+    log.segments.push({ name, end: log.next.start });
+  }
+}
 
-  /** Makes all entries durable and returns the position after the last entry. */
-  async durableEnd(): Promise<number> {
-    await this.#log!.makeDurable();
-    return this.#log!.endPosition;
-  }
+function originAfter(last: StateHead['base']): SegmentOrigin {
+  return {
+    start: last.endPosition,
+    firstIndex: last.index + 1,
+    prevTerm: last.term,
+    prevStoreTimestampMs: last.storeTimestampMs,
+    prevMembership: last.membership,
+  };
+}
 
-  /** Deletes the segments that the group's retention has also deleted. */
-  dropThrough(index: number): Promise<void> {
-    return this.#log!.compactThrough(index);
-  }
-
-  async close(): Promise<void> {
-    await this.#log?.close();
-  }
+function advance(origin: SegmentOrigin, entry: Entry): SegmentOrigin {
+  if (entry.position !== origin.start || entry.index !== origin.firstIndex) throw damagedEntry();
+  const { index, term, storeTimestampMs } = entry;
+  const endPosition = entry.position + entry.frame.length;
+  const membership = membershipAfter(origin.prevMembership, entry);
+  return originAfter({ index, term, storeTimestampMs, endPosition, membership });
 }
 
 function entriesOf(bytes: Buffer): readonly Entry[] {
   const entries: Entry[] = [];
   for (let at = 0; at < bytes.length;) {
     const entry = readEntry(bytes.subarray(at));
-    if (entry === null)
-      throw new MqError('MESSAGE_CORRUPTED', 'an entry arrived damaged: run the command again');
+    if (entry === null) throw damagedEntry();
     entries.push(entry);
     at += entry.frame.length;
   }
   return entries;
+}
+
+function damagedEntry(): MqError {
+  return new MqError('MESSAGE_CORRUPTED', 'an entry arrived damaged: run the command again');
 }

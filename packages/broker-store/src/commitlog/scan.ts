@@ -22,7 +22,7 @@ export interface ScanEnd {
  * @throws MqError VERSION_UNSUPPORTED if a newer version wrote an entry
  */
 export async function scanEntries(
-  file: DiskFile,
+  file: Pick<DiskFile, 'read'>,
   origin: SegmentOrigin,
   visit: (entry: Entry) => void,
 ): Promise<ScanEnd> {
@@ -35,7 +35,7 @@ export async function scanEntries(
 
 /** Like {@link scanEntries}, but yields between reads of a few MiB. */
 export async function* scanInSteps(
-  file: DiskFile,
+  file: Pick<DiskFile, 'read'>,
   origin: SegmentOrigin,
   visit: (entry: Entry) => void,
 ): AsyncGenerator<void, ScanEnd, void> {

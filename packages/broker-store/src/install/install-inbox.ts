@@ -261,7 +261,9 @@ function reaches(log: CommitLog, { base }: StateHead): boolean {
  * Reads all blocks of a snapshot file.
  * @throws MqError BAD_REQUEST if a block is corrupted or missing
  */
-export async function* readBlocks(file: DiskFile): AsyncGenerator<StateBlock, void, void> {
+export async function* readBlocks(
+  file: Pick<DiskFile, 'read' | 'path' | 'sizeBytes'>,
+): AsyncGenerator<StateBlock, void, void> {
   for (let at = 0; ;) {
     const bytes = await readBlock(file, at);
     const block = decodeBlock(bytes);
@@ -271,7 +273,10 @@ export async function* readBlocks(file: DiskFile): AsyncGenerator<StateBlock, vo
   }
 }
 
-async function readBlock(file: DiskFile, at: number): Promise<Buffer> {
+async function readBlock(
+  file: Pick<DiskFile, 'read' | 'path' | 'sizeBytes'>,
+  at: number,
+): Promise<Buffer> {
   const head = await file.read(at, BLOCK_HEADER_SIZE_BYTES);
   const sizeBytes = head.length < BLOCK_HEADER_SIZE_BYTES ? 0 : head.readUInt32BE(0);
   if (sizeBytes < BLOCK_HEADER_SIZE_BYTES || at + sizeBytes > file.sizeBytes())

@@ -1,55 +1,113 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { errorText, isMqError, MqError, systemClock, VERSION } from '@raftmq/base';
 import {
-  errorText,
-  isMqError,
-  MqError,
-  nodeDisk,
-  silentLogger,
-  systemClock,
-  VERSION,
-} from '@raftmq/base';
-import { checkBackup, takeBackup, type BackupManifest } from '@raftmq/broker-store';
+  checkBackup,
+  expireGenerations,
+  generationAt,
+  takeBackup,
+  type BackupManifest,
+} from '@raftmq/broker-store';
 import { type AdminClient, type BrokerGroupInfo } from '@raftmq/client';
 import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
-import { ByteProgress, findBackups, incomplete, megabytes } from '../backup-folder.js';
-import { type Command, JSON_OPTION, printJson, type OptionTable } from '../command.js';
+import {
+  type BackupLocation,
+  ByteProgress,
+  chosenGeneration,
+  findBackups,
+  FROM_OPTIONS,
+  GENERATION_OPTION,
+  incomplete,
+  locationOf,
+  megabytes,
+  S3_OPTIONS,
+} from '../backup-folder.js';
+import { type Command, JSON_OPTION, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { table, type Output } from '../output.js';
+import { counted, table, type Output } from '../output.js';
+import { durationMsOf } from '../times.js';
 
 const RATE_MAX_MB = 100_000;
 const BYTES_PER_MB = 1e6;
+const KEEP_MAX = 100_000;
+
+/** What all broker groups of one `raftmq backup` share. */
+interface Run extends BackupLocation {
+  readonly generation: string;
+  readonly isFull: boolean;
+  readonly bytesPerSecond: number;
+  readonly output: Output;
+}
 
 /** `raftmq backup`. */
 export const backupCommand: Command = {
   positionals: [],
   options: {
-    to: { value: 'DIR', doc: 'backup directory; created if it does not exist' },
+    to: {
+      value: 'LOCATION',
+      doc: 'a directory, which is created if needed, or s3://BUCKET/PREFIX',
+    },
+    keep: { value: 'N', doc: 'keep the newest N generations', default: '7' },
+    'keep-for': {
+      value: 'DURATION',
+      doc: 'also keep all generations younger than this, such as 30d',
+    },
+    full: { doc: 'copy everything, and share no file with earlier generations' },
     'broker-group': { value: 'NAME', doc: 'back up only this broker group' },
     rate: { value: 'MB', doc: 'maximum read rate in megabytes per second' },
+    ...S3_OPTIONS,
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'The backup contains the messages, topics and consumer offsets acknowledged before the command started. It is read from a follower if one is available.',
-    'If the directory holds an earlier or interrupted backup, only new data is copied.',
+    'Each run adds a generation, and copies only the part of the log that the location lacks. Old generations are deleted only after the new generation is complete.',
+    'S3 credentials come from the standard AWS sources, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or an IAM role.',
   ],
   run: async ({ options, output }) => {
-    const folder = options.required('to');
     const rate = options.has('rate') ? options.integer('rate', 1, RATE_MAX_MB) : Infinity;
+    const keep = options.integer('keep', 1, KEEP_MAX);
+    const keepForMs = options.has('keep-for') ? durationMsOf(options.text('keep-for')) : 0;
+    if (keepForMs === null)
+      throw new UsageError(
+        `--keep-for is "${options.text('keep-for')}"; it must have a unit, such as 30d`,
+      );
+    const generation = generationAt(Date.now());
+    const run: Run = {
+      ...(await locationOf(options, 'to')),
+      generation,
+      isFull: options.flag('full'),
+      bytesPerSecond: rate * BYTES_PER_MB,
+      output,
+    };
     const taken: BackupManifest[] = [];
-    const failures: unknown[] = [];
+    const deleted: { readonly group: string; readonly generation: string }[] = [];
+    const failures: { readonly group: string; readonly error: string }[] = [];
     await withAdmin(options, async (admin) => {
-      for (const group of await chosenGroups(admin, options.text('broker-group'))) {
+      for (const info of await chosenGroups(admin, options.text('broker-group'))) {
+        const group = info.name;
+        let stage = '';
         try {
-          taken.push(await backUp(admin, group, folder, rate * BYTES_PER_MB, output));
+          taken.push(await backUp(admin, info, run));
+          stage = 'the backup is complete, but the cleanup failed: ';
+          const directory = `${run.folder}/${group}`;
+          const ids = await expireGenerations(
+            run.store,
+            directory,
+            { keep, keepForMs },
+            Date.now(),
+          );
+          deleted.push(...ids.map((id) => ({ group, generation: id })));
+          if (ids.length > 0)
+            output.note(`${group}: deleted ${counted(ids.length, 'old generation')}`);
         } catch (error) {
-          failures.push(error);
-          output.note(`${group.name}: ${errorText(error)}`);
+          failures.push({ group, error: stage + errorText(error) });
+          output.note(`${group}: ${failures.at(-1)!.error}`);
         }
       }
     });
-    if (options.flag('json')) printJson(output, { backups: taken });
-    else for (const line of manifestTable(taken)) output.data(line);
+    if (options.flag('json'))
+      printJson(output, { generation, backups: taken.map(summaryOf), deleted, failures });
+    else if (taken.length > 0) for (const line of manifestTable(taken)) output.data(line);
     return failures.length === 0 ? 0 : 1;
   },
 };
@@ -66,9 +124,7 @@ async function chosenGroups(admin: AdminClient, name: string): Promise<readonly 
 async function backUp(
   admin: AdminClient,
   { cluster, name: group, replicas }: BrokerGroupInfo,
-  folder: string,
-  bytesPerSecond: number,
-  output: Output,
+  { store, folder, generation, isFull, bytesPerSecond, output }: Run,
 ): Promise<BackupManifest> {
   // The name comes from the server, and becomes a directory name.
   if (!BROKER_NAME_PATTERN.test(group))
@@ -95,12 +151,12 @@ async function backUp(
     const progress = new ByteProgress((text) => output.note(`${group}: ${text}`));
     try {
       const manifest = await takeBackup({
-        disk: nodeDisk,
+        store,
         directory: `${folder}/${group}`,
         clock: systemClock,
-        logger: silentLogger,
+        isFull,
         from: throttledSource(admin, address, bytesPerSecond),
-        about: { cluster, group, nodeId: id, raftmqVersion: VERSION },
+        about: { generation, cluster, group, nodeId: id, raftmqVersion: VERSION },
         committedIndex,
         progress: (bytes, share) => progress.add(bytes, share),
       });
@@ -135,19 +191,27 @@ function throttledSource(
   };
 }
 
-const FROM_OPTION: OptionTable = { from: { value: 'DIR', doc: 'backup directory' } };
-
 /** `raftmq backup list`. */
 export const backupListCommand: Command = {
   positionals: [],
-  options: { ...FROM_OPTION, ...JSON_OPTION },
+  options: { ...FROM_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
-    const backups = await findBackups(options.required('from'));
+    const found = await findBackups(await locationOf(options, 'from'));
+    const backups = found.flatMap(({ group, directory, generations }) =>
+      (generations.length > 0
+        ? generations.toReversed()
+        : [{ manifest: null, error: incomplete(directory) }]
+      ).map(({ manifest, error }) => ({
+        group,
+        directory,
+        manifest: manifest && summaryOf(manifest),
+        error: error?.message ?? null,
+      })),
+    );
     if (options.flag('json')) return printJson(output, { backups });
-    const complete = backups.flatMap(({ manifest }) => (manifest === null ? [] : [manifest]));
-    for (const line of manifestTable(complete)) output.data(line);
-    for (const { directory, manifest } of backups)
-      if (manifest === null) output.note(incomplete(directory).message);
+    for (const line of manifestTable(backups.flatMap(({ manifest }) => manifest ?? [])))
+      output.data(line);
+    for (const { error } of backups) if (error !== null) output.note(error);
     return 0;
   },
 };
@@ -155,16 +219,19 @@ export const backupListCommand: Command = {
 /** `raftmq backup verify`. */
 export const backupVerifyCommand: Command = {
   positionals: [],
-  options: { ...FROM_OPTION, ...JSON_OPTION },
+  options: { ...FROM_OPTIONS, ...GENERATION_OPTION, ...JSON_OPTION },
   run: async ({ options, output }) => {
-    const backups = await findBackups(options.required('from'));
+    const location = await locationOf(options, 'from');
+    const backups = await findBackups(location);
     const outcomes: { readonly group: string; readonly error: string | null }[] = [];
-    for (const { group, directory, manifest } of backups) {
+    for (const backup of backups) {
+      const { group, directory } = backup;
       const progress = new ByteProgress((text) => output.note(`${group}: ${text}`));
       try {
-        if (manifest === null) throw incomplete(directory);
+        const manifest = chosenGeneration(backup, options);
+        output.note(`${group}: checking generation ${manifest.generation}`);
         const allBytes = manifest.endPosition - manifest.fromPosition;
-        await checkBackup(nodeDisk, directory, manifest, (bytes) =>
+        await checkBackup(location.store, directory, manifest, (bytes) =>
           progress.add(bytes, Math.min(1, progress.bytes / allBytes)),
         );
         outcomes.push({ group, error: null });
@@ -178,10 +245,17 @@ export const backupVerifyCommand: Command = {
   },
 };
 
-function manifestTable(manifests: readonly BackupManifest[]): readonly string[] {
-  const heads = ['BROKER GROUP', 'TAKEN', 'THROUGH ENTRY', 'LOG', 'FROM REPLICA'];
+type Summary = Omit<BackupManifest, 'segments'>;
+
+function summaryOf({ segments: _segments, ...summary }: BackupManifest): Summary {
+  return summary;
+}
+
+function manifestTable(manifests: readonly Summary[]): readonly string[] {
+  const heads = ['BROKER GROUP', 'GENERATION', 'TAKEN', 'THROUGH ENTRY', 'LOG', 'FROM REPLICA'];
   const rows = manifests.map((one) => [
     one.group,
+    one.generation,
     new Date(one.takenAtMs).toISOString(),
     one.index,
     megabytes(one.endPosition - one.fromPosition),

@@ -547,13 +547,13 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
   'Backup and migration': [
     {
       name: 'backup',
-      summary: 'Back up a running cluster to a directory',
+      summary: 'Back up a running cluster to a directory or to S3',
       example: 'raftmq backup --to /backup/raftmq',
       load: async () => (await import('./backup.js')).backupCommand,
     },
     {
       name: 'backup list',
-      summary: 'List the backups in a directory',
+      summary: 'List the generations of a backup',
       example: 'raftmq backup list --from /backup/raftmq',
       load: async () => (await import('./backup.js')).backupListCommand,
     },

@@ -1,8 +1,16 @@
-import { MqError, nodeDisk } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { BackupTopic, checkBackup } from '@raftmq/broker-store';
 import { type AdminClient } from '@raftmq/client';
 import { deadLetterTopic } from '@raftmq/protocol';
-import { ByteProgress, findBackups, incomplete } from '../backup-folder.js';
+import {
+  ByteProgress,
+  chosenGeneration,
+  findBackups,
+  FROM_OPTIONS,
+  GENERATION_OPTION,
+  locationOf,
+  withGeneration,
+} from '../backup-folder.js';
 import { type Command, type CommandContext, JSON_OPTION, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
@@ -18,7 +26,8 @@ import {
 export const restoreTopicCommand: Command = {
   positionals: ['TOPIC'],
   options: {
-    from: { value: 'DIR', doc: 'backup directory' },
+    ...FROM_OPTIONS,
+    ...GENERATION_OPTION,
     as: { value: 'NAME', doc: 'restore under this name; the topic must not exist yet' },
     since: {
       value: 'TIME',
@@ -39,11 +48,12 @@ export const restoreTopicCommand: Command = {
 
 async function restore(admin: AdminClient, context: CommandContext): Promise<number> {
   const { positionals, options, output, signal } = context;
-  const [folder, topic, text] = [options.required('from'), positionals[0]!, options.text('since')];
+  options.required('from');
+  const [topic, text] = [positionals[0]!, options.text('since')];
   const name = options.has('as') ? options.text('as') : topic;
   const since = { text, ms: text === '' ? 0 : parseTime('since', text, Date.now()) };
   await checkName(admin, name);
-  const parts = await checkedParts(folder, topic, context);
+  const parts = await checkedParts(topic, context);
   const onProgress = (line: string): void => output.note(line);
   const restore = new TopicRestore({ admin, topic, name, parts, since, signal, onProgress });
   await restore.open();
@@ -97,26 +107,28 @@ function describeLeftOut(leftOut: LeftOut): string[] {
  * @throws MqError BACKUP_DAMAGED, or BAD_REQUEST if the backup lacks the topic
  */
 async function checkedParts(
-  folder: string,
   name: string,
-  { output, signal }: CommandContext,
+  { options, output, signal }: CommandContext,
 ): Promise<readonly Part[]> {
   const parts: Part[] = [];
-  for (const { directory, manifest } of await findBackups(folder)) {
-    if (manifest === null) throw incomplete(directory);
+  const location = await locationOf(options, 'from');
+  const { store, folder } = location;
+  for (const backup of withGeneration(await findBackups(location), options)) {
+    const { directory } = backup;
+    const manifest = chosenGeneration(backup, options);
     const brokerGroup = manifest.group;
     const logBytes = manifest.endPosition - manifest.fromPosition;
     const progress = new ByteProgress((text) => output.note(`checking ${brokerGroup}: ${text}`));
-    const segments = await checkBackup(nodeDisk, directory, manifest, (bytes) => {
+    const segments = await checkBackup(store, directory, manifest, (bytes) => {
       endIfInterrupted(signal);
       progress.add(bytes, Math.min(1, progress.bytes / logBytes));
     });
-    const topic = await BackupTopic.find(nodeDisk, directory, manifest, name);
+    const topic = await BackupTopic.find(store, directory, manifest, name);
     if (topic !== null) parts.push({ brokerGroup, manifest, topic, segments });
   }
   if (parts.length > 0) return parts;
   throw new MqError(
     'BAD_REQUEST',
-    `the backup in ${folder} has no topic "${name}"; if it was deleted earlier, use an older backup`,
+    `the backup in ${folder} has no topic "${name}"; if it was deleted earlier, choose an older --generation from "raftmq backup list"`,
   );
 }

@@ -1,13 +1,21 @@
 import { nodeDisk, silentLogger } from '@raftmq/base';
-import { checkBackup, restoreBackup } from '@raftmq/broker-store';
-import { ByteProgress, chosenBackup } from '../backup-folder.js';
+import { checkBackup, dataIn, restoreBackup } from '@raftmq/broker-store';
+import {
+  ByteProgress,
+  chosenBackup,
+  chosenGeneration,
+  FROM_OPTIONS,
+  GENERATION_OPTION,
+  locationOf,
+} from '../backup-folder.js';
 import { type Command, JSON_OPTION, printChange } from '../command.js';
 
 /** `raftmq restore`. */
 export const restoreCommand: Command = {
   positionals: [],
   options: {
-    from: { value: 'DIR', doc: 'backup directory' },
+    ...FROM_OPTIONS,
+    ...GENERATION_OPTION,
     'broker-group': {
       value: 'NAME',
       doc: 'the broker group to restore, if the backup has several',
@@ -17,25 +25,38 @@ export const restoreCommand: Command = {
       doc: 'the empty data directory of a replica',
       multiple: true,
     },
+    'if-empty': { doc: 'do nothing, and exit with code 0, if the data directories have data' },
     ...JSON_OPTION,
   },
   notes: [
-    'Restore the same backup for every replica of the broker group, then start them all.',
+    'Restore the same generation for every replica of the broker group, then start them all.',
     'All checksums are verified before anything is written.',
   ],
   run: async ({ options, output }) => {
-    const { group, directory, manifest } = await chosenBackup(options.required('from'), options);
+    options.required('from');
     options.required('data-dir');
     const dataDirectories = options.list('data-dir');
+    const contents = await Promise.all(dataDirectories.map((one) => dataIn(nodeDisk, one)));
+    if (options.flag('if-empty') && contents.every((names) => names.length > 0)) {
+      const text = `nothing is restored, because there is data in ${dataDirectories.join(', ')}`;
+      printChange({ options, output }, text, { restored: false, dataDirectories });
+      return 0;
+    }
+    const location = await locationOf(options, 'from');
+    const { store } = location;
+    const backup = await chosenBackup(location, options);
+    const { group, directory } = backup;
+    const manifest = chosenGeneration(backup, options);
     const logBytes = Math.max(1, manifest.endPosition - manifest.fromPosition);
     const checking = new ByteProgress((text) => output.note(`checking: ${text}`));
-    const segments = await checkBackup(nodeDisk, directory, manifest, (bytes) =>
+    const segments = await checkBackup(store, directory, manifest, (bytes) =>
       checking.add(bytes, Math.min(1, checking.bytes / logBytes)),
     );
     output.note(`checked: ${checking.text}`);
     const writing = new ByteProgress((text) => output.note(`writing: ${text}`));
     await restoreBackup({
       disk: nodeDisk,
+      store,
       directory,
       manifest,
       segments,
@@ -45,11 +66,17 @@ export const restoreCommand: Command = {
         writing.add(bytes, Math.min(1, writing.bytes / (logBytes * dataDirectories.length))),
     });
     output.note(`written: ${writing.text}`);
-    const { index } = manifest;
+    const { index, generation } = manifest;
     const text =
       `${group} is restored through entry ${index} into ${dataDirectories.join(', ')}. ` +
-      'Start all replicas of the group once each of them has this backup.';
-    printChange({ options, output }, text, { group, index, dataDirectories });
+      `Start all replicas of the group once each of them has generation ${generation}.`;
+    printChange({ options, output }, text, {
+      restored: true,
+      group,
+      generation,
+      index,
+      dataDirectories,
+    });
     return 0;
   },
 };
