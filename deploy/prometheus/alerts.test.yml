@@ -9,6 +9,10 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
+      - { series: 'raftmq_disk_held{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 3600x800 }
+      - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 1x800 }
       - {
@@ -38,7 +42,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 20 }]
+        exp_samples: [{ value: 24 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -50,6 +54,10 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.5x800 }
+      - { series: 'raftmq_disk_held{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 80000x800 }
+      - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 3x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}', values: 12x800 }

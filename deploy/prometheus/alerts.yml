@@ -22,7 +22,34 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full
-          description: Above diskRefusePercent sends are refused. Shorten retentionMs, or give it more disk.
+          description: Above diskRefusePercent sends are refused. "raftmq doctor" shows how to free space.
+      - alert: RaftmqDiskHeld
+        expr: raftmq_disk_held == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Unconsumed messages keep {{ $labels.instance }} from freeing disk space
+          description: '"raftmq doctor" names the topics and consumer groups. Consume or purge their messages, or enlarge the disk.'
+      - alert: RaftmqDiskFullSoon
+        expr: raftmq_disk_full_in_seconds < 6 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}
+          description: Messages arrive faster than they are consumed. "raftmq doctor" names the topic.
+      - alert: RaftmqDiskFull
+        expr: raftmq_disk_refusing == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is full
+          description: Sends are refused. "raftmq doctor" shows how to free space.
+      - alert: RaftmqUnconsumedDeleted
+        expr: increase(raftmq_disk_unconsumed_segments_deleted_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} deletes unconsumed messages'
+          description: diskRetention is "all", and the disk is nearly full. Speed up the consumers, or enlarge the disk.
       - alert: RaftmqMemoryShort
         expr: increase(raftmq_memory_refused_total[10m]) > 0
         labels: { severity: warning }

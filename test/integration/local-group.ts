@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadConfig, silentLogger, systemClock } from '@raftmq/base';
+import { loadConfig, silentLogger, systemClock, type DiskUsage } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli';
@@ -9,6 +9,18 @@ import { loopbackPortIsFree, PortAllocator, type BrokerPorts } from '@raftmq/cli
 type Flags = Readonly<Record<string, string>>;
 
 const HOST = '127.0.0.1';
+
+/** Simulated disks by data directory: their size, and the bytes that other programs use. */
+export const simulatedDisks = new Map<string, { totalBytes: number; otherBytes?: number }>();
+
+function simulatedUsage(dataDir: string): Promise<DiskUsage> {
+  const { totalBytes, otherBytes = 0 } = simulatedDisks.get(dataDir)!;
+  const log = join(dataDir, 'commitlog');
+  const usedBytes = readdirSync(log)
+    .map((name) => statSync(join(log, name), { throwIfNoEntry: false })?.size ?? 0)
+    .reduce((total, sizeBytes) => total + sizeBytes, otherBytes);
+  return Promise.resolve({ usedBytes, totalBytes, freeBytes: totalBytes - usedBytes });
+}
 
 /** A broker in this process, on any ports; what would end a process of its own fails the test, by default. */
 export function startBroker(
@@ -24,6 +36,7 @@ export function startBroker(
     logger: silentLogger,
     clock,
     onFatal,
+    ...(simulatedDisks.has(flags['dataDir'] ?? '') && { diskUsage: simulatedUsage }),
   });
 }
 

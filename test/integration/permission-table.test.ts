@@ -151,6 +151,7 @@ const PEER_ROWS: Record<string, Row> = {
   AskClassicClient: 'B',
   NoteQueueOwner: 'B',
   AttachSlave: 'B',
+  ReportDisk: 'B',
 };
 
 /** `*` = everybody, even with wrong credentials. */

@@ -75,3 +75,4 @@ export {
   storedNodeId,
   supersededDirectory,
 } from './superseded.js';
+export { type RetentionRequest } from './commitlog/retention.js';

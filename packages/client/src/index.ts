@@ -44,6 +44,7 @@ export {
 } from './admin/clients-api.js';
 export {
   type ClusterApi,
+  type DiagnoseOptions,
   type FinalizeUpgradeOptions,
   type FormatChange,
   type RaftStatusOptions,

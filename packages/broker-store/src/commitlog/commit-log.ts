@@ -26,7 +26,12 @@ import { FrameCache } from './frame-cache.js';
 import { LogWriter, type LogWriterCounters } from './log-writer.js';
 import { BlockCache, PositionIndex } from './position-index.js';
 import { resetLog, recoverLog } from './recovery.js';
-import { RetentionGuard, type RetentionReason, type RetentionRequest } from './retention.js';
+import {
+  RetentionGuard,
+  type RetentionReason,
+  type RetentionRequest,
+  type SegmentRange,
+} from './retention.js';
 import { Segment } from './segment.js';
 import { segmentFileName } from './segment-head.js';
 import { SegmentList } from './segment-list.js';
@@ -79,6 +84,8 @@ export interface CommitLogUsage {
  * DISK_FAILED, reads still work, and the process must stop.
  */
 export class CommitLog implements CommitLogReader, LogByPosition {
+  /** The size at which a segment is closed. Retention lowers it to suit a small disk. */
+  segmentLimitBytes: number;
   readonly #options: CommitLogOptions;
   readonly #blocks: BlockCache;
   readonly #segments: SegmentList;
@@ -125,6 +132,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   ) {
     const { config, clock } = options;
     this.#options = options;
+    this.segmentLimitBytes = config.segmentSizeBytes;
     this.#blocks = blocks;
     this.#segments = new SegmentList(segments);
     this.#terms = terms;
@@ -195,6 +203,16 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return this.#holdsOldFiles;
   }
 
+  /** The next candidate for retention. It may be the active segment. */
+  get oldestSegment(): SegmentRange {
+    return this.#segments.oldest;
+  }
+
+  /** The segment that grows. */
+  get activeSegment(): Pick<Segment, 'start' | 'sizeBytes' | 'firstStoreTimestampMs'> {
+    return this.#segments.newest;
+  }
+
   /** Plain counters for metrics. */
   get counters(): Readonly<LogWriterCounters> {
     return this.#writer.counters;
@@ -261,6 +279,17 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     );
   }
 
+  /** Closes the active segment, unless it is empty, so that retention can delete it. */
+  roll(): Promise<void> {
+    assert(this.#closing === null, 'a closed log has no active segment');
+    if (this.#writer.failure !== null) return Promise.reject(this.#writer.failure);
+    if (this.#segments.newest.sizeBytes === 0) return Promise.resolve();
+    const next = this.#addSegment(this.endPosition);
+    return new Promise((resolve, reject) =>
+      this.#writer.enqueue({ kind: 'sync', next, resolve, reject }),
+    );
+  }
+
   cachedRecord(position: number, sizeBytes: number): Buffer | null {
     if (position < this.firstPosition) return null;
     return this.#hot.record(position, sizeBytes) ?? this.#cold.cached(position, sizeBytes);
@@ -321,11 +350,10 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     this.#holdsOldFiles = false;
     if (!this.#oldestIsFinished()) return null;
     const oldest = this.#segments.oldest;
-    const reason = this.#guard.reasonToDelete(
-      oldest,
-      this.endPosition - this.firstPosition,
-      request,
-    );
+    const reason =
+      this.#guard.reasonToDelete(oldest, this.endPosition - this.firstPosition, request) ??
+      (oldest.lastIndex < request.keepFromIndex ? request.earlyReason?.(oldest) : null) ??
+      null;
     if (reason === null) return null;
     this.#holdsOldFiles = await request.isNeeded(oldest.end, this.#guard.activeTimeMs(request));
     if (this.#holdsOldFiles || this.#segments.oldest !== oldest) return null;
@@ -390,13 +418,13 @@ export class CommitLog implements CommitLogReader, LogByPosition {
    * Splits the entries at segment boundaries and queues them. The last part settles the promise.
    */
   #enqueue(entries: readonly Entry[], resolve: () => void, reject: (error: MqError) => void): void {
-    const { segmentSizeBytes } = this.#options.config;
+    const { segmentLimitBytes } = this;
     let from = 0;
     let segment = this.#segments.newest;
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!;
       const { position, frame, index, term } = entry;
-      if (segment.sizeBytes > 0 && segment.sizeBytes + frame.length > segmentSizeBytes) {
+      if (segment.sizeBytes > 0 && segment.sizeBytes + frame.length > segmentLimitBytes) {
         if (i > from) this.#enqueuePart(segment, entries, from, i, null, null);
         from = i;
         segment = this.#addSegment(position);
@@ -475,7 +503,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   /** Whether the writer has moved past the oldest segment. */
   #oldestIsFinished(): boolean {
     const next = this.#segments.at(1);
-    return next !== undefined && next.firstIndex <= this.#writtenThroughIndex;
+    if (next === undefined) return false;
+    return next.firstIndex <= this.#writtenThroughIndex || next === this.#writer.active;
   }
 
   #forgetOldest(): Segment {

@@ -35,6 +35,8 @@ interface MarkOperation {
 /** Makes all previously queued writes durable. */
 export interface SyncOperation {
   readonly kind: 'sync';
+  /** An empty segment that then becomes the active segment. */
+  readonly next?: Segment;
   readonly resolve: () => void;
   readonly reject: (error: MqError) => void;
 }

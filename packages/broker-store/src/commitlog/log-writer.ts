@@ -103,6 +103,11 @@ export class LogWriter {
     return this.#failure;
   }
 
+  /** The segment that is written to. The files of all earlier segments are complete. */
+  get active(): Segment {
+    return this.#active;
+  }
+
   /** Everything below this position is durable. Never above a pending truncation. */
   get durableEnd(): number {
     return Math.min(this.#durableEnd, this.#truncateFrom);
@@ -166,7 +171,7 @@ export class LogWriter {
     let sizeBytes = first.sizeBytes;
     try {
       const { segment } = first;
-      if (segment !== this.#active) await this.#exclusively(() => this.#roll(first));
+      if (segment !== this.#active) await this.#exclusively(() => this.#roll(segment));
       const frames: Buffer[] = [];
       pushFrames(frames, first);
       for (
@@ -252,9 +257,9 @@ export class LogWriter {
     this.#durableEnd = end;
   }
 
-  async #syncAll({ resolve, reject }: SyncOperation): Promise<void> {
+  async #syncAll({ next, resolve, reject }: SyncOperation): Promise<void> {
     try {
-      await this.#exclusively(() => this.#makeDurable());
+      await this.#exclusively(() => (next === undefined ? this.#makeDurable() : this.#roll(next)));
     } catch (error) {
       this.#fail(error, 'syncing');
       reject(this.#failure!);
@@ -275,20 +280,17 @@ export class LogWriter {
     }
   }
 
-  async #roll(first: WriteOperation): Promise<void> {
+  async #roll(next: Segment): Promise<void> {
     const old = this.#active;
     const { disk, directory, terms, logger } = this.#options;
     await this.#makeDurable();
-    assert(first.position === this.#writtenEnd, 'a segment begins where the one before ended');
-    await createSegmentFile(disk, directory, first.segment, this.#strict);
+    assert(next.start === this.#writtenEnd, 'a segment begins where the one before ended');
+    await createSegmentFile(disk, directory, next, this.#strict);
     const end = this.#durableEnd;
     await writeMark(old, { durableEnd: end, batchEnd: end, strict: this.#strict, followed: true });
     await this.#sync(old);
-    this.#active = first.segment;
-    logger.info(
-      { file: first.segment.path, index: first.segment.firstIndex },
-      'new commit log segment',
-    );
+    this.#active = next;
+    logger.info({ file: next.path, index: next.firstIndex }, 'new commit log segment');
     // A pending truncation can make the in-memory index shorter than the file, so skip the sidecar.
     // Startup rebuilds a missing sidecar.
     if (this.#truncateFrom === Infinity)

@@ -142,6 +142,25 @@ describe('CommitLog.retain', () => {
     expect(await retain(1)).toBe('size');
   });
 
+  it('deletes the last entries after a roll, and continues the empty log after a restart', async () => {
+    await Promise.all([log.roll(), log.roll()]);
+    while ((await retain(1)) !== null);
+    expect([log.firstIndex, log.lastIndex, log.termAt(15)]).toEqual([16, 15, 1]);
+    await log.close();
+    expect(readdirSync(fixture.directory)).toHaveLength(1);
+    log = await fixture.open();
+    const next = makeEntries({ count: 16, payloadBytes: 12_000 }).slice(15);
+    await log.append(next);
+    expect(frames(readAll(log))).toEqual(frames(next));
+  });
+
+  it('truncates across a roll that is still queued', async () => {
+    await Promise.all([log.roll(), log.append(entries.slice(12, 14))]);
+    await log.close();
+    log = await fixture.open();
+    expect(frames(readAll(log))).toEqual(frames(entries.slice(0, 14)));
+  });
+
   it('lets a read that has begun finish', async () => {
     await log.close();
     log = await fixture.open({ cacheBytes: '65536' });

@@ -21,6 +21,15 @@ export interface RetentionRequest {
    * needed. `activeTimeMs` is the log's time without the downtime before this process started.
    */
   readonly isNeeded: (endPosition: number, activeTimeMs: number) => Promise<boolean>;
+  /** Why a segment that is within both limits is to be deleted all the same; null if it is not. */
+  readonly earlyReason?: ((segment: SegmentRange) => RetentionReason | null) | undefined;
+}
+
+/** The log positions of a segment, and its last entry. */
+export interface SegmentRange {
+  readonly start: number;
+  readonly end: number;
+  readonly lastIndex: number;
 }
 
 /** The next candidate for deletion. */
@@ -29,7 +38,7 @@ export interface OldestSegment {
   readonly lastStoreTimestampMs: number;
 }
 
-export type RetentionReason = 'age' | 'size';
+export type RetentionReason = 'age' | 'size' | 'purged' | 'consumed' | 'unconsumed';
 
 /**
  * Decides whether retention may delete the oldest segment. A segment's age comes from the timestamp

@@ -20,6 +20,8 @@ export class Segment implements SegmentOrigin {
   /** Position after the last entry. */
   end: number;
   lastStoreTimestampMs: number;
+  /** The store time of the first entry, or an earlier time if the segment was not scanned. */
+  firstStoreTimestampMs: number;
   /** The membership after the last entry; see {@link SegmentOrigin.prevMembership}. */
   membership: Membership | null;
   /** Null until the writer has created the file. */
@@ -41,6 +43,7 @@ export class Segment implements SegmentOrigin {
     this.positions = positions;
     this.end = origin.start;
     this.lastStoreTimestampMs = origin.prevStoreTimestampMs;
+    this.firstStoreTimestampMs = origin.prevStoreTimestampMs;
     this.mark = {
       sequence: 0,
       durableEnd: origin.start,
@@ -81,6 +84,7 @@ export class Segment implements SegmentOrigin {
   /** Adds an entry to the in-memory index. */
   append(entry: Entry): void {
     const { position, frame, storeTimestampMs } = entry;
+    if (position === this.start) this.firstStoreTimestampMs = storeTimestampMs;
     this.positions.append(position - this.start);
     this.end = position + frame.length;
     this.lastStoreTimestampMs = storeTimestampMs;

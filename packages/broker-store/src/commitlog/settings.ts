@@ -12,7 +12,8 @@ export const commitLogSettings = {
     scope: 'cluster',
     doc:
       'Size at which the commit log rolls to a new segment file. A larger entry gets its ' +
-      'own file. Retention deletes whole files, so larger files keep data longer.',
+      'own file. A segment is closed earlier at 1/32 of the disk, 1/8 of retentionBytes, or ' +
+      '1/20 of retentionMs.',
   }),
   flushDiskType: choice({
     default: 'SYNC_FLUSH',

@@ -21,6 +21,7 @@ export const LIVE_SETTINGS: readonly Name[] = [
   'retentionBytes',
   'retentionHours',
   'retentionDiskPercent',
+  'diskRetention',
   'absentReplicaMs',
   'absentReplicaBytes',
   'waitingMessagesBytes',

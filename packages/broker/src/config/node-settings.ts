@@ -238,17 +238,22 @@ export const nodeSettings = {
     pattern: /^(([01]?\d|2[0-3])(;([01]?\d|2[0-3]))*)?$/,
     doc: 'Hours of the day, in local time, in which files older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
   }),
+  diskRetention: choice({
+    default: 'consumed',
+    of: ['off', 'consumed', 'all'],
+    doc: 'What retention deletes before it expires, to free disk space. consumed: above retentionDiskPercent, the oldest messages that every consumer group has consumed. all: from 5 points below diskRefusePercent, also unconsumed messages. off: nothing.',
+  }),
   retentionDiskPercent: count({
-    default: 75,
+    default: 70,
     min: 1,
     max: 100,
-    doc: 'Disk usage in percent from which files older than retentionMs are also deleted outside retentionHours. They are also deleted while the disk is nearly full.',
+    doc: 'Disk usage in percent from which retention frees space: it applies diskRetention, ignores retentionHours, and keeps no files for unreachable replicas. At most 1 below diskRefusePercent takes effect.',
   }),
   diskCheckIntervalMs: ms({
     default: 3_000,
     min: 100,
     max: 60_000,
-    doc: 'Interval between disk usage checks.',
+    doc: 'Interval between disk usage checks. It is shorter while little space is free.',
   }),
   absentReplicaMs: ms({
     default: 3_600_000,

@@ -191,7 +191,7 @@ export const BROKER_KEYS: KeyRules = new Map([
     'brokerIP2 haMasterAddress',
   ),
   ...unneeded(
-    'RaftMQ deletes messages only when they expire or exceed retentionBytes, and rejects sends on a full disk',
+    'RaftMQ deletes consumed messages to free disk space, and unconsumed messages only with diskRetention=all',
     `cleanFileForciblyEnable diskSpaceCleanForciblyRatio logicalDiskSpaceCleanForciblyThreshold`,
   ),
   ...unneeded(

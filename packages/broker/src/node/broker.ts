@@ -28,6 +28,9 @@ import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from './operations/disk-watermark.js';
+import { DiskRetention } from './operations/disk-retention.js';
+import { GroupDisks } from './operations/group-disks.js';
+import { findRetained } from './operations/retained-messages.js';
 import { LogFreshness } from './operations/log-freshness.js';
 import { v8Heap } from './operations/gc-tuner.js';
 import { memoryLimit, MemoryWatermark } from './operations/memory-watermark.js';
@@ -79,6 +82,7 @@ export interface BrokerOptions {
 }
 
 const SUCCESSOR_WAIT_MS = 250;
+const DISK_REPORT_TIMEOUT_MS = 1_000;
 
 /** A running replica of a broker group. */
 export class Broker {
@@ -271,6 +275,18 @@ export class Broker {
     this.#messaging = this.#openMessaging();
     await disk.start();
     this.#lifecycle.opened('disk watermark', () => disk.close());
+    this.#messaging.timers.isDiskCritical = (): boolean => disk.isCritical;
+    const { log } = this.#replica;
+    const groupDisks = new GroupDisks({
+      nodeId: settings.nodeId,
+      disk,
+      logBytes: () => log.endPosition - log.firstPosition,
+      members: this.#addresses,
+      send: (report) =>
+        void this.#services.peers.askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),
+      clock: this.#clock,
+    });
+    const { retention, diskRetention } = this.#openRetention(disk);
     const memory = new MemoryWatermark({
       limitBytes: memoryLimit(settings.memoryLimitBytes) / settings.groups,
       residentBytes: () => process.memoryUsage.rss() / settings.groups,
@@ -287,7 +303,7 @@ export class Broker {
       audit,
       addresses: this.#addresses,
       messaging: this.#messaging,
-      disk,
+      disk: groupDisks,
       memory,
       clock: this.#clock,
       logger: this.#logger,
@@ -367,6 +383,9 @@ export class Broker {
       services,
       metadataSync,
       disk,
+      groupDisks,
+      retention,
+      diskRetention,
       memory,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
       draining: () => this.#draining,
@@ -375,7 +394,12 @@ export class Broker {
     });
     await this.#servers.open();
     await this.#replica.driver.start();
-    this.#startLoops(disk);
+    this.#startLoops(retention);
+    disk.onChecked = (): void => {
+      if (this.#draining) return;
+      groupDisks.checked();
+      retention.diskChecked();
+    };
     this.#serves = true;
     this.#registerOnce();
     metadataSync.start();
@@ -400,9 +424,11 @@ export class Broker {
     return messaging;
   }
 
-  #startLoops(disk: DiskWatermark): void {
-    const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
+  #startLoops(retention: RetentionLoop): void {
+    const { checkpoints, log } = this.#replica;
     checkpoints.start();
+    // The ConsumeQueues list the messages of deleted segments until the first checkpoint.
+    if (log.firstPosition > 0) checkpoints.save().catch(() => undefined);
     this.#pair.start();
     this.#lifecycle.opened('master-slave pair', () => this.#pair.close());
     if (this.#settings.accessControl !== 'off') this.#freshness.start();
@@ -410,8 +436,24 @@ export class Broker {
       this.#freshness.close();
       this.#authorizer.close();
     });
+    retention.start();
+    this.#lifecycle.opened('retention', () => retention.close());
+  }
+
+  #openRetention(disk: DiskWatermark): { retention: RetentionLoop; diskRetention: DiskRetention } {
+    const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
+    const diskRetention = new DiskRetention({
+      log,
+      disk,
+      scan: () => (state.filling ? null : findRetained(state.tables, consumeQueues)),
+      appliedIndex: () => state.appliedIndex,
+      settings: this.#settings,
+      clock: this.#clock,
+      logger: this.#logger,
+    });
     const retention = new RetentionLoop({
       log,
+      space: diskRetention,
       status: () => driver.status(),
       savedIndex: () => checkpoints.savedIndex,
       saveDurably: () => checkpoints.saveDurably(),
@@ -427,8 +469,7 @@ export class Broker {
       logger: this.#logger,
       onFatal: this.#options.onFatal,
     });
-    retention.start();
-    this.#lifecycle.opened('retention', () => retention.close());
+    return { retention, diskRetention };
   }
 
   /** Has the next start set the data aside and join as a slave (R35). */

@@ -44,6 +44,10 @@ import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type ApiServices } from '../api/common/services.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type DiskWatermark } from './operations/disk-watermark.js';
+import { type DiskRetention } from './operations/disk-retention.js';
+import { type GroupDisks } from './operations/group-disks.js';
+import { type RetentionLoop } from './operations/retention-loop.js';
+import { retentionMetrics } from './metrics/retention-metrics.js';
 import { type MemoryWatermark } from './operations/memory-watermark.js';
 import { brokerMetrics } from './metrics/metrics.js';
 import { type MetricsSource } from './metrics/metrics-source.js';
@@ -95,6 +99,9 @@ interface ServedParts {
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle: () => string | null;
   readonly disk: DiskWatermark;
+  readonly groupDisks: GroupDisks;
+  readonly retention: RetentionLoop;
+  readonly diskRetention: DiskRetention;
   readonly memory: MemoryWatermark;
   readonly anyMetricsPort: boolean;
   readonly draining: () => boolean;
@@ -175,6 +182,12 @@ export class Servers {
         ...formatHandlers(() => this.#parts.replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
+        ReportDisk: {
+          unary: (report: peerProto.ReportDiskRequest) => {
+            this.#parts.groupDisks.take(report);
+            return {};
+          },
+        },
         AttachSlave: {
           unary: async (request: peerProto.AttachSlaveRequest) => ({
             refused: await pairChanges.attach(request),
@@ -191,6 +204,7 @@ export class Servers {
     const metrics = this.#metrics(services, disk, memory, progress, ready);
     exposeMetrics(registry, [
       ...brokerMetrics(metrics),
+      ...retentionMetrics(this.#parts.diskRetention),
       ...server.metrics(),
       ...tls.metrics(),
       ...authorizer.metrics(),
@@ -436,6 +450,13 @@ export class Servers {
       monotonicMs: groupClock.monotonicMs(),
       settings: live.current,
       diskUsedPercent: metrics.disk.usedPercent,
+      disk: {
+        ...this.#parts.diskRetention.outlook,
+        diskRetention: live.current.diskRetention,
+        fullReplicas: this.#parts.messaging.role.writable
+          ? this.#parts.groupDisks.fullReplicas
+          : [],
+      },
       refusedForMemory: metrics.memory.hasRefused(MINUTE_MS),
       certificateLeftMs: this.#parts.tls.expiresAtMs - clock.wallMs(),
       caLeftMs: this.#parts.tls.caExpiresAtMs - clock.wallMs(),

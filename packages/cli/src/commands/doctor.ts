@@ -37,7 +37,7 @@ export const doctorCommand: Command = {
   measures: true,
   run: async ({ options, output }) => {
     const diagnosis = await withAdmin(options, (admin) =>
-      admin.cluster.diagnose().catch(unreachable),
+      admin.cluster.diagnose({ consumers: true }).catch(unreachable),
     );
     if (options.flag('json')) printJson(output, diagnosis);
     else

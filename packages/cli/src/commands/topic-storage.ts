@@ -22,7 +22,7 @@ export const topicRetentionCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'The oldest messages are deleted whether or not they were consumed. A limit that you omit does not change. Disk space is reclaimed only by the retention of the whole commit log.',
+    'The oldest messages are deleted whether or not they were consumed. A limit that you omit does not change. All topics share one commit log, so disk space is freed only up to the oldest message that another topic still needs.',
   ],
   run: ({ positionals, options, output }) => {
     const name = positionals[0]!;

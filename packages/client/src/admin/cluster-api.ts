@@ -1,7 +1,8 @@
-import { MqError } from '@raftmq/base';
+import { errorText, isMqError, MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { callFailure, isTransportFailure } from '../status-error.js';
 import { CHANGE_TIMEOUT_MS, checkResult, type AdminCalls } from './admin-calls.js';
+import { ConsumerGroupsApi } from './consumer-groups-api.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { callEveryReplica } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
@@ -33,6 +34,15 @@ export interface FormatChange {
   readonly to: number;
 }
 
+/** Options of {@link ClusterApi.diagnose}. */
+export interface DiagnoseOptions {
+  /**
+   * Whether to report stuck consumer groups too, among those that you may list. This is skipped while
+   * a broker group has no leader. Default: false.
+   */
+  readonly consumers?: boolean | undefined;
+}
+
 /** Reports on the whole cluster. Available as `AdminClient.cluster`. */
 export class ClusterApi {
   readonly #calls: AdminCalls;
@@ -44,10 +54,21 @@ export class ClusterApi {
 
   /**
    * Runs the health checks of every replica. Returns the problems with their remedies, the replicas
-   * and the election history. The call is cheap enough to poll.
+   * and the election history. Without `consumers`, the call is cheap enough to poll.
    */
-  async diagnose(): Promise<Diagnosis> {
-    return diagnose(await callEveryReplica(this.#calls, 'GetHealth', {}));
+  async diagnose({ consumers = false }: DiagnoseOptions = {}): Promise<Diagnosis> {
+    const groups = await callEveryReplica(this.#calls, 'GetHealth', {});
+    const isLed = groups.every((replicas) =>
+      replicas.some(({ nodeId, status }) => status?.leaderId === nodeId),
+    );
+    if (!consumers || !isLed) return diagnose(groups);
+    try {
+      const { items } = await new ConsumerGroupsApi(this.#calls).summarize({ sort: 'lag' });
+      return diagnose(groups, items);
+    } catch (error) {
+      const isForbidden = isMqError(error) && error.code === 'UNAUTHORIZED';
+      return diagnose(groups, [], isForbidden ? '' : errorText(error));
+    }
   }
 
   /** Returns the build and format versions of every replica, and whether an upgrade is pending. */

@@ -1,13 +1,15 @@
 import { finding, type FindingCode, type HealthFinding } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type ReplicaResponse } from './every-replica.js';
+import { type GroupDiagnosisCode } from './group-diagnosis.js';
+import { type ConsumerGroupSummary } from './summary-model.js';
 import { nodesOf, type NodeInfo } from './nodes.js';
 import { pairRoleOf } from './replica-view.js';
 import { upgradeStatusOf } from './upgrade.js';
 
 /** A problem found by a health check. */
 export interface Finding extends HealthFinding {
-  /** The affected broker group. */
+  /** The affected broker group; empty if the problem concerns the whole cluster. */
   readonly brokerGroup: string;
   /** The affected replicas; empty if the problem concerns the whole broker group. */
   readonly nodeIds: readonly number[];
@@ -73,11 +75,25 @@ type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 const UNSTEADY_CHANGES = 3;
 const UNSTEADY_WINDOW_MS = 600_000;
 
-/** Combines the health reports of all replicas into one diagnosis. */
-export function diagnose(groups: readonly Replicas[]): Diagnosis {
+/** The states in which the members of a consumer group are connected, and messages still wait. */
+const STUCK: readonly GroupDiagnosisCode[] = [
+  'blocked-queue',
+  'stuck-consumer',
+  'idle-members',
+  'unreadable-topic',
+];
+const STUCK_GROUPS_MAX = 20;
+
+/** Combines the health reports of all replicas, and the states of consumer groups. */
+export function diagnose(
+  groups: readonly Replicas[],
+  consumerGroups: readonly ConsumerGroupSummary[] = [],
+  consumersError = '',
+): Diagnosis {
   const findings = groups
     .flatMap((replicas) => [...ofGroup(replicas), ...ofReplicas(replicas)])
     .concat([...ofVersions(groups)])
+    .concat(ofConsumers(consumerGroups, consumersError))
     .sort((a, b) => Number(b.failing) - Number(a.failing));
   const [gravest] = findings;
   return {
@@ -203,6 +219,28 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         'check CPU, memory and network of its machines; "raftmq raft elections" shows the causes',
       ),
     };
+}
+
+function ofConsumers(groups: readonly ConsumerGroupSummary[], error: string): Finding[] {
+  const whole = { brokerGroup: '', nodeIds: [] };
+  if (error !== '') {
+    const what = `the consumer groups could not be checked (${error})`;
+    return [{ ...whole, ...finding('not-examined', { error }, what, 'run the command again') }];
+  }
+  const sentence = (text: string): string =>
+    text.replace(/^./, (first) => first.toLowerCase()).replace(/\.$/, '');
+  return groups
+    .filter(({ diagnosis }) => STUCK.includes(diagnosis.code))
+    .slice(0, STUCK_GROUPS_MAX)
+    .map(({ name, diagnosis: { code, message, remedy } }) => ({
+      ...whole,
+      ...finding(
+        'consumer-stuck',
+        { group: name, cause: code },
+        `consumer group ${name} is stuck. ${message.replace(/\.$/, '')}`,
+        sentence(remedy),
+      ),
+    }));
 }
 
 /** Merges identical findings of several replicas. */

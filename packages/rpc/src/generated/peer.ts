@@ -17,6 +17,7 @@ export declare namespace peerProto {
     HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
     ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
     NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
+    ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
   }
   interface AskClientRequest {
     readonly clientId: string;
@@ -147,6 +148,13 @@ export declare namespace peerProto {
     readonly expressionType: string;
     readonly subString: string;
     readonly subVersion: number;
+  }
+  interface ReportDiskRequest {
+    readonly nodeId: number;
+    readonly isFull: boolean;
+    readonly isLog: boolean;
+  }
+  interface ReportDiskResponse {
   }
   interface SlaveOffset {
     readonly group: string;

@@ -91,6 +91,8 @@ interface FiringBatch {
  */
 export class TimerService {
   readonly probe: TimerProbe = createTimerProbe();
+  /** While this is true, due timers wait: firing copies them to the log, which could fill the disk. */
+  isDiskCritical = (): boolean => false;
   readonly #options: TimerServiceOptions;
   readonly #window: TimerWindow;
   readonly #recalls: Recalls;
@@ -286,6 +288,7 @@ export class TimerService {
   #fireDue(): void {
     const { clock } = this.#options;
     const nowMs = clock.wallMs();
+    if (this.isDiskCritical()) this.#retryAtMs = clock.monotonicMs() + RETRY_MS;
     while (this.#mayFire()) {
       const timers = this.#claimBatch(nowMs);
       if (timers.length === 0) break;

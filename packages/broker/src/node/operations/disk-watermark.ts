@@ -20,7 +20,11 @@ export interface DiskWatermarkOptions {
 }
 
 /** Usage must fall this far below a watermark to clear it, which prevents flapping. */
-const HYSTERESIS_PERCENT = 1;
+export const HYSTERESIS_PERCENT = 1;
+/** The disk is checked before writes at this rate could fill it, but not more often than this. */
+const WRITE_BYTES_PER_MS = 1_000_000;
+const INTERVAL_MIN_MS = 20;
+const REFUSING_INTERVAL_MS = 1_000;
 
 /**
  * Monitors disk usage. Above the high watermark sends are rejected, well before a write could fail
@@ -29,6 +33,8 @@ const HYSTERESIS_PERCENT = 1;
 export class DiskWatermark {
   /** The error for sends while the disk is full; otherwise null. Read-only for other classes. */
   refusal: MqError | null = null;
+  /** Called after each check. */
+  onChecked = (): void => undefined;
   readonly #options: DiskWatermarkOptions;
   #usedPercent = 0;
   #freeBytes = 0;
@@ -41,9 +47,15 @@ export class DiskWatermark {
     this.#options = options;
   }
 
-  /** Checks now, then every `intervalMs`. */
+  /** Checks now, then at least every `intervalMs`. */
   async start(): Promise<void> {
-    await this.#check();
+    await this.check();
+    if (this.#closed) return;
+    const { clock, intervalMs } = this.#options;
+    const safeMs = this.refusing
+      ? REFUSING_INTERVAL_MS
+      : Math.max(INTERVAL_MIN_MS, Math.floor(this.#freeBytes / WRITE_BYTES_PER_MS));
+    this.#cancel = clock.setTimer(Math.min(intervalMs, safeMs), () => void this.start());
   }
 
   get usedPercent(): number {
@@ -62,12 +74,17 @@ export class DiskWatermark {
     return this.refusal !== null;
   }
 
+  /** Whether half of the space that the refusal of sends reserves is used up. */
+  get isCritical(): boolean {
+    return this.#usedPercent >= (this.#options.settings.diskRefusePercent + 100) / 2;
+  }
+
   #refuse(): MqError {
     const { path, settings } = this.#options;
     return new MqError(
       'DISK_FULL',
       `the disk of ${path} is ${this.#usedPercent.toFixed(1)} % full, and sends are refused above ${settings.diskRefusePercent} %: ` +
-        'free space, enlarge the disk, shorten the retention or raise diskRefusePercent; sends resume automatically',
+        'run "raftmq doctor" to see how to free space; sends resume automatically',
     );
   }
 
@@ -77,8 +94,9 @@ export class DiskWatermark {
     this.#cancel = null;
   }
 
-  async #check(): Promise<void> {
-    const { path, usage, clock, intervalMs, logger } = this.#options;
+  /** Reads the usage now. Never rejects. */
+  async check(): Promise<void> {
+    const { path, usage, logger } = this.#options;
     try {
       const { usedBytes, totalBytes, freeBytes } = await usage(path);
       this.#freeBytes = freeBytes;
@@ -88,7 +106,7 @@ export class DiskWatermark {
     } catch (error) {
       logger.warn({ path, error: errorText(error) }, 'failed to read disk usage');
     }
-    if (!this.#closed) this.#cancel = clock.setTimer(intervalMs, () => void this.#check());
+    if (!this.#closed) this.onChecked();
   }
 
   #applyWatermarks(): void {

@@ -1,5 +1,6 @@
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type RaftStatus } from '@raftmq/raft';
+import { diskFindings, diskRemedy, type DiskVitals } from './disk-findings.js';
 import { type UnreadyReason } from './readiness.js';
 
 /** The health indicators of one replica. */
@@ -14,6 +15,7 @@ export interface Vitals {
   readonly monotonicMs: number;
   readonly settings: { readonly diskWarnPercent: number; readonly maxReadyLagEntries: number };
   readonly diskUsedPercent: number;
+  readonly disk?: DiskVitals;
   readonly refusedForMemory: boolean;
   /** The time until the node's certificate expires, and until one of its CAs does. */
   readonly certificateLeftMs: number;
@@ -38,8 +40,7 @@ const CERTIFICATE_LEFT_MIN_MS = 7 * DAY_MS;
 const CA_LEFT_MIN_MS = 30 * DAY_MS;
 const CLOCK_DIFFERENCE_MAX_MS = 60_000;
 const FOLLOWER_SILENCE_MAX_MS = 3_000;
-const FREE_SPACE =
-  'enlarge the disk, or lower retentionMs or retentionBytes with "raftmq config set"';
+
 const FEWER_TOPICS =
   'delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers';
 const WAIT = 'wait, and stop no other replica meanwhile';
@@ -48,7 +49,6 @@ const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
   joining:
     'start the other broker groups; if they are permanently lost, start it with --join-alone true',
   behind: 'give it more CPU or a faster disk',
-  'disk-full': FREE_SPACE,
 };
 
 /** What is wrong, and what to do about it. */
@@ -65,7 +65,8 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
     )
       continue;
     const failing = reason === 'disk-full' && vitals.raft.writable;
-    yield finding(reason, {}, detail, REMEDIES[reason] ?? WAIT, failing);
+    const remedy = reason === 'disk-full' ? diskRemedy(vitals.disk) : REMEDIES[reason];
+    yield finding(reason, {}, detail, remedy ?? WAIT, failing);
   }
   yield* ofMachine(vitals);
   if (!vitals.raft.writable) return;
@@ -144,8 +145,15 @@ function* ofTls({
 function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
   const { diskUsedPercent, clockDifferenceMs, unregistered } = vitals;
   const usedPercent = Math.floor(diskUsedPercent);
-  if (diskUsedPercent >= vitals.settings.diskWarnPercent)
-    yield finding('disk-filling', { usedPercent }, `the disk is ${usedPercent} % full`, FREE_SPACE);
+  const isFull = vitals.unready.some(({ reason }) => reason === 'disk-full');
+  if (vitals.disk !== undefined) yield* diskFindings(vitals.disk, isFull);
+  if (diskUsedPercent >= vitals.settings.diskWarnPercent && !isFull)
+    yield finding(
+      'disk-filling',
+      { usedPercent },
+      `the disk is ${usedPercent} % full`,
+      diskRemedy(vitals.disk),
+    );
   if (vitals.refusedForMemory)
     yield finding(
       'memory',

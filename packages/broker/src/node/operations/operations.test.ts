@@ -171,6 +171,7 @@ describe('retention', () => {
     settings: {
       retentionMs: 1,
       retentionBytes: 0,
+      segmentSizeBytes: 1e9,
       absentReplicaMs: 60_000,
       absentReplicaBytes: 1_000,
       waitingMessagesBytes: 1_000,
@@ -181,8 +182,22 @@ describe('retention', () => {
     saveDurably: () => Promise.resolve(),
     keepForInstalls: () => Infinity,
     findWaiting: () => noneWaits(),
+    space: {
+      disk: { usedPercent: 0, totalBytes: 1e12, freeBytes: 1e12, check: () => Promise.resolve() },
+      isShort: false,
+      isHeld: false,
+      plan: () => Promise.resolve(null),
+      noteLoss: () => undefined,
+    },
   };
-  const positions = { firstPosition: 0, endPosition: 1_000 };
+  const positions = {
+    firstPosition: 0,
+    endPosition: 1_000,
+    segmentLimitBytes: 0,
+    oldestSegment: { start: 0, end: 0, lastIndex: 0 },
+    activeSegment: { start: 0, sizeBytes: 0, firstStoreTimestampMs: 0 },
+    roll: () => Promise.resolve(),
+  };
 
   it('keeps what the next start and the slowest follower need', async () => {
     const clock = new FakeClock();
@@ -256,7 +271,7 @@ describe('retention', () => {
 
   it('has rows saved when the log is too large, as often as it has grown by an eighth of its limit', async () => {
     const clock = new FakeClock();
-    const log = { firstPosition: 0, endPosition: 800, retain: async () => null };
+    const log = { ...positions, endPosition: 800, retain: async () => null };
     let saves = 0;
     const loop = new RetentionLoop({
       ...settings,

@@ -1,11 +1,22 @@
 import { runYielding, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
+import { cleanupPercent, type DiskPlan, type DiskRetention } from './disk-retention.js';
 import { type WaitingMessage } from './waiting-messages.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
 export interface RetentionLoopOptions {
-  readonly log: Pick<CommitLog, 'retain' | 'firstPosition' | 'endPosition'>;
+  readonly log: Pick<
+    CommitLog,
+    | 'retain'
+    | 'firstPosition'
+    | 'endPosition'
+    | 'roll'
+    | 'segmentLimitBytes'
+    | 'oldestSegment'
+    | 'activeSegment'
+  >;
+  readonly space: Pick<DiskRetention, 'disk' | 'isShort' | 'isHeld' | 'plan' | 'noteLoss'>;
   readonly status: () => RaftStatus;
   /** The last index in the durable checkpoint. */
   readonly savedIndex: () => number;
@@ -20,6 +31,7 @@ export interface RetentionLoopOptions {
     BrokerSettings,
     | 'retentionMs'
     | 'retentionBytes'
+    | 'segmentSizeBytes'
     | 'absentReplicaMs'
     | 'absentReplicaBytes'
     | 'waitingMessagesBytes'
@@ -37,6 +49,16 @@ export interface RetentionLoopOptions {
 }
 
 const INTERVAL_MS = 2_000;
+/** The shortest pause between passes while disk space is short. */
+const URGENT_INTERVAL_MS = 200;
+/**
+ * Retention deletes whole segments, so a segment is closed at these shares of the disk, of
+ * `retentionBytes` and of `retentionMs`.
+ */
+const [DISK_SHARE, BYTES_SHARE, TIME_SHARE] = [1 / 32, 1 / 8, 1 / 20];
+const SEGMENT_LIMIT_MIN_BYTES = 1024 * 1024;
+/** A new segment needs a header. Without space for it, the write would stop the process. */
+const ROLL_FREE_MIN_BYTES = 64 * 1024;
 /** How far the log may exceed `retentionBytes`, as a share of it, before a checkpoint is forced. */
 const UNSAVED_SHARE = 1 / 8;
 /** A replica that responded within this time counts as present, however far behind it is. */
@@ -50,24 +72,26 @@ export function isRetentionDue(
   wallMs: number,
   diskUsedPercent: number,
 ): boolean {
-  const { retentionHours, retentionDiskPercent, diskRefusePercent } = settings;
+  const { retentionHours } = settings;
   return (
     retentionHours === '' ||
-    diskUsedPercent >= Math.min(retentionDiskPercent, diskRefusePercent - 1) ||
+    diskUsedPercent >= cleanupPercent(settings) ||
     retentionHours.split(';').map(Number).includes(new Date(wallMs).getHours())
   );
 }
 
 /**
- * Retention: deletes old commit log files. Keeps entries after the last checkpoint and, on the
- * leader, entries that a follower still needs. An unreachable follower is waited for up to a time
- * and size limit, and later installs a snapshot. Messages that await redelivery are kept on every
- * replica, up to a size limit.
+ * Retention: closes the active segment in time, and deletes old segments. Keeps entries after the
+ * last checkpoint and, on the leader, entries that a follower still needs. An unreachable follower
+ * is waited for up to a time and size limit while the disk has space, and later installs a
+ * snapshot. Messages that await redelivery are kept on every replica, up to a size limit.
  */
 export class RetentionLoop {
   readonly #options: RetentionLoopOptions;
   #cancel: CancelTimer | null = null;
-  #running: Promise<void> = Promise.resolve();
+  #running: Promise<unknown> = Promise.resolve();
+  /** When the last pass ended; Infinity during a pass. */
+  #idleSinceMs = Infinity;
   #closed = false;
   readonly #givenUp = new Set<NodeId>();
   /** The last logged message that awaits redelivery, to avoid repeating the line. */
@@ -82,9 +106,25 @@ export class RetentionLoop {
 
   start(): void {
     if (this.#closed) return;
-    this.#cancel = this.#options.clock.setTimer(INTERVAL_MS, () => {
-      this.#running = this.#pass();
-    });
+    const { clock } = this.#options;
+    this.#limitSegments();
+    this.#idleSinceMs = clock.monotonicMs();
+    this.#cancel = clock.setTimer(INTERVAL_MS, () => void this.#run(false));
+  }
+
+  /** Starts the next pass early if disk space is short. Call it after each check of the disk. */
+  diskChecked(): void {
+    const { space, clock } = this.#options;
+    const isRested = clock.monotonicMs() - this.#idleSinceMs >= URGENT_INTERVAL_MS;
+    if (isRested && space.isShort && !space.isHeld) void this.#run(false);
+  }
+
+  /**
+   * Runs a pass after the current pass, also outside `retentionHours`.
+   * @returns the number of deleted segments
+   */
+  runNow(): Promise<number> {
+    return this.#run(true);
   }
 
   /** Resolves when no deletion is in progress. */
@@ -94,15 +134,60 @@ export class RetentionLoop {
     await this.#running;
   }
 
-  async #pass(): Promise<void> {
+  #run(isRequested: boolean): Promise<number> {
+    this.#idleSinceMs = Infinity;
+    const run = this.#running.then(async () => {
+      const before = this.deletedFiles;
+      this.#cancel?.();
+      this.#idleSinceMs = Infinity;
+      try {
+        if (!this.#closed) await this.#pass(isRequested);
+        this.start();
+      } catch (error) {
+        this.#closed = true;
+        this.#options.onFatal(error);
+      }
+      return this.deletedFiles - before;
+    });
+    this.#running = run;
+    return run;
+  }
+
+  async #pass(isRequested: boolean): Promise<void> {
+    const { space, mayDelete, saveDurably } = this.#options;
+    const before = this.deletedFiles;
     await this.#saveRows();
-    try {
-      while (!this.#closed && (await this.#deleteOne())) this.deletedFiles++;
-    } catch (error) {
-      this.#options.onFatal(error);
-      return;
-    }
-    this.start();
+    const plan = mayDelete() ? await space.plan() : null;
+    await this.#rollIfDue(plan);
+    while (!this.#closed && (await this.#deleteOne(plan, isRequested))) this.deletedFiles++;
+    if (this.deletedFiles === before) return;
+    // A checkpoint drops the index entries of the deleted segments.
+    await saveDurably().catch(() => undefined);
+    await space.disk.check();
+  }
+
+  #limitSegments(): void {
+    const { log, space, settings } = this.#options;
+    const shareBytes = Math.min(
+      (space.disk.totalBytes || Infinity) * DISK_SHARE,
+      (settings.retentionBytes || Infinity) * BYTES_SHARE,
+    );
+    log.segmentLimitBytes = Math.min(
+      settings.segmentSizeBytes,
+      Math.max(SEGMENT_LIMIT_MIN_BYTES, Math.floor(shareBytes)),
+    );
+  }
+
+  async #rollIfDue(plan: DiskPlan | null): Promise<void> {
+    const { log, space, settings, clock } = this.#options;
+    const { start, sizeBytes, firstStoreTimestampMs } = log.activeSegment;
+    if (sizeBytes === 0 || space.disk.freeBytes < ROLL_FREE_MIN_BYTES) return;
+    this.#limitSegments();
+    const isDue =
+      sizeBytes > log.segmentLimitBytes ||
+      clock.wallMs() - firstStoreTimestampMs > settings.retentionMs * TIME_SHARE ||
+      (plan?.wantsOldest === true && start === log.firstPosition);
+    if (isDue) await log.roll();
   }
 
   /**
@@ -118,19 +203,26 @@ export class RetentionLoop {
     await saveDurably().catch(() => undefined);
   }
 
-  async #deleteOne(): Promise<boolean> {
+  async #deleteOne(plan: DiskPlan | null, isRequested: boolean): Promise<boolean> {
     if (!this.#options.mayDelete()) return false;
-    const { log, clock, machineClock } = this.#options;
+    const { log, space, clock, machineClock, savedIndex, saveDurably } = this.#options;
     const { retentionMs, retentionBytes } = this.#options.settings;
+    // Without this checkpoint, a segment would wait up to a minute for the regular one.
+    if (log.activeSegment.start > log.firstPosition && log.oldestSegment.lastIndex > savedIndex())
+      await saveDurably().catch(() => undefined);
+    const isDue = isRequested || this.#options.isDue?.(machineClock.wallMs()) !== false;
+    const isForced = log.firstPosition < (plan?.forcedEnd ?? 0);
     const reason = await log.retain({
-      maxAgeMs: this.#options.isDue?.(machineClock.wallMs()) === false ? Infinity : retentionMs,
+      maxAgeMs: isDue ? retentionMs : Infinity,
       maxTotalBytes: retentionBytes,
       nowWallMs: clock.wallMs(),
       machineWallMs: machineClock.wallMs(),
       nowMonotonicMs: clock.monotonicMs(),
       keepFromIndex: this.#keepFromIndex(),
-      isNeeded: (endPosition, livedMs) => this.#isWaiting(endPosition, livedMs),
+      earlyReason: plan?.reasonFor,
+      isNeeded: async (endPosition, livedMs) => !isForced && this.#isWaiting(endPosition, livedMs),
     });
+    if (reason === 'unconsumed') space.noteLoss();
     return reason !== null;
   }
 
@@ -174,7 +266,7 @@ export class RetentionLoop {
   }
 
   #isWaitedFor({ id, state, contactMs, matchIndex }: PeerStatus): boolean {
-    const { clock, log, logger } = this.#options;
+    const { clock, log, space, logger } = this.#options;
     const { absentReplicaMs, absentReplicaBytes } = this.#options.settings;
     // This follower needs a snapshot anyway.
     if (state === 'needs-install') return false;
@@ -182,7 +274,8 @@ export class RetentionLoop {
     const logBytes = log.endPosition - log.firstPosition;
     const isPresent = silentMs < PRESENT_MS;
     if (isPresent) this.#givenUp.delete(id);
-    if (isPresent || (silentMs < absentReplicaMs && logBytes <= absentReplicaBytes)) return true;
+    const isAffordable = logBytes <= absentReplicaBytes && !space.isShort;
+    if (isPresent || (silentMs < absentReplicaMs && isAffordable)) return true;
     if (!this.#givenUp.has(id)) {
       this.#givenUp.add(id);
       logger.warn(

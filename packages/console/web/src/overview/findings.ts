@@ -10,8 +10,8 @@ const WAIT = [
   '请等待，期间不要停止其他副本。',
 ] as const;
 const FREE_SPACE = [
-  'Enlarge the disk, or lower retentionMs or retentionBytes in the settings.',
-  '请扩容磁盘，或在配置中调低 retentionMs 或 retentionBytes。',
+  'Enlarge the disk, or consume or purge the oldest messages. To delete them even if they are unconsumed, set diskRetention to all.',
+  '请扩容磁盘，或消费、清除最早的消息。如需连同未消费的消息一起删除，请将 diskRetention 设为 all。',
 ] as const;
 const FEWER_TOPICS = [
   'Delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers.',
@@ -39,6 +39,23 @@ const PROBLEMS: Texts = {
   ],
   draining: ['The replica is stopping.', '副本正在停止。'],
   'disk-filling': ['The disk is {{usedPercent}}% full.', '磁盘已使用 {{usedPercent}}%。'],
+  'disk-held': [
+    'Unconsumed messages of topic {{topic}} keep retention from freeing disk space.',
+    '主题 {{topic}} 有未消费的消息，因此无法释放磁盘空间。',
+  ],
+  'disk-full-soon': [
+    'At the current rate, the disk is full in about {{time}}.',
+    '按当前速率，磁盘将在约 {{time}} 后写满。',
+  ],
+  'replica-disk-full': [
+    'Sends are refused, because the disk of replica {{nodeIds}} is full.',
+    '副本 {{nodeIds}} 的磁盘已满，发送请求被拒绝。',
+  ],
+  'unconsumed-deleted': [
+    'Unconsumed messages of {{topics}} were deleted in the last hour to free disk space.',
+    '最近一小时内，为释放磁盘空间删除了 {{topics}} 中未消费的消息。',
+  ],
+  'consumer-stuck': ['Consumer group {{group}} is stuck.', '消费者分组 {{group}} 的消费已停滞。'],
   memory: [
     'Sends were refused for lack of memory in the last minute.',
     '最近一分钟内有发送请求因内存不足被拒绝。',
@@ -170,6 +187,20 @@ const REMEDIES: Texts = {
   'disk-full': FREE_SPACE,
   draining: WAIT,
   'disk-filling': FREE_SPACE,
+  'disk-held': [
+    'Start or repair its consumers, delete consumer groups that are unused, or purge the topic.',
+    '请启动或修复其消费者、删除不再使用的消费者分组，或清除该主题的消息。',
+  ],
+  'disk-full-soon': FREE_SPACE,
+  'replica-disk-full': [
+    'Free space on that disk, or stop that replica.',
+    '请释放该磁盘的空间，或停止该副本。',
+  ],
+  'unconsumed-deleted': [
+    'Speed up the consumers, or enlarge the disk. To refuse sends instead, set diskRetention to consumed.',
+    '请加快消费或扩容磁盘。如需改为拒绝发送，请将 diskRetention 设为 consumed。',
+  ],
+  'consumer-stuck': ['The page of the group shows the cause.', '请在该分组的页面查看原因。'],
   memory: [
     'Give the broker more memory, or reduce the send rate.',
     '请为 Broker 增加内存，或降低发送速率。',
@@ -297,7 +328,8 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
 /** The page on which a finding can be examined or resolved. */
 export function findingLink({ code, parameters }: Finding): PageLink {
   if (code === 'transactions-parked') return links.transactions({ state: 'parked' });
-  if (code === 'subscriptions-differ' && parameters['group'])
+  if (code === 'disk-held' && parameters['topic']) return links.topic(parameters['topic']);
+  if ((code === 'subscriptions-differ' || code === 'consumer-stuck') && parameters['group'])
     return links.group(parameters['group']);
   if (code === 'routes-omitted' || code === 'topic-limit') return links.topics();
   if (code === 'passwords-unreadable' || code === 'no-super-user') return links.access();

@@ -1,0 +1,84 @@
+import { formatDuration } from '@raftmq/base';
+import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type DiskOutlook, type Holder } from './disk-retention.js';
+
+/** What the findings about disk space are based on. */
+export interface DiskVitals extends DiskOutlook {
+  readonly diskRetention: string;
+  /** The other replicas for which this leader refuses sends. */
+  readonly fullReplicas: readonly number[];
+}
+
+/** The remedy for a disk that is full or nearly full. */
+export function diskRemedy(disk: DiskVitals | undefined): string {
+  if (disk?.isFilledByOthers === true)
+    return 'enlarge the disk, or delete other files on it: the commit log is too small to free enough space';
+  if (disk?.diskRetention === 'off')
+    return 'enlarge the disk, or let retention delete consumed messages with "raftmq config set diskRetention consumed"';
+  if (disk?.diskRetention === 'all')
+    return 'enlarge the disk, or reduce the send rate; retention is already deleting the oldest messages';
+  return 'enlarge the disk, or consume or purge the oldest messages. To delete them even if they are unconsumed, run "raftmq config set diskRetention all"';
+}
+
+/** Why the disk fills, when it will be full, and what was lost. */
+export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<HealthFinding> {
+  const { holders, fullInMs, oldest, lostTopics, fullReplicas, diskRetention } = disk;
+  if (fullReplicas.length > 0) {
+    const nodeIds = fullReplicas.join(', ');
+    yield finding(
+      'replica-disk-full',
+      { nodeIds },
+      `sends are refused, because the disk of replica ${nodeIds} is full`,
+      'free space on that disk, or stop that replica',
+      true,
+    );
+  }
+  for (const holder of disk.isFilledByOthers ? [] : holders)
+    yield finding(
+      'disk-held',
+      { topic: holder.topic, groups: holder.groups.join(', ') },
+      `retention cannot free disk space, because ${backlogText(holder)}`,
+      backlogRemedy(holder),
+    );
+  if (fullInMs !== null && !isFull) {
+    // Rounded, so that the findings of similar replicas merge.
+    const time = formatDuration(roundTime(fullInMs));
+    const outcome =
+      diskRetention === 'all' ? 'unconsumed messages are deleted' : 'sends are refused';
+    const cause = diskRetention === 'off' ? null : oldest;
+    yield finding(
+      'disk-full-soon',
+      { time },
+      `at the current rate the disk is full in about ${time}, and then ${outcome}${cause === null ? '' : `: ${backlogText(cause)}`}`,
+      cause === null ? diskRemedy(disk) : `enlarge the disk, or ${backlogRemedy(cause)}`,
+    );
+  }
+  if (lostTopics.length > 0) {
+    const topics = lostTopics.join(', ');
+    yield finding(
+      'unconsumed-deleted',
+      { topics },
+      `unconsumed messages were deleted in the last hour to free disk space, in topic ${topics}`,
+      'speed up the consumers, or enlarge the disk. To refuse sends instead, run "raftmq config set diskRetention consumed"',
+    );
+  }
+}
+
+function backlogText({ topic, groups }: Holder): string {
+  return groups.length === 0
+    ? `no consumer group has read topic ${topic}`
+    : `consumer group ${groups.join(', ')} has not consumed the oldest messages of topic ${topic}`;
+}
+
+function backlogRemedy({ topic, groups: [group] }: Holder): string {
+  const purge = `delete all messages of the topic with "raftmq topic purge ${topic}"`;
+  return group === undefined
+    ? `start a consumer, give the topic its own retention, or ${purge}`
+    : `start or repair the consumers (see "raftmq group describe ${group}"), delete the group if it is unused, or ${purge}`;
+}
+
+/** Whole hours, or whole minutes below two hours. */
+function roundTime(ms: number): number {
+  const unitMs = ms >= 7_200_000 ? 3_600_000 : 60_000;
+  return Math.max(1, Math.round(ms / unitMs)) * unitMs;
+}

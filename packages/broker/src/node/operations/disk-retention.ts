@@ -1,0 +1,256 @@
+/*
+ * Retention by disk usage (ADR 0050): decides which segments are deleted before they expire, and
+ * predicts when the disk will be full.
+ *
+ * Invariants: a segment with an unconsumed message is deleted only with `diskRetention=all`, and
+ * only after a warning. A plan is based on a scan that began after the previous pass.
+ *
+ * Callers: the retention loop, which deletes; the findings and metrics, which report.
+ */
+
+import { setImmediate } from 'node:timers/promises';
+import { runYielding, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { type CommitLog, type RetentionRequest } from '@raftmq/broker-store';
+import { type BrokerSettings } from '../../config/settings.js';
+import { DiskForecast } from './disk-forecast.js';
+import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
+import { type RetainedMessages, type UnconsumedTopic } from './retained-messages.js';
+
+type Thresholds = Pick<BrokerSettings, 'retentionDiskPercent' | 'diskRefusePercent'>;
+
+interface DiskRetentionOptions {
+  readonly log: Pick<CommitLog, 'firstPosition' | 'endPosition' | 'oldestSegment'>;
+  readonly disk: Pick<DiskWatermark, 'usedPercent' | 'totalBytes' | 'freeBytes' | 'check'>;
+  /** See `findRetained`; null while the ConsumeQueues are incomplete. */
+  readonly scan: () => Steps<RetainedMessages> | null;
+  readonly appliedIndex: () => number;
+  /** May change at any time. */
+  readonly settings: Thresholds &
+    Pick<BrokerSettings, 'diskRetention' | 'retentionMs' | 'retentionBytes'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
+}
+
+/** What one pass of retention deletes because of the disk. */
+export interface DiskPlan {
+  readonly reasonFor: NonNullable<RetentionRequest['earlyReason']>;
+  /** Whether some part of the oldest segment may be deleted, so that it is worth closing. */
+  readonly wantsOldest: boolean;
+  /** Segments that start before this position are deleted even if they are unconsumed. */
+  readonly forcedEnd: number;
+}
+
+/** A topic whose unconsumed messages keep old segments. */
+export interface Holder {
+  readonly topic: string;
+  /** The consumer groups that are behind; empty if no group reads the topic. */
+  readonly groups: readonly string[];
+}
+
+/** What `raftmq doctor` and the metrics report. */
+export interface DiskOutlook {
+  /** The topics that keep retention from freeing space now, oldest first. */
+  readonly holders: readonly Holder[];
+  /** The time until sends are refused or unconsumed messages are deleted; null = not in sight. */
+  readonly fullInMs: number | null;
+  /** The topic of the oldest unconsumed message. */
+  readonly oldest: Holder | null;
+  /** The topics whose unconsumed messages were deleted in the last hour. */
+  readonly lostTopics: readonly string[];
+  /** Whether the disk would be full even without the commit log. */
+  readonly isFilledByOthers: boolean;
+}
+
+const GIB = 1024 ** 3;
+/** With `diskRetention=all`, unconsumed messages are deleted this far below the refusal. */
+const FORCED_MARGIN_PERCENT = 5;
+/**
+ * A log below this share of the disk, and below 1 GiB, is not deleted early. That would free almost
+ * nothing, and would end replay on a workstation whose disk is full of other files.
+ */
+const SMALL_LOG_SHARE = 1 / 128;
+const SCAN_INTERVAL_MS = 5_000;
+/** A scan waits this many times the duration of the last scan: while space is short, otherwise. */
+const [URGENT_SCAN_PAUSE, SCAN_PAUSE] = [4, 100];
+const LOSS_REPORT_MS = 3_600_000;
+const NAMES_MAX = 5;
+
+/** The disk usage in percent from which retention frees space. */
+export function cleanupPercent({ retentionDiskPercent, diskRefusePercent }: Thresholds): number {
+  return Math.min(retentionDiskPercent, diskRefusePercent - HYSTERESIS_PERCENT);
+}
+
+/** Plans the deletions that keep the disk from filling, and reports what prevents them. */
+export class DiskRetention {
+  /** Segments that were deleted with unconsumed messages. */
+  unconsumedDeleted = 0;
+  readonly #options: DiskRetentionOptions;
+  readonly #forecast = new DiskForecast();
+  /** When unconsumed messages of a topic were last deleted. */
+  readonly #lostAtMs = new Map<string, number>();
+  #retained: RetainedMessages = { unconsumed: [], purgedEnd: 0 };
+  #holders: readonly Holder[] = [];
+  #scan = { endedAtMs: -Infinity, tookMs: 0, appliedIndex: -1, firstPosition: -1 };
+
+  constructor(options: DiskRetentionOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the disk is above the cleanup threshold, and the log is large enough to matter. */
+  get isShort(): boolean {
+    return !this.#isLogSmall && this.#bytesAbove(cleanupPercent(this.#options.settings)) > 0;
+  }
+
+  /** Whether unconsumed messages keep retention from freeing space. */
+  get isHeld(): boolean {
+    return this.#holders.length > 0;
+  }
+
+  /** The size of the disk and its free space, as of the last check. */
+  get disk(): DiskRetentionOptions['disk'] {
+    return this.#options.disk;
+  }
+
+  get outlook(): DiskOutlook {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const [topic, atMs] of this.#lostAtMs)
+      if (nowMs - atMs > LOSS_REPORT_MS) this.#lostAtMs.delete(topic);
+    const [oldest] = this.#retained.unconsumed;
+    return {
+      holders: this.#holders,
+      fullInMs: this.#fullInMs(),
+      oldest: oldest === undefined ? null : holderOf(oldest, oldest.position + 1),
+      lostTopics: [...this.#lostAtMs.keys()].sort().slice(0, NAMES_MAX),
+      isFilledByOthers: this.#isFilledByOthers,
+    };
+  }
+
+  /** Scans the queues if that is due. @returns null if nothing is to be deleted early */
+  async plan(): Promise<DiskPlan | null> {
+    const { log, settings } = this.#options;
+    if (!(await this.#scanIfDue())) return null;
+    const { appliedIndex } = this.#scan;
+    const { unconsumed, purgedEnd } = this.#retained;
+    const frees = this.isShort && settings.diskRetention !== 'off';
+    const endAt = (percent: number): number =>
+      frees ? log.firstPosition + this.#bytesAbove(percent) : 0;
+    const wantedEnd = endAt(cleanupPercent(settings));
+    const forces = settings.diskRetention === 'all' && !this.#isFilledByOthers;
+    const forcedEnd = forces ? endAt(this.#limitPercent) : 0;
+    const consumedEnd = unconsumed[0]?.position ?? Infinity;
+    this.#noteHolders(frees && consumedEnd < log.oldestSegment.end ? wantedEnd : 0);
+    if (this.#isLogSmall) return null;
+    return {
+      forcedEnd,
+      wantsOldest:
+        Math.max(Math.min(wantedEnd, consumedEnd), forcedEnd, purgedEnd) > log.firstPosition,
+      reasonFor: ({ start, end, lastIndex }) => {
+        // The scan may have missed the messages of later entries.
+        if (lastIndex > appliedIndex) return null;
+        if (end <= purgedEnd) return 'purged';
+        if (end <= consumedEnd) return start < wantedEnd ? 'consumed' : null;
+        return start < forcedEnd ? 'unconsumed' : null;
+      },
+    };
+  }
+
+  /** Records that a segment with unconsumed messages was deleted. */
+  noteLoss(): void {
+    const { log, clock, logger } = this.#options;
+    const lost = this.#retained.unconsumed.filter(({ position }) => position < log.firstPosition);
+    for (const { topic } of lost) this.#lostAtMs.set(topic, clock.monotonicMs());
+    this.unconsumedDeleted++;
+    logger.error(
+      { topics: lost.slice(0, NAMES_MAX).map(({ topic }) => topic), count: lost.length },
+      'unconsumed messages deleted to free disk space, because diskRetention is "all"',
+    );
+  }
+
+  async #scanIfDue(): Promise<boolean> {
+    const { log, clock, settings } = this.#options;
+    const { endedAtMs, tookMs } = this.#scan;
+    const startedAtMs = clock.monotonicMs();
+    const pauseMs = this.isShort
+      ? tookMs * URGENT_SCAN_PAUSE
+      : Math.max(SCAN_INTERVAL_MS, tookMs * SCAN_PAUSE);
+    const steps = startedAtMs - endedAtMs < pauseMs ? null : this.#options.scan();
+    if (steps === null) return false;
+    const appliedIndex = this.#options.appliedIndex();
+    const { firstPosition, endPosition } = log;
+    const isCurrent =
+      appliedIndex === this.#scan.appliedIndex &&
+      (this.#retained.unconsumed[0]?.position ?? Infinity) >= firstPosition &&
+      firstPosition === this.#scan.firstPosition;
+    if (!isCurrent) this.#retained = await runYielding(steps, () => setImmediate());
+    const nowMs = clock.monotonicMs();
+    this.#scan = { endedAtMs: nowMs, tookMs: nowMs - startedAtMs, appliedIndex, firstPosition };
+    const consumedEnd = this.#retained.unconsumed[0]?.position ?? endPosition;
+    const keptFrom = settings.diskRetention === 'off' ? firstPosition : consumedEnd;
+    this.#forecast.add(startedAtMs, endPosition - Math.max(keptFrom, firstPosition));
+    return true;
+  }
+
+  /** @param wantedEnd the position up to which the log should be deleted; 0 = nothing holds it */
+  #noteHolders(wantedEnd: number): void {
+    const { log, disk, settings, logger } = this.#options;
+    const wasHeld = this.isHeld;
+    const end = wantedEnd === 0 ? 0 : Math.max(wantedEnd, log.oldestSegment.end);
+    this.#holders = this.#retained.unconsumed
+      .filter(({ position }) => position < end)
+      .slice(0, NAMES_MAX)
+      .map((one) => holderOf(one, end));
+    if (!this.isHeld || wasHeld) return;
+    logger.warn(
+      {
+        holders: this.#holders,
+        percent: Math.floor(disk.usedPercent),
+        limitPercent: this.#limitPercent,
+        atLimit: settings.diskRetention === 'all' ? 'delete them' : 'refuse sends',
+      },
+      'unconsumed messages keep retention from freeing disk space',
+    );
+  }
+
+  /** Only the part of the log that retention may not delete fills the disk. */
+  #fullInMs(): number | null {
+    const { retentionMs, retentionBytes } = this.#options.settings;
+    const capacityBytes = this.#logBytes - this.#bytesAbove(this.#limitPercent);
+    const limitBytes = Math.min(
+      this.#forecast.bytesPerMs * retentionMs,
+      retentionBytes || Infinity,
+    );
+    return limitBytes < capacityBytes ? null : this.#forecast.reachesInMs(capacityBytes);
+  }
+
+  /** The disk usage at which sends are refused, or unconsumed messages are deleted. */
+  get #limitPercent(): number {
+    const { settings } = this.#options;
+    if (settings.diskRetention !== 'all') return settings.diskRefusePercent;
+    return Math.max(cleanupPercent(settings), settings.diskRefusePercent - FORCED_MARGIN_PERCENT);
+  }
+
+  get #isFilledByOthers(): boolean {
+    const percent = this.#options.settings.diskRefusePercent - HYSTERESIS_PERCENT;
+    return this.#bytesAbove(percent) >= this.#logBytes;
+  }
+
+  get #isLogSmall(): boolean {
+    return this.#logBytes <= Math.min(GIB, this.#options.disk.totalBytes * SMALL_LOG_SHARE);
+  }
+
+  get #logBytes(): number {
+    return this.#options.log.endPosition - this.#options.log.firstPosition;
+  }
+
+  /** Negative below that usage. */
+  #bytesAbove(percent: number): number {
+    const { usedPercent, totalBytes } = this.#options.disk;
+    return ((usedPercent - percent) / 100) * totalBytes;
+  }
+}
+
+/** The topic with the groups that have an unconsumed message before `end`. */
+function holderOf({ topic, groups }: UnconsumedTopic, end: number): Holder {
+  const behind = [...groups].filter(([, position]) => position < end).map(([group]) => group);
+  return { topic, groups: behind.sort().slice(0, NAMES_MAX) };
+}

@@ -1,0 +1,122 @@
+import { type Steps } from '@raftmq/base';
+import { TRACE_TOPIC } from '@raftmq/protocol';
+import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
+
+/** A topic with unconsumed messages. */
+export interface UnconsumedTopic {
+  readonly topic: string;
+  /** The log position of its oldest unconsumed message. */
+  position: number;
+  /** By consumer group, the position of its oldest unconsumed message. Empty if no group reads. */
+  readonly groups: Map<string, number>;
+}
+
+/** Where the messages that are still needed begin in the log. */
+export interface RetainedMessages {
+  /** Oldest first. */
+  readonly unconsumed: readonly UnconsumedTopic[];
+  /** The log before this position has purged messages and no others; 0 if it has none. */
+  readonly purgedEnd: number;
+}
+
+type Queues = Pick<ReadableQueues, 'read' | 'minOffset'>;
+/** A queue, an offset from which it is unconsumed, and the group; null if no group reads it. */
+type Backlog = readonly [queueId: number, offset: number, group: string | null];
+
+/**
+ * Finds the oldest unconsumed message of each topic. A message is consumed when every consumer
+ * group that has read its topic has committed past it. The messages of a topic that no group reads
+ * are unconsumed, except traces, and dead letters that were resent.
+ * @param queues the ConsumeQueues with their purged messages
+ */
+export function* findRetained(tables: Tables, queues: Queues): Steps<RetainedMessages> {
+  const readers = yield* readersByTopic(tables);
+  const unconsumed: UnconsumedTopic[] = [];
+  let keptFrom = Infinity;
+  let hasPurged = false;
+  for (const [name, topic] of tables.topics) {
+    const positionOf = (queueId: number, offset: number): number => {
+      const { startOffset = 0, endOffset = 0 } = topic.queues[queueId] ?? {};
+      const fromOffset = Math.max(offset, startOffset);
+      if (fromOffset >= endOffset) return Infinity;
+      const { count, positions } = queues.read(name, queueId, fromOffset, 1);
+      return count === 0 ? Infinity : positions[0]!;
+    };
+    const found: UnconsumedTopic = { topic: name, position: Infinity, groups: new Map() };
+    for (const [queueId, offset, group] of backlogs(
+      tables,
+      queues,
+      topic,
+      readers.get(name) ?? [],
+    )) {
+      const position = positionOf(queueId, offset);
+      found.position = Math.min(found.position, position);
+      if (group !== null && position < (found.groups.get(group) ?? Infinity))
+        found.groups.set(group, position);
+      yield;
+    }
+    if (found.position < Infinity) unconsumed.push(found);
+    for (const [queueId, queue] of topic.queues.entries()) {
+      if (queue === undefined) continue;
+      hasPurged ||= queue.startOffset > queues.minOffset(name, queueId);
+      keptFrom = Math.min(keptFrom, positionOf(queueId, 0));
+      yield;
+    }
+  }
+  unconsumed.sort((a, b) => a.position - b.position);
+  return { unconsumed, purgedEnd: hasPurged ? keptFrom : 0 };
+}
+
+function* readersByTopic({ groups }: Tables): Steps<Map<string, GroupRow[]>> {
+  const readers = new Map<string, GroupRow[]>();
+  for (const group of groups.values()) {
+    for (const [topic] of group.deliveries.topics()) {
+      if (!readers.has(topic)) readers.set(topic, []);
+      readers.get(topic)!.push(group);
+    }
+    yield;
+  }
+  return readers;
+}
+
+function* backlogs(
+  tables: Tables,
+  queues: Queues,
+  topic: TopicRow,
+  readers: readonly GroupRow[],
+): Iterable<Backlog> {
+  const { name, type } = topic.config;
+  if (type === 'LITE') return yield* liteBacklogs(tables, name, readers);
+  for (const [queueId, queue] of topic.queues.entries()) {
+    if (queue === undefined) continue;
+    if (readers.length === 0 && name !== TRACE_TOPIC) {
+      const minOffset = Math.max(queue.startOffset, queues.minOffset(name, queueId));
+      yield [queueId, topic.resent.nextMissing(minOffset), null];
+    }
+    for (const { config, deliveries } of readers)
+      yield [queueId, deliveries.progress(name, queueId).committedOffset, config.name];
+  }
+}
+
+/** A lite topic is read by the groups that subscribe to it or have received from it. */
+function* liteBacklogs(
+  tables: Tables,
+  topic: string,
+  readers: readonly GroupRow[],
+): Iterable<Backlog> {
+  for (const lite of tables.lite.topicsOf(topic)) {
+    const offsets = new Map<string | null, number>(lite.subscribers.map(({ group }) => [group, 0]));
+    for (const { config, deliveries } of readers) {
+      const { committedOffset, open } = deliveries.progress(topic, lite.id);
+      if (committedOffset + open > 0) offsets.set(config.name, committedOffset);
+    }
+    if (offsets.size === 0) offsets.set(null, 0);
+    for (const [group, committedOffset] of offsets) {
+      const { offset } = lite.nextFrom(committedOffset);
+      const isPurged =
+        lite.endOffset <= (tables.topics.get(topic)?.queues[lite.queueId]?.startOffset ?? 0);
+      yield [lite.queueId, offset < 0 || isPurged ? Infinity : offset, group];
+    }
+  }
+}
