@@ -26,7 +26,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   broker: ['.', 'state', 'leader', 'config', 'cluster', 'api', 'node'],
   client: ['.', 'consumer', 'producer', 'admin'],
   console: ['.', 'api', 'server'],
-  cli: ['.', 'dev', 'bench', 'copy', 'mirror', 'verify', 'migrate', 'restore', 'commands'],
+  cli: ['.', 'dev', 'bench', 'copy', 'mirror', 'verify', 'migrate', 'restore', 'apply', 'commands'],
   'start-scripts': ['.'],
   testkit: ['embedded'],
   simulator: ['model', 'sim', 'suites', 'fixtures'],

@@ -256,6 +256,7 @@ export {
   isMirrorGroup,
   isSystemTopic,
   mirrorGroup,
+  TRACE_TOPIC,
 } from './model/names.js';
 export {
   leaseOfHandle,
@@ -349,10 +350,11 @@ export {
   settingsResponse,
   TEMPLATE_QUEUES,
   TOOLS_GROUP,
-  TRACE_TOPIC,
   Values,
 } from './remoting/values.js';
 export {
+  checkQuotaLimit,
+  checkQuotaName,
   DEFAULT_QUOTA,
   QUOTA_FLAGS,
   QUOTA_KINDS,

@@ -12,6 +12,8 @@ import { FLAG_ALIASES, VALUE_ALIASES } from './aliases.js';
 
 /** One long flag. */
 export interface FlagSpec {
+  /** A one-letter form, without its dash. */
+  readonly short?: string;
   /** The placeholder for the value in help, such as `DURATION`. Omit it for a boolean flag. */
   readonly value?: string;
   /** The value may be left out, which means `true`. */
@@ -188,8 +190,9 @@ function collectFlags(command: Command, spec: CommandSpec): Map<string, readonly
       values.set(name, flag.multiple ? [...before, value] : [value]);
     };
     const placeholder = flag.valueIsOptional ? ` [${flag.value}]` : ` <${flag.value}>`;
+    const short = flag.short !== undefined && spelling === name ? `-${flag.short}, ` : '';
     const option = new Option(
-      `--${spelling}${flag.value === undefined ? '' : placeholder}`,
+      `${short}--${spelling}${flag.value === undefined ? '' : placeholder}`,
       describeFlag(flag),
     );
     if (flag.heading !== undefined) option.helpGroup(flag.heading);

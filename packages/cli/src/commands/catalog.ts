@@ -544,6 +544,20 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./quota.js')).quotaDeleteCommand,
     },
   ],
+  'Configuration as code': [
+    {
+      name: 'apply',
+      summary: 'Create and update topics, groups, users and quotas from YAML',
+      example: 'raftmq apply -f resources.yaml --dry-run',
+      load: async () => (await import('./apply.js')).applyCommand,
+    },
+    {
+      name: 'export',
+      summary: 'Print the topics, groups, users and quotas as YAML',
+      example: 'raftmq export --only topics,consumerGroups',
+      load: async () => (await import('./apply.js')).exportCommand,
+    },
+  ],
   'Backup and migration': [
     {
       name: 'backup',

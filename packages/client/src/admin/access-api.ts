@@ -80,6 +80,31 @@ export class AccessApi {
   }
 
   /**
+   * Whether an existing user has this password. It changes nothing, and needs the permission to
+   * change the user.
+   * @param user the user as `listUsers` returned it
+   */
+  async hasPassword(
+    user: Pick<UserInfo, 'name' | 'type' | 'enabled'>,
+    password: string,
+  ): Promise<boolean> {
+    const { name, type, enabled } = user;
+    try {
+      await this.#call('CreateUser', {
+        name,
+        password,
+        type,
+        status: statusOf(enabled),
+        dryRun: true,
+      });
+      return true;
+    } catch (error) {
+      if ((error as MqError).code === 'PRECONDITION_FAILED') return false;
+      throw error;
+    }
+  }
+
+  /**
    * Changes the password, type or status of a user.
    * @throws MqError `PRECONDITION_FAILED` for the last enabled Super user, unless `force` is set
    */

@@ -8,6 +8,8 @@ const RETRY_TOPIC_PREFIX = '%RETRY%';
 const DLQ_TOPIC_PREFIX = '%DLQ%';
 /** The topic for transactional messages that stayed undecided after the last transaction check. */
 export const PARKED_TRANSACTIONS_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
+/** The topic to which remoting clients send message traces. */
+export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 const MIRROR_GROUP_PREFIX = 'raftmq-mirror-';
 const SYSTEM_TOPIC_PREFIX = 'rmq_sys_';
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_';
@@ -17,7 +19,7 @@ const systemTopics: ReadonlySet<string> = new Set([
   'SCHEDULE_TOPIC_XXXX',
   'BenchmarkTest',
   'RMQ_SYS_TRANS_HALF_TOPIC',
-  'RMQ_SYS_TRACE_TOPIC',
+  TRACE_TOPIC,
   'RMQ_SYS_TRANS_OP_HALF_TOPIC',
   PARKED_TRANSACTIONS_TOPIC,
   'SELF_TEST_TOPIC',

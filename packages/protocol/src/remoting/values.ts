@@ -1,10 +1,8 @@
 import { MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
-import { checkGroupName, checkTopicName } from '../model/names.js';
+import { checkGroupName, checkTopicName, TRACE_TOPIC } from '../model/names.js';
 import { responseCode } from './codes.js';
 
-/** The topic to which remoting clients write message traces. */
-export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 /** The group in whose name `mqadmin` reads messages. */
 export const TOOLS_GROUP = 'TOOLS_CONSUMER';
 /** The most queues that a remoting producer may request for an auto-created topic. */

@@ -744,6 +744,7 @@ export declare namespace adminProto {
     readonly acl: readonly AclEntry[];
     readonly force: boolean;
     readonly encryptedPassword: Buffer;
+    readonly dryRun: boolean;
   }
   interface QueryMessagesRequest {
     readonly topic: string;

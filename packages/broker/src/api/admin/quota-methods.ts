@@ -1,15 +1,15 @@
 import { MqError } from '@raftmq/base';
-import { QUOTA_KINDS, QUOTA_LIMITS, type QuotaKind } from '@raftmq/protocol';
+import {
+  checkQuotaLimit,
+  checkQuotaName,
+  QUOTA_KINDS,
+  QUOTA_LIMITS,
+  type QuotaKind,
+} from '@raftmq/protocol';
 import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { type ApiServices } from '../common/services.js';
-import {
-  checkLimit,
-  checkQuotaName,
-  encodeLimits,
-  quotaKey,
-  type Limits,
-} from '../quota/quota-records.js';
+import { encodeLimits, quotaKey, type Limits } from '../quota/quota-records.js';
 import { adminContext, asResult, atLeader, here } from './admin-method.js';
 
 /** Also bounds the label values of the metric of refusals. */
@@ -82,10 +82,10 @@ function changesOf(kind: QuotaKind, { limits, remove }: adminProto.PutQuotaReque
   if (limits.length + remove.length === 0)
     throw new MqError('BAD_REQUEST', 'the request changes no limit; give at least one');
   return Object.fromEntries([
-    ...remove.map((name) => [checkLimit(kind, name, Infinity), undefined]),
+    ...remove.map((name) => [checkQuotaLimit(kind, name, Infinity), undefined]),
     ...limits.map(({ name, max: given }) => {
       const max = given === UNLIMITED ? Infinity : given;
-      return [checkLimit(kind, name, max), max];
+      return [checkQuotaLimit(kind, name, max), max];
     }),
   ]) as Limits;
 }

@@ -74,7 +74,8 @@ export function userMethods(
     const type = parseUserType(request.type || 'Normal');
     const status = parseUserStatus(request.status || 'enable');
     const acl = limited(request.acl).map(entryOf).map(granting);
-    return { warnings: await changes.create({ name, type, status, ciphertext, acl }, { caller }) };
+    const wanted = { name, type, status, ciphertext, acl };
+    return { warnings: await changes.create(wanted, { caller }, request.dryRun) };
   });
   const update = atLeader(context, 'UpdateUser', inResult, async (request, caller) => {
     const { name, type, status, encryptedPassword, force } = request;
@@ -83,6 +84,7 @@ export function userMethods(
       status: status === '' ? null : parseUserStatus(status),
       ciphertext: encryptedPassword.length === 0 ? null : encryptedPassword,
     };
+    if (request.dryRun) throw new MqError('BAD_REQUEST', 'UpdateUser has no dry run');
     if (request.acl.length > 0)
       throw new MqError('BAD_REQUEST', 'UpdateUser does not change the ACL; call ChangeAcl');
     return { warnings: await changes.update(name, wanted, { caller, force }) };

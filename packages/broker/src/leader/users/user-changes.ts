@@ -95,7 +95,7 @@ export class UserChanges {
   }
 
   /** Creating a user that exists with the same values succeeds, because tools repeat requests. */
-  create(wanted: NewUser, authority: Authority): Promise<readonly string[]> {
+  create(wanted: NewUser, authority: Authority, dryRun = false): Promise<readonly string[]> {
     const { store, clock } = this.#options;
     const { name, type, status, ciphertext, acl = [] } = wanted;
     return this.#change((counter) => {
@@ -123,7 +123,7 @@ export class UserChanges {
         this.#passwordWrite(id, ciphertext),
         ...this.#editAcl(id, [], acl),
       ];
-    });
+    }, dryRun);
   }
 
   /** @throws MqError NOT_FOUND; PRECONDITION_FAILED for the last enabled Super user */
@@ -173,7 +173,14 @@ export class UserChanges {
     });
   }
 
-  async #change(plan: (counter: number) => readonly Write[]): Promise<readonly string[]> {
+  async #change(
+    plan: (counter: number) => readonly Write[],
+    dryRun = false,
+  ): Promise<readonly string[]> {
+    if (dryRun) {
+      plan(0);
+      return [];
+    }
     if (this.#waiting >= WAITING_CHANGES_MAX)
       throw new MqError(
         'TOO_MANY_REQUESTS',

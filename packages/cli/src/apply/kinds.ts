@@ -1,0 +1,339 @@
+/* How each kind of resource is read from a cluster, checked against it, and changed. */
+import pMap from 'p-map';
+import { formatDuration, isMqError } from '@raftmq/base';
+import {
+  type AccessChange,
+  type AdminClient,
+  type ConsumerGroupInfo,
+  type Identity,
+  type Quota,
+  type TopicInfo,
+} from '@raftmq/client';
+import {
+  checkGroupName,
+  checkQuotaLimit,
+  checkQuotaName,
+  isGroupTopic,
+  isMirrorGroup,
+  isSystemTopic,
+  QUOTA_LIMITS,
+} from '@raftmq/protocol';
+import { counted } from '../output.js';
+import {
+  type Fields,
+  GROUP_FIELDS,
+  positionOf,
+  QUOTA_FIELDS,
+  TOPIC_FIELDS,
+  type TopicSpec,
+  USER_FIELDS,
+  type UserSpec,
+} from './fields.js';
+
+export const CONCURRENT_READS = 8;
+const NEW_TOPIC = { type: 'NORMAL', queues: 8, permission: 6 } as const;
+const LOSS_REMEDY = 'to accept that, add --allow-message-loss';
+
+/** A cluster whose broker groups are all up. */
+export interface Cluster {
+  readonly admin: AdminClient;
+  /** Ascending. */
+  readonly brokerGroups: readonly string[];
+  readonly identity: Identity;
+  readonly allowsLoss: boolean;
+  readonly warn: (text: string) => void;
+}
+
+/** The fields that the input gives. The others keep their values. */
+export type Given<Spec> = Partial<Spec> & { readonly name: string; readonly password?: string };
+
+/** `Stored` is a resource as the cluster has it. */
+export interface Kind<
+  Spec extends { readonly name: string } = { readonly name: string },
+  Stored extends Given<Spec> = Given<Spec>,
+> {
+  /** The top-level YAML key. */
+  readonly section: string;
+  readonly noun: string;
+  readonly fields: Fields<Spec>;
+  /** The fields that identify a resource. */
+  readonly idFields: readonly string[];
+  /** Validates the fields together. @throws MqError */
+  check?(given: Given<Spec>): void;
+  /** Leaves out what brokers and tools maintain themselves. */
+  load(cluster: Cluster, isWanted: (name: string) => boolean): Promise<Stored[]>;
+  /** The fields whose values differ between broker groups. */
+  unevenFields?(stored: Stored): readonly string[];
+  /** Respells the input as `load` would. */
+  normalize?(cluster: Cluster, given: Given<Spec>): Given<Spec>;
+  /** Why a change must not be made, or null. A `given` of null is a deletion. */
+  refusal?(
+    cluster: Cluster,
+    stored: Stored | null,
+    given: Given<Spec> | null,
+  ): Promise<string | null>;
+  /** @param changed the identifying fields, and the fields that change */
+  put(cluster: Cluster, stored: Stored | null, changed: Given<Spec>): Promise<void>;
+  remove(cluster: Cluster, stored: Stored): Promise<void>;
+}
+
+interface StoredTopic extends TopicSpec {
+  /** By broker group. */
+  readonly parts: ReadonlyMap<string, TopicInfo>;
+  readonly messages: number;
+}
+
+const topics: Kind<TopicSpec, StoredTopic> = {
+  section: 'topics',
+  noun: 'topic',
+  fields: TOPIC_FIELDS,
+  idFields: ['name'],
+  load: async (cluster, isWanted) => {
+    const found = new Map<string, { parts: Map<string, TopicInfo>; messages: number }>();
+    for (const { brokerGroup, topic, queues } of await cluster.admin.topics.list()) {
+      if (isSystemTopic(topic.name) || isGroupTopic(topic.name) || !isWanted(topic.name)) continue;
+      const one = found.get(topic.name) ?? { parts: new Map(), messages: 0 };
+      found.set(topic.name, one);
+      one.parts.set(brokerGroup, topic);
+      for (const { minOffset, maxOffset } of queues) one.messages += maxOffset - minOffset;
+    }
+    return pMap(
+      found,
+      async ([name, { parts, messages }]) => {
+        const { retentionMs, retentionBytes } = await cluster.admin.topics.getStorage(name);
+        const brokerGroups = placementOf(cluster, [...parts.keys()].sort());
+        return {
+          ...[...parts.values()][0]!,
+          retentionMs,
+          retentionBytes,
+          brokerGroups,
+          parts,
+          messages,
+        };
+      },
+      { concurrency: CONCURRENT_READS },
+    );
+  },
+  unevenFields: ({ parts }) =>
+    Object.keys(TOPIC_FIELDS).filter(
+      (field) =>
+        new Set([...parts.values()].map((part) => JSON.stringify(part[field as keyof TopicInfo])))
+          .size > 1,
+    ),
+  normalize: (cluster, given) =>
+    given.brokerGroups === undefined
+      ? given
+      : { ...given, brokerGroups: placementOf(cluster, given.brokerGroups) },
+  refusal: async (cluster, stored, changed) => {
+    if (changed === null) return cluster.allowsLoss ? null : topicDeletionRefusal(stored!);
+    const targets = targetsOf(cluster, stored, changed);
+    const unknown = targets.find((name) => !cluster.brokerGroups.includes(name));
+    if (unknown !== undefined)
+      return `there is no broker group ${unknown}; the cluster has ${cluster.brokerGroups.join(', ')}`;
+    const logRetentionMs = changed.retentionMs ? await logRetentionMsOf(cluster) : Infinity;
+    if ((changed.retentionMs ?? 0) > logRetentionMs)
+      return `the shared log keeps messages for only ${formatDuration(logRetentionMs)}; raise that first with "raftmq config set retentionMs"`;
+    if (stored === null) return null;
+    const left = [...stored.parts.keys()].find((name) => !targets.includes(name));
+    if (left !== undefined)
+      return `its queues cannot be removed from broker group ${left}; add that to brokerGroups`;
+    if (stored.type === 'LITE' && changed.queues !== undefined)
+      return 'the number of queues of a LITE topic cannot change';
+    const isLowered = (['retentionMs', 'retentionBytes'] as const).some(
+      (limit) => (changed[limit] || Infinity) < (stored[limit] || Infinity),
+    );
+    return isLowered && stored.messages > 0 && !cluster.allowsLoss
+      ? `a lower retention can delete its ${counted(stored.messages, 'message')}, consumed or not; ${LOSS_REMEDY}`
+      : null;
+  },
+  put: async (cluster, stored, changed) => {
+    const { retentionMs, retentionBytes, brokerGroups, ...config } = changed;
+    const { topics: api } = cluster.admin;
+    const targets = targetsOf(cluster, stored, changed);
+    const configOn = (brokerGroup: string): TopicInfo => ({
+      ...(stored?.parts.get(brokerGroup) ?? [...(stored?.parts.values() ?? [])][0] ?? NEW_TOPIC),
+      ...config,
+    });
+    if (stored === null || brokerGroups !== undefined || Object.keys(config).length > 1) {
+      const isEven = new Set(targets.map((name) => JSON.stringify(configOn(name)))).size === 1;
+      if (isEven && placementOf(cluster, targets) === 'all')
+        await api.createOrUpdate(configOn(targets[0]!));
+      else
+        for (const brokerGroup of targets)
+          await api.createOrUpdate(configOn(brokerGroup), { brokerGroup });
+    }
+    const before = stored ?? { retentionMs: 0, retentionBytes: 0 };
+    const after = {
+      retentionMs: retentionMs ?? before.retentionMs,
+      retentionBytes: retentionBytes ?? before.retentionBytes,
+    };
+    if (after.retentionMs !== before.retentionMs || after.retentionBytes !== before.retentionBytes)
+      await api.setRetention(changed.name, after);
+  },
+  remove: ({ admin }, { name }) => admin.topics.delete(name),
+};
+
+function placementOf(
+  cluster: Cluster,
+  names: TopicSpec['brokerGroups'],
+): TopicSpec['brokerGroups'] {
+  return String(names) === String(cluster.brokerGroups) ? 'all' : names;
+}
+
+function targetsOf(
+  cluster: Cluster,
+  stored: StoredTopic | null,
+  changed: Given<TopicSpec>,
+): readonly string[] {
+  const names = changed.brokerGroups ?? stored?.brokerGroups ?? 'all';
+  return names === 'all' ? cluster.brokerGroups : names;
+}
+
+/** Delayed and transactional messages are in no queue yet, so these types never count as empty. */
+function topicDeletionRefusal({ messages, type }: StoredTopic): string | null {
+  if (messages > 0) return `its ${counted(messages, 'message')} would be deleted; ${LOSS_REMEDY}`;
+  if (!['DELAY', 'TRANSACTION', 'MIXED'].includes(type)) return null;
+  return `a ${type} topic can have pending messages, which would be deleted; ${LOSS_REMEDY}`;
+}
+
+/** Infinity if the caller may not read settings; the broker then checks the limit itself. */
+async function logRetentionMsOf({ admin }: Cluster): Promise<number> {
+  try {
+    const { settings } = await admin.settings.list();
+    return Math.min(
+      ...settings.flatMap(({ name, value }) => (name === 'retentionMs' ? Number(value) : [])),
+    );
+  } catch (error) {
+    if (isMqError(error) && ['FORBIDDEN', 'UNAUTHORIZED'].includes(error.code)) return Infinity;
+    throw error;
+  }
+}
+
+const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
+  section: 'consumerGroups',
+  noun: 'consumer group',
+  fields: GROUP_FIELDS,
+  idFields: ['name'],
+  load: async ({ admin }) => {
+    const groups = new Map(
+      (await admin.consumerGroups.list()).map(({ group }) => [group.name, group]),
+    );
+    return [...groups.values()].filter(({ name }) => !isMirrorGroup(name) && !isReserved(name));
+  },
+  refusal: async ({ admin, allowsLoss }, stored, changed) => {
+    if (changed !== null) return null;
+    const { members, deadLetters, retrying } = (await admin.consumerGroups.inspect(stored!.name))
+      .summary;
+    if (members > 0)
+      return `it has ${counted(members, 'connected consumer')}; stop its consumers first`;
+    return deadLetters + retrying > 0 && !allowsLoss
+      ? `its ${counted(deadLetters, 'dead letter')} and ${counted(retrying, 'retrying message')} would be deleted; ${LOSS_REMEDY}`
+      : null;
+  },
+  // A maxAttempts of 0 selects the brokers' default.
+  put: ({ admin }, stored, changed) =>
+    admin.consumerGroups.createOrUpdate({ fifo: false, maxAttempts: 0, ...stored, ...changed }),
+  remove: ({ admin }, { name }) => admin.consumerGroups.delete(name),
+};
+
+function isReserved(group: string): boolean {
+  try {
+    checkGroupName(group);
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+export const users: Kind<UserSpec, UserSpec> = {
+  section: 'users',
+  noun: 'user',
+  fields: USER_FIELDS,
+  idFields: ['name'],
+  load: async ({ admin }) => {
+    const found = new Map<string, UserSpec & { acl: UserSpec['acl'][number][] }>();
+    for (const { name, type, enabled } of await admin.access.listUsers())
+      found.set(name, { name, type, enabled, acl: [] });
+    for (const { user, ...entry } of await admin.access.listAcls())
+      found.get(user)?.acl.push(entry);
+    return [...found.values()];
+  },
+  refusal: async ({ admin, identity }, stored, changed) => {
+    if (
+      identity.user?.type === 'Normal' &&
+      identity.mode === 'enforce' &&
+      [stored?.type, changed?.type].includes('Super')
+    )
+      return 'only a Super user can create, change or delete a Super user';
+    if (stored !== null) {
+      const locksOut = changed?.enabled === false || changed?.type === 'Normal';
+      return locksOut && stored.name === identity.user?.name
+        ? 'you cannot disable or demote the user that runs this command'
+        : null;
+    }
+    if (changed!.password === undefined)
+      return 'a new user needs a password: give passwordEnv or passwordFile, or a file with the name of the user in --password-dir';
+    const { replicas } = await admin.access.passwordKeys();
+    return replicas.some(({ keyIds }) => keyIds.length === 0)
+      ? 'brokers need a cluster secret to store passwords; set clusterSecretFile'
+      : null;
+  },
+  put: async (cluster, stored, { acl, ...account }) => {
+    const { access } = cluster.admin;
+    const { name } = account;
+    if (stored === null)
+      return report(
+        cluster,
+        access.createUser({ ...account, password: account.password!, acl: acl ?? [] }),
+      );
+    if (acl !== undefined) {
+      // Granting first keeps running clients authorized throughout.
+      if (acl.length > 0) await report(cluster, access.grant(name, acl, { replace: true }));
+      const kept = new Set(acl.map(positionOf));
+      const revoked = stored.acl.filter((entry) => !kept.has(positionOf(entry)));
+      if (revoked.length > 0)
+        await report(
+          cluster,
+          access.revoke(
+            name,
+            revoked.map(({ resource, policy }) => ({ resource, policy })),
+          ),
+        );
+    }
+    if (Object.keys(account).length > 1) await report(cluster, access.updateUser(name, account));
+  },
+  remove: (cluster, { name }) => report(cluster, cluster.admin.access.deleteUser(name)),
+};
+
+async function report({ warn }: Cluster, change: Promise<AccessChange>): Promise<void> {
+  for (const warning of (await change).warnings) warn(warning);
+}
+
+const quotas: Kind<Quota, Quota> = {
+  section: 'quotas',
+  noun: 'quota',
+  fields: QUOTA_FIELDS,
+  idFields: ['kind', 'name'],
+  check: ({ kind, name, limits = {} }) => {
+    checkQuotaName(kind!, name);
+    for (const [limit, max] of Object.entries(limits))
+      checkQuotaLimit(kind!, limit, max === 'unlimited' ? Infinity : max);
+  },
+  load: async ({ admin }) =>
+    (await admin.quotas.list()).quotas.filter(({ limits }) => Object.keys(limits).length > 0),
+  refusal: (_, __, changed) =>
+    Promise.resolve(
+      changed !== null && changed.limits === undefined ? 'a new quota needs limits' : null,
+    ),
+  put: ({ admin }, stored, { kind, name, limits }) => {
+    const removed = QUOTA_LIMITS.filter((limit) => stored?.limits[limit] !== undefined);
+    return admin.quotas.set(kind!, name, {
+      ...Object.fromEntries(removed.map((limit) => [limit, null])),
+      ...limits,
+    });
+  },
+  remove: ({ admin }, { kind, name }) => admin.quotas.delete(kind, name),
+};
+
+/** In the order of an export. */
+export const KINDS = [topics, consumerGroups, users, quotas] as unknown as readonly Kind[];
