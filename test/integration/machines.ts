@@ -8,7 +8,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator, V8_THREADS, type BrokerPorts } from '@raftmq/cli';
 import { AdminClient } from '@raftmq/client';
 
-const RAFTMQ = join(dirname(require.resolve('@raftmq/cli')), '..', 'bin', 'raftmq.js');
+export const RAFTMQ = join(dirname(require.resolve('@raftmq/cli')), '..', 'bin', 'raftmq.js');
 const HOST = '127.0.0.1';
 const OUTPUT_LENGTH_MAX = 20_000;
 
@@ -22,6 +22,8 @@ export class Machine {
   readonly line: string;
   /** The end of what the last process wrote. */
   output = '';
+  /** The `bin/raftmq.js` of the build that the next start runs. */
+  launcher = RAFTMQ;
   readonly #words: readonly string[];
   #child: ChildProcess | null = null;
 
@@ -35,7 +37,7 @@ export class Machine {
 
   /** Resolves when the process listens, or has ended. */
   async start(...flags: readonly string[]): Promise<this> {
-    const child = spawn(process.execPath, [V8_THREADS, RAFTMQ, ...this.#words, ...flags]);
+    const child = spawn(process.execPath, [V8_THREADS, this.launcher, ...this.#words, ...flags]);
     this.#child = child;
     this.output = '';
     for (const stream of [child.stdout, child.stderr])
