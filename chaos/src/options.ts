@@ -63,6 +63,10 @@ const COMMAND = {
     secure: {
       doc: 'enforce authentication and mutual TLS, and check that no broker serves a client without credentials',
     },
+    'old-build': {
+      value: 'DIR',
+      doc: 'a built checkout of an older RaftMQ; each broker switches between it and this build at every start',
+    },
     durability: {
       value: 'LIST',
       doc:
@@ -245,6 +249,15 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       'endpoints',
       'rocketmq',
     );
+  if (values['old-build'] !== undefined)
+    refuse(
+      'cannot be used with --old-build',
+      'pair',
+      'secure',
+      'switchover',
+      'endpoints',
+      'rocketmq',
+    );
   // In the other modes, the active cluster may lose messages that the standby already has.
   const modes = values.durability ?? (hasStandby || isPair ? 'SYNC_FLUSH' : 'all');
   if (hasStandby && modes !== 'SYNC_FLUSH')
@@ -267,6 +280,7 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
     localTarget(durability, replicas, Object.fromEntries(settings), {
       hasStandby,
       isSecure: values.secure === 'true',
+      oldBuild: values['old-build'],
     }),
   );
 }

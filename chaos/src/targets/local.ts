@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { appendFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
+import { FORMAT_VERSION_MIN } from '@raftmq/base';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { CLIENTS } from '../clients/sdk.js';
 import { WORKLOADS } from '../history/events.js';
@@ -45,6 +46,7 @@ interface Setup {
   readonly settings: Settings;
   readonly security: Security | null;
   readonly isPair: boolean;
+  readonly oldBuild: string | undefined;
 }
 
 /**
@@ -55,7 +57,15 @@ export function localTarget(
   durability: Durability,
   replicas: number,
   settings: Settings,
-  { hasStandby, isSecure }: { readonly hasStandby: boolean; readonly isSecure: boolean },
+  {
+    hasStandby,
+    isSecure,
+    oldBuild,
+  }: {
+    readonly hasStandby: boolean;
+    readonly isSecure: boolean;
+    readonly oldBuild?: string | undefined;
+  },
 ): Target {
   const isPair = replicas === 2;
   const layout = isPair
@@ -93,7 +103,7 @@ export function localTarget(
         ...settings,
       };
       const security = isSecure ? createSecurity(join(env.machinesDirectory, 'secrets')) : null;
-      const setup = { ports, settings: all, security, isPair };
+      const setup = { ports, settings: all, security, isPair, oldBuild };
       const cluster = await open(env, setup, '', replicas);
       if (hasStandby) cluster.standby = await openStandby(env, setup, cluster.endpoints);
       return cluster;
@@ -147,7 +157,7 @@ async function openStandby(faulty: Environment, setup: Setup, from: string): Pro
 /** @param prefix starts the names of the machines */
 async function open(
   env: Environment,
-  { ports, settings, security, isPair }: Setup,
+  { ports, settings, security, isPair, oldBuild }: Setup,
   prefix: string,
   count: number,
 ): Promise<RaftMqCluster> {
@@ -165,23 +175,36 @@ async function open(
   for (let id = 0; id < count; id++) blocks.push(await ports.brokerPorts(0));
   const peers = blocks.map(({ raft, grpc }, id) => `${id}@${HOST}:${raft}@${HOST}:${grpc}`);
   const replicas: Replica[] = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
-    const server = new Machine(env, `${prefix}broker-${id}`, [raft, grpc], (machine) =>
-      command(machine, 'broker', {
-        brokerGroup: GROUP,
-        nodeId: replicas[id]!.id,
-        ...(replicas.some((one) => one.id >= count) ? { join: true } : { peers }),
-        raftPort: raft,
-        grpcPort: grpc,
-        remotingPort: remoting,
-        metricsPort: metrics,
-        namesrvAddr,
-        dataDir: machine.dataDirectory,
-        bootIdFile: machine.bootIdFile,
-        ...security?.brokerSettings,
-        ...settings,
-        ...(isPair && { peers: [], brokerId: id, brokerRole: id === 0 ? 'SYNC_MASTER' : 'SLAVE' }),
-      }),
-    );
+    let starts = id;
+    const server = new Machine(env, `${prefix}broker-${id}`, [raft, grpc], (machine) => {
+      // Each start switches the build. An older build knows neither of the next two settings.
+      const build = starts++ % 2 === 0 ? oldBuild : undefined;
+      return command(
+        machine,
+        'broker',
+        {
+          ...(oldBuild === undefined && { brokerGroup: GROUP }),
+          ...(oldBuild !== build && { initialFormatVersion: FORMAT_VERSION_MIN }),
+          nodeId: replicas[id]!.id,
+          ...(replicas.some((one) => one.id >= count) ? { join: true } : { peers }),
+          raftPort: raft,
+          grpcPort: grpc,
+          remotingPort: remoting,
+          metricsPort: metrics,
+          namesrvAddr,
+          dataDir: machine.dataDirectory,
+          bootIdFile: machine.bootIdFile,
+          ...security?.brokerSettings,
+          ...settings,
+          ...(isPair && {
+            peers: [],
+            brokerId: id,
+            brokerRole: id === 0 ? 'SYNC_MASTER' : 'SLAVE',
+          }),
+        },
+        build,
+      );
+    });
     return { id, server, address: `${HOST}:${grpc}`, raftAddress: `${HOST}:${raft}` };
   });
   for (const machine of [...nameServers, ...replicas.map(({ server }) => server as Machine)])
@@ -191,8 +214,9 @@ async function open(
   return cluster;
 }
 
-function command(machine: Machine, program: string, settings: Settings): string[] {
+function command(machine: Machine, program: string, settings: Settings, build?: string): string[] {
   const file = join(machine.directory, 'settings.json');
   writeFileSync(file, JSON.stringify({ host: HOST, ...settings }, null, 2));
-  return [process.execPath, LAUNCHER, program, '--config', file];
+  const launcher = build === undefined ? LAUNCHER : resolve(build, 'packages/cli/bin/raftmq.js');
+  return [process.execPath, launcher, program, '--config', file];
 }
