@@ -65,7 +65,7 @@ async function writeGolden(version: number): Promise<void> {
     }
     await machine.end('SIGTERM');
     rmSync(goldenOf(version), { recursive: true, force: true });
-    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|audit)[^/]*$/.test(path);
+    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|audit|tls)[^/]*$/.test(path);
     cpSync(machine.directory, goldenOf(version), { recursive: true, filter });
   } finally {
     admin.close();
