@@ -35,6 +35,7 @@ const TOOLS = {
     install: 'pip install kubernetes-validate',
   },
   maven: apt('mvn --version', 'maven'),
+  mkfs: apt('/sbin/mkfs.ext4 -V', 'e2fsprogs'),
   micromamba: { probe: 'micromamba --version', install: 'conda install -c conda-forge micromamba' },
   namespaces: {
     probe: 'unshare --map-root-user --net --pid --mount-proc --kill-child ip link set lo up',

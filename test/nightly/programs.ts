@@ -34,6 +34,19 @@ const SOAK: Readonly<Record<string, Program>> = {
     summary: 'FIFO order while leaders and consumers are killed',
     nightlyArgs: '--messages 200000',
   },
+  'full-disk': {
+    source: 'soak/full-disk.ts',
+    summary: 'three full disks of 600 MiB accept sends again after the advice of doctor',
+    tools: ['mkfs'],
+    needsRoot: true,
+  },
+  'full-disk-large': {
+    source: 'soak/full-disk.ts',
+    summary: 'the same, in the nightly tier with one disk of 20 GiB',
+    nightlyArgs: '--mib 20480 --replicas 1',
+    tools: ['mkfs'],
+    needsRoot: true,
+  },
   'large-backup': {
     source: 'soak/large-backup.ts',
     summary: 'back up and restore gigabytes of messages',

@@ -23,13 +23,13 @@ export function diskRemedy(disk: DiskVitals | undefined): string {
 /** Why the disk fills, when it will be full, and what was lost. */
 export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<HealthFinding> {
   const { holders, fullInMs, oldest, lostTopics, fullReplicas, diskRetention } = disk;
-  if (fullReplicas.length > 0) {
+  if (fullReplicas.length > 0 && !isFull) {
     const nodeIds = fullReplicas.join(', ');
     yield finding(
       'replica-disk-full',
       { nodeIds },
       `sends are refused, because the disk of replica ${nodeIds} is full`,
-      'free space on that disk, or stop that replica',
+      'enlarge that disk, or free space as the findings of that replica describe',
       true,
     );
   }

@@ -192,10 +192,7 @@ const REMEDIES: Texts = {
     '请启动或修复其消费者、删除不再使用的消费者分组，或清除该主题的消息。',
   ],
   'disk-full-soon': FREE_SPACE,
-  'replica-disk-full': [
-    'Free space on that disk, or stop that replica.',
-    '请释放该磁盘的空间，或停止该副本。',
-  ],
+  'replica-disk-full': ['Enlarge that disk, or free space on it.', '请扩容该磁盘，或释放其空间。'],
   'unconsumed-deleted': [
     'Speed up the consumers, or enlarge the disk. To refuse sends instead, set diskRetention to consumed.',
     '请加快消费或扩容磁盘。如需改为拒绝发送，请将 diskRetention 设为 consumed。',
