@@ -28,7 +28,7 @@ const sections = [
     `install rocketmq-scripts compose kubernetes console load-balancers
      production security users tls audit quotas
      monitoring scaling master-slave upgrade
-     backup disaster-recovery mirror migration troubleshooting`,
+     backup disaster-recovery mirror migration troubleshooting debug-bundle`,
     true,
   ),
   section(

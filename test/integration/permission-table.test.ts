@@ -119,6 +119,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   MeasureProcess: 'R+',
   ListClients: 'R+',
   ListSettings: 'R+',
+  GetDebugInfo: '',
   ListAuditEvents: 'R+',
   ListRefusals: 'R+',
   ListQuotas: 'R+',
@@ -156,7 +157,12 @@ const PEER_ROWS: Record<string, Row> = {
 
 /** `*` = everybody, even with wrong credentials. */
 const HEALTH_ROWS: Record<string, Row> = { Check: '*', List: '*', Watch: '*' };
-const NAMESRV_ROWS: Record<string, Row> = { Register: 'B', GetTopicRoute: '*', GetCluster: '*' };
+const NAMESRV_ROWS: Record<string, Row> = {
+  Register: 'B',
+  GetDebugInfo: 'B',
+  GetTopicRoute: '*',
+  GetCluster: '*',
+};
 
 const REMOTING_ROWS: Record<RequestName, string> = {
   GET_ROUTEINFO_BY_TOPIC: 'PCR',

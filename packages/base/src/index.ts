@@ -50,6 +50,7 @@ export { Heap, type HeapItem } from './heap.js';
 export { formatHostPort, parseHostPort, tryParseHostPort } from './host-port.js';
 export { InFlightMap } from './in-flight-map.js';
 export { Lifecycle } from './lifecycle.js';
+export { debugInfo, type DebugInfo } from './observability/debug-info.js';
 export { showFirstBytes } from './first-bytes.js';
 export { LogRateLimiter } from './log-rate-limiter.js';
 export { createLogger, silentLogger, type Logger } from './logger.js';

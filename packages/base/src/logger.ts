@@ -1,5 +1,6 @@
 import { pino } from 'pino';
 import { logText } from './log-text.js';
+import { RingQueue } from './ring-queue.js';
 
 /** Values that travel with a log line. Never bodies, credentials or keys. */
 export type LogFields = Readonly<Record<string, unknown>>;
@@ -22,6 +23,23 @@ export type LogLevel = 'fatal' | 'error' | 'warn' | 'info' | 'debug' | 'silent';
 
 /** The most bytes buffered while stderr is not writable. Further lines are dropped. */
 const UNWRITTEN_BYTES_MAX = 1024 * 1024;
+/** The characters of the log that this thread keeps for a debug bundle. */
+const RECENT_LENGTH_MAX = 1024 * 1024;
+
+const recent = new RingQueue<string>();
+let recentLength = 0;
+
+/** Adds a JSON line to {@link recentLogLines}, and drops the oldest lines beyond the limit. */
+export function keepLogLine(json: string): void {
+  recent.push(json);
+  recentLength += json.length;
+  while (recentLength > RECENT_LENGTH_MAX) recentLength -= recent.shift()!.length;
+}
+
+/** The last lines of this thread's loggers as JSON, oldest first. */
+export function recentLogLines(): readonly string[] {
+  return Array.from({ length: recent.size }, (_, i) => recent.at(i)!);
+}
 
 /**
  * Creates a logger that writes to stderr, leaving stdout for data. Write errors (a full disk, a
@@ -39,6 +57,7 @@ export function createLogger(options: {
   const write = (json: string): void => {
     const line = options.format === 'json' ? json : logText(json);
     stderr.write(line);
+    keepLogLine(json);
     options.copy?.(line);
   };
   return pino(

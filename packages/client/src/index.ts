@@ -49,6 +49,7 @@ export {
   type FormatChange,
   type RaftStatusOptions,
 } from './admin/cluster-api.js';
+export { type NodeDebugInfo } from './admin/debug-nodes.js';
 export { type ReplicaVersions, type UpgradeStatus } from './admin/upgrade.js';
 export {
   type GroupDiagnosis,

@@ -1,5 +1,6 @@
 import {
   createMetricsRegistry,
+  debugInfo,
   exposeMetrics,
   Lifecycle,
   ObservabilityServer,
@@ -122,10 +123,14 @@ export class Namesrv {
     });
     this.#server = apis.rpc;
     const { probe } = this;
+    const registry = createMetricsRegistry();
     const parts = { table: this.#table, clock, logger, probe, checks, streams: this.#streams };
     // Register is the only stream. The authorizer ends an unsigned stream before any body is read.
     const memory = new MethodMemory(REGISTRATION_BYTES_MAX);
-    const methods = protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts));
+    const methods = protoMethods(
+      NAMESRV_SERVICE,
+      namesrvHandlers({ ...parts, debugInfo: () => debugInfo(this.#config, registry) }),
+    );
     apis.open(
       namesrvApi,
       methods.map((one) => (one.kind === 'bidi' ? { ...one, memory } : one)),
@@ -136,7 +141,6 @@ export class Namesrv {
       clock,
     });
     apis.openHealth(this.#health);
-    const registry = createMetricsRegistry();
     exposeMetrics(registry, [
       ...namesrvMetrics(probe, this.#table, kv, this.#server, memory),
       ...tls.metrics(),

@@ -1,4 +1,4 @@
-import { errorText, MqError, type Clock, type Logger } from '@raftmq/base';
+import { errorText, MqError, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
 import { loadService, type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
 import {
   onCluster,
@@ -23,12 +23,14 @@ interface ServiceParts {
   readonly logger: Logger;
   readonly probe: NamesrvProbe;
   readonly checks: BrokerChecks;
+  readonly debugInfo: () => Promise<DebugInfo>;
   /** The open Register streams: the owner ends them when it closes. */
   readonly streams: Set<RpcStream<BrokerRegistration, RegistrationAck>>;
 }
 
 const NEEDS: Readonly<Record<string, RequiredPermissions<GrpcRequest>>> = {
   Register: 'broker',
+  GetDebugInfo: 'broker',
   GetTopicRoute: ({ bytes }) => [onTopic(topicIn(bytes), 'Pub', 'Sub', 'Get')],
   GetCluster: () => [onCluster('Get')],
 };
@@ -58,6 +60,7 @@ export function namesrvHandlers(parts: ServiceParts): ProtoHandlers {
         return { groups: table.topicRoute(topic, clock.monotonicMs()) };
       },
     },
+    GetDebugInfo: { unary: parts.debugInfo },
     GetCluster: {
       unary({ withAbsentPairs }: { readonly withAbsentPairs: boolean }): { groups: GroupRoute[] } {
         probe.clusterQueries++;

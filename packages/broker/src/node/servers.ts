@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import {
   createMetricsRegistry,
+  debugInfo,
   errorText,
   exposeMetrics,
   formatHostPort,
@@ -10,6 +11,7 @@ import {
   nodeDisk,
   ObservabilityServer,
   type Clock,
+  type DebugInfo,
   type Logger,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
@@ -54,6 +56,7 @@ import { type MetricsSource } from './metrics/metrics-source.js';
 import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
 import { summaryMethods } from '../api/admin/summary-methods.js';
 import { Summaries } from './summaries/summaries.js';
+import { debugMethods } from '../api/admin/debug-methods.js';
 import { auditMethods } from '../api/admin/audit-methods.js';
 import { quotaMethods } from '../api/admin/quota-methods.js';
 import { refusalFindings } from './operations/refusal-findings.js';
@@ -214,6 +217,12 @@ export class Servers {
     ]);
     apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
     apis.open(adminApi, summaryMethods(services, new Summaries({ ...this.#parts, progress })));
+    const own = (): Promise<DebugInfo> => debugInfo(settings, registry);
+    const { channel } = services;
+    apis.open(
+      adminApi,
+      debugMethods(services, { own, nameservers: settings.namesrvAddr, channel }),
+    );
     const mode = settings.accessControl;
     apis.open(adminApi, auditMethods(services, authorizer.audit, mode));
     apis.open(adminApi, quotaMethods(services, this.#parts.messaging.cluster, mode !== 'off'));

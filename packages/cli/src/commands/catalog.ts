@@ -312,6 +312,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./doctor.js')).doctorCommand,
     },
     {
+      name: 'debug bundle',
+      summary: 'Write the settings, status, metrics and logs of all nodes to an archive',
+      example: 'raftmq debug bundle --output bundle.tar.gz',
+      load: async () => (await import('./debug-bundle.js')).debugBundleCommand,
+    },
+    {
       name: 'cluster list',
       summary: 'List broker groups, replicas and leaders',
       example: 'raftmq cluster list --json',
@@ -654,6 +660,7 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   consumer: 'Inspect consumers and reset their offsets',
   client: 'Inspect connected clients',
   dlq: 'Inspect and resend dead letters',
+  debug: 'Collect diagnostic data',
   cluster: 'Manage broker groups',
   raft: 'Manage the replicas of a broker group',
   config: 'Show and change broker settings at runtime',

@@ -3,6 +3,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { callFailure, isTransportFailure } from '../status-error.js';
 import { CHANGE_TIMEOUT_MS, checkResult, type AdminCalls } from './admin-calls.js';
 import { ConsumerGroupsApi } from './consumer-groups-api.js';
+import { debugNodes, type NodeDebugInfo } from './debug-nodes.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { callEveryReplica } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
@@ -106,6 +107,15 @@ export class ClusterApi {
         );
       }
     return { from, to };
+  }
+
+  /**
+   * Returns the settings, metrics and recent log of every broker and NameServer, without secrets or
+   * message bodies. A node that does not respond has an `error`.
+   * @throws MqError `UNAUTHORIZED` unless you are a Super user
+   */
+  debugInfo(): Promise<readonly NodeDebugInfo[]> {
+    return debugNodes(this.#calls);
   }
 
   /** Returns the rates and totals of the cluster, with one call per broker group. */

@@ -19,6 +19,7 @@ export declare namespace adminProto {
     DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
     FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
     ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
+    GetDebugInfo: { kind: 'unary'; request: GetDebugInfoRequest; response: DebugInfo };
     GetHealth: { kind: 'unary'; request: GetHealthRequest; response: GetHealthResponse };
     GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
     GetPasswordKeys: { kind: 'unary'; request: GetPasswordKeysRequest; response: GetPasswordKeysResponse };
@@ -247,6 +248,13 @@ export declare namespace adminProto {
     readonly throughMs: number;
     readonly waitingOnly: boolean;
   }
+  interface DebugInfo {
+    readonly process: string;
+    readonly settings: string;
+    readonly metrics: string;
+    readonly log: string;
+    readonly nameservers: readonly string[];
+  }
   interface DecideTransactionRequest {
     readonly topic: string;
     readonly transactionId: string;
@@ -327,6 +335,9 @@ export declare namespace adminProto {
     readonly gzip: boolean;
     readonly entryIndex: number;
     readonly entryTerm: number;
+  }
+  interface GetDebugInfoRequest {
+    readonly nameserver: string;
   }
   interface GetHealthRequest {
   }

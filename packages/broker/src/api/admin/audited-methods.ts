@@ -185,6 +185,7 @@ export const ADMIN_AUDIT: { readonly [M in keyof Admin]: Describe<M> | null } = 
   GetHealth: null,
   ListClients: null,
   ListSettings: null,
+  GetDebugInfo: null,
   GetTopicStorage: null,
   ListBrokerGroups: null,
   DescribeQueues: null,

@@ -124,6 +124,7 @@ export const ADMIN_PERMISSIONS = {
   MeasureProcess: cluster('Get'),
   ListClients: cluster('Get'),
   ListSettings: cluster('Get'),
+  GetDebugInfo: superUser,
   ListAuditEvents: cluster('Get'),
   ListRefusals: cluster('Get'),
   ListQuotas: cluster('Get'),
