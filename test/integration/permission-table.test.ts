@@ -151,6 +151,7 @@ const PEER_ROWS: Record<string, Row> = {
   FindClassicClients: 'B',
   AskClassicClient: 'B',
   NoteQueueOwner: 'B',
+  NoteRemotingGroups: 'B',
   AttachSlave: 'B',
   ReportDisk: 'B',
 };

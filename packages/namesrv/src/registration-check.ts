@@ -34,6 +34,9 @@ export function validateRegistration(registration: BrokerRegistration): string |
   for (const address of [grpcAddress, remotingAddress, metricsAddress, raftAddress]) {
     if (address !== '' && !isAddress(address)) return `address ${quote(address)} is not host:port`;
   }
+  for (const name of [registration.machineName ?? '', registration.zone ?? ''])
+    if (name.length > ADDRESS_LENGTH_MAX)
+      return `machine or zone ${quote(name)} has more than ${ADDRESS_LENGTH_MAX} characters`;
   const bad = topics.find((topic) => !isTopic(topic));
   return bad === undefined
     ? null

@@ -202,6 +202,10 @@ function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
 function brokerData({ cluster, group, leaderId, replicas }: GroupRoute): object {
   const addresses = replicas
     .filter(({ nodeId, pairRole }) => pairRole !== 'master' || nodeId === leaderId)
+    // Replicas behind a load balancer share an address.
+    .filter(
+      (one, i, all) => all.findIndex((at) => at.remotingAddress === one.remotingAddress) === i,
+    )
     .map(({ nodeId, remotingAddress, pairRole }, i) => {
       const isSlave = pairRole === 'slave';
       return [

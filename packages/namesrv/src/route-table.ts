@@ -312,6 +312,9 @@ function routeOf(group: GroupRecord, topic: RouteTopic | null, nowMs: number): G
       raftAddress: registration.raftAddress,
       ageMs: Math.max(0, Math.round(nowMs - seenMs)),
       ...(registration.pairRole ? { pairRole: registration.pairRole } : {}),
+      ...(registration.machineName
+        ? { machineName: registration.machineName, zone: registration.zone ?? '' }
+        : {}),
     }))
     .sort(
       (a, b) =>

@@ -27,6 +27,7 @@ export const LIVE_SETTINGS: readonly Name[] = [
   'waitingMessagesBytes',
   'diskWarnPercent',
   'diskRefusePercent',
+  'leaderBalanceIntervalMs',
   'slaveReadEnable',
   'slaveReadLagBytes',
   'maxRemotingPullMessages',

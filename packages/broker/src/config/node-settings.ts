@@ -134,6 +134,26 @@ export const nodeSettings = {
       'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes contain it ' +
       'instead of the replicas; tools and other broker groups still use the advertised addresses. Must be the same on all brokers.',
   }),
+  remotingRouteAddress: text({
+    default: '',
+    doc:
+      'Like routeAddress, for remoting clients and mqadmin: host:port of a TCP load balancer or Service, with {group} for the name of the ' +
+      'broker group. Clients then survive the loss of a replica without waiting for new routes. Empty = routes name each replica.',
+  }),
+  machineName: text({
+    default: '',
+    doc: 'The machine or Kubernetes node that this replica runs on. Leaders spread by themselves over the replicas that have one.',
+  }),
+  zone: text({
+    default: '',
+    doc: 'The availability zone of machineName. Leaders spread over zones as far as the machines stay balanced.',
+  }),
+  leaderBalanceIntervalMs: ms({
+    default: 60_000,
+    min: 0,
+    max: 86_400_000,
+    doc: 'The mean interval at which a leader with a machineName checks whether a follower on a machine with fewer leaders should take over. 0 = never.',
+  }),
   grpcPort: count({
     default: 8081,
     min: 0,
@@ -470,15 +490,19 @@ export function readPeer(item: string): Peer | null {
 }
 
 /**
- * What the setting `routeAddress` says for a broker group.
+ * What the setting `routeAddress` or `remotingRouteAddress` says for a broker group.
  * @throws MqError CONFIG_INVALID
  */
-export function routeAddressOf(pattern: string, group: string): { host: string; port: number } {
+export function routeAddressOf(
+  pattern: string,
+  group: string,
+  setting = 'routeAddress',
+): { host: string; port: number } {
   const address = tryParseHostPort(pattern.replaceAll('{group}', group));
   if (address !== null && pattern.includes('{group}')) return address;
   throw new MqError(
     'CONFIG_INVALID',
-    `setting "routeAddress" is "${pattern}", which gives ${group} no address of its own; write it like {group}.mq.example.com:8081`,
+    `setting "${setting}" is "${pattern}", which gives ${group} no address of its own; write it like {group}.mq.example.com:8081`,
   );
 }
 
@@ -504,7 +528,8 @@ export function checkNodeSettings(settings: NodeSettings): void {
       );
     }
   }
-  if (settings.routeAddress !== '') routeAddressOf(settings.routeAddress, settings.brokerGroup);
+  for (const name of ['routeAddress', 'remotingRouteAddress'] as const)
+    if (settings[name] !== '') routeAddressOf(settings[name], settings.brokerGroup, name);
   const ports = [
     settings.grpcPort,
     settings.adminPort,

@@ -1,4 +1,4 @@
-import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
+import { type Clock, formatHostPort, type Lifecycle, type Logger } from '@raftmq/base';
 import { type TlsDialer } from '@raftmq/rpc';
 import { type AuditLog, type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
@@ -22,6 +22,8 @@ import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
+import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
+import { type QueueShares } from '../leader/receive/queue-shares.js';
 import { type RemotingServices } from '../api/remoting/call.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
@@ -36,6 +38,7 @@ export interface ApisOptions {
   readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers'>;
   readonly messaging: ApiServices['messaging'] & {
     readonly keptOffsets: ResetNotifierOptions['offsets'];
+    readonly shares: Pick<QueueShares, 'setRemoting'>;
     readonly cluster: QuotasOptions['cluster'];
   };
   readonly disk: RemotingServices['disk'];
@@ -54,6 +57,7 @@ export interface Apis extends ApiServices {
   readonly leaderWatch: LeaderWatch;
   readonly disk: RemotingServices['disk'];
   readonly remoting: RemotingFinder;
+  readonly membership: RemotingMembership;
   readonly resets: ResetNotifier;
   readonly producers: ProducerFinder;
   readonly channel: (address: string) => RpcChannel;
@@ -126,6 +130,17 @@ export function openApis(options: ApisOptions): Apis {
   });
   const lostClients = new LostClients({ registry: registry.grpc, messaging, role, peers, clock });
   const remoting = new RemotingFinder(registry.remoting, peers);
+  const membership = new RemotingMembership({
+    peers,
+    clock,
+    isAddressShared: () => {
+      const all = addresses.forRoutes().map(({ host, port }) => formatHostPort(host, port));
+      return settings.remotingRouteAddress !== '' || new Set(all).size < all.length;
+    },
+    setHasMembers: (group, hasMembers) => messaging.shares.setRemoting(group, hasMembers),
+    rebalance: (group) => registry.remoting.rebalance(group),
+  });
+  lifecycle.opened('remoting membership', () => membership.close());
   const probe = new ApiProbe(clock);
   const resets = new ResetNotifier({
     brokerGroup: settings.brokerGroup,
@@ -137,6 +152,7 @@ export function openApis(options: ApisOptions): Apis {
   lifecycle.opened('reset notifications', () => resets.stop());
   return {
     resets,
+    membership,
     peers,
     leaderWatch: watch,
     channel: (address) => channels.to(address),
@@ -181,10 +197,9 @@ export function openApis(options: ApisOptions): Apis {
 
 /** Creates the remoting API, and connects its clients with the leader's services. */
 export function openRemotingApi(services: RemotingServices): RemotingApi {
-  const { registry, messaging } = services;
-  const { shares } = messaging;
-  registry.remoting.watchClustering((group, isSharing) => shares.setRemoting(group, isSharing));
-  shares.watch((group) => registry.remoting.notify(group));
+  const { registry, messaging, membership } = services;
+  registry.remoting.watchClustering((group, isSharing) => membership.changed(group, isSharing));
+  messaging.shares.watch((group) => registry.remoting.notify(group));
   messaging.watchDeletedGroups((group) => services.orderlyLocks.forgetGroup(group));
   return new RemotingApi(services);
 }

@@ -23,6 +23,7 @@ import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
 import { GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
+import { LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { configuredPeers, listedGrpcPort, type Peer } from '../config/node-settings.js';
 import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
@@ -112,6 +113,7 @@ export class Broker {
   #servers!: Servers;
   #services!: Apis;
   #pair!: PairSupervisor;
+  #balancer: LeaderBalancer | null = null;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
 
@@ -390,11 +392,13 @@ export class Broker {
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
       draining: () => this.#draining,
       unregistered: () => this.#registration?.unregistered ?? [],
+      balanceTransfers: () => this.#balancer?.transfers ?? 0,
       omittedTopics: () => this.#registration?.omittedTopics ?? 0,
     });
     await this.#servers.open();
     await this.#replica.driver.start();
     this.#startLoops(retention);
+    this.#startBalancer();
     disk.onChecked = (): void => {
       if (this.#draining) return;
       groupDisks.checked();
@@ -470,6 +474,21 @@ export class Broker {
       onFatal: this.#options.onFatal,
     });
     return { retention, diskRetention };
+  }
+
+  #startBalancer(): void {
+    const { nameservers } = this.#services;
+    if (nameservers === null || this.#settings.machineName === '') return;
+    const balancer = new LeaderBalancer({
+      settings: this.#settings,
+      driver: this.#replica.driver,
+      cluster: () => nameservers.cluster(),
+      clock: this.#clock,
+      logger: this.#logger,
+    });
+    balancer.start();
+    this.#balancer = balancer;
+    this.#lifecycle.opened('leader balancing', () => balancer.close());
   }
 
   /** Has the next start set the data aside and join as a slave (R35). */

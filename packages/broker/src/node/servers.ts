@@ -112,6 +112,8 @@ interface ServedParts {
   readonly unregistered: () => readonly string[];
   /** Topics that have no route because of a NameServer's `maxTopics`. */
   readonly omittedTopics: () => number;
+  /** The number of leadership transfers that this replica has made to spread the leaders. */
+  readonly balanceTransfers: () => number;
 }
 
 /** The listeners of a broker: the gRPC, remoting and admin APIs, metrics and health checks. */
@@ -350,6 +352,7 @@ export class Servers {
         loadedBytes: () => this.#parts.messaging.timers.loadedBytes,
       },
       metadata: state.tables.metadata,
+      balanceTransfers: this.#parts.balanceTransfers,
       metadataProbe: this.#parts.metadataSync.probe,
       rememberedSends: () => this.#parts.messaging.rememberedSends,
       log,

@@ -208,6 +208,7 @@ export class FakeMessaging
 
   /** No remoting consumer pulls here. */
   readonly keptOffsets = { addBroadcasting: (): void => undefined, unannounced: (): never[] => [] };
+  readonly shares = { setRemoting: (): void => undefined };
 
   async resetOffset(
     group: string,

@@ -50,6 +50,9 @@ export interface BrokerRegistration {
   readonly accessControl?: string;
   /** `master` or `slave` in a master-slave pair; otherwise '' or absent. */
   readonly pairRole?: string;
+  /** The broker's settings of these names; '' or absent = unknown. */
+  readonly machineName?: string;
+  readonly zone?: string;
   /** If set, the message is no registration. */
   readonly verdict?: AccessVerdict | null;
 }
@@ -95,6 +98,8 @@ interface RouteReplica {
   readonly ageMs: number;
   /** As in {@link BrokerRegistration}. */
   readonly pairRole?: string;
+  readonly machineName?: string;
+  readonly zone?: string;
 }
 
 /** A broker group, leader first among its replicas. */

@@ -17,6 +17,7 @@ export declare namespace peerProto {
     HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
     ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
     NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
+    NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
     ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
   }
   interface AskClientRequest {
@@ -127,6 +128,13 @@ export declare namespace peerProto {
     readonly owns: boolean;
   }
   interface NoteQueueOwnerResponse {
+  }
+  interface NoteRemotingGroupsRequest {
+    readonly nodeId: number;
+    readonly groups: readonly string[];
+    readonly changed: readonly string[];
+  }
+  interface NoteRemotingGroupsResponse {
   }
   interface RemotingClientInfo {
     readonly connectionId: string;

@@ -17,6 +17,7 @@ import {
 } from '@raftmq/rpc';
 import { type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
 import { type OrderlyLockTable } from '../../cluster/peers/orderly-lock-table.js';
+import { type RemotingMembership } from '../../cluster/peers/remoting-membership.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -45,6 +46,7 @@ export interface RemotingServices extends ApiServices {
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
   readonly remoting: RemotingFinder;
+  readonly membership: RemotingMembership;
   readonly orderlyLocks: OrderlyLockTable;
   readonly resets: ResetNotifier;
   /** The store host that this replica writes into messages. */

@@ -86,8 +86,8 @@ async function heartbeat(
     { consumers, producers, sizeBytes },
     caller,
   );
-  // Consumers send heartbeats to every replica, so the leader creates the retry topic. Admin tools
-  // discover a group through its retry topic.
+  // Admin tools discover a group through its retry topic. If the leader gets no heartbeats, because
+  // the replicas share an address, the first pull creates the topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
     if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;
     await openGroupTopic(services, { caller }, group, retryTopic(group)).catch((error: unknown) => {

@@ -115,7 +115,7 @@ export class RemotingApi {
 
   /** The methods of `raftmq.peer.v1.Peer` that concern remoting clients. */
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
-    const { registry, remoting, orderlyLocks: owners } = this.#services;
+    const { registry, remoting, membership, orderlyLocks: owners } = this.#services;
     return {
       AnswerFrame: {
         unary: ({ frame }, context) => this.#forwarded(frame, context),
@@ -127,6 +127,12 @@ export class RemotingApi {
         async unary(question) {
           const response = await remoting.invokeLocal(question);
           return { frame: response === null ? undefined : encodeFrame(response) };
+        },
+      },
+      NoteRemotingGroups: {
+        unary(report) {
+          membership.take(report);
+          return {};
         },
       },
       NoteQueueOwner: {

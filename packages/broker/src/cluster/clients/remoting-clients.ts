@@ -252,17 +252,25 @@ export class RemotingClients {
     });
   }
 
-  /** Makes the group's local members rebalance. */
+  /** Makes the group's local members rebalance, and reports that to {@link watchClustering}. */
   notify(consumerGroup: string): void {
+    this.#sharing(consumerGroup, this.rebalance(consumerGroup));
+  }
+
+  /**
+   * Makes the group's local members rebalance.
+   * @returns whether there are any in CLUSTERING mode
+   */
+  rebalance(consumerGroup: string): boolean {
     const sharing = [...(this.#members.get(consumerGroup) ?? [])].filter(
       ({ consumers }) => consumers.get(consumerGroup)!.messageModel !== 'BROADCASTING',
     );
-    this.#sharing(consumerGroup, sharing.length > 0);
     for (const { connection } of sharing)
       connection.invokeOneway({
         code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED,
         fields: { consumerGroup },
       });
+    return sharing.length > 0;
   }
 
   /** Finds or registers the client of an open connection. */

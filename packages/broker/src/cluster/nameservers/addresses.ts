@@ -7,6 +7,7 @@ import {
   advertisedHost,
   listedGrpcPort,
   readPeer,
+  routeAddressOf,
   storeAddress,
   type Peer,
 } from '../../config/node-settings.js';
@@ -116,6 +117,16 @@ export class GroupAddresses {
     const isUsual =
       grpcPort === brokerDefaults.grpcPort && advertisedPort === 0 && this.own.port === grpcPort;
     return isUsual ? brokerDefaults.remotingPort : null;
+  }
+
+  /** The `host:port` in remoting routes. */
+  get remotingAddress(): string {
+    const { remotingRouteAddress: pattern, brokerGroup } = this.#settings;
+    const { host, port } =
+      pattern === ''
+        ? { host: this.own.host, port: this.remotingPort ?? this.own.port }
+        : routeAddressOf(pattern, brokerGroup, 'remotingRouteAddress');
+    return formatHostPort(host, port);
   }
 
   /** The port that remoting clients with `vipChannelEnabled` derive; null = not opened. */

@@ -42,6 +42,7 @@ export interface MetricsSource {
   readonly clock: Pick<GroupClock, 'differenceMs' | 'jumps'>;
   readonly raft: RaftProbe;
   readonly raftStatus: () => RaftStatus;
+  readonly balanceTransfers: () => number;
   readonly state: StateProbe;
   readonly messaging: MessagingProbe;
   readonly waitingPolls: () => number;

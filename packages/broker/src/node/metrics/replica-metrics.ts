@@ -4,7 +4,12 @@ import { counter, gauge, type Read } from './metric-kinds.js';
 import { type MetricsSource } from './metrics-source.js';
 
 /** Metrics of this replica's part in Raft. */
-export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedMetric[] {
+export function raftMetrics({
+  raft,
+  raftStatus,
+  group,
+  balanceTransfers,
+}: MetricsSource): ProbedMetric[] {
   const labels = ['broker_group'] as const;
   const one = (read: () => number) => (): Sample[] => [
     { labels: { broker_group: group }, value: read() },
@@ -178,6 +183,12 @@ export function raftMetrics({ raft, raftStatus, group }: MetricsSource): ProbedM
       'raftmq_raft_leader_changes_total',
       'Changes of the known leader.',
       one(() => raft.leaderChanges),
+      labels,
+    ),
+    counter(
+      'raftmq_leader_balance_transfers_total',
+      'Times this replica transferred its leadership to spread the leaders.',
+      one(balanceTransfers),
       labels,
     ),
     counter(

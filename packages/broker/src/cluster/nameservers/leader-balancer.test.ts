@@ -1,0 +1,39 @@
+import { expect, test } from '@jest/globals';
+import { betterLeader } from './leader-balancer.js';
+
+/** @param machines one per replica, as zone and number, such as `a1` */
+const group = (leaderId: number, ...machines: string[]) => ({
+  leaderId,
+  replicas: machines.map((name, nodeId) => ({ nodeId, machineName: name, zone: name[0] ?? '' })),
+});
+const ALL = [0, 1, 2];
+
+test('leaders spread evenly from every start, and then stay', () => {
+  for (let start = 0; start < 3 ** 6; start++) {
+    const groups = Array.from({ length: 6 }, (_, i) =>
+      group(Math.floor(start / 3 ** i) % 3, 'a1', 'b1', 'c1'),
+    );
+    for (let round = 0; round < 3; round++)
+      for (const own of groups) own.leaderId = betterLeader(groups, own, ALL) ?? own.leaderId;
+    expect(groups.map(({ leaderId }) => leaderId).sort()).toEqual([0, 0, 1, 1, 2, 2]);
+    expect(groups.filter((own) => betterLeader(groups, own, ALL) !== null)).toEqual([]);
+  }
+});
+
+test('leaders on different machines of one zone spread over the zones', () => {
+  const groups = [group(0, 'a1', 'a3', 'b1'), group(0, 'a2', 'b2', 'c2')];
+  expect(betterLeader(groups, groups[0]!, ALL)).toBe(2);
+});
+
+test('a leader never joins a busier machine for the sake of a zone', () => {
+  const groups = [group(0, 'a1', 'b1'), group(0, 'a2'), group(0, 'a3'), group(0, 'b1')];
+  expect(betterLeader(groups, groups[0]!, ALL)).toBeNull();
+});
+
+test('nothing moves to a lagging or unlocated replica, or during an election', () => {
+  const groups = [group(0, 'a1', 'b1', ''), group(0, 'a1'), group(0, 'a1')];
+  expect(betterLeader(groups, groups[0]!, ALL)).toBe(1);
+  expect(betterLeader(groups, groups[0]!, [2])).toBeNull();
+  groups[2]!.leaderId = -1;
+  expect(betterLeader(groups, groups[0]!, ALL)).toBeNull();
+});

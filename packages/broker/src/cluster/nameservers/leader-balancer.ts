@@ -1,0 +1,126 @@
+/*
+ * Spreads the leaders of broker groups over machines, and then over zones. Each leader looks at the
+ * NameServers' view of the cluster at random intervals, and decides only about its own leadership.
+ *
+ * Invariant: every transfer lowers the sum of the squared leader counts of the machines, or keeps
+ * it and lowers that of the zones. Transfers therefore end once the cluster stops changing.
+ */
+
+import { type CancelTimer, type Clock, errorText, type Logger } from '@raftmq/base';
+import { type GroupRoute } from '@raftmq/protocol';
+import { type RaftDriver } from '@raftmq/raft';
+import { type BrokerSettings } from '../../config/settings.js';
+
+/** Where a replica runs; '' or absent = unknown. */
+interface Location {
+  readonly nodeId: number;
+  readonly machineName?: string;
+  readonly zone?: string;
+}
+
+interface LocatedGroup {
+  readonly leaderId: number;
+  readonly replicas: readonly Location[];
+}
+
+export interface LeaderBalancerOptions {
+  readonly settings: Pick<
+    BrokerSettings,
+    'cluster' | 'brokerGroup' | 'nodeId' | 'leaderBalanceIntervalMs' | 'maxReadyLagEntries'
+  >;
+  readonly driver: Pick<RaftDriver, 'status' | 'transferLeadership'>;
+  /** Rejects if no NameServer responds. */
+  readonly cluster: () => Promise<readonly GroupRoute[]>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** While balancing is turned off, the setting is read at this interval. */
+const OFF_INTERVAL_MS = 5_000;
+
+/**
+ * The replica that should take over from the leader of `own`; null if no transfer helps.
+ * @param groups all broker groups of the cluster, including `own`
+ * @param candidates the ids of the replicas of `own` that can lead now
+ */
+export function betterLeader(
+  groups: readonly LocatedGroup[],
+  own: LocatedGroup,
+  candidates: readonly number[],
+): number | null {
+  const leaderOf = ({ leaderId, replicas }: LocatedGroup): Location | undefined =>
+    replicas.find(({ nodeId }) => nodeId === leaderId);
+  const from = leaderOf(own);
+  const others = groups.filter((group) => group !== own).map(leaderOf);
+  // During an election, the counts are about to change.
+  if (!from?.machineName || others.includes(undefined)) return null;
+  const gain = (to: Location, key: 'machineName' | 'zone'): number => {
+    const leadersAt = (at: Location): number =>
+      others.filter((one) => one![key] === at[key]).length;
+    return from[key] && to[key] ? leadersAt(from) - leadersAt(to) : 0;
+  };
+  const [best] = own.replicas
+    .filter((to) => Boolean(to.machineName) && candidates.includes(to.nodeId))
+    .map((to) => ({ id: to.nodeId, machine: gain(to, 'machineName'), zone: gain(to, 'zone') }))
+    .filter(({ machine, zone }) => (machine || zone) > 0)
+    .sort((a, b) => b.machine - a.machine || b.zone - a.zone);
+  return best?.id ?? null;
+}
+
+/** Transfers this replica's leadership when {@link betterLeader} names a follower. */
+export class LeaderBalancer {
+  /** The number of completed transfers. */
+  transfers = 0;
+  readonly #options: LeaderBalancerOptions;
+  #cancel: CancelTimer = () => undefined;
+  #isClosed = false;
+
+  constructor(options: LeaderBalancerOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    const { settings, clock, logger } = this.#options;
+    if (this.#isClosed) return;
+    // At a fixed interval, the leaders of one machine would all move to the same other machine.
+    const delayMs = (settings.leaderBalanceIntervalMs || OFF_INTERVAL_MS) * (0.5 + Math.random());
+    this.#cancel = clock.setTimer(delayMs, () => {
+      void this.#balance()
+        .catch((error: unknown) => {
+          logger.warn({ error: errorText(error) }, 'leader balancing failed and will be retried');
+        })
+        .then(() => this.start());
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel();
+  }
+
+  async #balance(): Promise<void> {
+    const { settings, driver, cluster, logger } = this.#options;
+    if (settings.leaderBalanceIntervalMs === 0 || this.#candidates().length === 0) return;
+    const groups = (await cluster()).filter((one) => one.cluster === settings.cluster);
+    const own = groups.find(({ group }) => group === settings.brokerGroup);
+    if (own?.leaderId !== settings.nodeId || this.#isClosed) return;
+    const target = betterLeader(groups, own, this.#candidates());
+    if (target === null) return;
+    await driver.transferLeadership(target);
+    this.transfers++;
+    logger.info({ to: target }, 'leadership transferred to spread the leaders');
+  }
+
+  /** The voters that are up and have caught up; none unless this replica leads. */
+  #candidates(): number[] {
+    const { settings, driver } = this.#options;
+    const { writable, peers, peersConnected, members, commitIndex } = driver.status();
+    if (!writable) return [];
+    return peers
+      .filter(({ state, recovery }) => state === 'replicate' && recovery === 'none')
+      .filter(({ matchIndex }) => matchIndex >= commitIndex - settings.maxReadyLagEntries)
+      .map(({ id }) => id)
+      .filter((id) => peersConnected.includes(id))
+      .filter((id) => members.some((member) => member.id === id && member.voter));
+  }
+}

@@ -1,0 +1,105 @@
+import { type CancelTimer, type Clock } from '@raftmq/base';
+import { type PeerCalls } from './peer-calls.js';
+
+/** `raftmq.peer.v1.NoteRemotingGroupsRequest`. */
+export interface RemotingGroupsReport {
+  readonly nodeId: number;
+  /** The consumer groups that have members in CLUSTERING mode at the reporting replica. */
+  readonly groups: readonly string[];
+  /** The consumer groups whose members must rebalance. */
+  readonly changed: readonly string[];
+}
+
+export interface RemotingMembershipOptions {
+  readonly peers: Pick<PeerCalls, 'nodeId' | 'askOthers'>;
+  readonly clock: Clock;
+  /** Whether routes name one address for all replicas. Nothing is reported otherwise. */
+  readonly isAddressShared: () => boolean;
+  /** Receives whether a group has members at any replica. May repeat the same value. */
+  readonly setHasMembers: (group: string, hasMembers: boolean) => void;
+  /** Makes the group's members at this replica rebalance. */
+  readonly rebalance: (group: string) => void;
+}
+
+/** Members of one application start together; they are reported in one call. */
+const GATHER_MS = 100;
+const REPORT_INTERVAL_MS = 2_000;
+/** The members of a replica that has not reported for this long count as gone. */
+const EXPIRY_MS = 3 * REPORT_INTERVAL_MS;
+
+/**
+ * Exchanges between replicas which consumer groups have remoting members. A consumer sends
+ * heartbeats to every address in its route, so with one address per broker group, only one replica
+ * sees it join or leave.
+ *
+ * Reports are best effort. If one is lost, clients still rebalance every 20 s by themselves.
+ */
+export class RemotingMembership {
+  readonly #options: RemotingMembershipOptions;
+  readonly #local = new Set<string>();
+  readonly #changed = new Set<string>();
+  readonly #others = new Map<number, { groups: ReadonlySet<string>; cancel: CancelTimer }>();
+  #cancelReport: CancelTimer = () => undefined;
+  #isClosed = false;
+
+  constructor(options: RemotingMembershipOptions) {
+    this.#options = options;
+  }
+
+  /** Call when a group's members at this replica have changed, or must rebalance. */
+  changed(group: string, hasLocalMembers: boolean): void {
+    if (hasLocalMembers) this.#local.add(group);
+    else this.#local.delete(group);
+    this.#update(group);
+    if (!this.#options.isAddressShared()) return;
+    if (this.#changed.size === 0) this.#reportIn(GATHER_MS);
+    this.#changed.add(group);
+  }
+
+  /** Handles the report of another replica. */
+  take({ nodeId, groups, changed }: RemotingGroupsReport): void {
+    if (this.#isClosed) return;
+    const before = this.#others.get(nodeId);
+    const after = new Set(groups);
+    before?.cancel();
+    this.#others.delete(nodeId);
+    if (after.size > 0) {
+      const expire = (): void => this.take({ nodeId, groups: [], changed: [] });
+      const cancel = this.#options.clock.setTimer(EXPIRY_MS, expire);
+      this.#others.set(nodeId, { groups: after, cancel });
+    }
+    const joined = groups.filter((group) => before?.groups.has(group) !== true);
+    const left = [...(before?.groups ?? [])].filter((group) => !after.has(group));
+    for (const group of new Set([...changed, ...joined, ...left])) {
+      this.#update(group);
+      this.#options.rebalance(group);
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelReport();
+    for (const { cancel } of this.#others.values()) cancel();
+  }
+
+  #update(group: string): void {
+    const isElsewhere = [...this.#others.values()].some(({ groups }) => groups.has(group));
+    this.#options.setHasMembers(group, this.#local.has(group) || isElsewhere);
+  }
+
+  #reportIn(delayMs: number): void {
+    const { clock, peers } = this.#options;
+    this.#cancelReport();
+    if (this.#isClosed) return;
+    this.#cancelReport = clock.setTimer(delayMs, () => {
+      const report = {
+        nodeId: peers.nodeId,
+        groups: [...this.#local],
+        changed: [...this.#changed],
+      };
+      this.#changed.clear();
+      if (report.groups.length > 0) this.#reportIn(REPORT_INTERVAL_MS);
+      void peers.askOthers('NoteRemotingGroups', report, REPORT_INTERVAL_MS);
+    });
+  }
+}
