@@ -57,6 +57,11 @@ export interface MetadataSyncOptions {
   readonly channel: (address: string) => RpcChannel;
   /** The setting `joinAlone`: serve without the metadata of other broker groups. */
   readonly joinAlone: boolean;
+  /**
+   * The data comes from a backup. Its addresses of other broker groups may lead to the original
+   * cluster, so only those from the NameServers are used.
+   */
+  readonly isRestored?: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -240,7 +245,7 @@ export class MetadataSync {
 
   /** The other broker groups: those that a NameServer lists, and those known from the metadata. */
   #knownOthers(): readonly Other[] {
-    const { metadata, brokerGroup, cluster } = this.#options;
+    const { metadata, brokerGroup, cluster, isRestored } = this.#options;
     const others = new Map<string, Other>();
     for (const { key, value } of metadata.table.records('broker')) {
       const name = key.slice('broker/'.length);
@@ -248,7 +253,7 @@ export class MetadataSync {
       const addresses = decodeBrokerGroup(value).map(({ host, port }) =>
         formatHostPort(host, port),
       );
-      others.set(name, { brokerGroup: name, addresses, hasLed: true });
+      others.set(name, { brokerGroup: name, addresses: isRestored ? [] : addresses, hasLed: true });
     }
     for (const { cluster: of, group, replicas, term } of this.#routes) {
       if (of !== cluster || group === brokerGroup) continue;
