@@ -28,11 +28,16 @@ export class Machine {
   #child: ChildProcess | null = null;
 
   /** @param words what follows `raftmq` */
-  constructor(id: number, ports: BrokerPorts, words: (directory: string) => readonly string[]) {
+  constructor(
+    id: number,
+    ports: BrokerPorts,
+    words: (directory: string) => readonly string[],
+    host = HOST,
+  ) {
     this.id = id;
-    this.endpoint = `${HOST}:${ports.grpc}`;
-    this.line = `${id}@${HOST}:${ports.raft}@${this.endpoint}`;
-    this.#words = [...words(this.directory), `--host=${HOST}`, `--metrics-port=${ports.metrics}`];
+    this.endpoint = `${host}:${ports.grpc}`;
+    this.line = `${id}@${host}:${ports.raft}@${this.endpoint}`;
+    this.#words = [...words(this.directory), `--host=${host}`, `--metrics-port=${ports.metrics}`];
   }
 
   /** Resolves when the process listens, or has ended. */
@@ -44,8 +49,8 @@ export class Machine {
       stream.on('data', (data: Buffer) => {
         this.output = (this.output + data.toString()).slice(-OUTPUT_LENGTH_MAX);
       });
-    const { port } = parseHostPort(this.endpoint);
-    await waitFor(async () => !this.#runs || (await listens(port)), `${this.line} listens`);
+    const { host, port } = parseHostPort(this.endpoint);
+    await waitFor(async () => !this.#runs || (await listens(host, port)), `${this.line} listens`);
     return this;
   }
 
@@ -69,9 +74,9 @@ export class Machine {
   }
 }
 
-function listens(port: number): Promise<boolean> {
+function listens(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect(port, HOST, () => {
+    const socket = connect(port, host, () => {
       socket.destroy();
       resolve(true);
     });

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import {
   createLogger,
@@ -9,6 +10,7 @@ import {
   type Logger,
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
+import { resolveMembership } from './node/auto-membership.js';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
 import { nodeIdOf } from './node/first-members.js';
@@ -86,19 +88,45 @@ export function runBroker(
   return run({ ...spec, settings: settingsOfGroups(spec.settings)[0]! }, signalled, hooks);
 }
 
+async function loggerOf(settings: BrokerSettings, hooks: RunHooks): Promise<Logger> {
+  const { brokerGroup: groupId, logLevel: level, logFormat: format } = settings;
+  const fields = { groupId, nodeId: await nodeIdOf(settings) };
+  return createLogger({ level, format, fields, copy: hooks.copyLog });
+}
+
 async function run(
-  { settings, anyMetricsPort }: ReplicaSpec,
+  spec: ReplicaSpec,
   signalled: Promise<string>,
   hooks: RunHooks = {},
 ): Promise<number> {
-  const { brokerGroup: group, logLevel, logFormat } = settings;
-  const nodeId = await nodeIdOf(settings);
-  const logger = createLogger({
-    level: logLevel,
-    format: logFormat,
-    fields: { groupId: group, nodeId },
-    copy: hooks.copyLog,
-  });
+  if (!spec.settings.autoMembership) return serve(spec, signalled, hooks);
+  const logger = await loggerOf(spec.settings, hooks);
+  const leadOnce = async (settings: BrokerSettings): Promise<void> => {
+    const onFatal = (error: unknown): void => die(logger, 'fatal replica error', error);
+    const broker = await Broker.start({ settings, logger, onFatal });
+    while (!broker.role.writable) await pause(READY_POLL_MS);
+    await broker.stop();
+  };
+  return Promise.race([resolveMembership({ ...spec, logger, leadOnce }), signalled]).then(
+    (settings) =>
+      typeof settings === 'string' ? 0 : serve({ ...spec, settings }, signalled, hooks),
+    (error: unknown) => startFailed(error, logger, hooks),
+  );
+}
+
+function startFailed(error: unknown, logger: Logger, hooks: RunHooks): number {
+  process.stderr.write(`raftmq broker: ${errorText(error)}\n`);
+  hooks.copyLog?.(`${errorText(error)}\n`);
+  if (!isMqError(error)) logger.error({ stack: (error as Error).stack }, 'start failed');
+  return EXIT_FAILED;
+}
+
+async function serve(
+  { settings, anyMetricsPort }: ReplicaSpec,
+  signalled: Promise<string>,
+  hooks: RunHooks,
+): Promise<number> {
+  const logger = await loggerOf(settings, hooks);
   logUnknownVariables(process.env, logger);
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
@@ -129,10 +157,7 @@ async function run(
         onDismissed,
       });
     } catch (error) {
-      process.stderr.write(`raftmq broker: ${errorText(error)}\n`);
-      hooks.copyLog?.(`${errorText(error)}\n`);
-      if (!isMqError(error)) logger.error({ stack: (error as Error).stack }, 'start failed');
-      return EXIT_FAILED;
+      return startFailed(error, logger, hooks);
     }
     const { grpcPort, metricsPort } = broker;
     logger.info(
@@ -151,6 +176,8 @@ async function run(
     // Restart on the same ports, even if they were chosen dynamically.
     ports = { grpcPort, metricsPort };
     const signal = await Promise.race([signalled, restart, dismissed]);
+    if (signal !== null && signal !== 'none')
+      await Promise.race([broker.waitUntilMayStop(), restart, dismissed]);
     clearInterval(readyWatch);
     logger.info({ signal }, signal === null ? 'restarting with new data' : 'stopping');
     await broker.stop();

@@ -165,6 +165,7 @@ export {
   type TransactionState,
 } from './admin/model.js';
 export {
+  type CheckStopOptions,
   type ReadLogOptions,
   type ReadSnapshotOptions,
   type ReplicaChangeOptions,

@@ -371,3 +371,11 @@ export {
   type KeyRule,
   type KeyRules,
 } from './remoting/config-keys.js';
+export {
+  fetchMembership,
+  MEMBERSHIP_PATH,
+  newestReport,
+  nodeIdAt,
+  positionOf,
+  type MembershipReport,
+} from './membership-report.js';

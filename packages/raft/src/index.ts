@@ -68,7 +68,7 @@ export { type SlaveOutcome } from './driver/slave-acks.js';
 export { type RaftProbe } from './driver/probe.js';
 export { BootManifest } from './log/boot-manifest.js';
 export { forceMembership, forceSingleMember } from './log/force-membership.js';
-export { PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';
+export { isDismissed, PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';
 export { TcpTransport } from './tcp/tcp-transport.js';

@@ -25,6 +25,8 @@ export interface ObservabilityOptions {
   readonly registry: MetricsRegistry;
   /** The reasons why this node is not ready; empty when it is. Called for each request. */
   readonly notReady: () => readonly string[];
+  /** Further JSON endpoints by path. Like the health checks, they are never restricted. */
+  readonly endpoints?: ReadonlyMap<string, () => Promise<{ status: number; body: object }>>;
   /**
    * Takes over connections that are not HTTP/1, with their bytes unread. By default they are
    * rejected as bad HTTP.
@@ -180,6 +182,11 @@ export class ObservabilityServer {
       return;
     }
     const [path, query] = (request.url ?? '').split('?', 2);
+    const endpoint = this.#options.endpoints?.get(path!);
+    if (endpoint !== undefined) {
+      const { status, body } = await endpoint();
+      return send(response, status, 'application/json', JSON.stringify(body));
+    }
     switch (path) {
       case '/metrics': {
         const { registry, tls } = this.#options;

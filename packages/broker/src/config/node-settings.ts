@@ -73,6 +73,12 @@ export const nodeSettings = {
       'With an empty data directory, do not form a new group: wait for `raftmq raft add` or `replace`, or for a group that has this ' +
       'replica already. peers is ignored. Keep this on for all replicas after a membership change.',
   }),
+  autoMembership: flag({
+    default: false,
+    doc:
+      'For the Helm chart: nodeId is only a position in peers. The replica takes its node id from its data directory, or from the other ' +
+      'positions, which must have the same metricsPort. A removed replica deletes its data and can be added again.',
+  }),
   dataDir: text({
     default: 'raftmq-data',
     doc: 'Data directory of this replica. Only one process can use it at a time.',
@@ -108,6 +114,13 @@ export const nodeSettings = {
     doc:
       'For a group that permanently lost a majority of its disks: start the survivors once with this, and without the lost replicas ' +
       'in peers. Entries that only the lost replicas had are lost, and those replicas must not rejoin.',
+  }),
+  survivor: text({
+    default: '',
+    pattern: /^([0-4]@\d{1,15})?$/,
+    doc:
+      'Replaces forgetPeers with autoMembership: POSITION@TERM, on all replicas. The replica at this position continues alone, and entries ' +
+      'that only the others had are lost. It has no effect once the broker group is in a later term.',
   }),
   trustDataCopy: flag({
     default: false,
@@ -378,6 +391,12 @@ export const nodeSettings = {
     max: 600_000,
     doc: 'Maximum duration of a graceful shutdown. Whatever is still open then is aborted.',
   }),
+  maxStopWaitMs: ms({
+    default: 0,
+    min: 0,
+    max: 365 * 86_400_000,
+    doc: 'After SIGTERM, keep serving for up to this long while the broker group would lose its quorum without this replica. A second signal exits at once.',
+  }),
   handoverTimeoutMs: ms({
     default: 3_000,
     min: 0,
@@ -514,6 +533,13 @@ export function checkNodeSettings(settings: NodeSettings): void {
   const { join, groups, namesrvAddr } = settings;
   const hasPeers = configuredPeers(settings).length > 1;
   checkTlsSettings(settings, hasPeers || join || groups > 1 || namesrvAddr.length > 0);
+  if (settings.autoMembership && (join || settings.peers.length === 0))
+    throw new MqError('CONFIG_INVALID', 'setting "autoMembership" needs "peers", and no "join"');
+  if (settings.survivor !== '' && !settings.autoMembership)
+    throw new MqError(
+      'CONFIG_INVALID',
+      'setting "survivor" needs "autoMembership"; otherwise use "forgetPeers"',
+    );
   if (settings.diskWarnPercent > settings.diskRefusePercent) {
     throw new MqError(
       'CONFIG_INVALID',

@@ -18,6 +18,7 @@ import {
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
 import { markSuperseded } from '@raftmq/broker-store';
+import { sharedBackupIndex } from '@raftmq/broker-store';
 import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
@@ -209,6 +210,11 @@ export class Broker {
     return formatHostPort(host, port);
   }
 
+  /** Resolves when a stop keeps the quorum of the broker group, or after `maxStopWaitMs`. */
+  waitUntilMayStop(): Promise<void> {
+    return this.#servers.stopCheck.wait(this.#settings.maxStopWaitMs);
+  }
+
   /**
    * Shuts down gracefully: unregisters, transfers leadership, finishes open calls, saves the state
    * and closes the files. Repeated calls return the same promise.
@@ -315,7 +321,9 @@ export class Broker {
     this.#services = services;
     this.#authorizer.observe(services.quotas);
     this.#messaging.transactions.connect(services.producers);
+    const { incarnation } = this.#replica.identity;
     const metadataSync = openMetadataSync({
+      isRestored: sharedBackupIndex(incarnation, incarnation) > 0,
       settings,
       addresses: this.#addresses,
       messaging: this.#messaging,

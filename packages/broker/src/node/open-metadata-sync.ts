@@ -12,6 +12,7 @@ export interface MetadataSyncParts {
   readonly messaging: MessagingService;
   readonly tables: Tables;
   readonly api: Apis;
+  readonly isRestored: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
@@ -36,6 +37,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     replicas: () => addresses.forRoutes(),
     channel: api.channel,
     joinAlone: settings.joinAlone,
+    isRestored: parts.isRestored,
     clock,
     logger,
   });

@@ -68,6 +68,8 @@ import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { userFindings, userMetrics, type Users } from './open-users.js';
+import { type StopCheck } from './operations/stop-check.js';
+import { openStopCheck, quorumEndpoints, stopMetrics } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLockTable } from '../cluster/peers/orderly-lock-table.js';
@@ -119,6 +121,7 @@ interface ServedParts {
 /** The listeners of a broker: the gRPC, remoting and admin APIs, metrics and health checks. */
 export class Servers {
   readonly readiness: Readiness;
+  readonly stopCheck: StopCheck;
   readonly #parts: ServedParts;
   #server!: GuardedServer['rpc'];
   #observability!: ObservabilityServer;
@@ -126,6 +129,7 @@ export class Servers {
   constructor(parts: ServedParts) {
     this.#parts = parts;
     this.readiness = this.#readiness(parts.disk);
+    this.stopCheck = openStopCheck(parts);
   }
 
   get grpcPort(): number {
@@ -216,6 +220,7 @@ export class Servers {
       ...services.quotas.metrics(),
       ...versionMetrics(replica.state.tables.shared),
       ...userMetrics(this.#parts.users.store),
+      ...stopMetrics(this.stopCheck),
     ]);
     apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
     apis.open(adminApi, summaryMethods(services, new Summaries({ ...this.#parts, progress })));
@@ -234,6 +239,7 @@ export class Servers {
       orNext: this.#parts.anyMetricsPort,
       registry,
       notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
+      endpoints: quorumEndpoints(this.#parts, this.stopCheck),
       tls: tls.port('metrics'),
       unknownPeer: newWrongPortResponder(() => this.#hint(), this.#parts.logger),
       logger: this.#parts.logger,
@@ -373,6 +379,7 @@ export class Servers {
       resets: this.#parts.services.resets,
       voters: () => this.#parts.addresses.voters,
       formatVersion,
+      stop: this.stopCheck,
       changes: new ReplicaChanges({
         settings: this.#parts.settings,
         driver,

@@ -1,6 +1,6 @@
 import { formatHostPort, MqError, parseHostPort } from '@raftmq/base';
 import { adminPortIn, NameserverClient, statusCode } from '@raftmq/protocol';
-import { type adminProto, type MethodOf, type ProtoInput } from '@raftmq/rpc';
+import { type adminProto, type CallSigner, type MethodOf, type ProtoInput } from '@raftmq/rpc';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
 import { FailedAddresses } from '../failed-addresses.js';
 import { CallHeaders } from '../headers.js';
@@ -24,6 +24,11 @@ export interface AdminClientOptions extends Omit<ClientOptions, 'endpoints'> {
   readonly namesrv?: string;
   /** Broker gRPC addresses, as `host:port;host:port`. Include a replica of every broker group. */
   readonly endpoints?: string;
+  /**
+   * Signs calls with the cluster secret, instead of as a user.
+   * @internal
+   */
+  readonly sign?: CallSigner;
 }
 
 /** The methods of the admin service that have one response. */
@@ -98,7 +103,7 @@ export class AdminCalls {
             timeoutMs: this.#options.requestTimeoutMs,
           });
     const headers = new CallHeaders(this.#options, createClientId());
-    this.#transport = new GrpcTransport(this.#options.tls, headers);
+    this.#transport = new GrpcTransport(this.#options.tls, headers, options.sign);
   }
 
   close(): void {

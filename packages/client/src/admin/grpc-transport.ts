@@ -8,6 +8,7 @@ import { type Socket } from 'node:net';
 import type * as Grpc from '@grpc/grpc-js';
 import { MqError, parseHostPort } from '@raftmq/base';
 import {
+  type CallSigner,
   ClientDialer,
   type ClientTls,
   loadService,
@@ -53,11 +54,13 @@ function grpc(): typeof Grpc {
 export class GrpcTransport {
   readonly #tls: ClientDialer | null;
   readonly #headers: CallHeaders;
+  readonly #sign: CallSigner | undefined;
   readonly #clients = new Map<string, Grpc.Client>();
   readonly #sockets = new Set<Socket>();
   #closed = false;
 
-  constructor(tls: ClientTls | null, headers: CallHeaders) {
+  constructor(tls: ClientTls | null, headers: CallHeaders, sign?: CallSigner) {
+    this.#sign = sign;
     this.#tls = tls === null ? null : new ClientDialer(tls);
     this.#headers = headers;
   }
@@ -121,7 +124,9 @@ export class GrpcTransport {
     const method: ProtoMethod = loadService(SERVICE).get(name)!;
     const nowMs = Date.now();
     const metadata = new (grpc().Metadata)();
-    for (const [key, value] of Object.entries(this.#headers.at(nowMs))) metadata.set(key, value);
+    const own = this.#headers.at(nowMs);
+    const headers = this.#sign?.(method.path, own, method.request.encode(request)) ?? own;
+    for (const [key, value] of Object.entries(headers)) metadata.set(key, value);
     return [
       method.path,
       (message: object) => method.request.encode(message),

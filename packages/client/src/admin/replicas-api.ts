@@ -55,6 +55,14 @@ export interface ReadLogOptions {
   readonly throughIndex: number;
 }
 
+/** Options of {@link ReplicasApi.checkStop}. */
+export interface CheckStopOptions {
+  /** The broker group. */
+  readonly brokerGroup: string;
+  /** The node ID of the replica. */
+  readonly nodeId: number;
+}
+
 type ChangeKind = 'add' | 'remove' | 'replace';
 
 const POLL_MS = 100;
@@ -143,6 +151,33 @@ export class ReplicasApi {
   /** Replaces replicas with new ones that have the same node IDs. Returns and throws as `add`. */
   replace(options: ReplicaChangeOptions): Promise<readonly number[]> {
     return this.#change('replace', options);
+  }
+
+  /**
+   * Checks whether the broker group keeps its quorum if this replica stops now.
+   * @returns null if the replica may stop; otherwise the reason
+   * @throws MqError `BAD_REQUEST` if the replica is unknown, `HA_NOT_AVAILABLE` if it does not
+   * respond, or `UNSUPPORTED` if it runs an older version
+   */
+  async checkStop({ brokerGroup, nodeId }: CheckStopOptions): Promise<string | null> {
+    const { replicas } = await this.#calls.brokerGroup(brokerGroup);
+    const name = `replica ${nodeId} of ${brokerGroup}`;
+    const replica = replicas.find((one) => one.nodeId === nodeId);
+    if (replica === undefined) {
+      const known = replicas.map((one) => one.nodeId).join(', ');
+      throw new MqError('BAD_REQUEST', `${name} is not running; known are ${known}`);
+    }
+    const { stopState, stopObstacle } = await this.#calls.unary(
+      [replica.grpcAddress],
+      'GetRaftStatus',
+      { withoutDigest: true, checkStop: true },
+      CHANGE_TIMEOUT_MS,
+    );
+    if (stopState !== '') return stopObstacle === '' ? null : stopObstacle;
+    throw new MqError(
+      'UNSUPPORTED',
+      `${name} runs a version without this check; see "raftmq raft status" instead`,
+    );
   }
 
   /**

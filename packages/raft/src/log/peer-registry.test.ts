@@ -104,9 +104,12 @@ const peerEpoch: PeerEpoch = { incarnation: 'first', admittedAt: 0, starts: 3, s
 
 test('a group keeps the replicas that it began with, unless an operator gives some up', async () => {
   await (await open({ peers: [1, 2] })).close();
-  await expect(open({ peers: [1, 2, 3, 4], mustExist: true })).rejects.toMatchObject({
+  const withMore = await open({ peers: [1, 2, 3, 4], mustExist: true });
+  expect(withMore.founders).toEqual([1, 2]);
+  await withMore.close();
+  await expect(open({ peers: [1, 3], mustExist: true })).rejects.toMatchObject({
     code: 'DATA_DIRECTORY_MISMATCH',
-    message: expect.stringContaining('are 1, 2, and the configuration names 1, 2, 3, 4.'),
+    message: expect.stringContaining('are 1, 2, and the configuration names 1, 3.'),
   });
   await expect(open({ peers: [], mustExist: true })).rejects.toThrow('names none.');
   await (await open({ peers: [], mustExist: true, forgetPeers: true })).close();

@@ -340,15 +340,20 @@ export class PeerRegistry implements ReplicaStateStore {
   }
 
   /**
-   * Rejects membership changes made through the configuration. An added peer cannot vote until a
-   * leader admits it, so the group might never elect that leader. Dropping a peer would split the
-   * group in two (split brain).
+   * The configuration cannot change the membership. Further peers are ignored until a leader adds
+   * them. A missing founder is an error, because only the configuration has its address.
    */
   #checkPeers(known: readonly NodeId[]): void {
     const named = this.#options.peers;
     const added = named.some((id) => !known.includes(id));
     const missing = known.some((id) => !named.includes(id));
-    if (!added && (!missing || this.#options.forgetPeers)) return;
+    const { forgetPeers, logger } = this.#options;
+    if (added && !missing && !forgetPeers)
+      return logger.warn(
+        { members: known, configured: named },
+        'peers lists replicas that are not members; they are ignored until "raftmq raft add"',
+      );
+    if (!added && (!missing || forgetPeers)) return;
     const list = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
@@ -357,6 +362,18 @@ export class PeerRegistry implements ReplicaStateStore {
         'the membership, use "raftmq raft add" and "raftmq raft remove".',
     );
   }
+}
+
+/**
+ * Whether the replica with this directory was removed from its group, or replaced.
+ * @throws MqError LOG_CORRUPTED, VERSION_UNSUPPORTED, DISK_FAILED
+ */
+export async function isDismissed(
+  options: Pick<PeerRegistryOptions, 'disk' | 'directory' | 'logger' | 'mustExist'>,
+): Promise<boolean> {
+  const slots = new TwoSlotFile(FORMAT, options);
+  const payload = await slots.load().finally(() => slots.close());
+  return payload !== null && decodePeerRecord(payload).replicaState === 'dismissed';
 }
 
 function fingerprintOf(origins: readonly FileOrigin[]): FileFingerprint {

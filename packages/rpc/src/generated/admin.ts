@@ -804,6 +804,7 @@ export declare namespace adminProto {
   }
   interface RaftStatusRequest {
     readonly withoutDigest: boolean;
+    readonly checkStop: boolean;
   }
   interface RaftStatusResponse {
     readonly cluster: string;
@@ -823,6 +824,8 @@ export declare namespace adminProto {
     readonly installedBytes: number;
     readonly pairMode: string;
     readonly slaveId: number;
+    readonly stopState: string;
+    readonly stopObstacle: string;
     readonly version: string;
     readonly formatVersion: number;
     readonly formatVersionMax: number;

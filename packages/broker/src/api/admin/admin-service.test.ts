@@ -50,6 +50,7 @@ beforeEach(() => {
     nodeId: 0,
     users: {} as AdminSource['users'],
     voters: () => [0, 1, 2],
+    stop: { state: 'running', obstacle: () => Promise.resolve(null) },
     changes: { advance: () => Promise.reject(new Error('replicas do not change here')) },
     replicas: () => [{ nodeId: 0, grpcAddress: '10.0.0.1:8081', raftAddress: '' }],
     messaging: api.messaging,

@@ -105,7 +105,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
     atLeader(context, 'ForgetBrokerGroup', asResult, ({ name }) =>
       messaging.metadata.forgetBrokerGroup(name),
     ),
-    here(context, 'GetRaftStatus', ({ withoutDigest }) => raftStatus(source, withoutDigest)),
+    here(context, 'GetRaftStatus', (request) => raftStatus(source, request)),
     here(context, 'MeasureProcess', async ({ durationMs }) => {
       const { group, nodeId } = source;
       const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
@@ -259,8 +259,9 @@ async function transfer(source: AdminSource, target: number): Promise<void> {
 
 async function raftStatus(
   { raft, ...source }: AdminSource,
-  withoutDigest: boolean,
+  { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
 ): Promise<adminProto.RaftStatusResponse> {
+  const stopObstacle = checkStop ? await source.stop.obstacle() : null;
   const { appliedIndex, hex: digest } = withoutDigest
     ? { appliedIndex: raft.appliedIndex, hex: '' }
     : await raft.digest();
@@ -283,6 +284,8 @@ async function raftStatus(
     digest,
     voters: source.voters(),
     replicas: source.replicas(),
+    stopState: source.stop.state,
+    stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
     slaveId: status.slaveId ?? 0,
     version: VERSION,

@@ -75,6 +75,8 @@ export interface AdminSource {
   readonly formatVersion: () => number;
   readonly changes: Pick<ReplicaChanges, 'advance'>;
   readonly replicas: () => readonly ReplicaAddresses[];
+  /** Whether this replica is stopping, and why it must not stop now. */
+  readonly stop: { readonly state: string; obstacle(): Promise<string | null> };
   readonly messaging: Messaging;
   readonly resets: Pick<ResetNotifier, 'reset'>;
   readonly raft: RaftStatusSource;

@@ -1,0 +1,85 @@
+import { formatHostPort, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
+import { MEMBERSHIP_PATH, type MembershipReport } from '@raftmq/protocol';
+import { namedMembers } from '@raftmq/raft';
+import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
+import { adminStub } from '../cluster/peers/peer-calls.js';
+import { type BrokerSettings } from '../config/settings.js';
+import { type MessagingService } from '../leader/messaging-service.js';
+import { type Apis } from './apis.js';
+import { gauge } from './metrics/metric-kinds.js';
+import { StopCheck } from './operations/stop-check.js';
+import { type Replica } from './replica.js';
+
+const STATUS_TIMEOUT_MS = 2_000;
+
+interface QuorumParts {
+  readonly settings: BrokerSettings;
+  readonly replica: Replica;
+  readonly addresses: GroupAddresses;
+  readonly messaging: MessagingService;
+  readonly services: Apis;
+  readonly draining: () => boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export function openStopCheck(parts: QuorumParts): StopCheck {
+  const { settings, replica, addresses, services, draining, clock, logger } = parts;
+  return new StopCheck({
+    status: () => replica.driver.status(),
+    statusOf: async (nodeId) => {
+      const peer = addresses.forPeers().find((one) => one.nodeId === nodeId);
+      if (peer === undefined) return null;
+      const deadlineMs = Date.now() + STATUS_TIMEOUT_MS;
+      const status = await adminStub(services.channel(formatHostPort(peer.host, peer.port)))
+        .unary('GetRaftStatus', { withoutDigest: true, checkStop: false }, { deadlineMs })
+        .catch(() => null);
+      // A cached address may belong to another broker by now.
+      return status?.group === settings.brokerGroup && status.nodeId === nodeId ? status : null;
+    },
+    draining,
+    maxLagEntries: settings.maxReadyLagEntries,
+    clock,
+    logger,
+  });
+}
+
+export function stopMetrics(check: StopCheck): ProbedMetric[] {
+  return [
+    gauge('raftmq_stop_waiting', '1 from a stop signal until the exit; see maxStopWaitMs.', () =>
+      check.state === 'running' ? 0 : 1,
+    ),
+  ];
+}
+
+/** `/stopz` and `/membership` of the metrics port. */
+export function quorumEndpoints(
+  parts: QuorumParts,
+  check: StopCheck,
+): ReadonlyMap<string, () => Promise<{ status: number; body: object }>> {
+  const mayStop = async (): Promise<{ status: number; body: object }> => {
+    const reason = await check.obstacle();
+    return { status: reason === null ? 200 : 503, body: { mayStop: reason === null, reason } };
+  };
+  return new Map([
+    ['/stopz', mayStop],
+    [MEMBERSHIP_PATH, () => Promise.resolve({ status: 200, body: membershipOf(parts) })],
+  ]);
+}
+
+function membershipOf({ settings, replica, messaging }: QuorumParts): MembershipReport {
+  const { id, term, leaderId, commitIndex, recovery, members } = replica.driver.status();
+  const { membership } = replica.log;
+  return {
+    brokerGroup: settings.brokerGroup,
+    nodeId: id,
+    term,
+    leaderId,
+    commitIndex,
+    participates: recovery !== 'lost-disk' && members.length > 0,
+    isLogged: namedMembers(membership) !== null,
+    members: members.map((member) => ({ id: member.id, voter: member.voter })),
+    removed: membership?.removed ?? [],
+    brokerGroups: messaging.metadata.brokerGroups().map(({ name }) => name),
+  };
+}
