@@ -378,6 +378,26 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./raft.js')).raftPromoteCommand,
     },
     {
+      name: 'raft may-stop',
+      summary: 'Check that a broker group keeps its quorum if a replica stops',
+      example: 'raftmq raft may-stop broker-a 2 --wait 5m',
+      load: async () => (await import('./raft.js')).raftMayStopCommand,
+    },
+    {
+      name: 'kubernetes prepare',
+      summary: 'Remove the replicas and broker groups that a Helm upgrade will delete',
+      example:
+        'raftmq kubernetes prepare --release raftmq --domain raftmq.svc.cluster.local --broker-group broker-a --replicas 3',
+      load: async () => (await import('./kubernetes.js')).kubernetesPrepareCommand,
+    },
+    {
+      name: 'kubernetes reconcile',
+      summary: 'Add the replicas and broker groups that a Helm upgrade has created',
+      example:
+        'raftmq kubernetes reconcile --release raftmq --domain raftmq.svc.cluster.local --broker-group broker-a --replicas 5',
+      load: async () => (await import('./kubernetes.js')).kubernetesReconcileCommand,
+    },
+    {
       name: 'raft add',
       summary: 'Add one or two replicas to a running broker group',
       example: 'raftmq raft add broker-a 3@10.0.0.4:10912@10.0.0.4:8081',
@@ -667,5 +687,6 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   user: 'Manage users',
   acl: 'Manage the permissions of users',
   quota: 'Limit users, namespaces and topics',
+  kubernetes: 'Steps that the Helm chart runs',
   bench: 'Run benchmarks',
 };

@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isMqError, MqError } from '@raftmq/base';
+import { type AdminClient } from '@raftmq/client';
 import {
   type MoveProgress,
   type Remainder,
@@ -17,6 +18,8 @@ import {
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 
+/** Longer than the 30 s after which SDKs refresh their routes. */
+export const LINGER_SECONDS = 35;
 const MOVING_PAUSE_MS = 200;
 const WAITING_PAUSE_MS = 1_000;
 const REMAINS_SHOWN = 5;
@@ -65,7 +68,7 @@ export const clusterDecommissionCommand: Command = {
     linger: {
       value: 'SECONDS',
       doc: 'final wait for clients to refresh their routes, which SDKs do every 30 s',
-      default: '35',
+      default: String(LINGER_SECONDS),
     },
     ...MOVE_OPTIONS,
   },
@@ -89,48 +92,65 @@ export const clusterDecommissionCommand: Command = {
   },
 };
 
-function kindOf(word: string): RemainderKind {
+/** Parses a value of `--abandon`. */
+export function kindOf(word: string): RemainderKind {
   const kind = remainderKinds.find((one) => one === word);
   if (kind !== undefined) return kind;
   throw new UsageError(`--abandon is "${word}"; it must be one of ${remainderKinds.join(', ')}`);
 }
 
-/** Advances the reassignment until all broker groups confirm `goal`, and prints the progress. */
 function follow(
-  { positionals, options, output, signal }: CommandContext,
+  context: CommandContext,
   goal: BrokerGroupState,
   abandon: readonly RemainderKind[],
 ): Promise<void> {
-  const name = positionals[0]!;
+  const { positionals, options } = context;
   const seconds = options.has('timeout') ? options.integer('timeout', 1, SECONDS_MAX) : Infinity;
+  return withAdmin(options, (admin) =>
+    moveBrokerGroup(admin, context, { name: positionals[0]!, goal, abandon, seconds }),
+  );
+}
+
+interface Move {
+  readonly name: string;
+  readonly goal: BrokerGroupState;
+  readonly abandon?: readonly RemainderKind[];
+  /** How long to wait. */
+  readonly seconds: number;
+}
+
+/** Advances the reassignment until all broker groups confirm `goal`, and prints the progress. */
+export async function moveBrokerGroup(
+  admin: AdminClient,
+  { output, signal }: CommandContext,
+  { name, goal, abandon, seconds }: Move,
+): Promise<void> {
   const untilMs = performance.now() + seconds * 1_000;
-  return withAdmin(options, async (admin) => {
-    // Fail at once if the address is wrong.
-    await admin.brokerGroups.list();
-    for (let said = ''; ;) {
-      let state: string;
-      let pauseMs = WAITING_PAUSE_MS;
-      try {
-        const progress = await (goal === 'active'
-          ? admin.brokerGroups.join(name)
-          : admin.brokerGroups.decommission(name, { abandon }));
-        const isMoving = progress.topicsMoving + progress.awaited.length > 0;
-        if (!isMoving && progress.brokerGroupState === goal) return;
-        if (isMoving) pauseMs = MOVING_PAUSE_MS;
-        state = describe(progress);
-      } catch (error) {
-        if (!isMqError(error) || !TRANSIENT.has(error.code)) throw error;
-        state = `waiting: ${error.message}`;
-      }
-      if (state !== said) output.note(`${name}: ${(said = state)}`);
-      if (performance.now() >= untilMs)
-        throw new MqError(
-          'PRECONDITION_FAILED',
-          `${name} is not done after ${seconds} s; run the command again to resume`,
-        );
-      await pause(pauseMs, undefined, { signal });
+  // Fail at once if the address is wrong.
+  await admin.brokerGroups.list();
+  for (let said = ''; ;) {
+    let state: string;
+    let pauseMs = WAITING_PAUSE_MS;
+    try {
+      const progress = await (goal === 'active'
+        ? admin.brokerGroups.join(name)
+        : admin.brokerGroups.decommission(name, { abandon }));
+      const isMoving = progress.topicsMoving + progress.awaited.length > 0;
+      if (!isMoving && progress.brokerGroupState === goal) return;
+      if (isMoving) pauseMs = MOVING_PAUSE_MS;
+      state = describe(progress);
+    } catch (error) {
+      if (!isMqError(error) || !TRANSIENT.has(error.code)) throw error;
+      state = `waiting: ${error.message}`;
     }
-  });
+    if (state !== said) output.note(`${name}: ${(said = state)}`);
+    if (performance.now() >= untilMs)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `${name} is not done after ${seconds} s; run the command again to resume`,
+      );
+    await pause(pauseMs, undefined, { signal });
+  }
 }
 
 function describe({ topicsMoving, awaited, remains }: MoveProgress): string {

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { formatDuration } from '@raftmq/base';
 import { type Promotion, type RaftReplicaStatus } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
@@ -6,6 +7,9 @@ import { timeText } from '../message-text.js';
 import { table } from '../output.js';
 
 const DIGEST_LENGTH_SHOWN = 12;
+const EXIT_MUST_NOT_STOP = 3;
+const STOP_POLL_MS = 500;
+const DAY_MS = 86_400_000;
 
 /** `raftmq raft status`. */
 export const raftStatusCommand: Command = {
@@ -83,6 +87,37 @@ export const raftElectionsCommand: Command = {
     const heads = ['TIME', 'BROKER GROUP', 'TERM', 'LEADER', 'PREVIOUS', 'DOWNTIME', 'CAUSE'];
     for (const line of table(heads, rows)) output.data(line);
     return 0;
+  },
+};
+
+/** `raftmq raft may-stop`. */
+export const raftMayStopCommand: Command = {
+  positionals: ['BROKER_GROUP', 'ID'],
+  options: {
+    wait: { value: 'DURATION', default: '0s', doc: 'wait this long until the replica may stop' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'The exit code is 0 if the replica may stop, and 3 if it must not. A replica may also stop if it is the only one, or if its broker group has no quorum to keep.',
+    'The result reserves nothing. If several replicas can be stopped at the same time, set maxStopWaitMs on the brokers.',
+  ],
+  run: async ({ positionals: [brokerGroup = '', id = ''], options, output, signal }) => {
+    if (!/^\d{1,2}$/.test(id))
+      throw new UsageError(`ID is "${id}"; it must be a node id from "raftmq raft status"`);
+    const replica = { brokerGroup, nodeId: Number(id) };
+    const endMs = performance.now() + options.durationMs('wait', 0, DAY_MS);
+    const reason = await withAdmin(options, async (admin) => {
+      for (let printed = ''; ; await pause(STOP_POLL_MS, undefined, { signal })) {
+        const found = await admin.replicas.checkStop(replica);
+        if (found === null || performance.now() >= endMs) return found;
+        if (found !== printed) output.note(`waiting: ${(printed = found)}`);
+      }
+    });
+    const verdict = reason === null ? 'may stop' : `must not stop: ${reason}`;
+    const result = { ...replica, mayStop: reason === null, reason };
+    printChange({ options, output }, `replica ${id} of ${brokerGroup} ${verdict}`, result);
+    return reason === null ? 0 : EXIT_MUST_NOT_STOP;
   },
 };
 
