@@ -8,10 +8,10 @@ metadata:
   name: raftmq-console
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: console
-    raftmq-part: "console"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: console
 spec:
   podSelector:
     matchLabels:
@@ -38,10 +38,10 @@ metadata:
   name: raftmq-namesrv
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: namesrv
-    raftmq-part: "namesrv"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: namesrv
 spec:
   podSelector:
     matchLabels:
@@ -79,10 +79,10 @@ metadata:
   name: raftmq-broker-a
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-a"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-a
 spec:
   podSelector:
     matchLabels:
@@ -128,10 +128,10 @@ metadata:
   name: raftmq-broker-b
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-b"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-b
 spec:
   podSelector:
     matchLabels:
@@ -177,10 +177,10 @@ metadata:
   name: raftmq-broker-a
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-a"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-a
 spec:
   maxUnavailable: 1
   selector:
@@ -197,10 +197,10 @@ metadata:
   name: raftmq-broker-b
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-b"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-b
 spec:
   maxUnavailable: 1
   selector:
@@ -217,10 +217,10 @@ metadata:
   name: raftmq-namesrv
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: namesrv
-    raftmq-part: "namesrv"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: namesrv
 spec:
   maxUnavailable: 1
   selector:
@@ -230,6 +230,78 @@ spec:
       app.kubernetes.io/component: namesrv
       raftmq-part: "namesrv"
 ---
+# Source: raftmq/templates/jobs.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: raftmq-jobs
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: jobs
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: jobs
+---
+# Source: raftmq/templates/brokers.yaml
+# These variables are not in the pod template, so that a change of replicas restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: raftmq-broker-a
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-a
+data:
+  RAFTMQ_PEERS: "0@raftmq-broker-a-0.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-0.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081;1@raftmq-broker-a-1.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-1.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081;2@raftmq-broker-a-2.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-2.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081"
+---
+# Source: raftmq/templates/brokers.yaml
+# These variables are not in the pod template, so that a change of replicas restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: raftmq-broker-b
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-b
+data:
+  RAFTMQ_PEERS: "0@raftmq-broker-b-0.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-0.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081;1@raftmq-broker-b-1.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-1.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081;2@raftmq-broker-b-2.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-2.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081"
+---
+# Source: raftmq/templates/jobs.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: raftmq-jobs
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: jobs
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: jobs
+rules:
+  - { apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: ["raftmq-broker-a","raftmq-broker-b"] }
+  - { apiGroups: [''], resources: [pods], verbs: [get, delete], resourceNames: ["raftmq-broker-a-0","raftmq-broker-a-1","raftmq-broker-a-2","raftmq-broker-b-0","raftmq-broker-b-1","raftmq-broker-b-2"] }
+---
+# Source: raftmq/templates/jobs.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: raftmq-jobs
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: jobs
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: jobs
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: raftmq-jobs }
+subjects:
+  - { kind: ServiceAccount, name: raftmq-jobs, namespace: raftmq }
+---
 # Source: raftmq/templates/brokers.yaml
 apiVersion: v1
 kind: Service
@@ -237,10 +309,11 @@ metadata:
   name: raftmq-broker-a-pods
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-a"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-metrics: "true"
+    raftmq-part: broker-a
 spec:
   clusterIP: None
   # Pods have to find each other in order to become ready.
@@ -261,10 +334,10 @@ metadata:
   name: raftmq-broker-a
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-a"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-a
 spec:
   type: ClusterIP
   selector:
@@ -274,6 +347,8 @@ spec:
     raftmq-part: "broker-a"
   ports:
     - { name: grpc, port: 8081 }
+    - { name: remoting-vip, port: 10909 }
+    - { name: remoting, port: 10911 }
 ---
 # Source: raftmq/templates/brokers.yaml
 apiVersion: v1
@@ -282,10 +357,11 @@ metadata:
   name: raftmq-broker-b-pods
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-b"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-metrics: "true"
+    raftmq-part: broker-b
 spec:
   clusterIP: None
   # Pods have to find each other in order to become ready.
@@ -306,10 +382,10 @@ metadata:
   name: raftmq-broker-b
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-b"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-b
 spec:
   type: ClusterIP
   selector:
@@ -319,6 +395,8 @@ spec:
     raftmq-part: "broker-b"
   ports:
     - { name: grpc, port: 8081 }
+    - { name: remoting-vip, port: 10909 }
+    - { name: remoting, port: 10911 }
 ---
 # Source: raftmq/templates/console.yaml
 apiVersion: v1
@@ -327,10 +405,10 @@ metadata:
   name: raftmq-console
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: console
-    raftmq-part: "console"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: console
 spec:
   selector:
     app.kubernetes.io/name: raftmq
@@ -341,16 +419,16 @@ spec:
     - { name: http, port: 8080 }
 ---
 # Source: raftmq/templates/endpoints.yaml
-# The endpoint for clients. Any broker behind it serves the routes.
+# The endpoint for gRPC clients. Any broker behind it serves the routes.
 apiVersion: v1
 kind: Service
 metadata:
   name: raftmq
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
 spec:
   selector:
     app.kubernetes.io/name: raftmq
@@ -359,6 +437,27 @@ spec:
   ports:
     - { name: grpc, port: 8081 }
 ---
+# Source: raftmq/templates/endpoints.yaml
+# The Jobs of the chart find all broker pods here, including those that the values no longer list.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-brokers
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: broker
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: broker
+  ports:
+    - { name: metrics, port: 5557 }
+---
 # Source: raftmq/templates/namesrv.yaml
 apiVersion: v1
 kind: Service
@@ -366,10 +465,11 @@ metadata:
   name: raftmq-namesrv-pods
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: namesrv
-    raftmq-part: "namesrv"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-metrics: "true"
+    raftmq-part: namesrv
 spec:
   clusterIP: None
   # Pods have to find each other in order to become ready.
@@ -382,6 +482,28 @@ spec:
   ports:
     - { name: metrics, port: 5557 }
 ---
+# Source: raftmq/templates/namesrv.yaml
+# The address of the NameServers for remoting clients.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftmq-namesrv
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: namesrv
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: namesrv
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: raftmq
+    app.kubernetes.io/instance: "raftmq"
+    app.kubernetes.io/component: namesrv
+    raftmq-part: "namesrv"
+  ports:
+    - { name: namesrv, port: 9876 }
+---
 # Source: raftmq/templates/console.yaml
 apiVersion: apps/v1
 kind: Deployment
@@ -389,10 +511,10 @@ metadata:
   name: raftmq-console
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: console
-    raftmq-part: "console"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: console
 spec:
   # Sessions are in the memory of one process.
   replicas: 1
@@ -405,58 +527,69 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: raftmq
-        app.kubernetes.io/instance: "raftmq"
         app.kubernetes.io/component: console
-        raftmq-part: "console"
+        app.kubernetes.io/instance: raftmq
+        app.kubernetes.io/name: raftmq
+        raftmq-part: console
       annotations:
         prometheus.io/port: "8080"
         prometheus.io/scrape: "true"
     spec:
-      enableServiceLinks: false
       automountServiceAccountToken: false
+      containers:
+      - args:
+        - console
+        - --host=0.0.0.0
+        - --namesrv=raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876
+        - --allowed-host=raftmq-console
+        - --allowed-host=raftmq-console.raftmq
+        - --allowed-host=raftmq-console.raftmq.svc
+        - --allowed-host=raftmq-console.raftmq.svc.cluster.local
+        image: raftmq:0.1.0
+        imagePullPolicy: IfNotPresent
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: 8080
+          periodSeconds: 10
+          timeoutSeconds: 5
+        name: console
+        ports:
+        - containerPort: 8080
+          name: http
+        readinessProbe:
+          httpGet:
+            path: /healthz
+            port: 8080
+          periodSeconds: 2
+          timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
       dnsConfig:
-        options: [{ name: ndots, value: '2' }]
+        options:
+        - name: ndots
+          value: "2"
+      enableServiceLinks: false
       securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
         runAsNonRoot: true
         runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
-      containers:
-        - name: console
-          image: "raftmq:0.1.0"
-          imagePullPolicy: IfNotPresent
-          args:
-            - console
-            - --host=0.0.0.0
-            - "--namesrv=raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876"
-            - "--allowed-host=raftmq-console"
-            - "--allowed-host=raftmq-console.raftmq"
-            - "--allowed-host=raftmq-console.raftmq.svc"
-            - "--allowed-host=raftmq-console.raftmq.svc.cluster.local"
-          ports:
-            - { name: http, containerPort: 8080 }
-          resources:
-            limits:
-              memory: 512Mi
-            requests:
-              cpu: 50m
-              memory: 256Mi
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: { drop: [ALL] }
-          terminationMessagePolicy: FallbackToLogsOnError
-          livenessProbe:
-            httpGet: { port: 8080, path: /healthz }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: { port: 8080, path: /healthz }
-            periodSeconds: 2
-            timeoutSeconds: 2
+        seccompProfile:
+          type: RuntimeDefault
 ---
 # Source: raftmq/templates/brokers.yaml
 apiVersion: apps/v1
@@ -465,10 +598,10 @@ metadata:
   name: raftmq-broker-a
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-a"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-a
 spec:
   serviceName: raftmq-broker-a-pods
   replicas: 3
@@ -484,126 +617,178 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: raftmq
-        app.kubernetes.io/instance: "raftmq"
         app.kubernetes.io/component: broker
-        raftmq-part: "broker-a"
+        app.kubernetes.io/instance: raftmq
+        app.kubernetes.io/name: raftmq
+        raftmq-part: broker-a
+        raftmq-spread: required
       annotations:
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
     spec:
-      # A Service named raftmq would set RAFTMQ_PORT.
-      enableServiceLinks: false
-      automountServiceAccountToken: false
-      # Whole names are asked for as they are, not in each search domain first.
-      dnsConfig:
-        options: [{ name: ndots, value: '2' }]
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
-                  app.kubernetes.io/name: raftmq
-                  app.kubernetes.io/instance: "raftmq"
                   app.kubernetes.io/component: broker
-                  raftmq-part: "broker-a"
-      topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: raftmq
-              app.kubernetes.io/instance: "raftmq"
-              app.kubernetes.io/component: broker
-              raftmq-part: "broker-a"
-      terminationGracePeriodSeconds: 35
+                  app.kubernetes.io/instance: raftmq
+                  app.kubernetes.io/name: raftmq
+                  raftmq-part: broker-a
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: broker
+                app.kubernetes.io/instance: raftmq
+                app.kubernetes.io/name: raftmq
+                raftmq-part: broker-a
+                raftmq-spread: required
+            topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: false
       containers:
-        - name: broker
-          image: "raftmq:0.1.0"
-          imagePullPolicy: IfNotPresent
-          args:
-            - broker
-            - --metrics-port=5557
-            - --cluster-secret-file=/run/raftmq/cluster/secret
-            - --access-control=enforce
-            - --tls-mode=permissive
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 500m
-              memory: 1Gi
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: { drop: [ALL] }
-          terminationMessagePolicy: FallbackToLogsOnError
-          startupProbe:
-            httpGet: { port: 5557, path: /livez }
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 1800
-          livenessProbe:
-            httpGet: { port: 5557, path: /livez }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            # The disks of a group are full at the same time: consumers have to reach it then, and updates to go on.
-            httpGet: { port: 5557, path: '/readyz?exclude=disk-full' }
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 3
-          # Then SIGTERM: a leader transfers leadership, and clients are asked to reconnect.
-          lifecycle:
-            preStop:
-              sleep: { seconds: 5 }
-          env:
-            - name: RAFTMQ_BROKER_GROUP
-              value: "broker-a"
-            - name: RAFTMQ_NODE_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: RAFTMQ_PEERS
-              value: "0@raftmq-broker-a-0.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-0.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081;1@raftmq-broker-a-1.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-1.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081;2@raftmq-broker-a-2.raftmq-broker-a-pods.raftmq.svc.cluster.local:10912@raftmq-broker-a-2.raftmq-broker-a-pods.raftmq.svc.cluster.local:8081"
-            - name: NAMESRV_ADDR
-              value: "raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876"
-            - name: RAFTMQ_ROUTE_ADDRESS
-              value: "raftmq-{group}.raftmq.svc.cluster.local:8081"
-            - name: RAFTMQ_DATA_DIR
-              value: /var/lib/raftmq/data
-            # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
-            - name: RAFTMQ_ADMIN_USER
-              value: "admin"
-            - name: RAFTMQ_ADMIN_PASSWORD_FILE
-              value: /run/raftmq/admin/password
-          ports:
-            - { name: grpc, containerPort: 8081 }
-            - { name: raft, containerPort: 10912 }
-            - { name: metrics, containerPort: 5557 }
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/raftmq }
-            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
-            - { name: admin, mountPath: /run/raftmq/admin, readOnly: true }
+      - args:
+        - broker
+        - --metrics-port=5557
+        - --cluster-secret-file=/run/raftmq/cluster/secret
+        - --access-control=enforce
+        - --tls-mode=permissive
+        env:
+        - name: RAFTMQ_BROKER_GROUP
+          value: broker-a
+        - name: RAFTMQ_NODE_ID
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+        - name: RAFTMQ_MACHINE_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: RAFTMQ_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: RAFTMQ_AUTO_MEMBERSHIP
+          value: "true"
+        - name: RAFTMQ_MAX_STOP_WAIT_MS
+          value: 2592000s
+        - name: NAMESRV_ADDR
+          value: raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876
+        - name: RAFTMQ_ROUTE_ADDRESS
+          value: raftmq-{group}.raftmq.svc.cluster.local:8081
+        - name: RAFTMQ_REMOTING_ROUTE_ADDRESS
+          value: raftmq-{group}.raftmq.svc.cluster.local:10911
+        - name: RAFTMQ_DATA_DIR
+          value: /var/lib/raftmq/data
+        - name: RAFTMQ_ADMIN_USER
+          value: admin
+        - name: RAFTMQ_ADMIN_PASSWORD_FILE
+          value: /run/raftmq/admin/password
+        envFrom:
+        - configMapRef:
+            name: raftmq-broker-a
+        image: raftmq:0.1.0
+        imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /livez
+            port: 5557
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 30
+          timeoutSeconds: 5
+        name: broker
+        ports:
+        - containerPort: 8081
+          name: grpc
+        - containerPort: 10909
+          name: remoting-vip
+        - containerPort: 10911
+          name: remoting
+        - containerPort: 10912
+          name: raft
+        - containerPort: 5557
+          name: metrics
+        readinessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /readyz?exclude=disk-full
+            port: 5557
+          periodSeconds: 2
+          timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 500m
+            memory: 1Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 1800
+          httpGet:
+            path: /livez
+            port: 5557
+          periodSeconds: 1
+          terminationGracePeriodSeconds: 30
+          timeoutSeconds: 5
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /var/lib/raftmq
+          name: data
+        - mountPath: /run/raftmq/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /run/raftmq/admin
+          name: admin
+          readOnly: true
+      dnsConfig:
+        options:
+        - name: ndots
+          value: "2"
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 2592035
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: broker
+            app.kubernetes.io/instance: raftmq
+            app.kubernetes.io/name: raftmq
+            raftmq-part: broker-a
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            secretName: "raftmq-auth"
-            items: [{ key: cluster-secret, path: secret }]
-        - name: admin
-          secret:
-            secretName: "raftmq-auth"
-            items: [{ key: admin-password, path: password }]
+      - name: cluster
+        secret:
+          items:
+          - key: cluster-secret
+            path: secret
+          secretName: raftmq-auth
+      - name: admin
+        secret:
+          items:
+          - key: admin-password
+            path: password
+          secretName: raftmq-auth
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -618,10 +803,10 @@ metadata:
   name: raftmq-broker-b
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: broker
-    raftmq-part: "broker-b"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: broker-b
 spec:
   serviceName: raftmq-broker-b-pods
   replicas: 3
@@ -637,126 +822,178 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: raftmq
-        app.kubernetes.io/instance: "raftmq"
         app.kubernetes.io/component: broker
-        raftmq-part: "broker-b"
+        app.kubernetes.io/instance: raftmq
+        app.kubernetes.io/name: raftmq
+        raftmq-part: broker-b
+        raftmq-spread: required
       annotations:
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
     spec:
-      # A Service named raftmq would set RAFTMQ_PORT.
-      enableServiceLinks: false
-      automountServiceAccountToken: false
-      # Whole names are asked for as they are, not in each search domain first.
-      dnsConfig:
-        options: [{ name: ndots, value: '2' }]
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
-                  app.kubernetes.io/name: raftmq
-                  app.kubernetes.io/instance: "raftmq"
                   app.kubernetes.io/component: broker
-                  raftmq-part: "broker-b"
-      topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: raftmq
-              app.kubernetes.io/instance: "raftmq"
-              app.kubernetes.io/component: broker
-              raftmq-part: "broker-b"
-      terminationGracePeriodSeconds: 35
+                  app.kubernetes.io/instance: raftmq
+                  app.kubernetes.io/name: raftmq
+                  raftmq-part: broker-b
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: broker
+                app.kubernetes.io/instance: raftmq
+                app.kubernetes.io/name: raftmq
+                raftmq-part: broker-b
+                raftmq-spread: required
+            topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: false
       containers:
-        - name: broker
-          image: "raftmq:0.1.0"
-          imagePullPolicy: IfNotPresent
-          args:
-            - broker
-            - --metrics-port=5557
-            - --cluster-secret-file=/run/raftmq/cluster/secret
-            - --access-control=enforce
-            - --tls-mode=permissive
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 500m
-              memory: 1Gi
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: { drop: [ALL] }
-          terminationMessagePolicy: FallbackToLogsOnError
-          startupProbe:
-            httpGet: { port: 5557, path: /livez }
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 1800
-          livenessProbe:
-            httpGet: { port: 5557, path: /livez }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            # The disks of a group are full at the same time: consumers have to reach it then, and updates to go on.
-            httpGet: { port: 5557, path: '/readyz?exclude=disk-full' }
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 3
-          # Then SIGTERM: a leader transfers leadership, and clients are asked to reconnect.
-          lifecycle:
-            preStop:
-              sleep: { seconds: 5 }
-          env:
-            - name: RAFTMQ_BROKER_GROUP
-              value: "broker-b"
-            - name: RAFTMQ_NODE_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: RAFTMQ_PEERS
-              value: "0@raftmq-broker-b-0.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-0.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081;1@raftmq-broker-b-1.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-1.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081;2@raftmq-broker-b-2.raftmq-broker-b-pods.raftmq.svc.cluster.local:10912@raftmq-broker-b-2.raftmq-broker-b-pods.raftmq.svc.cluster.local:8081"
-            - name: NAMESRV_ADDR
-              value: "raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876"
-            - name: RAFTMQ_ROUTE_ADDRESS
-              value: "raftmq-{group}.raftmq.svc.cluster.local:8081"
-            - name: RAFTMQ_DATA_DIR
-              value: /var/lib/raftmq/data
-            # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
-            - name: RAFTMQ_ADMIN_USER
-              value: "admin"
-            - name: RAFTMQ_ADMIN_PASSWORD_FILE
-              value: /run/raftmq/admin/password
-          ports:
-            - { name: grpc, containerPort: 8081 }
-            - { name: raft, containerPort: 10912 }
-            - { name: metrics, containerPort: 5557 }
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/raftmq }
-            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
-            - { name: admin, mountPath: /run/raftmq/admin, readOnly: true }
+      - args:
+        - broker
+        - --metrics-port=5557
+        - --cluster-secret-file=/run/raftmq/cluster/secret
+        - --access-control=enforce
+        - --tls-mode=permissive
+        env:
+        - name: RAFTMQ_BROKER_GROUP
+          value: broker-b
+        - name: RAFTMQ_NODE_ID
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+        - name: RAFTMQ_MACHINE_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: RAFTMQ_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: RAFTMQ_AUTO_MEMBERSHIP
+          value: "true"
+        - name: RAFTMQ_MAX_STOP_WAIT_MS
+          value: 2592000s
+        - name: NAMESRV_ADDR
+          value: raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876
+        - name: RAFTMQ_ROUTE_ADDRESS
+          value: raftmq-{group}.raftmq.svc.cluster.local:8081
+        - name: RAFTMQ_REMOTING_ROUTE_ADDRESS
+          value: raftmq-{group}.raftmq.svc.cluster.local:10911
+        - name: RAFTMQ_DATA_DIR
+          value: /var/lib/raftmq/data
+        - name: RAFTMQ_ADMIN_USER
+          value: admin
+        - name: RAFTMQ_ADMIN_PASSWORD_FILE
+          value: /run/raftmq/admin/password
+        envFrom:
+        - configMapRef:
+            name: raftmq-broker-b
+        image: raftmq:0.1.0
+        imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /livez
+            port: 5557
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 30
+          timeoutSeconds: 5
+        name: broker
+        ports:
+        - containerPort: 8081
+          name: grpc
+        - containerPort: 10909
+          name: remoting-vip
+        - containerPort: 10911
+          name: remoting
+        - containerPort: 10912
+          name: raft
+        - containerPort: 5557
+          name: metrics
+        readinessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /readyz?exclude=disk-full
+            port: 5557
+          periodSeconds: 2
+          timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 500m
+            memory: 1Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 1800
+          httpGet:
+            path: /livez
+            port: 5557
+          periodSeconds: 1
+          terminationGracePeriodSeconds: 30
+          timeoutSeconds: 5
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /var/lib/raftmq
+          name: data
+        - mountPath: /run/raftmq/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /run/raftmq/admin
+          name: admin
+          readOnly: true
+      dnsConfig:
+        options:
+        - name: ndots
+          value: "2"
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 2592035
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: broker
+            app.kubernetes.io/instance: raftmq
+            app.kubernetes.io/name: raftmq
+            raftmq-part: broker-b
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            secretName: "raftmq-auth"
-            items: [{ key: cluster-secret, path: secret }]
-        - name: admin
-          secret:
-            secretName: "raftmq-auth"
-            items: [{ key: admin-password, path: password }]
+      - name: cluster
+        secret:
+          items:
+          - key: cluster-secret
+            path: secret
+          secretName: raftmq-auth
+      - name: admin
+        secret:
+          items:
+          - key: admin-password
+            path: password
+          secretName: raftmq-auth
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -771,10 +1008,10 @@ metadata:
   name: raftmq-namesrv
   namespace: raftmq
   labels:
-    app.kubernetes.io/name: raftmq
-    app.kubernetes.io/instance: "raftmq"
     app.kubernetes.io/component: namesrv
-    raftmq-part: "namesrv"
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: namesrv
 spec:
   serviceName: raftmq-namesrv-pods
   replicas: 3
@@ -790,91 +1027,207 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: raftmq
-        app.kubernetes.io/instance: "raftmq"
         app.kubernetes.io/component: namesrv
-        raftmq-part: "namesrv"
+        app.kubernetes.io/instance: raftmq
+        app.kubernetes.io/name: raftmq
+        raftmq-part: namesrv
+        raftmq-spread: required
       annotations:
         prometheus.io/port: "5557"
         prometheus.io/scrape: "true"
     spec:
-      # A Service named raftmq would set RAFTMQ_PORT.
-      enableServiceLinks: false
-      automountServiceAccountToken: false
-      # Whole names are asked for as they are, not in each search domain first.
-      dnsConfig:
-        options: [{ name: ndots, value: '2' }]
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
               labelSelector:
                 matchLabels:
-                  app.kubernetes.io/name: raftmq
-                  app.kubernetes.io/instance: "raftmq"
                   app.kubernetes.io/component: namesrv
-                  raftmq-part: "namesrv"
-      topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels:
-              app.kubernetes.io/name: raftmq
-              app.kubernetes.io/instance: "raftmq"
-              app.kubernetes.io/component: namesrv
-              raftmq-part: "namesrv"
-      terminationGracePeriodSeconds: 30
+                  app.kubernetes.io/instance: raftmq
+                  app.kubernetes.io/name: raftmq
+                  raftmq-part: namesrv
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: namesrv
+                app.kubernetes.io/instance: raftmq
+                app.kubernetes.io/name: raftmq
+                raftmq-part: namesrv
+                raftmq-spread: required
+            topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: false
       containers:
-        - name: namesrv
-          image: "raftmq:0.1.0"
-          imagePullPolicy: IfNotPresent
-          args:
-            - namesrv
-            - --metrics-port=5557
-            - --cluster-secret-file=/run/raftmq/cluster/secret
-            - --tls-mode=permissive
-          resources:
-            limits:
-              memory: 256Mi
-            requests:
-              cpu: 50m
-              memory: 256Mi
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities: { drop: [ALL] }
-          terminationMessagePolicy: FallbackToLogsOnError
-          startupProbe:
-            httpGet: { port: 5557, path: /livez }
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 1800
-          livenessProbe:
-            httpGet: { port: 5557, path: /livez }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            # The disks of a group are full at the same time: consumers have to reach it then, and updates to go on.
-            httpGet: { port: 5557, path: '/readyz?exclude=disk-full' }
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 3
-          ports:
-            - { name: grpc, containerPort: 9876 }
-            - { name: metrics, containerPort: 5557 }
-          volumeMounts:
-            - { name: cluster, mountPath: /run/raftmq/cluster, readOnly: true }
+      - args:
+        - namesrv
+        - --metrics-port=5557
+        - --cluster-secret-file=/run/raftmq/cluster/secret
+        - --tls-mode=permissive
+        image: raftmq:0.1.0
+        imagePullPolicy: IfNotPresent
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /livez
+            port: 5557
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 30
+          timeoutSeconds: 5
+        name: namesrv
+        ports:
+        - containerPort: 9876
+          name: grpc
+        - containerPort: 5557
+          name: metrics
+        readinessProbe:
+          failureThreshold: 3
+          httpGet:
+            path: /readyz?exclude=disk-full
+            port: 5557
+          periodSeconds: 2
+          timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 50m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 1800
+          httpGet:
+            path: /livez
+            port: 5557
+          periodSeconds: 1
+          terminationGracePeriodSeconds: 30
+          timeoutSeconds: 5
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /run/raftmq/cluster
+          name: cluster
+          readOnly: true
+      dnsConfig:
+        options:
+        - name: ndots
+          value: "2"
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 30
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: namesrv
+            app.kubernetes.io/instance: raftmq
+            app.kubernetes.io/name: raftmq
+            raftmq-part: namesrv
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            secretName: "raftmq-auth"
-            items: [{ key: cluster-secret, path: secret }]
+      - name: cluster
+        secret:
+          items:
+          - key: cluster-secret
+            path: secret
+          secretName: raftmq-auth
+---
+# Source: raftmq/templates/jobs.yaml
+# Adds replicas and joins broker groups. It is no hook: `helm --wait` runs those only after all pods
+# are ready, and a new replica becomes ready only after it was added.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: raftmq-reconcile-77e5b290
+  namespace: raftmq
+  labels:
+    app.kubernetes.io/component: jobs
+    app.kubernetes.io/instance: raftmq
+    app.kubernetes.io/name: raftmq
+    raftmq-part: reconcile
+spec:
+  backoffLimit: 20
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: jobs
+        app.kubernetes.io/instance: raftmq
+        app.kubernetes.io/name: raftmq
+        raftmq-part: reconcile
+    spec:
+      automountServiceAccountToken: true
+      containers:
+      - args:
+        - kubernetes
+        - reconcile
+        - --release=raftmq
+        - --domain=raftmq.svc.cluster.local
+        - --replicas=3
+        - --broker-group=broker-a
+        - --broker-group=broker-b
+        - --cluster-secret-file=/run/raftmq/cluster/secret
+        - --timeout=30d
+        - --replace-stuck-pods
+        env:
+        - name: NAMESRV_ADDR
+          value: raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876
+        image: raftmq:0.1.0
+        imagePullPolicy: IfNotPresent
+        name: reconcile
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        terminationMessagePolicy: FallbackToLogsOnError
+        volumeMounts:
+        - mountPath: /run/raftmq/cluster
+          name: cluster
+          readOnly: true
+      dnsConfig:
+        options:
+        - name: ndots
+          value: "2"
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: raftmq-jobs
+      terminationGracePeriodSeconds: 5
+      volumes:
+      - name: cluster
+        secret:
+          items:
+          - key: cluster-secret
+            path: secret
+          optional: true
+          secretName: raftmq-auth

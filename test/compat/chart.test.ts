@@ -61,7 +61,7 @@ function fileWith(name: string, text: string): string {
   return join(folder, name);
 }
 
-function render(values: object, version = '1.30'): string {
+function render(values: object, version = '1.30', ...flags: string[]): string {
   const file = fileWith('values.json', JSON.stringify(values));
   return runTool('helm', [
     'template',
@@ -73,6 +73,7 @@ function render(values: object, version = '1.30'): string {
     version,
     '-f',
     file,
+    ...flags,
   ]);
 }
 
@@ -88,7 +89,8 @@ function settingsIn(manifests: string): unknown[] {
 testWith('helm')('Helm finds no fault, and the plain manifests are what it renders', () => {
   runTool('helm', ['lint', '--strict', CHART]);
   // Versions of Helm differ in empty lines.
-  const rendered = HEAD + render({ auth: { existingSecret: 'raftmq-auth' } }).replace(/\n+/g, '\n');
+  const plain = render({ auth: { existingSecret: 'raftmq-auth' } }, '1.30', '--no-hooks');
+  const rendered = HEAD + plain.replace(/\n+/g, '\n');
   if (process.env['REWRITE'] === '1') writeFileSync(PLAIN, rendered);
   expect(readFileSync(PLAIN, 'utf8')).toBe(rendered);
 });
@@ -106,7 +108,8 @@ testWith('helm')('values reach the nodes, and wrong ones are refused', () => {
     { nodeId: 4, retentionMs: 604_800_000, retentionBytes: 40_000_000_000, autoCreateTopic: true },
     { logLevel: 'warn', clusterSecretFile: '/run/raftmq/cluster/secret' },
   ]);
-  expect(render(OTHER_VALUES).match(/mountPath: \/run\/raftmq\/cluster|"proof"/g)).toHaveLength(4);
+  // Brokers, NameServers and three Jobs.
+  expect(render(OTHER_VALUES).match(/mountPath: \/run\/raftmq\/cluster|: proof/g)).toHaveLength(10);
   expect(() => render({ broker: { replicas: 2 } })).toThrow('replicas');
   expect(() => render({ broker: { settings: { nodeId: 1 } } })).toThrow('nodeId');
   expect(() => render({ broker: { groups: ['x'.repeat(50)] } })).toThrow('too long');
@@ -137,15 +140,16 @@ testWith('helm')('security values reach the nodes, and an open cluster needs con
 
 testWith('helm')('only the replicas of a broker group can reach its Raft port', () => {
   const { sets, policies, services } = parseManifests(render(OTHER_VALUES));
-  const labels = sets[0]!.spec.template.metadata.labels;
+  const { 'raftmq-spread': _, ...labels } = sets[0]!.spec.template.metadata.labels;
   const { ingress } = policies.find(({ metadata }) => metadata.name === 'raftmq-only')!.spec;
   const rulesOf = (port: number): unknown[] =>
     ingress.filter(({ ports }) => ports.some((one) => one.port === port)).map(({ from }) => from);
   expect(policies).toHaveLength(2);
   expect(rulesOf(10_912)).toEqual([[{ podSelector: { matchLabels: labels } }]]);
-  expect(ingress.filter(({ from }) => from === undefined)).toEqual([{ ports: [{ port: 8081 }] }]);
+  const ports = [{ port: 8081 }, { port: 10_909 }, { port: 10_911 }];
+  expect(ingress.filter(({ from }) => from === undefined)).toEqual([{ ports }]);
   expect(services.filter(({ spec }) => spec.type === 'LoadBalancer')).toMatchObject([
-    { spec: { ports: [{ port: 8081 }], loadBalancerSourceRanges: ['10.0.0.0/8'] } },
+    { spec: { ports, loadBalancerSourceRanges: ['10.0.0.0/8'] } },
   ]);
 });
 
@@ -180,6 +184,114 @@ testWith('helm')("the console takes its flags, and gets none of the nodes' secre
   const args = ['packages/cli/bin/raftmq.js', ...containers[0].args];
   expect(() => runTool(process.execPath, args)).toThrow('/run/raftmq/tls/ca.crt');
 });
+
+const EXTRAS = {
+  podLabels: { team: 'queues' },
+  extraEnv: [{ name: 'TZ', value: 'UTC' }],
+  extraVolumes: [{ name: 'scratch', emptyDir: {} }],
+  extraVolumeMounts: [{ name: 'scratch', mountPath: '/scratch' }],
+  sidecars: [{ name: 'agent', image: 'agent' }],
+  extraPodSpec: { runtimeClassName: 'sandbox' },
+};
+const S3 = { endpoint: 'http://s3:8333', pathStyle: true, credentialsSecret: 'aws' };
+/** Turns on every optional workload. */
+const ALL_VALUES = {
+  commonLabels: { owner: 'platform' },
+  tls: { mutual: true, existingSecret: 'nodes' },
+  broker: { ...EXTRAS, storage: { size: '80Gi', initialSize: '50Gi' } },
+  namesrv: { ...EXTRAS, service: { type: 'LoadBalancer' } },
+  console: EXTRAS,
+  jobs: EXTRAS,
+  backup: { ...EXTRAS, schedule: '17 * * * *', to: 's3://backups/mq', s3: S3 },
+  restore: { claimName: 'backups', generation: '20261226T213000.123Z' },
+  mirror: { ...EXTRAS, from: 'active:8081', passwordSecret: 'active', caSecret: 'active' },
+  provisioning: { topics: [{ name: 'orders' }], passwordSecret: 'passwords' },
+};
+
+const objectsOf = (values: object) =>
+  parseAllDocuments(render(values)).flatMap((document) => document.toJS() ?? []);
+
+testWith('helm')('every pod gets its extras, and the commands take their flags', async () => {
+  const objects = objectsOf(ALL_VALUES);
+  for (const { metadata } of objects) expect(metadata.labels.owner).toBe('platform');
+  const pods = objects.flatMap(({ spec }) => (spec?.jobTemplate?.spec ?? spec)?.template ?? []);
+  expect(pods).toHaveLength(10);
+  for (const { metadata, spec } of pods) {
+    expect(metadata.labels).toMatchObject({ owner: 'platform', team: 'queues' });
+    expect(spec).toMatchObject({
+      runtimeClassName: 'sandbox',
+      containers: [{}, EXTRAS.sidecars[0]],
+    });
+    const volumes = ['data', ...spec.volumes.map(({ name }: { name: string }) => name)];
+    for (const { args, env, volumeMounts } of [
+      spec.containers[0],
+      ...(spec.initContainers ?? []),
+    ]) {
+      expect(env).toContainEqual(EXTRAS.extraEnv[0]);
+      expect(volumeMounts).toContainEqual(EXTRAS.extraVolumeMounts[0]);
+      for (const { name } of volumeMounts) expect(volumes).toContain(name);
+      const words = args.slice(0, args[0] === 'kubernetes' ? 2 : 1);
+      const help = runTool(process.execPath, ['packages/cli/bin/raftmq.js', ...words, '--help']);
+      if (!['broker', 'namesrv'].includes(args[0]))
+        for (const flag of args.join(' ').match(/ --[\w-]+/g)) expect(help).toContain(flag);
+    }
+  }
+});
+
+testWith('helm')(
+  'a change of replicas or of the volume size leaves the StatefulSet template',
+  () => {
+    const specOf = (broker: object): object => parseManifests(render({ broker })).sets[0]!.spec;
+    const changed = specOf({ replicas: 5, storage: { size: '1Ti', initialSize: '50Gi' } });
+    expect(changed).toEqual({ ...specOf({}), replicas: 5 });
+    expect(render(ALL_VALUES)).toContain('--volume-size=80Gi');
+    expect(() => specOf({ storage: { size: '50G', initialSize: '50Gi' } })).toThrow(
+      'cannot shrink',
+    );
+  },
+);
+
+testWith('helm')('remoting routes name the Service of each broker group', () => {
+  const addressWith = (broker: object): unknown =>
+    environmentOf(podOf(parseManifests(render({ broker })).sets[0]!, 0))[
+      'RAFTMQ_REMOTING_ROUTE_ADDRESS'
+    ];
+  expect(addressWith({})).toBe('raftmq-{group}.raftmq.svc.cluster.local:10911');
+  expect(addressWith({ routeAddress: '{group}.example.com:443' })).toBe(
+    '{group}.example.com:10911',
+  );
+  expect(addressWith({ remotingRouteAddress: 'pods' })).toBeUndefined();
+});
+
+testWith('helm')(
+  "the Prometheus Operator's objects have the project's alerts, and find the pods",
+  () => {
+    const alerts = readFileSync(join(ROOT, 'deploy', 'prometheus', 'alerts.yml'), 'utf8');
+    const copy = join(ROOT, CHART, 'files', 'alerts.yml');
+    if (process.env['REWRITE'] === '1') writeFileSync(copy, alerts);
+    expect(readFileSync(copy, 'utf8')).toBe(alerts);
+    const [first, ...rules] = parse(alerts).groups.flatMap(
+      (group: { rules: object[] }) => group.rules,
+    );
+    const prometheusRule = { enabled: true, disabled: [first.alert] };
+    const monitoring = { serviceMonitor: { enabled: true }, prometheusRule };
+    const objects = objectsOf({ ...ALL_VALUES, monitoring });
+    const specOf = (wanted: string) => objects.find(({ kind }) => kind === wanted).spec;
+    expect(specOf('PrometheusRule').groups).toEqual([{ name: 'raftmq', rules }]);
+    const { selector, endpoints } = specOf('ServiceMonitor');
+    const scraped = objects.filter(
+      ({ kind, metadata, spec }) =>
+        kind === 'Service' &&
+        Object.entries(selector.matchLabels).every(
+          ([key, value]) => metadata.labels[key] === value,
+        ) &&
+        endpoints.some(({ port }: { port: string }) => port === spec.ports[0].name),
+    );
+    expect(scraped.map(({ metadata }) => metadata.name).sort()).toEqual(
+      ['broker-a-pods', 'broker-b-pods', 'mirror', 'namesrv-pods'].map((name) => `raftmq-${name}`),
+    );
+  },
+);
 
 /** Renders the Secret with access to a Kubernetes API that has only these objects, by path. */
 async function secretWith(
@@ -264,9 +376,8 @@ testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
     const validate = (text: string): string =>
       runTool('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);
     const other = render(OTHER_VALUES, version);
-    expect(validate(render({}, version) + other + render(CONSOLE_VALUES, version))).not.toContain(
-      'WARN',
-    );
+    const all = [{}, CONSOLE_VALUES, ALL_VALUES].map((values) => render(values, version));
+    expect(validate(other + all.join(''))).not.toContain('WARN');
     expect(() => validate(other.replace('preStop:', 'beforeStop:'))).toThrow('beforeStop');
   },
 );

@@ -10,6 +10,9 @@ image:
 
 clusterDomain: cluster.local
 
+# Labels for all objects and pods.
+commonLabels: {}
+
 auth:
   # A Secret with the keys `cluster-secret` and `admin-password`. Empty = the chart generates RELEASE-auth, and keeps it on upgrades.
   # Set this with `helm template`, Argo CD and other tools that render the chart without access to Kubernetes.
@@ -20,6 +23,14 @@ auth:
   allowAnonymous: false
   # `enforce`, `audit` or 'off'. Empty = `enforce`, or 'off' with allowAnonymous.
   accessControl: ''
+  # How provisioning, backups and the mirror log in. Set this before you change the password of the first admin.
+  tools:
+    # A Super user. Empty = adminUser.
+    user: ''
+    # A Secret whose key `password` holds the user's password. Empty = `admin-password`.
+    passwordSecret: ''
+    # A Secret with tls.crt and tls.key, for tls.clientAuth=required.
+    clientSecret: ''
 
 # A Secret whose key `secret` holds the cluster secret. It overrides `cluster-secret` above.
 clusterSecret: ''
@@ -66,15 +77,16 @@ namesrv:
   resources:
     requests: { cpu: 50m, memory: 256Mi }
     limits: { memory: 256Mi }
-  podAnnotations: {}
-  nodeSelector: {}
-  tolerations: []
-  priorityClassName: ''
+  # The Service for remoting clients. The values are as in broker.service.
+  service:
+    type: ClusterIP
+    sourceRanges: []
+    annotations: {}
 
 broker:
-  # One StatefulSet per broker group. You can add a group at any time.
+  # One StatefulSet per broker group. An upgrade joins a new broker group, and decommissions a removed one.
   groups: [broker-a, broker-b]
-  # Replicas per broker group: 1, 3 or 5.
+  # Replicas per broker group: 1, 3 or 5. An upgrade performs the membership change.
   replicas: 3
   # By their names in docs/reference/settings.md, such as { retentionMs: 7d, autoCreateTopic: true }.
   settings: {}
@@ -83,26 +95,49 @@ broker:
     requests: { cpu: 500m, memory: 1Gi }
     limits: { memory: 1Gi }
   storage:
+    # An upgrade can raise it, if the storage class allows volume expansion.
     size: 50Gi
+    # The size at installation. Set it to grow volumes with tools that render the chart without access to Kubernetes.
+    initialSize: ''
     # Empty = the default of the cluster.
     className: ''
   # The former name of tls.existingSecret.
   tlsSecret: ''
   # The Service of each broker group.
   service:
-    # LoadBalancer publishes port 8081 only, and needs either access control or sourceRanges.
+    # LoadBalancer publishes the ports 8081, 10909 and 10911, and needs either access control or sourceRanges.
     type: ClusterIP
     # The CIDR ranges that can connect to a LoadBalancer. Empty = all.
     sourceRanges: []
     annotations: {}
   # For clients outside of Kubernetes: where they reach those Services, such as '{group}.mq.example.com:8081'.
   routeAddress: ''
+  # The same for remoting clients. Empty = the host of routeAddress, with port 10911. `pods` = the address of each replica.
+  remotingRouteAddress: ''
   # How long a terminating pod keeps serving, until no node sends it new connections.
   stopDelaySeconds: 5
+  # How long it then waits, if its broker group would lose the quorum without it. The default is 30 days.
+  maxStopWaitSeconds: 2592000
+  # What a removed broker group may discard instead of waiting for it, such as [dead-letters, unread].
+  abandon: []
+  # To continue with one replica after the permanent loss of a majority, such as { broker-a: { pod: 1, term: 7 } }.
+  survivors: {}
+
+  # The values from here on also work for namesrv, console, jobs, backup and mirror.
+  podLabels: {}
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
   priorityClassName: ''
+  # These three apply to the chart's own containers.
+  extraEnv: []
+  extraEnvFrom: []
+  extraVolumeMounts: []
+  extraVolumes: []
+  initContainers: []
+  sidecars: []
+  # Merged over the pod's spec, such as { serviceAccountName: raftmq }.
+  extraPodSpec: {}
 
 # The web console. It has no credentials: you log in as a user of the cluster.
 console:
@@ -118,7 +153,91 @@ console:
   resources:
     requests: { cpu: 50m, memory: 256Mi }
     limits: { memory: 512Mi }
-  podAnnotations: {}
-  nodeSelector: {}
-  tolerations: []
-  priorityClassName: ''
+
+# Applied with `raftmq apply` after each install, upgrade and rollback. The entries are as in its files.
+provisioning:
+  topics: []
+  consumerGroups: []
+  users: []
+  quotas: []
+  # A Secret with one key per user, which holds the password.
+  passwordSecret: ''
+  # Such as [--prune, --yes].
+  extraArgs: []
+
+# The Jobs that change replicas and broker groups, and apply the provisioning.
+jobs:
+  # Lets them replace stuck broker pods and grow volumes, with a Role for only these objects. The quorum does not depend on it.
+  kubernetesApi: true
+  # How long each hook waits. Keep Helm's --timeout at least 60 s longer.
+  timeoutSeconds: 240
+  resources:
+    requests: { cpu: 50m, memory: 256Mi }
+    limits: { memory: 512Mi }
+
+backup:
+  # A cron schedule, such as '17 * * * *'. Empty = no backups.
+  schedule: ''
+  # s3://BUCKET/PREFIX. Empty = the volume of claimName.
+  to: ''
+  # An existing PersistentVolumeClaim.
+  claimName: ''
+  # The number of generations to keep.
+  keep: 7
+  s3:
+    endpoint: ''
+    region: ''
+    pathStyle: false
+    # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty = the identity of the pod.
+    credentialsSecret: ''
+  # Such as [--keep-for=30d, --rate=50].
+  extraArgs: []
+  resources:
+    requests: { cpu: 50m, memory: 256Mi }
+    limits: { memory: 512Mi }
+
+# Fills empty volumes from a backup before the brokers start.
+restore:
+  # s3://BUCKET/PREFIX.
+  from: ''
+  # Or an existing PersistentVolumeClaim that all nodes can mount.
+  claimName: ''
+  # From `raftmq backup list`. Empty = the newest; set it if backups are still being taken.
+  generation: ''
+  s3:
+    endpoint: ''
+    region: ''
+    pathStyle: false
+    credentialsSecret: ''
+
+# Set `from` to make this release a standby, or `to` to make it the active cluster: brokers, as host:port;host:port.
+mirror:
+  from: ''
+  to: ''
+  # A Super user of the other cluster, and a Secret with the key `password`.
+  user: admin
+  passwordSecret: ''
+  # A Secret whose ca.crt verifies the other cluster. Empty = plaintext.
+  caSecret: ''
+  name: standby
+  # Empty = all.
+  topics: []
+  extraArgs: []
+  resources:
+    requests: { cpu: 50m, memory: 256Mi }
+    limits: { memory: 512Mi }
+
+# Objects for the Prometheus Operator.
+monitoring:
+  serviceMonitor:
+    enabled: false
+    labels: {}
+    interval: 30s
+    # Empty = verify with the CA of tls.existingSecret, if /metrics requires TLS.
+    tlsConfig: {}
+  prometheusRule:
+    enabled: false
+    labels: {}
+    # Names of alerts to leave out.
+    disabled: []
+    extraRules: []

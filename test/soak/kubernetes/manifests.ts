@@ -23,6 +23,7 @@ interface Container {
     readonly value?: string;
     readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
   }[];
+  readonly envFrom?: readonly { readonly configMapRef?: { readonly name: string } }[];
   readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string }[];
   readonly lifecycle?: { readonly preStop: { readonly sleep: { readonly seconds: number } } };
   readonly startupProbe: Probe;
@@ -45,7 +46,15 @@ interface NetworkPolicy {
   };
 }
 
+interface ConfigMap {
+  readonly kind: 'ConfigMap';
+  readonly metadata: Metadata;
+  readonly data: Labels;
+}
+
 export interface StatefulSet {
+  /** Not a field of Kubernetes: the variables that the pods get from ConfigMaps. */
+  readonly variables: Labels;
   readonly kind: 'StatefulSet';
   readonly metadata: Metadata;
   readonly spec: {
@@ -90,10 +99,15 @@ export interface Pod {
 export function parseManifests(text: string): Manifests {
   const all = parseAllDocuments(text).map((document) => {
     if (document.errors.length > 0) throw document.errors[0]!;
-    return document.toJS() as StatefulSet | Service | NetworkPolicy | null;
+    return document.toJS() as StatefulSet | Service | NetworkPolicy | ConfigMap | null;
   });
+  const maps = all.filter((one) => one?.kind === 'ConfigMap');
+  const withVariables = (set: StatefulSet): StatefulSet => {
+    const name = set.spec.template.spec.containers[0].envFrom?.[0]?.configMapRef?.name;
+    return { ...set, variables: maps.find(({ metadata }) => metadata.name === name)?.data ?? {} };
+  };
   return {
-    sets: all.filter((one) => one?.kind === 'StatefulSet'),
+    sets: all.filter((one) => one?.kind === 'StatefulSet').map(withVariables),
     services: all.filter((one) => one?.kind === 'Service'),
     policies: all.filter((one) => one?.kind === 'NetworkPolicy'),
   };
@@ -105,13 +119,12 @@ export function podOf(set: StatefulSet, index: number): Pod {
   return { name: `${set.metadata.name}-${index}`, labels, container: spec.containers[0], set };
 }
 
-export function environmentOf({ container, labels }: Pod): Record<string, string> {
-  const variables: Record<string, string> = {};
+export function environmentOf({ container, labels, set }: Pod): Record<string, string> {
+  const variables = { ...set.variables };
   for (const { name, value, valueFrom } of container.env ?? []) {
     const label = /^metadata\.labels\['(.*)'\]$/.exec(valueFrom?.fieldRef.fieldPath ?? '')?.[1];
-    const found = value ?? labels[label ?? ''];
-    if (found === undefined) throw new Error(`${name} has no value`);
-    variables[name] = found;
+    // The pods have no node, and so no zone.
+    variables[name] = value ?? labels[label ?? ''] ?? '';
   }
   return variables;
 }

@@ -35,6 +35,9 @@
 {{- if and (ne $mode "enforce") (eq $service.type "LoadBalancer") (not $service.sourceRanges) }}
 {{- fail "a LoadBalancer would publish all messages and the admin API to anonymous clients: set auth.accessControl=enforce, or restrict broker.service.sourceRanges" }}
 {{- end }}
+{{- if and (ne $mode "enforce") (eq .Values.namesrv.service.type "LoadBalancer") (not .Values.namesrv.service.sourceRanges) }}
+{{- fail "a LoadBalancer would publish the NameServers to anonymous clients: set auth.accessControl=enforce, or restrict namesrv.service.sourceRanges" }}
+{{- end }}
 {{- if and $usesCa (not (include "raftmq.tlsSecret" .)) }}
 {{- fail "tls.mode=enforcing, tls.mutual and tls.clientAuth need tls.existingSecret: a Secret with tls.crt, tls.key and ca.crt" }}
 {{- end }}
@@ -100,8 +103,59 @@
 {{- end }}
 {{- end }}
 
-{{- define "raftmq.secretMounts" -}}
-{{- range include "raftmq.secretVolumes" . | fromYamlArray }}
+{{/* The variables with which `raftmq` connects over mutual TLS. It takes the root. */}}
+{{- define "raftmq.nodeTlsEnv" -}}
+{{- if include "raftmq.isMutual" . }}
+- { name: RAFTMQ_TLS_CA, value: /run/raftmq/tls/ca.crt }
+- { name: RAFTMQ_TLS_CERT, value: /run/raftmq/tls/tls.crt }
+- { name: RAFTMQ_TLS_KEY, value: /run/raftmq/tls/tls.key }
+- { name: RAFTMQ_TLS_SERVER_NAME, value: {{ include "raftmq.endpointHost" . }} }
+{{- end }}
+{{- end }}
+
+{{/*
+The credentials of provisioning, backups and the mirror, as flags, mounts and volumes. These run as
+a user, so that the audit log records them. The dict has root, and a prefix for the flags.
+*/}}
+{{- define "raftmq.tool" -}}
+{{- $values := .root.Values }}
+{{- $prefix := default "" .prefix }}
+{{- $tools := $values.auth.tools }}
+{{- $usesTls := or (include "raftmq.isMutual" .root) $tools.clientSecret }}
+{{- if and (eq $values.tls.clientAuth "required") (not $tools.clientSecret) }}
+{{- fail "with tls.clientAuth=required, provisioning, backups and the mirror need a client certificate: set auth.tools.clientSecret" }}
+{{- end }}
+args:
+  - {{ printf "--%suser=%s" $prefix (default $values.auth.adminUser $tools.user) | quote }}
+  - --{{ $prefix }}password-file=/run/raftmq/user/password
+  {{- if $usesTls }}
+  - --{{ $prefix }}tls-ca=/run/raftmq/tls/ca.crt
+  - --{{ $prefix }}tls-server-name={{ include "raftmq.endpointHost" .root }}
+  {{- end }}
+  {{- if $tools.clientSecret }}
+  - --{{ $prefix }}tls-cert=/run/raftmq/client/tls.crt
+  - --{{ $prefix }}tls-key=/run/raftmq/client/tls.key
+  {{- end }}
+volumes:
+  - name: user
+    secret:
+      secretName: {{ default (include "raftmq.authSecret" .root) $tools.passwordSecret | quote }}
+      items: [{ key: {{ ternary "password" "admin-password" (ne $tools.passwordSecret "") }}, path: password }]
+  {{- if $usesTls }}
+  - name: tls
+    secret:
+      secretName: {{ required "auth.tools.clientSecret needs tls.existingSecret" (include "raftmq.tlsSecret" .root) | quote }}
+      items: [{ key: ca.crt, path: ca.crt }]
+  {{- end }}
+  {{- with $tools.clientSecret }}
+  - name: client
+    secret: { secretName: {{ quote . }} }
+  {{- end }}
+{{- end }}
+
+{{/* Mounts each volume of a list below /run/raftmq. */}}
+{{- define "raftmq.mounts" -}}
+{{- range . }}
 - { name: {{ .name }}, mountPath: /run/raftmq/{{ .name }}, readOnly: true }
 {{- end }}
 {{- end }}

@@ -15,7 +15,7 @@ kind: Secret
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "raftmq.labels" (dict "root" . "component" "auth") | nindent 4 }}
+  labels: {{- include "raftmq.allLabels" (dict "root" . "component" "auth") | nindent 4 }}
   annotations:
     # The volumes outlive the release, and the passwords on them are encrypted with the cluster secret.
     helm.sh/resource-policy: keep

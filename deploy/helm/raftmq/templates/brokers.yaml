@@ -1,95 +1,77 @@
-{{- $broker := .Values.broker }}
-{{- $namesrvs := list }}
-{{- range until (int .Values.namesrv.replicas) }}
-{{- $host := printf (include "raftmq.hostFormat" (dict "root" $ "part" "namesrv")) . }}
-{{- $namesrvs = append $namesrvs (printf "%s:9876" $host) }}
+{{- include "raftmq.checkEarlierChart" . }}
+{{- range $group, $_ := .Values.broker.survivors }}
+{{- if not (has $group $.Values.broker.groups) }}
+{{- fail (printf "broker.survivors names %s, which is not in broker.groups" $group) }}
 {{- end }}
-{{- $routeAddress := default (printf "%s-{group}.%s:8081" .Release.Name (include "raftmq.domain" .)) $broker.routeAddress }}
-
-{{- range $group := $broker.groups }}
+{{- end }}
+{{- range $group := .Values.broker.groups }}
 {{- $part := dict "root" $ "part" $group "component" "broker" }}
-{{- $peers := list }}
-{{- range until (int $broker.replicas) }}
-{{- $host := printf (include "raftmq.hostFormat" $part) . }}
-{{- $peers = append $peers (printf "%d@%s:10912@%s:8081" . $host $host) }}
-{{- end }}
+{{- $storage := include "raftmq.storage" $part | fromYaml }}
 ---
 {{ include "raftmq.namesAndBudget" $part }}
 ---
 # The address of this broker group in routes. It stays the same when pods are replaced.
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ include "raftmq.name" $part }}
-  namespace: {{ $.Release.Namespace }}
-  labels: {{- include "raftmq.labels" $part | nindent 4 }}
-  {{- with $broker.service.annotations }}
-  annotations: {{- toYaml . | replace "{group}" $group | nindent 4 }}
-  {{- end }}
-spec:
-  type: {{ $broker.service.type }}
-  {{- if and (eq $broker.service.type "LoadBalancer") $broker.service.sourceRanges }}
-  loadBalancerSourceRanges: {{ toJson $broker.service.sourceRanges }}
-  {{- end }}
-  selector: {{- include "raftmq.labels" $part | nindent 4 }}
+{{ include "raftmq.clientService" $part }}
   ports:
     - { name: grpc, port: 8081 }
+    - { name: remoting-vip, port: 10909 }
+    - { name: remoting, port: 10911 }
+---
+# These variables are not in the pod template, so that a change of replicas restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "raftmq.metadata" $part | nindent 2 }}
+data:
+  RAFTMQ_PEERS: {{ include "raftmq.peers" $part | quote }}
+  {{- with get $.Values.broker.survivors $group }}
+  RAFTMQ_SURVIVOR: {{ printf "%d@%d" (int .pod) (int64 .term) | quote }}
+  {{- end }}
 ---
 {{ include "raftmq.statefulSet" $part }}
-      terminationGracePeriodSeconds: {{ add $broker.stopDelaySeconds 30 }}
-      containers:
-        - name: broker
-          {{- include "raftmq.container" $part | nindent 10 }}
-          # Then SIGTERM: a leader transfers leadership, and clients are asked to reconnect.
-          lifecycle:
-            preStop:
-              sleep: { seconds: {{ $broker.stopDelaySeconds }} }
-          env:
-            - name: RAFTMQ_BROKER_GROUP
-              value: {{ $group | quote }}
-            - name: RAFTMQ_NODE_ID
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: RAFTMQ_PEERS
-              value: {{ join ";" $peers | quote }}
-            - name: NAMESRV_ADDR
-              value: {{ join ";" $namesrvs | quote }}
-            - name: RAFTMQ_ROUTE_ADDRESS
-              value: {{ $routeAddress | quote }}
-            - name: RAFTMQ_DATA_DIR
-              value: /var/lib/raftmq/data
-            # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
-            - name: RAFTMQ_ADMIN_USER
-              value: {{ $.Values.auth.adminUser | quote }}
-            - name: RAFTMQ_ADMIN_PASSWORD_FILE
-              value: /run/raftmq/admin/password
-            {{- if include "raftmq.isMutual" $ }}
-            - name: RAFTMQ_TLS_CA
-              value: /run/raftmq/tls/ca.crt
-            - name: RAFTMQ_TLS_CERT
-              value: /run/raftmq/tls/tls.crt
-            - name: RAFTMQ_TLS_KEY
-              value: /run/raftmq/tls/tls.key
-            - name: RAFTMQ_TLS_SERVER_NAME
-              value: {{ include "raftmq.endpointHost" $ }}
-            {{- end }}
-          ports:
-            - { name: grpc, containerPort: 8081 }
-            - { name: raft, containerPort: 10912 }
-            - { name: metrics, containerPort: 5557 }
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/raftmq }
-            {{- include "raftmq.secretMounts" $part | trim | nindent 12 }}
-      volumes:
-        {{- include "raftmq.secretVolumes" $part | trim | nindent 8 }}
+  template: {{- include "raftmq.pod" (list $part (include "raftmq.brokerSpec" $part)) | nindent 4 }}
   volumeClaimTemplates:
     - metadata: { name: data }
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with $broker.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: { storage: {{ quote $broker.storage.size }} }
+      spec: {{- include "raftmq.claimSpec" (list $ $storage.templateSize) | nindent 8 }}
+
+{{- range $storage.missing }}
+---
+# The claim template has an earlier, smaller size.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  {{- include "raftmq.metadata" (merge (dict "name" .) $part) | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: '1'
+spec: {{- include "raftmq.claimSpec" (list $ $.Values.broker.storage.size) | nindent 2 }}
+{{- end }}
+
+{{- $set := lookup "apps/v1" "StatefulSet" $.Release.Namespace (include "raftmq.name" $part) }}
+{{- if and $set (not $set.status.readyReplicas) }}
+---
+# No pod of this broker group is ready. A rolling update would wait forever for its first pod, which
+# cannot become ready alone. This hook deletes the StatefulSet and its pods, but not their volumes,
+# and the upgrade creates them again.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "raftmq.metadata" $part | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: '2'
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+spec:
+  replicas: 0
+  selector:
+    matchLabels: { raftmq-part: placeholder }
+  template:
+    metadata:
+      labels: { raftmq-part: placeholder }
+    spec:
+      {{- include "raftmq.podDefaults" $part | nindent 6 }}
+      containers:
+        - name: none
+          image: none
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+{{- end }}
 {{- end }}

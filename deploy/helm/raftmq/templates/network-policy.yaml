@@ -7,16 +7,14 @@
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ include "raftmq.name" $part }}
-  namespace: {{ $.Release.Namespace }}
-  labels: {{- include "raftmq.labels" $part | nindent 4 }}
+metadata: {{- include "raftmq.metadata" $part | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{- include "raftmq.labels" $part | nindent 6 }}
   policyTypes: [Ingress]
+  {{- $ports := ternary "[{ port: 8081 }, { port: 10909 }, { port: 10911 }]" "[{ port: 9876 }]" $isBroker }}
   ingress:
-    - ports: {{ ternary "[{ port: 8081 }, { port: 10909 }, { port: 10911 }]" "[{ port: 9876 }]" $isBroker }}
+    - ports: {{ $ports }}
       from: {{- prepend (default list $policy.clients) $release | toYaml | nindent 8 }}
     - ports: [{ port: 5557 }]
       from: {{- prepend (default list $policy.monitoring) $release | toYaml | nindent 8 }}
@@ -25,10 +23,10 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "raftmq.labels" $part | nindent 14 }}
-    {{- if eq $.Values.broker.service.type "LoadBalancer" }}
-    # Nodes rewrite the source address, so the Service's loadBalancerSourceRanges restrict these clients.
-    - ports: [{ port: 8081 }]
     {{- end }}
+    {{- if eq (get $.Values $part.component).service.type "LoadBalancer" }}
+    # Nodes rewrite the source address, so the Service's loadBalancerSourceRanges restrict these clients.
+    - ports: {{ $ports }}
     {{- end }}
 {{- end }}
 {{- end }}

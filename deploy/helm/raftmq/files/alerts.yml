@@ -1,0 +1,163 @@
+# Conditions that need an operator. docs/operate/monitoring.md explains each; alerts.test.yml tests them.
+groups:
+  - name: raftmq
+    rules:
+      - alert: RaftmqGroupNotWritable
+        expr: sum by (broker_group) (raftmq_raft_writable) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: Broker group {{ $labels.broker_group }} does not accept messages
+          description: The group has no quorum. Run `raftmq raft status` to find the replicas that are down, and restart them.
+      - alert: RaftmqNotReady
+        expr: raftmq_ready == 0 or up{job=~"raftmq.*"} == 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is not ready'
+          description: One more failure may stop its broker group. The reason is at /readyz of its metrics port.
+      - alert: RaftmqDiskFillsUp
+        expr: raftmq_disk_used_ratio > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is {{ $value | humanizePercentage }} full
+          description: Above diskRefusePercent sends are refused. "raftmq doctor" shows how to free space.
+      - alert: RaftmqDiskHeld
+        expr: raftmq_disk_held == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Unconsumed messages keep {{ $labels.instance }} from freeing disk space
+          description: '"raftmq doctor" names the topics and consumer groups. Consume or purge their messages, or enlarge the disk.'
+      - alert: RaftmqDiskFullSoon
+        expr: raftmq_disk_full_in_seconds < 6 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is full in {{ $value | humanizeDuration }}
+          description: Messages arrive faster than they are consumed. "raftmq doctor" names the topic.
+      - alert: RaftmqDiskFull
+        expr: raftmq_disk_refusing == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of {{ $labels.instance }} is full
+          description: Sends are refused. "raftmq doctor" shows how to free space.
+      - alert: RaftmqUnconsumedDeleted
+        expr: increase(raftmq_disk_unconsumed_segments_deleted_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} deletes unconsumed messages'
+          description: diskRetention is "all", and the disk is nearly full. Speed up the consumers, or enlarge the disk.
+      - alert: RaftmqMemoryShort
+        expr: increase(raftmq_memory_refused_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} refuses sends for lack of memory'
+          description: Producers have more data in flight than the broker can hold. Reduce the send rate, or give the broker more memory.
+      - alert: RaftmqOldFilesHeld
+        expr: raftmq_store_log_held == 1
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} keeps old log files for messages that wait for their next attempt'
+          description: Its log names a consumer group that has some. Start its consumers, or delete the group.
+      - alert: RaftmqReplicaFallsBehind
+        expr: max by (instance) (raftmq_raft_follower_lag_entries) > 10000 and deriv(max by (instance) (raftmq_raft_follower_lag_entries)[10m:1m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A replica falls further behind its leader {{ $labels.instance }}
+          description: The replica is down or too slow.
+      - alert: RaftmqDeadLetters
+        expr: sum by (broker_group) (increase(raftmq_delivery_dead_letters_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Messages moved to a dead-letter queue in broker group {{ $labels.broker_group }}
+          description: '`raftmq dlq list GROUP` shows them and says why; `raftmq dlq resend` sends them again.'
+      - alert: RaftmqMetadataPending
+        expr: raftmq_metadata_pending > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A change of topics or consumer groups cannot take effect at {{ $labels.instance }}
+          description: Its log says why.
+      - alert: RaftmqCertificateExpiring
+        expr: raftmq_tls_certificate_expiry_seconds - time() < 7 * 86400 and raftmq_tls_certificate_expiry_seconds > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: Write the new one into the same files; it is read within 10 s.
+      - alert: RaftmqCaExpiring
+        expr: raftmq_tls_ca_expiry_seconds > 0 and raftmq_tls_ca_expiry_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: A CA certificate of {{ $labels.instance }} expires within 30 days
+          description: Add a new CA to all nodes and clients, then reissue the certificates.
+      - alert: RaftmqTlsReloadFailing
+        expr: raftmq_tls_reload_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot use its new TLS files'
+          description: It keeps the previous ones until it restarts. Its log says what is wrong.
+      - alert: RaftmqTransactionsParked
+        expr: sum by (broker_group) (raftmq_transaction_parked) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: No producer has resolved {{ $value }} transactions of broker group {{ $labels.broker_group }}
+          description: '`raftmq transaction list --state parked` shows them.'
+      - alert: RaftmqUnexpectedErrors
+        expr: increase(raftmq_rpc_unexpected_errors_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Internal error at {{ $labels.instance }}
+          description: Its log has the cause; please report it.
+      - alert: RaftmqQuotaExceeded
+        expr: sum by (kind, quota, limit) (rate(raftmq_quota_refused_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.kind }} quota {{ $labels.quota }} keeps refusing requests ({{ $labels.limit }})
+          description: '`raftmq audit refusals` names the clients, and `raftmq quota list` shows the use.'
+      - alert: RaftmqAuditWriteFailing
+        expr: increase(raftmq_audit_write_failures_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot store audit events'
+          description: Its log has the reason and the events. Check auditLogFile and the free disk space.
+      - alert: RaftmqClockWrong
+        expr: abs(raftmq_clock_difference_ms) > 60000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of {{ $labels.instance }} is {{ $value | humanize }} ms off
+          description: Check its time service. Leases and delays do not follow it.
+      - alert: RaftmqElectedByAll
+        expr: increase(raftmq_raft_elections_by_all_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Broker group {{ $labels.broker_group }} elected a leader after a majority lost power
+          description: Acknowledged messages from just before the power loss may be missing; see docs/operate/disaster-recovery.md.
+      - alert: RaftmqMirrorGap
+        expr: raftmq_mirror_lost_messages > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} messages of topic {{ $labels.topic }} were deleted before the mirror copied them'
+          description: The standby lacks them. To go on without them, run `raftmq mirror --accept-loss TOPIC` once.
+      - alert: RaftmqMirrorProblem
+        expr: raftmq_mirror_problems > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The mirror at {{ $labels.instance }} cannot keep the standby up to date
+          description: Its output and its /readyz endpoint list the problems.
+      - alert: RaftmqMirrorLagging
+        expr: raftmq_mirror_lag_messages > 10000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby lacks {{ $value }} messages of topic {{ $labels.topic }}
+          description: If the active cluster is lost now, these messages are lost with it.
