@@ -47,6 +47,12 @@ const SOAK: Readonly<Record<string, Program>> = {
     tools: ['mkfs'],
     needsRoot: true,
   },
+  kubernetes: {
+    source: 'nightly/kubernetes/main.ts',
+    summary: 'the Helm chart on a real Kubernetes, under the Node.js SDK and the Java client',
+    tools: ['cc', 'jdk', 'maven', 'seaweedfs'],
+    needsRoot: true,
+  },
   'large-backup': {
     source: 'soak/large-backup.ts',
     summary: 'back up and restore gigabytes of messages',

@@ -92,7 +92,8 @@ export function remotingJars(version: ClientVersion): string {
   return dirname(remotingClassPath(version).split(delimiter).at(-1)!);
 }
 
-function remotingClassPath(version: ClientVersion): string {
+/** The compiled programs of `java-remoting/`, and the jars of a release of the Java client. */
+export function remotingClassPath(version: ClientVersion): string {
   return buildJava({
     directory: join(SOURCES, 'java-remoting'),
     mavenArgs: [`-Drocketmq.version=${version}`],

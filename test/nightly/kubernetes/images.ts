@@ -1,0 +1,180 @@
+/*
+ * Builds the test's container images without Docker or a registry, from this machine's programs.
+ * The product's image follows deploy/Dockerfile; keep the two in step.
+ */
+import { createHash } from 'node:crypto';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
+import { CHECKOUT } from '../../checkout.js';
+import { remotingClassPath } from '../../conformance/remoting/java.js';
+import { runTool } from '../../tools.js';
+
+const WORK = join(CHECKOUT, '.build', 'kubernetes');
+const CONFORMANCE = join(CHECKOUT, 'test', 'conformance');
+const PATH = 'PATH=/usr/local/bin:/usr/bin:/opt/java/bin';
+
+export interface Image {
+  /** `REPOSITORY:TAG`. The tag depends on the content. */
+  readonly name: string;
+  /** A file in the format of `docker save`. */
+  readonly archive: string;
+}
+
+function digestOf(data: string | Buffer): string {
+  return createHash('sha256').update(data).digest('hex');
+}
+
+function copy(from: string, root: string, to: string): void {
+  cpSync(from, join(root, to), { recursive: true, dereference: true });
+}
+
+function write(root: string, path: string, text: string): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text);
+}
+
+function which(command: string): string {
+  return realpathSync(runTool('sh', ['-c', `command -v ${command}`]).trim());
+}
+
+/** Copies the shared libraries that these programs load. */
+function copyLibraries(root: string, programs: readonly string[]): void {
+  const lines = runTool('ldd', programs).matchAll(/^\t(?:\S+ => )?(\/\S+)/gm);
+  for (const path of new Set(Array.from(lines, (match) => match[1]!)))
+    if (!path.startsWith(root)) copy(realpathSync(path), root, path);
+}
+
+function npmInstall(directory: string, spec: string): void {
+  write(directory, 'package.json', '{}');
+  const quiet = ['--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error'];
+  runTool('npm', ['install', ...quiet, spec], { cwd: directory });
+}
+
+/** Returns the file of a layer, and calls `fill` if no earlier run had the same inputs. */
+function layer(inputs: readonly string[], fill: (root: string) => void): string {
+  const file = join(WORK, `${digestOf(inputs.join()).slice(0, 16)}.tar`);
+  if (existsSync(file)) return file;
+  const root = join(WORK, 'root');
+  rmSync(root, { recursive: true, force: true });
+  mkdirSync(root, { recursive: true });
+  fill(root);
+  runTool('tar', [
+    '-cf',
+    `${file}.partial`,
+    '-C',
+    root,
+    '--owner=0',
+    '--group=0',
+    '--mode=a+rX',
+    '.',
+  ]);
+  renameSync(`${file}.partial`, file);
+  rmSync(root, { recursive: true });
+  return file;
+}
+
+function image(repository: string, layers: readonly string[], config: object, tag = ''): Image {
+  const digests = layers.map((file) => `sha256:${runTool('sha256sum', [file]).slice(0, 64)}`);
+  const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
+  const rootfs = { type: 'layers', diff_ids: digests };
+  const text = JSON.stringify({ architecture, os: 'linux', config, rootfs });
+  const name = `localhost/${repository}:${tag || `t${digestOf(text).slice(0, 12)}`}`;
+  const files = layers.map((file) => file.slice(WORK.length + 1));
+  write(WORK, 'config.json', text);
+  const manifest = [{ Config: 'config.json', RepoTags: [name], Layers: files }];
+  write(WORK, 'manifest.json', JSON.stringify(manifest));
+  const archive = join(WORK, `${repository}.image`);
+  runTool('tar', ['-cf', archive, '-C', WORK, 'manifest.json', 'config.json', ...files]);
+  return { name, archive };
+}
+
+function nodeLayer(): string {
+  return layer(['node', process.version], (root) => {
+    const programs = ['sh', 'env', 'cat', 'ls'].map((name) => `/usr/bin/${name}`);
+    for (const program of programs) copy(realpathSync(program), root, program);
+    copy(process.execPath, root, '/usr/local/bin/node');
+    copyLibraries(root, [process.execPath, ...programs]);
+    symlinkSync('usr/bin', join(root, 'bin'));
+    write(root, '/etc/passwd', 'node:x:1000:1000::/tmp:/bin/sh\n');
+    write(root, '/etc/nsswitch.conf', 'hosts: files dns\n');
+  });
+}
+
+/** The process that holds the namespaces of a pod. */
+export function pauseImage(): Image {
+  const source =
+    '#include <signal.h>\n#include <unistd.h>\nint main() { signal(SIGCHLD, SIG_IGN); for (;;) pause(); }\n';
+  const program = layer([source], (root) => {
+    write(root, 'pause.c', source);
+    runTool('cc', ['-static', '-o', 'pause', 'pause.c'], { cwd: root });
+  });
+  return image('pause', [program], { Entrypoint: ['/pause'], User: '65535' }, 'test');
+}
+
+/** The image of the chart, from the current build output. */
+export function productImage(): Image {
+  runTool(process.execPath, ['scripts/pack.mjs', '--as-built']);
+  const packages = join(CHECKOUT, '.build', 'packages');
+  const tarball = join(
+    packages,
+    readdirSync(packages).find((one) => one.startsWith('raftmq-cli'))!,
+  );
+  const product = layer([digestOf(readFileSync(tarball))], (root) => {
+    npmInstall(join(root, 'opt/raftmq'), tarball);
+    const prebuilds = join(root, 'opt/raftmq/node_modules/rocksdb-native/prebuilds');
+    const own = `linux-${process.arch}`;
+    for (const name of readdirSync(prebuilds))
+      if (name !== own) rmSync(join(prebuilds, name), { recursive: true });
+    copyLibraries(root, [join(prebuilds, own, 'rocksdb-native.node')]);
+    mkdirSync(join(root, 'usr/local/bin'), { recursive: true });
+    symlinkSync('/opt/raftmq/node_modules/.bin/raftmq', join(root, 'usr/local/bin/raftmq'));
+  });
+  const dockerfile = readFileSync(join(CHECKOUT, 'deploy', 'Dockerfile'), 'utf8');
+  const variables = /^ENV (.*\\\n)*.*/m.exec(dockerfile)![0].match(/\w+=\S+/g)!;
+  const config = { User: '1000', WorkingDir: '/var/lib/raftmq', Entrypoint: ['raftmq'] };
+  return image('raftmq', [nodeLayer(), product], { ...config, Env: [PATH, ...variables] });
+}
+
+/** The official Node.js SDK, the Java remoting client, and SeaweedFS as an S3 server. */
+export function clientsImage(): Image {
+  const [classes = '', jars = ''] = remotingClassPath('5.5.0').split(delimiter);
+  const jdk = dirname(dirname(which('javac')));
+  const { devDependencies } = JSON.parse(readFileSync(join(CHECKOUT, 'package.json'), 'utf8'));
+  const sdk = `rocketmq-client-nodejs@${devDependencies['rocketmq-client-nodejs']}`;
+  const runtimes = layer([jdk, jars, sdk], (root) => {
+    for (const path of ['bin/java', 'conf']) copy(join(jdk, path), root, `/opt/java/${path}`);
+    // Some links lead to optional packages that are not installed.
+    runTool(
+      'sh',
+      ['-c', 'find -L lib -type f -exec cp -L --parents -t "$0" {} +', `${root}/opt/java`],
+      { cwd: jdk },
+    );
+    copyLibraries(root, [`${root}/opt/java/bin/java`, `${root}/opt/java/lib/server/libjvm.so`]);
+    copy(dirname(jars), root, '/opt/jars');
+    copy(which('weed'), root, '/usr/local/bin/weed');
+    npmInstall(join(root, 'opt/node'), sdk);
+  });
+  const scripts = ['sdk.cjs', 'kubernetes.cjs'].map((name) => join(CONFORMANCE, 'node-sdk', name));
+  const addon = require.resolve(`@node-rs/crc32-linux-${process.arch}-gnu`);
+  const programs = layer(
+    [addon, classes, ...scripts.map((one) => readFileSync(one, 'utf8'))],
+    (root) => {
+      copy(classes, root, '/opt/classes');
+      copyLibraries(root, [addon]);
+      for (const script of scripts) copy(script, root, `/opt/node/${script.split('/').at(-1)!}`);
+    },
+  );
+  const Env = [PATH, 'HOME=/tmp', 'LD_LIBRARY_PATH=/opt/java/lib'];
+  return image('clients', [nodeLayer(), runtimes, programs], { User: '1000', Env });
+}
