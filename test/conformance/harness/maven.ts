@@ -94,6 +94,7 @@ export function buildJava({ directory, mavenArgs = [], classes }: JavaProject): 
     readdirSync(directory, { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.java'))
       .sort();
+  if (sources.length === 0) return jars;
   const classDirectory = cached([jars, ...sources, ...sources.map(read)], (out) => {
     const options = [...QUICK_JVM.map((flag) => `-J${flag}`), '-proc:none', '-encoding', 'UTF-8'];
     runTool('javac', [...options, '-cp', jars, '-d', out, ...sources], { cwd: directory });

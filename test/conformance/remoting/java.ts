@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, mkdirSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { CHECKOUT } from '../../checkout.js';
 import { toolEnv } from '../../tools.js';
@@ -63,8 +63,9 @@ export function expectLine(lines: readonly string[], expected: string): void {
 /** Starts `java` with these arguments after the class path. */
 export type Java = (namesrv: string, ...args: string[]) => Running;
 
-function javaWith(classPath: string, name: string): Java {
-  const work = join(CHECKOUT, '.build', name);
+/** @param home the home directory of the programs: absolute, or a name below `.build` */
+function javaWith(classPath: string, home: string): Java {
+  const work = resolve(CHECKOUT, '.build', home);
   mkdirSync(work, { recursive: true });
   const options = [
     ...['-Xmx512m', ...QUICK_JVM, `-Duser.home=${work}`, `-Drocketmq.home.dir=${work}`],
@@ -107,4 +108,14 @@ export function springJava(version: string): Java {
   const directory = join(SOURCES, 'java-spring');
   const classPath = buildJava({ directory, mavenArgs: [`-Drocketmq.version=${version}`] });
   return javaWith(classPath, 'java-spring');
+}
+
+/** RocketMQ's example programs with their dependencies, or the rocketmq-streams job. */
+export function examplesJava(profile: 'examples' | 'streams', home = 'java-examples'): Java {
+  const classPath = buildJava({
+    directory: join(SOURCES, 'java-examples'),
+    mavenArgs: [`-P${profile}`],
+    ...(profile === 'examples' ? { classes: [] } : {}),
+  });
+  return javaWith(classPath, home);
 }

@@ -1,4 +1,4 @@
-/* Runs a program that starts Apache RocketMQ, which listens on fixed ports, in Linux namespaces. */
+/* Runs a program in Linux namespaces, because Apache RocketMQ and its examples use fixed ports. */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,16 +7,22 @@ import { NAMESPACES, RESULT_FILE } from '../../bench/peers/isolated.js';
 import { compiled } from '../../checkout.js';
 import { launch, remotingJava } from './java.js';
 
-/**
- * @param source a program below `test/` that calls `workIsolated`
- * @returns its output, and its result unless it failed
- */
-export async function runWithRocketMq<T>(
-  source: string,
-): Promise<{ lines: readonly string[]; result: T | undefined }> {
+interface Outcome<T> {
+  readonly lines: readonly string[];
+  /** undefined if the program failed. */
+  readonly result: T | undefined;
+}
+
+/** Installs Apache RocketMQ, and then calls {@link runInNamespaces}. */
+export function runWithRocketMq<T>(source: string): Promise<Outcome<T>> {
   // The namespaces have no network, so everything is downloaded first.
   install('Remoting');
   remotingJava(JARS.Remoting);
+  return runInNamespaces(source);
+}
+
+/** @param source a program below `test/` that calls `workIsolated` */
+export async function runInNamespaces<T>(source: string): Promise<Outcome<T>> {
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-rocketmq-'));
   try {
     const args = [...NAMESPACES, process.execPath, compiled(source)];

@@ -1,0 +1,29 @@
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>io.raftmq.conformance</groupId>
+  <artifactId>java-examples</artifactId>
+  <version>1</version>
+  <!-- The two need different releases of the client. -->
+  <profiles>
+    <profile>
+      <id>examples</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-example</artifactId>
+          <version>5.5.0</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>streams</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-streams</artifactId>
+          <version>1.1.1</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
+</project>
