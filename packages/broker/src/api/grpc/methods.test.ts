@@ -446,6 +446,12 @@ describe('ReceiveMessage', () => {
     expect(api.messaging.received.map((request) => request.pollingMs)).toEqual([4_700, 0]);
   });
 
+  it('reserves more time for the response if the request names no polling time', async () => {
+    await receive({ longPollingMs: null }, api.clock.wallMs() + 10_000);
+    await receive({ longPollingMs: null }, api.clock.wallMs() + 2_000);
+    expect(api.messaging.received.map((request) => request.pollingMs)).toEqual([8_500, 1_000]);
+  });
+
   it('gives back what a closed connection did not take, without counting an attempt', async () => {
     api.messaging.nextDelivery = [delivered('m1'), delivered('m2'), delivered('m3')];
     const writer = new FakeWriter();

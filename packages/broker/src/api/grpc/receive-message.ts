@@ -36,6 +36,8 @@ import { grpcReader } from '../../leader/common/body-converter.js';
  * How long past its polling time another broker group may respond, within the client's deadline.
  */
 const LATE_MS = 1_000;
+/** Half of the SDKs' default request timeout, which is what RocketMQ reserves for the response. */
+const IMPLIED_MARGIN_MS = 1_500;
 /** At this many forwarded requests, receives stop polling other broker groups. */
 const FORWARDED_MAX = 1_000;
 const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
@@ -66,7 +68,7 @@ export function receiveMessage(services: ApiServices): RawMethod {
     'ReceiveMessage',
     async (call, bytes, writer) => {
       const request = decodeReceiveMessageRequest(bytes);
-      const checked = checkReceive(request, call);
+      const checked = checkReceive(services, request, call);
       services.registry.owners.claim(call.clientId, call.caller);
       services.quotas.admitConnection(call.caller, checked.topic);
       const group = await targetGroup(services, request, checked.topic);
@@ -175,7 +177,20 @@ function writeFailure(writer: StreamWriter<Buffer>, status: Status, nowMs: numbe
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));
 }
 
-function checkReceive(request: ReceiveMessageRequest, call: ApiCall): CheckedReceive {
+/**
+ * The polling time of an SDK that names none, such as Java 5.0.3. Its deadline is its polling
+ * time plus its request timeout, so a part of the remaining time is meant for the response.
+ */
+function impliedPollingMs({ clock }: ApiServices, call: ApiCall): number {
+  const leftMs = call.deadlineMs - clock.wallMs();
+  return leftMs - Math.min(IMPLIED_MARGIN_MS, leftMs / 2);
+}
+
+function checkReceive(
+  services: ApiServices,
+  request: ReceiveMessageRequest,
+  call: ApiCall,
+): CheckedReceive {
   const topic = topicOf(request.topic, call);
   const group = groupOf(request.group, call);
   const invisibleMs = request.autoRenew ? consumeLimits.autoRenewInvisibleMs : request.invisibleMs;
@@ -186,12 +201,14 @@ function checkReceive(request: ReceiveMessageRequest, call: ApiCall): CheckedRec
       invisibleMs <= consumeLimits.invisibleMsMax
     )
   ) {
+    // Starts with RocketMQ's text, which its end-to-end tests match.
+    const fault = (invisibleMs ?? 0) > consumeLimits.invisibleMsMax ? 'large' : 'small';
     throw new MqError(
       'ILLEGAL_INVISIBLE_TIME',
-      `the invisible duration is ${invisibleMs ?? 'missing'}${invisibleMs === null ? '' : ' ms'}; it must be from ${consumeLimits.receiveInvisibleMsMin} to ${consumeLimits.invisibleMsMax} ms`,
+      `the invisibleTime is too ${fault}: it is ${invisibleMs === null ? 'missing' : `${invisibleMs} ms`}, and must be from ${consumeLimits.receiveInvisibleMsMin} to ${consumeLimits.invisibleMsMax} ms`,
     );
   }
-  const polling = request.longPollingMs ?? consumeLimits.longPollingMsMax;
+  const polling = request.longPollingMs ?? Math.floor(impliedPollingMs(services, call));
   return {
     topic,
     group,
