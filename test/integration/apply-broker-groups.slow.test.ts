@@ -53,20 +53,6 @@ test('topics are placed on all broker groups, or on the named ones', async () =>
   expect(await layoutOf('narrow')).toEqual(['broker-a 3 6', 'broker-b 3 6']);
 });
 
-test('a value that differs between broker groups stays until the input gives it', async () => {
-  const topic = { name: 'uneven', type: 'NORMAL', permission: 6 } as const;
-  await admin.topics.createOrUpdate({ ...topic, queues: 2 }, { brokerGroup: 'broker-a' });
-  await admin.topics.createOrUpdate({ ...topic, queues: 5 }, { brokerGroup: 'broker-b' });
-  expect(await layoutOf('uneven')).toEqual(['broker-a 2 6', 'broker-b 5 6']);
-  const { stdout, stderr } = run('export');
-  expect(stderr).toContain('topic uneven: "queues" differs');
-  expect(apply(stdout).stdout).toContain('0 created, 0 updated');
-  apply('topics: [{ name: uneven, permission: r }]');
-  expect(await layoutOf('uneven')).toEqual(['broker-a 2 4', 'broker-b 5 4']);
-  apply('topics: [{ name: uneven, queues: 2 }]');
-  expect(await layoutOf('uneven')).toEqual(['broker-a 2 4', 'broker-b 2 4']);
-});
-
 test('nothing is applied or exported while a broker group is down', async () => {
   await cluster.whileDown(cluster.brokers()[1]!, () => {
     for (const { status, stdout, stderr } of [apply('topics: [{ name: late }]'), run('export')])

@@ -62,8 +62,6 @@ export interface Kind<
   check?(given: Given<Spec>): void;
   /** Leaves out what brokers and tools maintain themselves. */
   load(cluster: Cluster, isWanted: (name: string) => boolean): Promise<Stored[]>;
-  /** The fields whose values differ between broker groups. */
-  unevenFields?(stored: Stored): readonly string[];
   /** Respells the input as `load` would. */
   normalize?(cluster: Cluster, given: Given<Spec>): Given<Spec>;
   /** Why a change must not be made, or null. A `given` of null is a deletion. */
@@ -78,8 +76,8 @@ export interface Kind<
 }
 
 interface StoredTopic extends TopicSpec {
-  /** By broker group. */
-  readonly parts: ReadonlyMap<string, TopicInfo>;
+  /** The definition, which all broker groups share. */
+  readonly config: TopicInfo;
   readonly messages: number;
 }
 
@@ -89,37 +87,24 @@ const topics: Kind<TopicSpec, StoredTopic> = {
   fields: TOPIC_FIELDS,
   idFields: ['name'],
   load: async (cluster, isWanted) => {
-    const found = new Map<string, { parts: Map<string, TopicInfo>; messages: number }>();
+    const found = new Map<string, { config: TopicInfo; owners: string[]; messages: number }>();
     for (const { brokerGroup, topic, queues } of await cluster.admin.topics.list()) {
       if (isSystemTopic(topic.name) || isGroupTopic(topic.name) || !isWanted(topic.name)) continue;
-      const one = found.get(topic.name) ?? { parts: new Map(), messages: 0 };
+      const one = found.get(topic.name) ?? { config: topic, owners: [], messages: 0 };
       found.set(topic.name, one);
-      one.parts.set(brokerGroup, topic);
+      one.owners.push(brokerGroup);
       for (const { minOffset, maxOffset } of queues) one.messages += maxOffset - minOffset;
     }
     return pMap(
-      found,
-      async ([name, { parts, messages }]) => {
-        const { retentionMs, retentionBytes } = await cluster.admin.topics.getStorage(name);
-        const brokerGroups = placementOf(cluster, [...parts.keys()].sort());
-        return {
-          ...[...parts.values()][0]!,
-          retentionMs,
-          retentionBytes,
-          brokerGroups,
-          parts,
-          messages,
-        };
+      found.values(),
+      async ({ config, owners, messages }) => {
+        const { retentionMs, retentionBytes } = await cluster.admin.topics.getStorage(config.name);
+        const brokerGroups = placementOf(cluster, owners.sort());
+        return { ...config, retentionMs, retentionBytes, brokerGroups, config, messages };
       },
       { concurrency: CONCURRENT_READS },
     );
   },
-  unevenFields: ({ parts }) =>
-    Object.keys(TOPIC_FIELDS).filter(
-      (field) =>
-        new Set([...parts.values()].map((part) => JSON.stringify(part[field as keyof TopicInfo])))
-          .size > 1,
-    ),
   normalize: (cluster, given) =>
     given.brokerGroups === undefined
       ? given
@@ -134,7 +119,7 @@ const topics: Kind<TopicSpec, StoredTopic> = {
     if ((changed.retentionMs ?? 0) > logRetentionMs)
       return `the shared log keeps messages for only ${formatDuration(logRetentionMs)}; raise that first with "raftmq config set retentionMs"`;
     if (stored === null) return null;
-    const left = [...stored.parts.keys()].find((name) => !targets.includes(name));
+    const left = targetsOf(cluster, stored, stored).find((name) => !targets.includes(name));
     if (left !== undefined)
       return `its queues cannot be removed from broker group ${left}; add that to brokerGroups`;
     if (stored.type === 'LITE' && changed.queues !== undefined)
@@ -150,17 +135,10 @@ const topics: Kind<TopicSpec, StoredTopic> = {
     const { retentionMs, retentionBytes, brokerGroups, ...config } = changed;
     const { topics: api } = cluster.admin;
     const targets = targetsOf(cluster, stored, changed);
-    const configOn = (brokerGroup: string): TopicInfo => ({
-      ...(stored?.parts.get(brokerGroup) ?? [...(stored?.parts.values() ?? [])][0] ?? NEW_TOPIC),
-      ...config,
-    });
+    const topic = { ...(stored?.config ?? NEW_TOPIC), ...config };
     if (stored === null || brokerGroups !== undefined || Object.keys(config).length > 1) {
-      const isEven = new Set(targets.map((name) => JSON.stringify(configOn(name)))).size === 1;
-      if (isEven && placementOf(cluster, targets) === 'all')
-        await api.createOrUpdate(configOn(targets[0]!));
-      else
-        for (const brokerGroup of targets)
-          await api.createOrUpdate(configOn(brokerGroup), { brokerGroup });
+      if (placementOf(cluster, targets) === 'all') await api.createOrUpdate(topic);
+      else for (const brokerGroup of targets) await api.createOrUpdate(topic, { brokerGroup });
     }
     const before = stored ?? { retentionMs: 0, retentionBytes: 0 };
     const after = {

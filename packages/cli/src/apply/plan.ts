@@ -35,8 +35,6 @@ export interface Plan {
   readonly unchanged: number;
 }
 
-const UNEVEN = '(differs between broker groups)';
-
 function written(field: Field<unknown>, value: unknown): unknown {
   return field.write === undefined ? value : field.write(value);
 }
@@ -100,14 +98,12 @@ async function changeOf(
     };
   }
   const given: Resource = kind.normalize?.(cluster, wanted.given) ?? wanted.given;
-  const uneven = stored === null ? [] : (kind.unevenFields?.(stored) ?? []);
   const values: Record<string, unknown> = {};
   const fields: FieldChange[] = [];
   for (const [name, key, field] of fieldsOf(kind)) {
     if (!(name in given)) continue;
     const after = written(field, given[name]);
-    const before =
-      stored === null ? undefined : uneven.includes(name) ? UNEVEN : written(field, stored[name]);
+    const before = stored === null ? undefined : written(field, stored[name]);
     const isId = kind.idFields.includes(name);
     if (!isId && JSON.stringify(before) === JSON.stringify(after)) continue;
     values[name] = given[name];
@@ -176,15 +172,11 @@ export async function exportResources(
   for (const kind of kinds) {
     const stored: Resource[] = await kind.load(cluster, () => true);
     stored.sort((a, b) => (idOf(kind, a) < idOf(kind, b) ? -1 : 1));
-    sections[kind.section] = stored.map((one) => {
-      const uneven = kind.unevenFields?.(one) ?? [];
-      for (const field of uneven)
-        cluster.warn(
-          `${kind.noun} ${one.name}: "${field}" differs between broker groups, and is left out`,
-        );
-      const even = fieldsOf(kind).filter(([name]) => !uneven.includes(name));
-      return Object.fromEntries(even.map(([name, key, field]) => [key, written(field, one[name])]));
-    });
+    sections[kind.section] = stored.map((one) =>
+      Object.fromEntries(
+        fieldsOf(kind).map(([name, key, field]) => [key, written(field, one[name])]),
+      ),
+    );
   }
   return sections;
 }
