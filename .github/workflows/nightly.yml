@@ -14,6 +14,9 @@ jobs:
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The upgrade test builds an older commit.
+          fetch-depth: 0
       - uses: ./.github/actions/setup-tools
         with:
           tier: nightly

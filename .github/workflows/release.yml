@@ -26,16 +26,14 @@ jobs:
         with:
           node-version: 24
       - run: npm ci
-      - run: npm run pack
+      - run: npm run release
       - name: Check that every package has the version of the tag
         run: |
           for package in .build/packages/*.tgz; do
             [[ $package == *"-${GITHUB_REF_NAME#v}.tgz" ]] || { echo "$package does not match $GITHUB_REF_NAME"; exit 1; }
           done
-      - name: Build the image and run the quickstart in it
-        run: |
-          docker build -f deploy/Dockerfile -t raftmq .build/packages
-          docker run --rm raftmq dev --quickstart --once
+      - name: Run the quickstart in the image
+        run: docker run --rm "raftmq:${GITHUB_REF_NAME#v}" dev --quickstart --once
       - name: Publish the npm packages
         env:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
@@ -49,9 +47,9 @@ jobs:
         run: |
           image="ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker tag raftmq "$image"
+          docker tag "raftmq:${GITHUB_REF_NAME#v}" "$image"
           docker push "$image"
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --notes 'See CHANGELOG.md.' .build/packages/*.tgz
+        run: gh release create "$GITHUB_REF_NAME" --notes 'See CHANGELOG.md.' .build/release/*
