@@ -378,4 +378,4 @@ export {
   nodeIdAt,
   positionOf,
   type MembershipReport,
-} from './membership-report.js';
+} from './nameserver/membership-report.js';

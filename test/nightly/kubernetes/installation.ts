@@ -5,6 +5,7 @@ import { delimiter, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { TestCa } from '@raftmq/base/testing';
+import { type RaftGroupStatus } from '@raftmq/client';
 import { CHECKOUT } from '../../checkout.js';
 import { toolEnv } from '../../tools.js';
 
@@ -27,6 +28,16 @@ export interface Site {
   readonly clientsImage: string;
   /** For temporary files. */
   readonly directory: string;
+}
+
+/** A StatefulSet or a pod. */
+interface Workload {
+  readonly kind: string;
+  readonly metadata: { readonly generation?: number; readonly deletionTimestamp?: string };
+  readonly spec: { readonly replicas?: number };
+  readonly status: Partial<
+    Record<'observedGeneration' | 'replicas' | 'readyReplicas' | 'updatedReplicas', number>
+  >;
 }
 
 /** A line of a client's output. */
@@ -122,14 +133,26 @@ export class Installation {
 
   /** Deletes the namespace, and waits until no pod is left. */
   async remove(): Promise<void> {
-    await this.kubectl('delete', 'namespace', this.namespace, '--ignore-not-found', '--timeout=5m');
+    await this.kubectl('delete', 'namespace', this.namespace, '--ignore-not-found', '--wait=false');
+    await until(`${this.namespace} is deleted`, async () => {
+      if (!(await this.exists())) return true;
+      // Kubernetes expects the pods to use their grace period. A change makes it check again.
+      await this.kubectl(
+        'annotate',
+        '--overwrite',
+        'namespace',
+        this.namespace,
+        `at=${Date.now()}`,
+      );
+      return false;
+    });
   }
 
   /** Waits until every StatefulSet has only ready, current pods. */
   async settle(): Promise<void> {
     await until(`the pods of ${this.namespace} are ready`, async () => {
       const { items } = JSON.parse(await this.kubectl('get', 'statefulsets,pods', '-o=json'));
-      return (items as Record<string, any>[]).every(({ kind, metadata, spec, status }) =>
+      return (items as Workload[]).every(({ kind, metadata, spec, status }) =>
         kind === 'Pod'
           ? metadata.deletionTimestamp === undefined
           : status.observedGeneration === metadata.generation &&
@@ -143,11 +166,11 @@ export class Installation {
   /** The state of a broker group, from `raftmq raft status` in a pod. */
   async raft(group: string, pod = 0): Promise<{ term: number; leader: number; ids: string }> {
     const { groups } = JSON.parse(await this.raftmq(`${group}-${pod}`, 'raft', 'status', '--json'));
-    const { term, leader, replicas } = groups.find((one: any) => one.group === group);
-    const voters = (replicas as Record<string, unknown>[]).filter(
-      (one) => one['up'] && !one['learner'],
-    );
-    return { term, leader, ids: voters.map((one) => one['id']).join() };
+    const { term, leader, replicas } = (groups as RaftGroupStatus[]).find(
+      (one) => one.group === group,
+    )!;
+    const voters = replicas.filter((one) => one.up && !one.learner);
+    return { term, leader, ids: voters.map((one) => one.id).join() };
   }
 
   /** Starts a pod with the image of the clients, and replaces an earlier one of that name. */

@@ -217,7 +217,7 @@ async function pauseMsWith(at: Installation, address: string): Promise<number> {
   const elections = await at.raftmq('broker-a-0', 'raft', 'elections', '--json');
   say(
     `  ${at.namespace}: ${JSON.parse(elections)
-      .elections.map((one: any) => one.cause)
+      .elections.map((one: { cause: string }) => one.cause)
       .join(', ')}`,
   );
   await at.startNode('audit', '--read');

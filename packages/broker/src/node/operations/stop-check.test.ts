@@ -61,7 +61,7 @@ test.each<[string, (Partial<OtherReplica> | null)[], Own?]>([
   ['its own vote does not count', [{}, null], { recovery: 'lost-disk' }],
   ['there is no quorum to keep', [{ leaderId: -1 }, null, null, null], { leaderId: null }],
   ['the whole group is stopping', [{ stopState: 'waiting' }, null]],
-])('a replica may stop if %s', async (_, others, own) => {
+])('a replica may stop if %s', async (...[, others, own]) => {
   expect(await obstacleWith(others, own)).toBeNull();
 });
 
@@ -72,7 +72,7 @@ test.each<[string, Partial<OtherReplica> | null, Own?]>([
   ['is installing a snapshot', { installedBytes: 1 }],
   ['is 101 entries behind', { appliedIndex: 899 }],
   ['knows no leader', { leaderId: -1 }, { leaderId: null }],
-])('one of three replicas must not stop while another %s', async (problem, other, own) => {
+])('one of three replicas must not stop while another %s', async (...[problem, other, own]) => {
   expect(await obstacleWith([{}, other], own)).toBe(
     `only 1 of 3 replicas would remain, and 2 are needed: replica 2 ${problem}`,
   );
