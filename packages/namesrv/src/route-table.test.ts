@@ -309,6 +309,13 @@ describe('a master-slave pair', () => {
     expect(table.topicNames(null)).toEqual(['t']);
   });
 
+  test('has the topics of a slave that missed a restart of its master', () => {
+    register({ ...master, term: 2 });
+    table.streamClosed(streams[0]);
+    register({ ...slave, term: 1, leaderId: -1 });
+    expect(table.topicNames(null)).toEqual(['old']);
+  });
+
   test('has the older topics of a promoted slave', () => {
     register(master);
     register(promoted);

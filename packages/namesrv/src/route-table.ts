@@ -286,8 +286,10 @@ function takeTopics(group: GroupRecord): void {
   const leader =
     group.replicas.get(group.leaderId) ??
     [...group.replicas.values()].find(({ registration }) => registration.pairRole === 'slave');
-  if (leader === undefined || leader.registration.term !== group.term) return;
-  const { nodeId, pairRole } = leader.registration;
+  if (leader === undefined) return;
+  const { nodeId, pairRole, term } = leader.registration;
+  // A slave may have missed a restart of its master.
+  if (term !== group.term && pairRole !== 'slave') return;
   // A promoted slave may lack the last changes of its old master.
   if (pairRole === 'master' && nodeId !== group.topicsNodeId) group.topicsVersion = -1;
   if (leader.topicsVersion < group.topicsVersion) return;
