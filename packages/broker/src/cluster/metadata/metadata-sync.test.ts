@@ -119,6 +119,12 @@ test('a new broker group makes nothing before it has what the others have', asyn
   expect(b.fixture.service.metadata.group('billing')?.fifo).toBe(true);
 });
 
+test('the leader of a new broker group is not ready while it refuses to create topics', async () => {
+  const a = await start('a');
+  expect(await codeOf(a.fixture.service.metadata.putTopic(orders))).toBe('HA_NOT_AVAILABLE');
+  expect(a.sync.waitsFor).not.toBeNull();
+});
+
 test('a new broker group whose others are gone for good can be told to serve', async () => {
   registered = ['gone'];
   const waits = await start('a');

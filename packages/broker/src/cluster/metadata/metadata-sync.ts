@@ -155,17 +155,23 @@ export class MetadataSync {
 
   /** Why this broker group does not serve yet, on any replica; null = it does. */
   get waitsFor(): string | null {
-    const { table } = this.#options.metadata;
-    return table.isOpen && !table.joined ? this.#waitsFor : null;
+    const { metadata, role } = this.#options;
+    // Until the table is open, a follower forwards requests, which wait at the leader.
+    return (metadata.table.isOpen || role().writable) && this.#isJoining ? this.#waitsFor : null;
+  }
+
+  get #isJoining(): boolean {
+    const { metadata, isEmpty } = this.#options;
+    const { isOpen, joined } = metadata.table;
+    return !joined && (isOpen || isEmpty());
   }
 
   /**
    * The error for creating topics or groups before this broker group has joined; otherwise null.
    */
   refusal(): MqError | null {
-    const { metadata, brokerGroup, isEmpty } = this.#options;
-    const { isOpen, joined } = metadata.table;
-    if (joined || (!isOpen && !isEmpty())) return null;
+    if (!this.#isJoining) return null;
+    const { brokerGroup } = this.#options;
     return new MqError(
       'HA_NOT_AVAILABLE',
       `broker group ${brokerGroup} is new and has not yet synced topics and consumer groups: ${this.#waitsFor}`,
