@@ -89,10 +89,19 @@ test(
     expect(namesrv.output).toContain(
       `\nThe Name Server boot success. serializeType=JSON, address 127.0.0.1:${namesrvPort}\n`,
     );
-    writeFileSync(join(sandbox, 'broker.conf'), `brokerName=b1\nlistenPort=${port}\ndeleteWhen=04\n`);
+    writeFileSync(
+      join(sandbox, 'broker.conf'),
+      `brokerName=b1\nlistenPort=${port}\ndeleteWhen=04\n`,
+    );
     const broker = await booted(start('mqbroker', ['-n', namesrvAddr, '-c', 'broker.conf']));
     const line = `\nThe broker[b1, 127.0.0.1:${port}] boot success. serializeType=JSON and name server is ${namesrvAddr}\n`;
     expect(broker.output).toContain(line);
+    // A script that waits for the line can send at once.
+    const lookup = new TestRemotingClient(`127.0.0.1:${namesrvPort}`);
+    const route = lookup.json('GET_ROUTEINFO_BY_TOPIC', { topic: 'TBW102' });
+    expect(await route.finally(() => lookup.socket.destroy())).toMatchObject({
+      brokerDatas: [{ brokerAddrs: { 0: `127.0.0.1:${port}` } }],
+    });
     broker.child.kill('SIGHUP');
     expect([await send(port, 'first'), await send(port - 2, 'first')]).toEqual([0, 0]);
     await sendByGrpc(port, 'first');

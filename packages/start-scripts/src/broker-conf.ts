@@ -5,7 +5,7 @@ import { tryParseHostPort } from '@raftmq/base';
 import { BROKER_KEYS, brokerSettings } from '@raftmq/broker';
 import { brokerDefaults } from '@raftmq/protocol';
 import { type Entry } from './entries.js';
-import { ALL_INTERFACES, LOOPBACK, loopbackNote, type Sources } from './server.js';
+import { ALL_INTERFACES, LOOPBACK, loopbackNote, type Safeguard, type Sources } from './server.js';
 import { Translation, type Translated } from './translation.js';
 
 type Keys = Translation<typeof brokerSettings>;
@@ -14,8 +14,8 @@ export interface BrokerConf extends Translated<typeof brokerSettings> {
   readonly adminPassword: string | undefined;
   /** Why the broker listens beyond loopback, if it does. */
   readonly exposure: string;
-  /** Whether the broker may listen beyond loopback. */
-  readonly isSecured: boolean;
+  /** What the broker lacks to listen beyond loopback. */
+  readonly missing: readonly Safeguard[];
 }
 
 const MAX_NODE_ID = 31;
@@ -200,11 +200,12 @@ function jsonIn(text: string): Record<string, unknown> {
 }
 
 /** Listens beyond loopback once the broker is secured, or if its configuration needs it. */
-function chooseHost(keys: Keys): Pick<BrokerConf, 'exposure' | 'isSecured'> {
+function chooseHost(keys: Keys): Pick<BrokerConf, 'exposure' | 'missing'> {
   const { settings, given } = keys.peek();
   const { clusterSecretFile, accessControl, allowAnonymous, advertisedHost } = settings;
-  const isSecured = clusterSecretFile !== '' && (accessControl === 'enforce' || allowAnonymous);
-  if (given.has('host')) return { exposure: `bindAddress is ${settings.host}`, isSecured };
+  const missing: Safeguard[] = clusterSecretFile === '' ? ['secret'] : [];
+  if (accessControl !== 'enforce' && !allowAnonymous) missing.push('access');
+  if (given.has('host')) return { exposure: `bindAddress is ${settings.host}`, missing };
   const hostOf = (address = ''): string => tryParseHostPort(address)?.host ?? LOOPBACK;
   const hosts = [
     ...(advertisedHost === '' ? [] : [['brokerIP1 is', advertisedHost] as const]),
@@ -212,13 +213,13 @@ function chooseHost(keys: Keys): Pick<BrokerConf, 'exposure' | 'isSecured'> {
     ...settings.namesrvAddr.map((address) => ['a NameServer is at', hostOf(address)] as const),
   ];
   const remote = hosts.find(([, host]) => !isLoopback(host));
-  const isLocal = remote === undefined && !isSecured;
+  const isLocal = remote === undefined && missing.length > 0;
   // The broker may advertise another loopback address, such as 127.0.0.2.
   const own = settings.peers.find((peer) => peer.startsWith(`${settings.nodeId}@`));
   const local = advertisedHost === '' ? hostOf(own?.split('@')[1]) : advertisedHost;
   keys.setDefault('host', isLocal ? local.replace(/^localhost$/, LOOPBACK) : ALL_INTERFACES);
-  if (isLocal) keys.note(loopbackNote('broker'));
-  return { exposure: remote?.join(' ') ?? '', isSecured };
+  if (isLocal) keys.note(loopbackNote(missing));
+  return { exposure: remote?.join(' ') ?? '', missing };
 }
 
 const present = (keys: Keys, ...names: string[]): Entry[] =>

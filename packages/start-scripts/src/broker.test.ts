@@ -8,7 +8,7 @@ import { configure } from './broker.js';
 import { readCommandLine } from './command-line.js';
 import { tlsOptionsIn, type Variables } from './entries.js';
 import { configure as configureNamesrv, NAMESRV_KEYS } from './namesrv.js';
-import { type Sources } from './server.js';
+import { obstacleOf, type Sources } from './server.js';
 
 const sandbox = mkdtempSync(join(tmpdir(), 'raftmq-conf-'));
 afterAll(() => rmSync(sandbox, { recursive: true }));
@@ -146,7 +146,7 @@ describe('a broker', () => {
     [`${DLEDGER}|dLegerPeers=n0-10.0.0.2:1|dLegerSelfId=n0`, 'a replica is at 10.0.0.2'],
   ])('with %s starts only when it is secured', (conf, why) => {
     for (const half of ['', ...SECURED.split('|')])
-      expect(() => broker(`${conf}|${half}`)).toThrow(new RegExp(`^${why}[^]*allowAnonymous=true`));
+      expect(() => broker(`${conf}|${half}`)).toThrow(new RegExp(`^${why}[^]*in the config file`));
     expect(broker(`${conf}|${SECURED}`).settings.host).toBe('0.0.0.0');
   });
 
@@ -209,6 +209,17 @@ describe('a broker', () => {
     expect(() => withProxy({ maxMessageSize: 1 })).toThrow('maxMessageSize');
     expect(() => readCommandLine('mqproxy', ['-n', 'localhost:1'])).toThrow('--enable-proxy');
   });
+});
+
+test('a broker in a container names exactly the variables that it lacks', () => {
+  const lacking = (variables: Record<string, string>): string[] => {
+    const server = configure(sourcesOf('', ['-n', 'rmqnamesrv:9876'], variables));
+    return obstacleOf(server)?.match(/(?<=^ {2})RAFTMQ_\w+(?==)/gm) ?? [];
+  };
+  const [secret, anonymous] = ['RAFTMQ_CLUSTER_SECRET', 'RAFTMQ_ALLOW_ANONYMOUS'];
+  expect(lacking({})).toEqual([secret, anonymous]);
+  expect(lacking({ RAFTMQ_CLUSTER_SECRET_FILE: 'secret' })).toEqual([anonymous]);
+  expect(lacking({ [anonymous]: 'true' })).toEqual([secret]);
 });
 
 test('a NameServer listens on loopback until it has a cluster secret', () => {

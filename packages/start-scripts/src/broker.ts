@@ -14,10 +14,10 @@ import { checkExposure, type Hosting, type Server, type Sources } from './server
 
 const POLL_MS = 20;
 /**
- * How long "boot success" waits for the broker to serve clients. A script may wait for the line
- * before it starts the nodes that this broker needs, so the line is printed in any case.
+ * How long "boot success" waits for other nodes. A script may wait for the line before it starts
+ * the nodes that this broker needs, so the line is printed in any case.
  */
-const MAX_BOOT_WAIT_MS = { alone: 10_000, withOthers: 2_000 };
+const MAX_BOOT_WAIT_MS = { usual: 10_000, forLeader: 2_000 };
 /** Names in a store of RocketMQ that a data directory of RaftMQ never has. */
 const ROCKETMQ_FILE = /^(abort|checkpoint|config|dledger-.+)$/;
 
@@ -39,11 +39,11 @@ export function configure(sources: Sources): Server<typeof brokerSettings> {
   };
 }
 
-function check({ settings, exposure, isSecured }: BrokerConf): void {
+function check({ settings, exposure, missing }: BrokerConf): void {
   const { dataDir, groups, host, advertisedHost } = settings;
   if (/[\s#]/.test(advertisedHost))
     throw invalid(`brokerIP1 is "${advertisedHost}": a comment needs a line of its own`);
-  checkExposure('broker', host, exposure, isSecured);
+  checkExposure(host, exposure, missing);
   checkBrokerSettings(settings);
   if (groups > 1) throw invalid('mqbroker runs one broker group; for more, use "raftmq broker"');
   if (!existsSync(dataDir) || existsSync(join(dataDir, 'identity.json'))) return;
@@ -67,11 +67,15 @@ function bootWatch(
   void signalled.then(() => (isDone = true));
   return (broker) => {
     clearInterval(timer);
-    const endMs = performance.now() + MAX_BOOT_WAIT_MS[needsOthers ? 'withOthers' : 'alone'];
+    let sinceMs = performance.now();
     timer = setInterval(() => {
       if (isDone) return clearInterval(timer);
       const serves = broker.isReady && (namesrvAddr.length === 0 || broker.isRegistered);
-      if (!serves && performance.now() < endMs) return;
+      const { role, writable, leaderId } = broker.role;
+      // Applying a long log after a restart needs no other node.
+      if (!needsOthers && role === 'leader' && !writable) sinceMs = performance.now();
+      const waitMs = MAX_BOOT_WAIT_MS[needsOthers && leaderId === null ? 'forLeader' : 'usual'];
+      if (!serves && performance.now() < sinceMs + waitMs) return;
       isDone = true;
       const address = formatHostPort(tryParseHostPort(broker.grpcAddress)!.host, remotingPort);
       const names = namesrvAddr.length === 0 ? '' : ` and name server is ${namesrvAddr.join(';')}`;

@@ -51,7 +51,7 @@ export function configure({ entries, variables }: Sources): Server<typeof namesr
   const before = keys.peek();
   const hasSecret = before.settings.clusterSecretFile !== '';
   keys.setDefault('host', hasSecret ? ALL_INTERFACES : LOOPBACK);
-  if (!hasSecret && !before.given.has('host')) keys.note(loopbackNote('namesrv'));
+  if (!hasSecret && !before.given.has('host')) keys.note(loopbackNote(['secret']));
   // 5557 belongs to the broker on the same machine, as in RocketMQ.
   keys.setDefault('metricsPort', 0);
   const translated = keys.finish();
@@ -64,7 +64,7 @@ export function configure({ entries, variables }: Sources): Server<typeof namesr
       orderMessageEnable,
       scanNotActiveBrokerInterval: scanIntervalMs,
     },
-    check: () => checkExposure('namesrv', host, `bindAddress is ${host}`, hasSecret),
+    check: () => checkExposure(host, `bindAddress is ${host}`, hasSecret ? [] : ['secret']),
     run: ({ signalled, copyLog, announce }) =>
       runNamesrv(translated, signalled, {
         copyLog,

@@ -35,30 +35,38 @@ export interface Server<T extends SettingsTable = SettingsTable> extends Transla
 export const LOOPBACK = '127.0.0.1';
 export const ALL_INTERFACES = '0.0.0.0';
 
-const SECRET_WAY =
-  'give all brokers and NameServers the same secret: clusterSecretFile=FILE in the config file, or the variable RAFTMQ_CLUSTER_SECRET (create one with "openssl rand -hex 32")';
-
-/** How a node comes to listen beyond loopback. */
-const WAY_TO_NETWORK = {
-  namesrv: SECRET_WAY,
-  broker: `${SECRET_WAY}. Then set either allowAnonymous=true (RAFTMQ_ALLOW_ANONYMOUS=true), which lets any client do anything, or aclEnable=true`,
+/** What a node needs to listen beyond loopback, and the lines that say how to add it. */
+const SAFEGUARDS = {
+  secret: [
+    '  RAFTMQ_CLUSTER_SECRET=SECRET',
+    '    the same on all brokers and NameServers; create it with "openssl rand -hex 32"',
+    '    (in the config file: clusterSecretFile=FILE)',
+  ],
+  access: [
+    '  RAFTMQ_ALLOW_ANONYMOUS=true',
+    '    lets any client do anything, as in RocketMQ; to require a login, set RAFTMQ_ACCESS_CONTROL=enforce',
+    '    (in the config file: allowAnonymous=true, or aclEnable=true)',
+  ],
 };
 
+export type Safeguard = keyof typeof SAFEGUARDS;
+
+const howToAdd = (missing: readonly Safeguard[]): string =>
+  [
+    'To serve other machines or containers, add to the environment (with "docker run", use -e):',
+    ...missing.flatMap((name) => SAFEGUARDS[name]),
+  ].join('\n');
+
 /** The note of a node that listens on loopback because nothing says otherwise. */
-export const loopbackNote = (server: keyof typeof WAY_TO_NETWORK): string =>
-  `listening on ${LOOPBACK} only. To serve other machines, or from a container, ${WAY_TO_NETWORK[server]}.`;
+export const loopbackNote = (missing: readonly Safeguard[]): string =>
+  `listening on ${LOOPBACK} only.\n${howToAdd(missing)}`;
 
 /** The start rule for a node beyond loopback, in the terms of the start scripts. */
-export function checkExposure(
-  server: keyof typeof WAY_TO_NETWORK,
-  host: string,
-  why: string,
-  isSecured: boolean,
-): void {
-  if (isSecured || isLoopback(host)) return;
+export function checkExposure(host: string, why: string, missing: readonly Safeguard[]): void {
+  if (missing.length === 0 || isLoopback(host)) return;
   throw invalid(
     `${why}, so other hosts could reach this server, and it is not secured.\n` +
-      `To serve them, ${WAY_TO_NETWORK[server]}.\n` +
+      `${howToAdd(missing)}\n` +
       `To serve only this machine, set bindAddress=${LOOPBACK}, and use loopback addresses in the other keys.`,
   );
 }
