@@ -179,7 +179,8 @@ function lossLines(plan: Promotion): readonly string[] {
     messages =
       'The slave lost power before its last flush: this can include messages that got SEND_OK.';
   else if (synchronous)
-    messages = 'The master was synchronous: this includes no message that got SEND_OK.';
+    messages =
+      'The master was synchronous: this includes no message that got SEND_OK, unless you have since restarted it as ASYNC_MASTER or given it another slave.';
   return [
     `Slave ${nodeId} has the log through entry ${lastIndex}, stored at ${timeText(lastStoredAtMs)}.`,
     `Whatever master ${oldMasterId} stored after that is lost: messages, consumer offsets and configuration changes.`,
