@@ -10,6 +10,14 @@ it(`pairs and follower reads hold in fresh seeds (repeat with RAFTMQ_SIM_SEED=${
   expect(changes).toBeGreaterThan(FRESH_SEEDS);
 });
 
+it('seed 104: a promotion fails before it is stored, and the master continues', async () => {
+  await expectClean('pairs', 104);
+});
+
+it('seed 195: the checker takes no opening of a queue for a reset', async () => {
+  await expectClean('pairs', 195);
+});
+
 it('a seed gives the same world twice', async () => {
   expect(await expectClean('pairs', 1)).toEqual(await expectClean('pairs', 1));
 });

@@ -86,6 +86,8 @@ export class LogOracle {
   readonly #grants = new Map<string, number>();
   /** By group, topic and queue: every wanted message below is consumed. */
   readonly #consumed = new Map<string, number>();
+  /** By group, topic and queue: the index of the last reset. */
+  readonly #resetIndexes = new Map<string, number>();
   #lastIndex = 0;
 
   constructor(options: OracleOptions) {
@@ -437,7 +439,9 @@ export class LogOracle {
       if (command.kind === 'open-queues' && this.#known(name) !== null) continue;
       this.#options.moving?.(name, offset, command.kind);
       this.#open(name, group, { offset, epoch: entry.index });
-      this.#consumed.delete(`${command.group}/${command.topic}/${queueId}`);
+      const key = `${command.group}/${command.topic}/${queueId}`;
+      this.#consumed.delete(key);
+      if (command.kind === 'reset-offsets') this.#resetIndexes.set(key, entry.index);
     }
   }
 
@@ -446,7 +450,7 @@ export class LogOracle {
     const [kind, topic = '', group = ''] = key.split('/');
     if (kind !== 'cursors') return;
     for (const queueId of this.deliveryQueues(topic))
-      if (this.delivery(group, topic, queueId)?.epoch === index)
+      if (this.#resetIndexes.get(`${group}/${topic}/${queueId}`) === index)
         this.#options.wasReset?.({ group, topic, queueId });
   }
 

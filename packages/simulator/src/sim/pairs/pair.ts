@@ -190,7 +190,8 @@ export class Pair {
     if (master !== undefined) this.#completeMembers(master.driver!);
     const slave = this.#nodes.find(({ id, driver }) => driver?.status().slaveId === id);
     if (slave === undefined || slave.simProcess!.pausedUntilMs > this.#world.nowMs) return;
-    // An interrupted promotion is repeated.
+    // An interrupted promotion is repeated, unless it left no trace and the master has returned.
+    if (slave === this.#promoting && slave.role.leaderId !== null) this.#promoting = null;
     if (slave === this.#promoting) return this.#promote(slave);
     if (!this.nemesis.running) return;
     if (random.withProbability(0.5)) this.#promote(slave);
