@@ -25,7 +25,7 @@ import {
 
 const root = join(__dirname, '..', '..');
 const packed = join(root, '.build', 'packages');
-const PRIVATE = ['console', 'simulator'];
+const PRIVATE = ['console', 'simulator', 'start-scripts'];
 const PUBLISHED = readdirSync(join(root, 'packages')).filter((name) => !PRIVATE.includes(name));
 const EXAMPLE_MS_MAX = 240_000;
 const run = promisify(execFile);
@@ -63,6 +63,21 @@ test('`npx raftmq` runs a cluster, sends and receives', () => {
   );
   expect([status, stderr]).toEqual([0, expect.anything()]);
   expect(stdout).toContain('received  1000 messages');
+});
+
+test("the CLI installs RocketMQ's start scripts, which also run with sh", async () => {
+  const bin = (name: string): string => join(folder, 'node_modules', '.bin', name);
+  const conf = join(folder, 'node_modules', '@raftmq', 'cli', 'conf', 'broker.conf');
+  const outputs = await Promise.all([
+    run(bin('mqnamesrv'), ['-m']),
+    run('sh', [bin('mqbroker'), '-c', conf, '-m']),
+    run(bin('mqshutdown'), ['-h']),
+  ]);
+  expect(outputs.map(({ stdout }) => stdout)).toEqual(
+    ['listenPort=9876', 'listenPort=10911', 'usage: mqshutdown'].map((text) =>
+      expect.stringContaining(text),
+    ),
+  );
 });
 
 test.each(PUBLISHED)('@raftmq/%s has a README and the license files', (name) => {
