@@ -1,106 +1,39 @@
-/* Master-slave pairs and follower reads, with real processes. */
+/* Master-slave pairs and follower reads, with real processes. test/nightly has rarer failures. */
 
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { waitFor } from '@raftmq/base/testing';
+import { expect, test } from '@jest/globals';
 import { AdminClient, Producer } from '@raftmq/client';
-import { messagesIn, responseCode } from '@raftmq/protocol';
-import { type Frame } from '@raftmq/rpc';
-import { raftmq } from '@raftmq/simulator';
-import { Machines, type Machine } from './machines.js';
+import { responseCode } from '@raftmq/protocol';
+import { type Machine } from './machines.js';
 import {
-  batchOf,
-  heartbeatOf,
-  pullFields,
-  sendFields,
-  TestRemotingClient,
-  type Fields,
-} from './remoting-client.js';
+  ASYNC,
+  bodiesIn,
+  connect,
+  createTopic,
+  expectRoute,
+  machines,
+  nameserver,
+  offsetAt,
+  pull,
+  QUEUE,
+  run,
+  send,
+  SLAVE,
+  startPair,
+  SYNC,
+  TOPIC,
+  until,
+} from './pairs.js';
+import { batchOf, heartbeatOf, sendFields } from './remoting-client.js';
 import { awaitLogin, credentialsOf, securedFlags } from './secured.js';
 
-const TOPIC = 'orders';
-const SYNC = '--broker-role=SYNC_MASTER';
-const ASYNC = '--broker-role=ASYNC_MASTER';
-const SLAVE = ['--broker-role=SLAVE', '--broker-id=1'];
-const QUEUE = { consumerGroup: TOPIC, topic: TOPIC, queueId: 0 };
 const { SUCCESS, SLAVE_NOT_AVAILABLE, FLUSH_SLAVE_TIMEOUT } = responseCode;
-
-let machines: Machines;
-let nameserver: Machine;
-const clients: TestRemotingClient[] = [];
-
-beforeEach(async () => {
-  machines = new Machines('--segment-size-bytes=16MiB');
-  nameserver = await machines.startNameserver();
-});
-afterEach(async () => {
-  for (const { socket } of clients.splice(0)) socket.destroy();
-  await machines.close();
-});
-
-function connect({ endpoint }: Machine, user?: string): TestRemotingClient {
-  clients.push(new TestRemotingClient(endpoint, user === undefined ? user : credentialsOf(user)));
-  return clients.at(-1)!;
-}
-
-/** The exit code and the output of a command. */
-async function run(command: string): Promise<string> {
-  const args = [...command.split(' '), '--namesrv', nameserver.endpoint];
-  const { code, stdout, stderr } = await raftmq(args);
-  return `${code} ${stdout}${stderr}`;
-}
-
-function until<T>(what: string, check: () => Promise<T> | T): Promise<unknown> {
-  return waitFor(async () => Promise.resolve(check()).catch(() => false), what).catch(
-    (cause: unknown) => {
-      throw new Error(`${what}\n${machines.output}`, { cause });
-    },
-  );
-}
-
-async function createTopic(): Promise<void> {
-  const create = `topic create ${TOPIC} --queues 1 --type MIXED`;
-  await until('the topic is created', async () => (await run(create)).startsWith('0'));
-}
-
-async function send(at: Machine, body: string, properties: Fields = {}): Promise<number> {
-  const fields = sendFields(TOPIC, properties);
-  return (await connect(at).call('SEND_MESSAGE_V2', fields, Buffer.from(body))).code;
-}
-
-function pull(at: Machine, more: Fields = {}): Promise<Frame> {
-  return connect(at).call('PULL_MESSAGE', { ...pullFields(TOPIC), ...more });
-}
-
-const bodiesIn = (frame: Frame): string[] => messagesIn(frame).map(({ body }) => body.toString());
-
-async function offsetAt(at: Machine): Promise<string | undefined> {
-  return (await connect(at).ok('QUERY_CONSUMER_OFFSET', QUEUE)).fields['offset'];
-}
-
-async function expectRoute(brokers: Readonly<Record<number, Machine>>): Promise<void> {
-  const entries = Object.entries(brokers).map(([id, { endpoint }]) => [id, endpoint]);
-  const expected = JSON.stringify(Object.fromEntries(entries));
-  await until(`the route is ${expected}`, async () => {
-    const route = await connect(nameserver).json('GET_ROUTEINFO_BY_TOPIC', { topic: TOPIC });
-    const { brokerDatas } = route as { brokerDatas: { brokerAddrs: object }[] };
-    return JSON.stringify(brokerDatas[0]!.brokerAddrs) === expected;
-  });
-}
-
-async function startPair(role: string, ...flags: string[]): Promise<[Machine, Machine]> {
-  const [master, slave] = [await machines.broker(0), await machines.broker(1)];
-  await Promise.all([slave.start(...SLAVE, ...flags), master.start(role, ...flags)]);
-  await createTopic();
-  await machines.agree(master, slave);
-  return [master, slave];
-}
 
 test('a synchronous master confirms a send only when its slave has it', async () => {
   const master = await (await machines.broker(0)).start(SYNC, '--slave-timeout-ms=1s');
-  await createTopic();
+  await createTopic(master);
   expect(await send(master, 'alone')).toBe(SLAVE_NOT_AVAILABLE);
   expect(await send(master, 'later', { DELAY: 10 })).toBe(SLAVE_NOT_AVAILABLE);
   const half = { ...sendFields(TOPIC, { TRAN_MSG: 'true' }), f: 4 };
@@ -113,7 +46,7 @@ test('a synchronous master confirms a send only when its slave has it', async ()
   expect(stored.map(({ code }) => code)).toEqual([SLAVE_NOT_AVAILABLE, SLAVE_NOT_AVAILABLE]);
   expect(stored[1]!.fields['queueOffset']).toBe('1');
   // The client retries, and its duplicates are not confirmed either.
-  const producer = new Producer({ endpoints: master.endpoint, topics: [TOPIC] });
+  const producer = new Producer({ endpoints: master.endpoint, topics: [TOPIC], attemptsMax: 2 });
   await producer.start();
   const sending = producer.send({ topic: TOPIC, body: 'grpc' }).finally(() => producer.close());
   await expect(sending).rejects.toThrow('SLAVE_NOT_AVAILABLE');
@@ -196,60 +129,6 @@ test('a slave serves consumers, is promoted, and its old master rejoins as the s
   await until('promoted', async () => (await run('raft promote broker-a')).startsWith('0'));
   expect(bodiesIn(await pull(a)).slice(0, 5)).toEqual(['one', 'two', 'three', 'four', 'five']);
   await b.start(SYNC);
-  expect(await machines.agree(a, b)).toBe(a);
-});
-
-test('a paused master steps down after a promotion, and the pair grows to three', async () => {
-  const [a, b] = await startPair(ASYNC);
-  expect(await send(a, 'one')).toBe(SUCCESS);
-  await machines.agree(a, b);
-  a.signal('SIGSTOP');
-  let output = '';
-  await until('promoted', async () => (output = await run('raft promote broker-a'))[0] === '0');
-  expect(output).toContain('can include messages that got SEND_OK');
-  expect(await send(b, 'two')).toBe(SUCCESS);
-  a.signal('SIGCONT');
-  expect(await machines.agree(b, a)).toBe(b);
-
-  const c = await machines.newcomer(2);
-  expect(await run(`raft add broker-a ${c.line}`)).toContain('are 0, 1, 2');
-  await machines.agree(b, a, c);
-  expect(await run('raft status')).not.toMatch(/master|slave/);
-  await b.end('SIGKILL');
-  await until('an election', async () => (await send(a, 'three')) === SUCCESS);
-  await b.start(...SLAVE);
-  expect(bodiesIn(await pull(await machines.agree(a, b, c))).slice(0, 3)).toEqual([
-    'one',
-    'two',
-    'three',
-  ]);
-});
-
-test('a master that lost its disk does not replace the data of its slave', async () => {
-  const [a, b] = await startPair(ASYNC);
-  expect(await send(a, 'one')).toBe(SUCCESS);
-  await machines.agree(a, b);
-  await a.end('SIGKILL');
-  await expectRoute({ 1: b });
-  // Which configuration the new machine has does not matter.
-  const empty = await (await machines.broker(0)).start(ASYNC);
-  await until('it waits', () => empty.output.includes('raftmq raft promote broker-a'));
-  expect(await run('raft promote broker-a')).toMatch(/^0 /);
-  expect(await machines.agree(b, empty)).toBe(b);
-  await empty.end('SIGKILL');
-  const next = await (await machines.broker(0)).start(...SLAVE);
-  expect(await machines.agree(b, next)).toBe(b);
-  expect(bodiesIn(await pull(next))).toEqual(['one']);
-});
-
-test('after a power loss with ASYNC_FLUSH, a master waits for its slave', async () => {
-  // Without a boot id, every kill counts as a power loss.
-  const flags = ['--flush-disk-type=ASYNC_FLUSH', '--boot-id-file=/nonexistent'];
-  const [a, b] = await startPair(SYNC, ...flags);
-  await Promise.all([a.end('SIGKILL'), b.end('SIGTERM')]);
-  await a.start(SYNC, ...flags);
-  await until('it waits', () => a.output.includes('may have lost the end of its log'));
-  await b.start(...SLAVE, ...flags);
   expect(await machines.agree(a, b)).toBe(a);
 });
 

@@ -54,3 +54,24 @@ describeWith(
     timeoutMs,
   );
 });
+
+describeWith('jdk', 'maven')('three minutes of faults', () => {
+  test.each([
+    ['pair', '--pair'],
+    [
+      'follower-reads',
+      '--durability SYNC_FLUSH --set slaveReadEnable=true --set slaveReadLagBytes=1024',
+    ],
+  ])(
+    '%s: no guarantee is violated',
+    (name, flags) => {
+      const out = `${OUT}-${name}`;
+      rmSync(out, { recursive: true, force: true });
+      const args = [...`chaos --time 3m ${flags}`.split(' '), '--out', out];
+      runTool(process.execPath, [RAFTMQ, ...args, '--remoting-jars', remotingJars('5.5.0')], {
+        timeoutMs,
+      });
+    },
+    timeoutMs,
+  );
+});
