@@ -87,7 +87,10 @@ function* backlogs(
   readers: readonly GroupRow[],
 ): Iterable<Backlog> {
   const { name, type } = topic.config;
-  if (type === 'LITE') return yield* liteBacklogs(tables, name, readers);
+  if (type === 'LITE') {
+    yield* liteBacklogs(tables, name, readers);
+    return;
+  }
   for (const [queueId, queue] of topic.queues.entries()) {
     if (queue === undefined) continue;
     if (readers.length === 0 && name !== TRACE_TOPIC) {
