@@ -26,7 +26,7 @@ const sections = [
     'Operate',
     'operate',
     `install rocketmq-scripts compose kubernetes console load-balancers
-     production security users tls audit quotas
+     production security users tls audit quotas apply
      monitoring scaling master-slave upgrade
      backup disaster-recovery mirror migration troubleshooting debug-bundle`,
     true,
