@@ -42,8 +42,6 @@ export class S3Store implements BackupStore {
 
   /** Credentials come from the AWS client's standard chain. */
   static async create({ endpoint, region, pathStyle }: S3Options): Promise<S3Store> {
-    // The bundle pins the client's version, so its notice about future releases does not apply.
-    process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     const bundle = resolve(__dirname, '../bundle/aws-client.js');
     const aws = createRequire(__filename)(bundle) as typeof Aws;
     const client = new aws.S3Client({
