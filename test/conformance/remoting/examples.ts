@@ -65,7 +65,7 @@ async function check(step: Step, { lines }: Running): Promise<void> {
 
 async function runAll(): Promise<boolean> {
   await SYSTEMS['raftmq-remoting']!.start();
-  // Broadcasting consumers keep their offsets in the home directory, so each run has its own.
+  // Broadcasting consumers keep their offsets in files, so each run has its own directory.
   const examples = examplesJava('examples', process.cwd());
   const streams = examplesJava('streams', process.cwd());
   for (const step of STEPS) {

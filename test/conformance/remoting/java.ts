@@ -63,9 +63,9 @@ export function expectLine(lines: readonly string[], expected: string): void {
 /** Starts `java` with these arguments after the class path. */
 export type Java = (namesrv: string, ...args: string[]) => Running;
 
-/** @param home the home directory of the programs: absolute, or a name below `.build` */
-function javaWith(classPath: string, home: string): Java {
-  const work = resolve(CHECKOUT, '.build', home);
+/** @param directory where the programs write their logs and offsets: absolute, or a name below `.build` */
+function javaWith(classPath: string, directory: string): Java {
+  const work = resolve(CHECKOUT, '.build', directory);
   mkdirSync(work, { recursive: true });
   const options = [
     ...['-Xmx512m', ...QUICK_JVM, `-Duser.home=${work}`, `-Drocketmq.home.dir=${work}`],
@@ -111,11 +111,11 @@ export function springJava(version: string): Java {
 }
 
 /** RocketMQ's example programs with their dependencies, or the rocketmq-streams job. */
-export function examplesJava(profile: 'examples' | 'streams', home = 'java-examples'): Java {
+export function examplesJava(profile: 'examples' | 'streams', directory = 'java-examples'): Java {
   const classPath = buildJava({
     directory: join(SOURCES, 'java-examples'),
     mavenArgs: [`-P${profile}`],
     ...(profile === 'examples' ? { classes: [] } : {}),
   });
-  return javaWith(classPath, home);
+  return javaWith(classPath, directory);
 }
