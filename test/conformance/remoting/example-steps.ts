@@ -17,12 +17,15 @@ export interface Step {
   readonly stored?: readonly [topic: string, count: number];
   /** The offsets of the group add up to at least this. */
   readonly consumed?: readonly [group: string, topic: string, count: number];
+  /** An example that runs repeatedly during the step, for a program that skips older messages. */
+  readonly input?: string;
   /** The program runs until all steps have ended. */
   readonly staysUp?: true;
 }
 
 export const STREAMS_JOB = 'CountWords words';
 
+const WORDS_PRODUCER = 'operation.Producer -g p -t words -a a -k key -c 20';
 const SENT = /SEND_OK, msgId=\w+/;
 const RECEIVED = /UNIQ_KEY=\w+/;
 const REPLIED = /request to <RequestTopic> cost/;
@@ -109,8 +112,12 @@ export const STEPS: readonly Step[] = [
   { program: 'openmessaging.SimplePushConsumer', prints: [/Received one message: \w+/, 3] },
   { program: 'openmessaging.SimplePullConsumer', prints: [/Received one message: \w+/, 1] },
 
-  { program: 'operation.Producer -g p -t words -a a -k key -c 20', prints: [SENT, 20] },
-  { program: STREAMS_JOB, prints: [/key=Hello, value=20\b/, 1], never: /value=21/ },
+  { program: WORDS_PRODUCER, prints: [SENT, 20] },
+  {
+    program: STREAMS_JOB,
+    input: WORDS_PRODUCER,
+    prints: [/key=Hello, value=([1-9]|1\d|20)\)/, 20],
+  },
 
   {
     program: 'benchmark.timer.TimerConsumer',

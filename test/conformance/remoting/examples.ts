@@ -50,10 +50,14 @@ async function missing({ prints, stored, consumed }: Step, output: string): Prom
   return null;
 }
 
-async function check(step: Step, { lines }: Running): Promise<void> {
+async function check(
+  step: Step,
+  { lines }: Running,
+  start: (example: string) => Running,
+): Promise<void> {
   let lack: string | null = null;
   const isDone = async (): Promise<boolean> => {
-    await sleep(300);
+    await (step.input === undefined ? sleep(300) : start(step.input).ended);
     return (lack = await missing(step, lines.join('\n'))) === null;
   };
   await waitFor(isDone, 'the step has ended', STEP_TIMEOUT_MS).catch((error: unknown) => {
@@ -68,13 +72,15 @@ async function runAll(): Promise<boolean> {
   // Broadcasting consumers keep their offsets in files, so each run has its own directory.
   const examples = examplesJava('examples', process.cwd());
   const streams = examplesJava('streams', process.cwd());
+  const start = (example: string): Running =>
+    examples(NAMESRV, ...`org.apache.rocketmq.example.${example}`.split(' '));
   for (const step of STEPS) {
     const program =
       step.program === STREAMS_JOB
         ? streams(NAMESRV, ...step.program.split(' '))
-        : examples(NAMESRV, ...`org.apache.rocketmq.example.${step.program}`.split(' '));
+        : start(step.program);
     try {
-      await check(step, program);
+      await check(step, program, start);
       say(`OK ${step.program}`);
     } catch (error) {
       say(`FAILED ${step.program}: ${errorText(error)}`);
