@@ -69,7 +69,14 @@ const acl: RemotingChange = ({ fields, body }) => {
  * producers and consumers. A new request code does not compile without an entry here.
  */
 export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingChange | null>> = {
-  UPDATE_AND_CREATE_TOPIC: inFields('Topic', 'topic', 'writeQueueNums', 'perm', 'attributes'),
+  UPDATE_AND_CREATE_TOPIC: inFields(
+    'Topic',
+    'topic',
+    'readQueueNums',
+    'writeQueueNums',
+    'perm',
+    'attributes',
+  ),
   UPDATE_AND_CREATE_STATIC_TOPIC: inFields('Topic', 'topic', 'writeQueueNums', 'perm'),
   DELETE_TOPIC_IN_BROKER: inFields('Topic', 'topic'),
   DELETE_TOPIC_IN_NAMESRV: inFields('Topic', 'topic'),
@@ -80,7 +87,7 @@ export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingC
     'consumeMessageOrderly',
     'retryMaxTimes',
   ),
-  DELETE_SUBSCRIPTIONGROUP: inFields('Group', 'groupName'),
+  DELETE_SUBSCRIPTIONGROUP: inFields('Group', 'groupName', 'cleanOffset'),
   INVOKE_BROKER_TO_RESET_OFFSET: inFields(
     'Group',
     'group',

@@ -30,8 +30,10 @@ export interface TopicConfig {
   readonly name: string;
   readonly type: TopicType;
   readonly queues: number;
-  /** {@link READABLE}, {@link WRITABLE}, or both. */
+  /** {@link READABLE}, {@link WRITABLE}, both, or 0. */
   readonly permission: number;
+  /** This many queues stay readable even if they are consumed. Above `queues`, or absent. */
+  readonly minReadQueues?: number;
 }
 
 /** The client address of one replica. */
@@ -153,7 +155,10 @@ export type OffsetQuery =
   | { readonly kind: 'timestamp'; readonly timestampMs: number };
 
 /** Where a reset puts a group: as {@link OffsetQuery}, or at an offset. */
-export type ResetTarget = OffsetQuery | { readonly kind: 'offset'; readonly offset: number };
+export type ResetTarget = (OffsetQuery | { readonly kind: 'offset'; readonly offset: number }) & {
+  /** No queue moves beyond its committed offset. */
+  readonly isBackwardOnly?: boolean;
+};
 
 /** What a reset did to one queue. */
 export interface ResetQueue {
@@ -167,6 +172,8 @@ export interface ResetQueue {
 export interface SentMessage extends PublishMessage {
   /** Its topic has to take this type. Left out: any topic will do. */
   readonly messageType?: MessageType;
+  /** Any topic will do despite `messageType`. Equal within a request. */
+  readonly fitsAnyTopic?: true;
   /** The delivery time in Unix milliseconds; may be in the past. Default: immediately. */
   readonly deliveryTimestampMs?: number | null;
   /** A delay from now, as an alternative to a delivery time. Default: 0. */

@@ -210,6 +210,7 @@ export {
   checkRetryPolicy,
   defaultRetryPolicy,
   retryWaitMs,
+  retryWaitsMs,
   type RetryPolicy,
 } from './model/retry-policy.js';
 export {
@@ -255,6 +256,7 @@ export {
   topicNotFound,
   isMirrorGroup,
   isSystemTopic,
+  noLightQueues,
   mirrorGroup,
   TRACE_TOPIC,
 } from './model/names.js';

@@ -275,11 +275,16 @@ class RowReader {
   }
 }
 
+/** A bit of the type's byte: the minimum of read queues follows the permission. */
+const HAS_READ_QUEUES = 0x40;
+
 function decodeTopicRow(row: RowReader): TopicRow {
   const epoch = row.next();
   row.text();
-  const type = topicTypes[row.next()] ?? row.unsupported();
+  const bits = row.next();
+  const type = topicTypes[bits & ~HAS_READ_QUEUES] ?? row.unsupported();
   const [queues, permission] = [row.next(), row.next()];
+  if ((bits & HAS_READ_QUEUES) !== 0) row.next();
   row.list(2 * row.next());
   const before = Array.from({ length: row.next() }, () => row.list(row.next()).length);
   const kept = row.list(before.length).filter((count) => count > 0);

@@ -359,6 +359,7 @@ export class Servers {
       },
       metadata: state.tables.metadata,
       balanceTransfers: this.#parts.balanceTransfers,
+      retainedOffsets: state.tables.retainedOffsets,
       metadataProbe: this.#parts.metadataSync.probe,
       rememberedSends: () => this.#parts.messaging.rememberedSends,
       log,

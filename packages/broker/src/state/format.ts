@@ -19,6 +19,8 @@ export interface FormatFeature {
 export const formatFeature = {
   COPY_CURSORS: { version: 2, action: 'store copied messages' },
   PAIRS: { version: 2, action: 'attach a slave' },
+  READ_QUEUES: { version: 2, action: 'set readQueueNums above writeQueueNums' },
+  RETAINED_OFFSETS: { version: 2, action: 'delete a group without its offsets (cleanOffset)' },
 } as const satisfies Record<string, FormatFeature>;
 
 /** The holder of the version: `tables.shared`. */

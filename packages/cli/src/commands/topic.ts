@@ -20,7 +20,7 @@ export const topicCreateCommand: Command = {
     queues: { value: 'N', doc: 'queues per broker group', default: '8' },
     perm: {
       value: 'BITS',
-      doc: 'permission: 6 = read and write, 4 = read only, 2 = write only',
+      doc: 'permission: 6 = read and write, 4 = read only, 2 = write only, 0 = neither',
       default: '6',
     },
     'broker-group': { value: 'NAME', doc: 'only on this broker group' },
@@ -33,7 +33,7 @@ export const topicCreateCommand: Command = {
     const name = positionals[0]!;
     const type = options.choice('type', topicTypes);
     const queues = options.integer('queues', 1, 1024);
-    const permission = options.integer('perm', 2, READ_AND_WRITE);
+    const permission = options.integer('perm', 0, READ_AND_WRITE);
     const ifNew = options.flag('if-new');
     let had = 0;
     const topic = await withAdmin(options, async (admin) => {

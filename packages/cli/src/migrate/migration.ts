@@ -265,6 +265,12 @@ function foreignMessages(topic: string): MqError {
   );
 }
 
+/** The other fields name brokers of the old cluster, or configure what RaftMQ does not have. */
+const COPIED_GROUP_FIELDS: ReadonlySet<string> = new Set([
+  ...['groupName', 'consumeEnable', 'consumeFromMinEnable', 'consumeBroadcastEnable'],
+  ...['consumeMessageOrderly', 'groupRetryPolicy'],
+]);
+
 /** @throws MqError UNSUPPORTED */
 async function makeGroup(to: RemotingBroker, group: GroupEntry, made: Catalog): Promise<void> {
   const { groupName: name, retryMaxTimes } = group;
@@ -272,7 +278,11 @@ async function makeGroup(to: RemotingBroker, group: GroupEntry, made: Catalog): 
   if (refusal !== null)
     throw new MqError('UNSUPPORTED', leftBehind(`consumer group ${name}`, name, refusal));
   if (made.groups.has(name)) return;
-  const body = { ...group, retryMaxTimes: Math.min(retryMaxTimes, RETRIES_MAX) };
+  const copied = Object.entries(group).filter(([field]) => COPIED_GROUP_FIELDS.has(field));
+  const body = {
+    ...Object.fromEntries(copied),
+    retryMaxTimes: Math.min(retryMaxTimes, RETRIES_MAX),
+  };
   await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body });
 }
 

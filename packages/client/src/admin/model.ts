@@ -39,7 +39,7 @@ export interface TopicInfo {
   readonly type: TopicType;
   /** The number of queues on each broker group, from 1 to 1024. */
   readonly queues: number;
-  /** RocketMQ's permission bits: 4 is read, 2 is write, and 6 is both. */
+  /** RocketMQ's permission bits: 4 is read, 2 is write, 6 is both, and 0 is neither. */
   readonly permission: number;
 }
 

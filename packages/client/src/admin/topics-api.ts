@@ -203,7 +203,11 @@ export class TopicsApi {
   #put(request: AdminRequest<'PutTopic'>, { brokerGroup }: TopicOptions): Promise<void> {
     return this.#calls.change(
       'PutTopic',
-      { ...request, here: brokerGroup !== undefined },
+      {
+        ...request,
+        here: brokerGroup !== undefined,
+        noPermission: request.topic?.permission === 0,
+      },
       { brokerGroup },
     );
   }

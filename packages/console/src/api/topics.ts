@@ -12,9 +12,9 @@ const settings = {
     Type.Integer({ minimum: 1, maximum: 1_024, description: 'Queues on each broker group.' }),
   ),
   permission: Type.Optional(
-    Type.Union([Type.Literal(6), Type.Literal(4), Type.Literal(2)], {
-      enum: [6, 4, 2],
-      description: '6 is read and write, 4 is read only, and 2 is write only.',
+    Type.Union([Type.Literal(6), Type.Literal(4), Type.Literal(2), Type.Literal(0)], {
+      enum: [6, 4, 2, 0],
+      description: '6 is read and write, 4 is read only, 2 is write only, and 0 is neither.',
     }),
   ),
 };

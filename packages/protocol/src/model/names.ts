@@ -13,6 +13,7 @@ export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 const MIRROR_GROUP_PREFIX = 'raftmq-mirror-';
 const SYSTEM_TOPIC_PREFIX = 'rmq_sys_';
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_';
+const LIGHT_QUEUE_PREFIX = '%LMQ%';
 
 const systemTopics: ReadonlySet<string> = new Set([
   'TBW102',
@@ -55,6 +56,15 @@ export function checkTopicName(name: string): void {
       'ILLEGAL_TOPIC',
       `topic "${name}" is reserved for the system; choose another name`,
     );
+  if (name.startsWith(LIGHT_QUEUE_PREFIX)) throw noLightQueues('ILLEGAL_TOPIC', `topic "${name}"`);
+}
+
+/** The error for a use of RocketMQ's light message queues (LMQ), which its MQTT proxy needs. */
+export function noLightQueues(code: ErrorCode, what: string): MqError {
+  return new MqError(
+    code,
+    `${what} needs light message queues (LMQ, MQTT), which RaftMQ does not have; use a topic of type LITE with a gRPC client`,
+  );
 }
 
 /**
@@ -64,12 +74,14 @@ export function checkTopicName(name: string): void {
  */
 export function checkGroupName(name: string): void {
   checkName(name, 'consumer group', nameLimits.groupLengthMax, 'ILLEGAL_CONSUMER_GROUP');
-  if (systemGroups.has(name) || name.startsWith(SYSTEM_GROUP_PREFIX)) {
-    throw new MqError(
-      'ILLEGAL_CONSUMER_GROUP',
-      `consumer group "${name}" is reserved for the system; choose another name`,
-    );
-  }
+  if (systemGroups.has(name)) throw reservedGroup(name);
+}
+
+function reservedGroup(name: string): MqError {
+  return new MqError(
+    'ILLEGAL_CONSUMER_GROUP',
+    `consumer group "${name}" is reserved for the system; choose another name`,
+  );
 }
 
 function checkName(name: string, what: string, lengthMax: number, code: ErrorCode): void {
@@ -152,6 +164,8 @@ export function resolveTopic(resource: Resource, headerNamespace = ''): string {
  */
 export function resolveGroup(resource: Resource, headerNamespace = ''): string {
   checkGroupName(resource.name);
+  // RocketMQ reserves this prefix in gRPC only.
+  if (resource.name.startsWith(SYSTEM_GROUP_PREFIX)) throw reservedGroup(resource.name);
   const full = fullName(resource, headerNamespace, 'ILLEGAL_CONSUMER_GROUP');
   if (full.length > nameLimits.groupLengthMax) {
     throw new MqError(

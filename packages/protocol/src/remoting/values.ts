@@ -78,6 +78,24 @@ export class Values {
     return value === true || value === 'true';
   }
 
+  /** Like {@link flag}, but refuses other values than true and false. */
+  boolean(name: string, otherwise: boolean): boolean {
+    const value = this.#values[name] ?? otherwise;
+    if (value === true || value === 'true') return true;
+    if (value === false || value === 'false') return false;
+    throw wrong(name, 'true or false');
+  }
+
+  /** The value without a check; undefined if it is missing or null. */
+  raw(name: string): unknown {
+    return this.#values[name] ?? undefined;
+  }
+
+  /** The fields that are not null. */
+  entries(): [name: string, value: unknown][] {
+    return Object.entries(this.#values).filter(([, value]) => value !== null);
+  }
+
   object(name: string): Values {
     return new Values(this.#values[name]);
   }

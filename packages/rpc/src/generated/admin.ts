@@ -741,6 +741,7 @@ export declare namespace adminProto {
     readonly createOnly: boolean;
     readonly here: boolean;
     readonly onDemand: boolean;
+    readonly noPermission: boolean;
   }
   interface PutTopicRetentionRequest {
     readonly topic: string;

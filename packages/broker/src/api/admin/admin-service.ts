@@ -36,6 +36,7 @@ import { userMethods } from './user-methods.js';
 import { groupFromWire, groupToWire, sameGroup, wireConflicts } from './wire-group.js';
 import { listDeadLetters, resendDeadLetters, resetOffset } from './offset-methods.js';
 
+/** The limit on the queues of a topic in one broker group. */
 export const QUEUES_MAX = 1_024;
 const MEASURE_MS_MAX = 10_000;
 
@@ -48,9 +49,16 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
       context,
       'PutTopic',
       asResult,
-      async ({ topic, createOnly, here: isHere, onDemand }, caller) => {
+      async ({ topic, createOnly, here: isHere, onDemand, noPermission }, caller) => {
         const old = messaging.metadata.topic(topic?.name ?? '');
-        const config = checkTopic(topic, old?.queues ?? brokerDefaults.queuesPerTopic);
+        if (noPermission && topic?.permission !== 0)
+          throw new MqError('BAD_REQUEST', 'no_permission needs a topic with the permission 0');
+        const asked = checkTopic(topic, {
+          queues: old?.queues ?? brokerDefaults.queuesPerTopic,
+          permission: noPermission ? 0 : (old?.permission ?? READ_WRITE),
+        });
+        // A read queue count that RocketMQ's tools have set lasts until the queue count changes.
+        const config = asked.queues === old?.queues ? { ...old, ...asked } : asked;
         checkTopicChange(old, config, createOnly);
         // The broker group that spreads a new topic has admitted it.
         if (!(onDemand && caller.isBroker && caller.userName === null))
@@ -121,8 +129,11 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
   ];
 }
 
-/** @param queuesLeftOut the number of queues if the request specifies none */
-export function checkTopic(topic: adminProto.Topic | null, queuesLeftOut: number): TopicConfig {
+/** @param leftOut replaces the fields that are 0 in the request */
+export function checkTopic(
+  topic: adminProto.Topic | null,
+  leftOut: Pick<TopicConfig, 'queues' | 'permission'>,
+): TopicConfig {
   if (topic === null) throw new MqError('BAD_REQUEST', 'the request contains no topic');
   checkTopicName(topic.name);
   const type = parseTopicType(topic.type === '' ? 'NORMAL' : topic.type);
@@ -132,10 +143,10 @@ export function checkTopic(topic: adminProto.Topic | null, queuesLeftOut: number
       `the topic type "${topic.type}" is not known; use NORMAL, FIFO, DELAY, TRANSACTION, MIXED, LITE or PRIORITY`,
     );
   }
-  const queues = topic.queues === 0 ? queuesLeftOut : topic.queues;
+  const queues = topic.queues === 0 ? leftOut.queues : topic.queues;
   if (queues < 1 || queues > QUEUES_MAX)
     throw new MqError('BAD_REQUEST', `a topic has 1 to ${QUEUES_MAX} queues, not ${queues}`);
-  const permission = topic.permission === 0 ? READ_WRITE : topic.permission;
+  const permission = topic.permission === 0 ? leftOut.permission : topic.permission;
   if ((permission & ~READ_WRITE) !== 0) {
     throw new MqError(
       'BAD_REQUEST',

@@ -23,6 +23,11 @@ export async function resetOffset(
 }
 
 function targetOf({ target, value }: adminProto.ResetOffsetRequest): ResetTarget {
+  if ((target === 0 || target === 1) && value !== 0)
+    throw new MqError(
+      'BAD_REQUEST',
+      'the value of a reset needs the target TIMESTAMP or OFFSET; set the target, or omit the value',
+    );
   switch (target) {
     case 0:
       return { kind: 'beginning' };

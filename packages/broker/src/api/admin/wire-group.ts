@@ -61,6 +61,11 @@ function retryPolicyOf({ retryPolicy: wire }: adminProto.Group): RetryPolicy | n
   if (wire === null || wire === undefined) return null;
   const { waitsMs, initialMs, maxMs, multiplier } = wire;
   if (waitsMs.length === 0 && initialMs === 0 && maxMs === 0 && multiplier === 0) return null;
+  if (waitsMs.length > 0 && (initialMs !== 0 || maxMs !== 0 || multiplier !== 0))
+    throw new MqError(
+      'BAD_REQUEST',
+      'a retry policy has either waits_ms, or initial_ms, max_ms and multiplier; omit one of the two',
+    );
   const policy: RetryPolicy =
     waitsMs.length > 0
       ? { kind: 'list', waitsMs }
@@ -73,6 +78,11 @@ function consumeFromOf({
   consumeFrom: kind,
   consumeFromTimestampMs: timestampMs,
 }: adminProto.Group): ConsumeFrom | null {
+  if (kind !== 'timestamp' && timestampMs !== 0)
+    throw new MqError(
+      'BAD_REQUEST',
+      'consume_from_timestamp_ms needs the start position "timestamp"; set consume_from, or omit the time',
+    );
   if (kind === '' || kind === 'first') return null;
   if (kind === 'last') return { kind };
   if (kind === 'timestamp' && Number.isSafeInteger(timestampMs) && timestampMs >= 0)

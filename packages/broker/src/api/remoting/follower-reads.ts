@@ -8,6 +8,7 @@
  */
 
 import { followerBrokerId } from '@raftmq/protocol';
+import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { type FollowerRead, type GroupQueue } from '../../messaging.js';
 import { type Call, type RemotingServices } from './call.js';
 
@@ -33,6 +34,9 @@ export function suggestedBrokerId(
   offset: number,
 ): number {
   if (!isFarBehind(services, queue, offset)) return 0;
+  const options = toolOptionsOf(services.messaging.cluster.table, 'group', queue.group);
+  const preferredId = options.whichBrokerWhenConsumeSlowly;
+  if (preferredId === 0) return 0;
   const { peers, peersConnected, members, commitIndex } = services.raftStatus();
   const minIndex = commitIndex - services.settings.maxReadyLagEntries;
   const newestMs = Math.max(...peers.map(({ contactMs }) => contactMs));
@@ -43,6 +47,7 @@ export function suggestedBrokerId(
     const serves = voter || slave !== undefined;
     return isUp && isCurrent && serves ? [followerBrokerId(id, slave !== undefined)] : [];
   });
+  if (preferredId > 1 && ids.includes(preferredId)) return preferredId;
   // A queue stays at one follower, whose page cache then reads ahead.
   return ids[queue.queueId % ids.length] ?? 0;
 }

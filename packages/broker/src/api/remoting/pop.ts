@@ -13,6 +13,7 @@ import {
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { chosenMode } from '../../leader/metadata/request-modes.js';
+import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
 import { groupBehavior } from '../common/services.js';
 import {
@@ -70,16 +71,28 @@ async function assignment(services: RemotingServices, { request }: Call): Promis
   const groups = (await directory.groupsOf(topic))
     .filter((one) => (one.topic.permission & READABLE) !== 0)
     .sort((a, b) => (a.group < b.group ? -1 : 1));
+  const { table } = messaging.cluster;
+  const { popShareQueueNum } = toolOptionsOf(table, 'mode', `${body.group()}/${topic}`);
+  const neighbors = mode === 'POP' && chosen === 'POP' ? popShareQueueNum : 0;
+  const needsMembers = isShared && (mode === 'PULL' || neighbors > 0);
+  const members = needsMembers ? (await memberIds(services, body.group())).sort() : [];
+  const popsAll = mode === 'POP' && (neighbors === 0 || neighbors >= members.length - 1);
   let queues = groups.flatMap(({ group: brokerName, readQueues }) => {
-    const ids = mode === 'POP' ? [-1] : Array.from({ length: readQueues }, (_, id) => id);
+    const ids = popsAll ? [-1] : Array.from({ length: readQueues }, (_, id) => id);
     return ids.map((queueId) => ({ brokerName, queueId, topic }));
   });
-  if (isShared && mode === 'PULL') {
-    const members = (await memberIds(services, body.group())).sort();
+  if (isShared && !popsAll) {
     const place = members.indexOf(body.text('clientId'));
     // The client is not a known member yet. An empty response keeps its current assignment.
     if (place < 0) return jsonResponse({});
-    queues = shareOf(queues, place, members.length, body.text('strategyName', 'AVG'));
+    const [all, strategy] = [queues, body.text('strategyName', 'AVG')];
+    // In POP mode, every member gets a queue.
+    if (mode === 'POP' && members.length > all.length)
+      queues = all.filter((_, i) => i === place % all.length);
+    else
+      queues = Array.from({ length: neighbors + 1 }, (_, i) =>
+        shareOf(all, (place + i) % members.length, members.length, strategy),
+      ).flat();
   }
   return jsonResponse({
     messageQueueAssignments: queues.map((messageQueue) => ({ messageQueue, mode })),

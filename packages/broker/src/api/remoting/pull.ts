@@ -16,6 +16,7 @@ import {
 } from '@raftmq/protocol';
 import { frameFlag, type Frame, type FrameContent } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
+import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { type PullClient } from '../../leader/offsets/client-managed-offsets.js';
 import {
   type GroupQueue,
@@ -229,6 +230,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
     (flags & pullFlag.NAMES_FILTER) === 0 ||
     fields.text('consumeType', '') === 'CONSUME_PASSIVELY';
   const client = clientOf(call, isPush, commits);
+  if (group !== TOOLS_GROUP) checkPull(services, queue, client);
   if (fields.flag('isSubscribed') && client.model === 'CLUSTERING')
     services.subscriptions.used(call.connectionId, group, topic, filter.key);
   const committed = commits ? fields.integer('commitOffset') : null;
@@ -251,6 +253,30 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   }
   deliver(services, call, queue, shown);
   return response;
+}
+
+/** @throws MqError FORBIDDEN if the group may not broadcast; BAD_REQUEST for a removed queue */
+function checkPull(
+  { messaging: { metadata, cluster } }: RemotingServices,
+  { group, topic, queueId }: GroupQueue,
+  { model, isPush }: PullClient,
+): void {
+  if (model === 'BROADCASTING') {
+    // As in RocketMQ, the option does not affect pull consumers.
+    if (!isPush || toolOptionsOf(cluster.table, 'group', group).consumeBroadcastEnable) return;
+    throw new MqError(
+      'FORBIDDEN',
+      `consumer group ${group} may not broadcast (consumeBroadcastEnable=false); allow it with "mqadmin updateSubGroup -d true"`,
+    );
+  }
+  // Broadcasting consumers are exempt: their offsets do not keep a queue from being removed.
+  if (queueId < (metadata.topic(topic)?.queues ?? Infinity)) return;
+  const count = metadata.readQueues(topic);
+  if (queueId >= count)
+    throw new MqError(
+      'BAD_REQUEST',
+      `topic ${topic} has no queue ${queueId} here; its queues are 0 to ${count - 1}`,
+    );
 }
 
 /** Reads the messages of a consumer that is far behind here, and lets the leader check the pull. */

@@ -15,6 +15,7 @@ import {
   formatStoredHost,
   isGroupTopic,
   messageType,
+  noLightQueues,
   parseProperties,
   propertyName,
   protocolLimits,
@@ -41,6 +42,7 @@ import { ZLIB_READER } from '../../leader/common/body-converter.js';
 /** Clients record message traces only if the response names a region. */
 const REGION = 'DefaultRegion';
 const REPLY_TIMEOUT_MS = 10_000;
+const MULTI_DISPATCH = 'INNER_MULTI_DISPATCH';
 const REPLY_TO = 'REPLY_TO_CLIENT';
 const CORRELATION_ID = 'CORRELATION_ID';
 
@@ -155,6 +157,8 @@ function sentMessage(
   const isHalf =
     (header.sysFlag & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED &&
     !isGroupTopic(header.topic);
+  if (properties.has(MULTI_DISPATCH) && !isGroupTopic(header.topic))
+    throw noLightQueues('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', `the property ${MULTI_DISPATCH}`);
   properties.set(propertyName.REGION, REGION);
   // The responder derives the reply topic from the cluster name.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
@@ -181,10 +185,12 @@ function sentMessage(
 
 function decisionWait(
   properties: SendPart['properties'],
-): Pick<SentMessage, 'messageType' | 'transactionRecoveryMs'> {
+): Pick<SentMessage, 'messageType' | 'fitsAnyTopic' | 'transactionRecoveryMs'> {
   const recoveryMs = 1_000 * (numberIn(properties, 'CHECK_IMMUNITY_TIME_IN_SECONDS') ?? 0);
   return {
     messageType: messageType.TRANSACTION,
+    // RocketMQ checks the type of the topic in gRPC only.
+    fitsAnyTopic: true,
     transactionRecoveryMs: Math.min(recoveryMs, protocolLimits.transactionRecoveryMsMax),
   };
 }

@@ -1,29 +1,28 @@
 import { MqError } from '@raftmq/base';
-import {
-  consumeLimits,
-  isGroupTopic,
-  jsonResponse,
-  noGroup,
-  noTopic,
-  retryTopic,
-  SUCCESS,
-  Values,
-} from '@raftmq/protocol';
+import { isGroupTopic, jsonResponse, noGroup, noTopic, SUCCESS, Values } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
-import { READ_WRITE, type GroupConfig, type TopicConfig } from '../../messaging.js';
-import { checkTopic, requireNoMembers } from '../admin/admin-service.js';
+import { putToolOptions } from '../../leader/metadata/tool-options.js';
+import { type TopicConfig } from '../../messaging.js';
+import { requireNoMembers } from '../admin/admin-service.js';
 import { listedGroups, listedTopics } from '../common/object-permissions.js';
-import { groupBehavior } from '../common/services.js';
-import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+import { type Call, type Methods, type RemotingServices } from './call.js';
+import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
+import { requireKnownFields, unsupportedValue } from './request-fields.js';
 import { brokerConfig, putSettings } from './tool-settings.js';
+import { applyTopicChange, topicChange, topicConfig } from './topic-config.js';
 
 /**
  * Admin requests for topics, consumer groups and settings. Deleting something that does not exist
  * succeeds, because tools send the request to every broker group.
  */
 export const configMethods: Methods = {
-  UPDATE_AND_CREATE_TOPIC: { atLeader: putTopic },
+  UPDATE_AND_CREATE_TOPIC: {
+    async atLeader(services, { fields, caller }) {
+      await applyTopicChange(services, caller, topicChange(services, fields, 'topic'));
+      return SUCCESS;
+    },
+  },
   DELETE_TOPIC_IN_BROKER: {
     async atLeader({ messaging: { metadata }, probe }, { fields }) {
       const name = fields.topic();
@@ -44,28 +43,36 @@ export const configMethods: Methods = {
         ),
       }),
   },
-  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: { atLeader: putGroup },
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: {
+    async atLeader(services, { request, caller }) {
+      await applyGroupChange(services, caller, groupChange(services, Values.ofJson(request.body)));
+      return SUCCESS;
+    },
+  },
   DELETE_SUBSCRIPTIONGROUP: {
     async atLeader({ messaging: { metadata }, members }, { fields }) {
       const group = fields.group('groupName');
       requireNoMembers(group, await members.find(group));
-      if (metadata.group(group) !== null) await metadata.deleteGroup(group);
+      const exists = metadata.group(group) !== null;
+      if (!fields.boolean('cleanOffset', false)) {
+        if (exists) await metadata.deleteGroupConfig(group);
+      } else if (exists || metadata.hasRetainedOffsets(group)) await metadata.deleteGroup(group);
       return SUCCESS;
     },
   },
   GET_SUBSCRIPTIONGROUP_CONFIG: {
-    atLeader({ messaging }, { fields }) {
-      const group = messaging.metadata.group(fields.group('group'));
+    atLeader(services, { fields }) {
+      const group = services.messaging.metadata.group(fields.group('group'));
       if (group === null) throw noGroup(fields.group('group'));
-      return jsonResponse(groupConfig(group));
+      return jsonResponse(groupConfig(services, group));
     },
   },
   GET_ALL_SUBSCRIPTIONGROUP_CONFIG: {
-    atLeader: ({ messaging }, { caller }) =>
+    atLeader: (services, { caller }) =>
       jsonResponse({
         subscriptionGroupTable: byName(
-          listedGroups(caller, messaging.metadata.groups()),
-          groupConfig,
+          listedGroups(caller, services.messaging.metadata.groups()),
+          (group) => groupConfig(services, group),
         ),
       }),
   },
@@ -81,44 +88,6 @@ export function namedTopic({ messaging }: RemotingServices, { fields }: Call): T
   return topic;
 }
 
-async function putTopic(
-  { messaging: { metadata }, quotas }: RemotingServices,
-  { fields, caller }: Call,
-): Promise<FrameContent> {
-  const name = fields.topic();
-  const asked = /(?:^|,)\+?message\.type=(\w+)/.exec(fields.text('attributes', ''))?.[1];
-  const type = asked === 'UNSPECIFIED' ? 'MIXED' : (asked ?? metadata.topic(name)?.type ?? 'MIXED');
-  const topic = {
-    name,
-    type,
-    queues: fields.integer('writeQueueNums'),
-    permission: fields.between('perm', 2, 7) & READ_WRITE,
-  };
-  const config = checkTopic(topic, 0);
-  await quotas.admitCreation(caller, 'topic', name);
-  await metadata.putTopic(config, { here: true });
-  return SUCCESS;
-}
-
-async function putGroup(
-  services: RemotingServices,
-  { request, caller }: Call,
-): Promise<FrameContent> {
-  const body = Values.ofJson(request.body);
-  const old = groupBehavior(services, body.group('groupName'));
-  const retriesMax = consumeLimits.groupAttemptsMax - 1;
-  await services.quotas.admitCreation(caller, 'group', old.name);
-  await services.messaging.metadata.putGroup({
-    ...old,
-    fifo: body.flag('consumeMessageOrderly'),
-    consumeEnabled: body.flag('consumeEnable', true),
-    maxAttempts: 1 + body.between('retryMaxTimes', 0, retriesMax, old.maxAttempts - 1),
-  });
-  // Admin tools discover a group through its retry topic.
-  await openGroupTopic(services, { caller }, old.name, retryTopic(old.name));
-  return SUCCESS;
-}
-
 async function putMode(
   { messaging, quotas }: RemotingServices,
   { request, caller }: Call,
@@ -127,6 +96,10 @@ async function putMode(
   const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
   if (mode !== 'PULL' && mode !== 'POP')
     throw new MqError('BAD_REQUEST', 'the mode must be PULL or POP');
+  requireKnownFields(body, ['topic', 'consumerGroup', 'mode', 'popShareQueueNum']);
+  const popShareQueueNum = Math.max(0, body.integer('popShareQueueNum', 0));
+  if (mode === 'PULL' && popShareQueueNum > 0)
+    throw unsupportedValue('popShareQueueNum', popShareQueueNum, 'only POP shares queues; use 0');
   if (isGroupTopic(topic))
     throw new MqError(
       'FORBIDDEN',
@@ -136,6 +109,7 @@ async function putMode(
   if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
   await quotas.admitGroupOnDemand(caller, group);
   if (metadata.group(group) === null) await metadata.createGroup(group);
+  await putToolOptions(cluster, 'mode', `${group}/${topic}`, { popShareQueueNum });
   await cluster.put(...modeRecord(group, topic, mode));
   return SUCCESS;
 }
@@ -145,27 +119,4 @@ function byName<T extends { readonly name: string }>(
   show: (one: T) => object,
 ): object {
   return Object.fromEntries([...all].map((one) => [one.name, show(one)]));
-}
-
-function topicConfig(
-  { messaging }: RemotingServices,
-  { name, type, queues, permission }: TopicConfig,
-): object {
-  return {
-    topicName: name,
-    readQueueNums: messaging.metadata.readQueues(name),
-    writeQueueNums: queues,
-    perm: permission,
-    // The Dashboard hides topics of type MIXED.
-    attributes: { 'message.type': type === 'MIXED' ? 'UNSPECIFIED' : type },
-  };
-}
-
-function groupConfig({ name, fifo, maxAttempts, consumeEnabled = true }: GroupConfig): object {
-  return {
-    groupName: name,
-    consumeEnable: consumeEnabled,
-    consumeMessageOrderly: fifo,
-    retryMaxTimes: maxAttempts - 1,
-  };
 }

@@ -21,6 +21,7 @@ import {
   type RemotingServices,
 } from './call.js';
 import { remotingFilter } from './pull.js';
+import { unsupportedValue } from './request-fields.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey } from './tool-records.js';
 import { ZLIB_READER } from '../../leader/common/body-converter.js';
@@ -151,8 +152,13 @@ function unreadRows({ messaging, admin }: RemotingServices, topic: string): Offs
 async function resetOffset(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
   const [topic, timestampMs] = [fields.topic(), fields.integer('timestamp')];
   const [queueId, offset] = [fields.integer('queueId', -1), fields.integer('offset', -1)];
-  let target: ResetTarget = timestampMs < 0 ? { kind: 'end' } : { kind: 'timestamp', timestampMs };
-  if (queueId >= 0 && offset >= 0) target = { kind: 'offset', offset };
+  if (offset < -1 || (offset >= 0 && queueId < 0))
+    throw unsupportedValue('offset', offset, 'use an offset of 0 or more, together with a queueId');
+  // Tools that name a queue have no option for `isForce`, and always send false.
+  const isBackwardOnly = queueId < 0 && !fields.boolean('isForce', true);
+  let target: ResetTarget = { kind: 'timestamp', timestampMs, isBackwardOnly };
+  if (timestampMs < 0) target = { kind: 'end', isBackwardOnly };
+  if (offset >= 0) target = { kind: 'offset', offset };
   const { queues, unreachedClients } = await services.resets.reset(
     fields.group('group'),
     topic,

@@ -22,6 +22,7 @@ import {
   type MetadataRow,
   type MetadataTable,
   pendingWork,
+  retainsOffsets,
 } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
@@ -134,10 +135,13 @@ export class ClusterMetadata {
     const name = key.slice(key.indexOf('/') + 1);
     const isTopic = key.startsWith('topic/');
     const { tables } = this.#options;
+    const retainOffsets = retainsOffsets(this.table.lastDeletion(key));
     // The broker group that deleted a consumer group may not have known of its topics here.
-    const owned = !isTopic && tables.groups.has(name) ? topicsOfGroup(name) : [];
+    const owned = !isTopic && !retainOffsets && tables.groups.has(name) ? topicsOfGroup(name) : [];
     const clear: Command[] = [
-      { kind: isTopic ? 'delete-topic' : 'delete-group', name, reach },
+      isTopic
+        ? { kind: 'delete-topic', name, reach }
+        : { kind: 'delete-group', name, reach, retainOffsets },
       ...owned
         .filter((topic) => tables.topics.has(topic))
         .map((topic): Command => ({ kind: 'delete-topic', name: topic, reach })),

@@ -12,10 +12,9 @@ export function modeRecord(group: string, topic: string, mode: RequestMode): [st
 export function chosenMode(table: MetadataTable, group: string, topic: string): RequestMode | null {
   const record = table.row(keyOf(group, topic))?.record;
   if (!record?.value) return null;
-  const isCurrent = [`group/${group}`, `topic/${topic}`].every((key) => {
-    const owner = table.row(key)?.record;
-    return isNewer(record.version, (owner?.value ? owner.deletion : owner?.version) ?? null);
-  });
+  const isCurrent = [`group/${group}`, `topic/${topic}`].every((key) =>
+    isNewer(record.version, table.lastDeletion(key)),
+  );
   if (!isCurrent) return null;
   return record.value.toString() === 'POP' ? 'POP' : 'PULL';
 }

@@ -10,10 +10,13 @@ import {
   type TopicReach,
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
+import { retainsOffsets } from '../../state/tables/metadata-table.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
+import { newRecord } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
 import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
+import { toolOptionsKey } from './tool-options.js';
 import { TopicLimit } from './topic-limit.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type Leadership } from '../common/leadership.js';
@@ -29,6 +32,9 @@ export interface TopicsAndGroupsOptions {
   readonly placement: Placement;
   readonly probe: MessagingProbe;
 }
+
+/** The limit on deleted consumer groups whose offsets are retained. */
+const RETAINED_GROUPS_MAX = 10_000;
 
 /** Reads, creates, updates and deletes topics and consumer groups. */
 export class TopicsAndGroups implements Metadata {
@@ -57,7 +63,7 @@ export class TopicsAndGroups implements Metadata {
     const row = this.#options.tables.topics.get(name);
     if (row === undefined) return 0;
     let count = row.readQueues;
-    while (count > row.config.queues && this.#isFinished(row, count - 1)) count--;
+    while (count > row.minReadQueues && this.#isFinished(row, count - 1)) count--;
     return count;
   }
 
@@ -164,7 +170,7 @@ export class TopicsAndGroups implements Metadata {
     this.#requireWritable();
     if (this.topic(name) === null && this.clusterTopic(name) === null)
       throw new MqError('TOPIC_NOT_FOUND', `topic ${name} does not exist`);
-    await this.#options.proposer.command({ kind: 'delete-topic', name });
+    await this.#delete('topic', name, [{ kind: 'delete-topic', name }]);
     await this.routesUpdated();
   }
 
@@ -173,15 +179,38 @@ export class TopicsAndGroups implements Metadata {
     await this.#options.proposer.command({ kind: 'put-group', group, ifMissing: false });
   }
 
-  /** Also deletes the group's retry topic with its pending retries, and its dead letters. */
+  /**
+   * Also deletes the group's offsets, its retry topic with its pending retries, and its dead letters.
+   * For a group that was deleted by {@link deleteGroupConfig}, deletes what is left.
+   */
   async deleteGroup(name: string): Promise<void> {
     this.#requireWritable();
-    if (this.group(name) === null) throw groupGone(name);
-    const commands: Command[] = [
+    if (this.group(name) === null && !this.hasRetainedOffsets(name)) throw groupGone(name);
+    await this.#delete('group', name, [
       { kind: 'delete-group', name },
       ...topicsOfGroup(name).map((topic): Command => ({ kind: 'delete-topic', name: topic })),
-    ];
-    await this.#options.proposer.propose(commands.map((command) => ({ command })));
+    ]);
+  }
+
+  /**
+   * Deletes a consumer group, but retains its offsets for the next group with that name. Its retry
+   * and dead-letter topics stay.
+   * @throws MqError PRECONDITION_FAILED if the offsets of too many groups are retained
+   */
+  async deleteGroupConfig(name: string): Promise<void> {
+    this.#requireWritable();
+    if (this.#options.tables.retainedOffsets.size >= RETAINED_GROUPS_MAX)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `consumer group ${name} was not deleted: the offsets of ${RETAINED_GROUPS_MAX} deleted groups are retained already; delete it with its offsets (cleanOffset, or -r true)`,
+      );
+    await this.#delete('group', name, [{ kind: 'delete-group', name, retainOffsets: true }]);
+  }
+
+  /** Whether this or another broker group may have offsets of a deleted consumer group. */
+  hasRetainedOffsets(name: string): boolean {
+    const { retainedOffsets, metadata } = this.#options.tables;
+    return retainedOffsets.has(name) || retainsOffsets(metadata.lastDeletion(`group/${name}`));
   }
 
   /**
@@ -220,6 +249,16 @@ export class TopicsAndGroups implements Metadata {
       ({ deliveries }) => deliveries.progress(name, queueId).committedOffset >= end,
     );
     return isDone && readers.length > 0;
+  }
+
+  /** Proposes a deletion, together with that of the options which RocketMQ's tools have set. */
+  async #delete(kind: 'topic' | 'group', name: string, commands: Command[]): Promise<void> {
+    const { tables, proposer } = this.#options;
+    const key = toolOptionsKey(kind, name);
+    const records = [newRecord(tables.metadata, key, null)];
+    if (tables.metadata.value(key) !== null)
+      commands.push({ kind: 'merge-metadata', records, forgotten: 0 });
+    await proposer.propose(commands.map((command) => ({ command })));
   }
 
   #requireWritable(): void {

@@ -90,8 +90,14 @@ export class GroupOffsets {
     });
   }
 
+  /** Includes the offsets of a deleted group: a consumer can query before it recreates its group. */
   committed({ group, topic, queueId }: GroupQueue): number | null {
-    return this.#options.tables.delivery(group, topic, queueId)?.state.committedOffset ?? null;
+    const { tables } = this.#options;
+    return (
+      tables.delivery(group, topic, queueId)?.state.committedOffset ??
+      tables.retainedOffsets.get(group)?.topics.get(topic)?.get(queueId) ??
+      null
+    );
   }
 
   query(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
@@ -120,7 +126,9 @@ export class GroupOffsets {
       queueId === null ? Array.from({ length: row.readQueues }, (_, id) => id) : [queueId];
     const places: QueuePlace[] = [];
     for (const id of queueIds) {
-      places.push({ queueId: id, offset: await this.#resolve(topic, id, target) });
+      const offset = await this.#resolve(topic, id, target);
+      const limit = target.isBackwardOnly ? this.committed({ group, topic, queueId: id }) : null;
+      places.push({ queueId: id, offset: Math.min(offset, limit ?? offset) });
     }
     const after = new Map(places.map((place) => [place.queueId, place.offset]));
     if (dryRun) {

@@ -14,6 +14,7 @@ import {
   type ResetQueue,
   type ResetTarget,
 } from '../../messaging.js';
+import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type Leadership } from '../common/leadership.js';
 import { type RetryTopicDrainer } from './retry-topic-drainer.js';
@@ -105,6 +106,13 @@ export class ConsumerCalls implements ConsumerMessaging {
       throw new MqError(
         'TOPIC_NOT_FOUND',
         `topic ${change.topic} of type LITE does not exist; create it with raftmq topic create`,
+      );
+    }
+    const { liteBindTopic } = toolOptionsOf(this.#options.tables.metadata, 'group', change.group);
+    if (liteBindTopic !== '' && liteBindTopic !== change.topic) {
+      throw new MqError(
+        'BAD_REQUEST',
+        `consumer group ${change.group} is bound to topic ${liteBindTopic}; use another group, or change its attribute lite.bind.topic`,
       );
     }
     if (names.group(change.group) === null) await names.createGroup(change.group);

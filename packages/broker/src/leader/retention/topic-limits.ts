@@ -26,6 +26,15 @@ export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buff
   return retentionMs + retentionBytes === 0 ? null : writer.finish();
 }
 
+/** @throws MqError BAD_REQUEST if a limit exceeds the retention of the log */
+export function checkLimits({ retentionMs }: TopicLimits, logRetentionMs: number): void {
+  if (retentionMs <= logRetentionMs) return;
+  throw new MqError(
+    'BAD_REQUEST',
+    `all topics share one log, which keeps messages for ${logRetentionMs} ms; raise that limit first with "raftmq config set retentionMs"`,
+  );
+}
+
 /** A topic's limits. Ignores those of a deleted topic with the same name, which may arrive late. */
 export function limitsOf(table: MetadataTable, topic: string): TopicLimits {
   const { value = null, version = null } = table.row(`retention/${topic}`)?.record ?? {};

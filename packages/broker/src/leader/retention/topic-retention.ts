@@ -14,7 +14,6 @@ import {
   runYielding,
   LogRateLimiter,
   type Logger,
-  MqError,
   pauseOn,
   type Steps,
 } from '@raftmq/base';
@@ -28,7 +27,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
-import { encodeLimits, limitsOf, type TopicLimits } from './topic-limits.js';
+import { checkLimits, encodeLimits, limitsOf, type TopicLimits } from './topic-limits.js';
 import { TopicSizes } from './topic-sizes.js';
 
 interface TopicRetentionOptions {
@@ -112,11 +111,7 @@ export class TopicRetention {
    */
   async limit(name: string, limits: TopicLimits, logRetentionMs: number): Promise<void> {
     this.#topic(name);
-    if (limits.retentionMs > logRetentionMs)
-      throw new MqError(
-        'BAD_REQUEST',
-        `all topics share one log, which keeps messages for ${logRetentionMs} ms; raise that limit first with "raftmq config set retentionMs"`,
-      );
+    checkLimits(limits, logRetentionMs);
     await this.#options.cluster.put(`retention/${name}`, encodeLimits(limits));
   }
 

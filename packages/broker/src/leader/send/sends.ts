@@ -187,9 +187,9 @@ export function sendPathOf(
   messages: readonly SentMessage[],
 ): 'one queue' | 'parts' | 'transaction' {
   if (topic === undefined) throw topicNotFound(name);
-  validateSendTopic(name, messages, topic.type);
-  if ((topic.permission & WRITABLE) === 0) throw notAllowed(name, 'writable');
   const first = messages[0]!;
+  if (first.fitsAnyTopic !== true) validateSendTopic(name, messages, topic.type);
+  if ((topic.permission & WRITABLE) === 0) throw notAllowed(name, 'writable');
   const isHalf = first.messageType === messageType.TRANSACTION;
   let needsParts = false;
   let keys = 0;

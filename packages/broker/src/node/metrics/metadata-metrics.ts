@@ -6,7 +6,12 @@ import { type MetricsSource } from './metrics-source.js';
  * Metrics of topics and consumer groups that broker groups share; the last three count on the
  * leader.
  */
-export function metadataMetrics({ metadata, metadataProbe, group }: MetricsSource): ProbedMetric[] {
+export function metadataMetrics({
+  metadata,
+  metadataProbe,
+  retainedOffsets,
+  group,
+}: MetricsSource): ProbedMetric[] {
   const labels = ['broker_group'] as const;
   const one = (read: () => number) => (): Sample[] => [
     { labels: { broker_group: group }, value: read() },
@@ -28,6 +33,12 @@ export function metadataMetrics({ metadata, metadataProbe, group }: MetricsSourc
       'raftmq_metadata_deletions',
       'Tombstones of deleted topics and consumer groups.',
       one(() => metadata.deletions),
+      labels,
+    ),
+    gauge(
+      'raftmq_metadata_retained_groups',
+      'Deleted consumer groups whose offsets are retained. The limit is 10,000.',
+      one(() => retainedOffsets.size),
       labels,
     ),
     gauge(

@@ -56,6 +56,7 @@ export interface MetricsSource {
     readonly loadedBytes: () => number;
   };
   readonly metadata: Pick<MetadataTable, 'joined' | 'pending' | 'deletions'>;
+  readonly retainedOffsets: { readonly size: number };
   readonly metadataProbe: MetadataProbe;
   readonly rememberedSends: () => { readonly count: number; readonly sizeBytes: number };
   readonly log: {

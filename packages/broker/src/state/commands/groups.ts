@@ -1,6 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { type GroupConfig } from '../../messaging.js';
 import { newDelivery } from '../deliveries/rows.js';
+import { formatFeature } from '../format.js';
 import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -24,6 +25,8 @@ export interface PutGroup {
 export interface DeleteGroup {
   readonly kind: 'delete-group';
   readonly name: string;
+  /** Keeps the consumer offsets for the next group with this name. */
+  readonly retainOffsets?: boolean;
   readonly reach?: Reach;
 }
 
@@ -45,16 +48,26 @@ export const putGroupKind: CommandKind<PutGroup> = {
 
 export const deleteGroupKind: CommandKind<DeleteGroup> = {
   number: 4,
-  write: (writer, command) => {
-    writer.text(command.name);
-    writeReach(writer, command.reach);
+  write: (writer, { name, reach, retainOffsets = false }) => {
+    writer.text(name);
+    writeReach(writer, reach, retainOffsets);
+    if (retainOffsets) writer.flag(true);
   },
-  read: (reader) => ({ kind: 'delete-group', name: reader.text(), ...readReach(reader) }),
-  apply: (context, { name, reach }) => {
+  read: (reader) => ({
+    kind: 'delete-group',
+    name: reader.text(),
+    ...readReach(reader, true),
+    ...(reader.remainingBytes > 0 ? { retainOffsets: reader.flag() } : {}),
+  }),
+  needs: ({ retainOffsets }) => (retainOffsets === true ? formatFeature.RETAINED_OFFSETS : null),
+  apply: (context, { name, reach, retainOffsets = false }) => {
     const { tables } = context;
-    noteDeletion(context, 'group', name, reach);
+    noteDeletion(context, 'group', name, reach, retainOffsets);
+    if (!retainOffsets) tables.takeRetainedOffsets(name);
     const group = tables.groups.get(name);
-    if (group !== undefined) tables.deleteGroup(group);
+    if (group === undefined) return null;
+    if (retainOffsets) tables.retainOffsets(group);
+    tables.deleteGroup(group);
     return null;
   },
 };
@@ -68,7 +81,14 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
     else noteGroup(context, config, { onDemand: ifMissing });
   };
   if (row === undefined) {
-    tables.putGroup(new GroupRow(config, index));
+    const group = new GroupRow(config, index);
+    tables.putGroup(group);
+    for (const [topic, queueId, offset] of tables.takeRetainedOffsets(config.name)?.offsets() ??
+      []) {
+      const delivery = tables.openDelivery(group, topic, queueId);
+      delivery.state = newDelivery(config.fifo, offset, index);
+      tables.deliveryChanged(delivery);
+    }
     note();
     // Consumers may already be connected and using the default settings.
     tables.groupChanged(config.name);

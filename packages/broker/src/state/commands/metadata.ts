@@ -115,14 +115,19 @@ export type Reach = 'here' | 'followed';
 
 const reaches: readonly (Reach | undefined)[] = [undefined, 'here', 'followed'];
 
-/** Writes the optional last byte of a command. Omitting it keeps the older encoding. */
-export function writeReach(writer: BinaryWriter, reach: Reach | undefined): void {
-  if (reach !== undefined) writer.byte(reaches.indexOf(reach));
+/**
+ * Writes the optional last byte of a command. Omitting it keeps the older encoding.
+ * @param hasMore another field follows, so an absent reach is written as 0
+ */
+export function writeReach(writer: BinaryWriter, reach: Reach | undefined, hasMore = false): void {
+  if (reach !== undefined || hasMore) writer.byte(reaches.indexOf(reach));
 }
 
-export function readReach(reader: BinaryReader): { readonly reach?: Reach } {
+export function readReach(reader: BinaryReader, mayHaveMore = false): { readonly reach?: Reach } {
   if (reader.remainingBytes === 0) return {};
-  return { reach: reaches[reader.byte()] ?? reader.fail('has an unknown reach') };
+  const byte = reader.byte();
+  if (byte === 0 && mayHaveMore && reader.remainingBytes > 0) return {};
+  return { reach: reaches[byte] ?? reader.fail('has an unknown reach') };
 }
 
 /** How a topic or consumer group was created or updated. */
@@ -206,11 +211,12 @@ function isSame(
   if (actual === null || wanted === null) return actual === wanted;
   if (!('type' in actual))
     return encodeClusterGroup(actual).equals(encodeClusterGroup(wanted as GroupConfig));
-  const { type, permission, queues } = wanted as TopicConfig;
+  const { type, permission, queues, minReadQueues } = wanted as TopicConfig;
   // A topic of type LITE keeps its queue count.
   return (
     actual.type === type &&
     actual.permission === permission &&
+    actual.minReadQueues === minReadQueues &&
     (type === 'LITE' || actual.queues === queues)
   );
 }
@@ -234,12 +240,13 @@ export function noteDeletion(
   kind: 'topic' | 'group',
   name: string,
   reach: Reach | undefined,
+  retainOffsets = false,
 ): void {
   const { metadata } = tables;
   const key = `${kind}/${name}`;
   const before = metadata.row(key)?.record;
   if (reach === 'followed') noteFollowed(metadata, key, null);
-  else metadata.remove(key, index);
+  else metadata.remove(key, index, retainOffsets);
   const after = metadata.row(key)?.record;
   if (before === undefined || after === undefined) return;
   const deletion = after.value === null ? after.version : after.deletion;

@@ -1,5 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type TopicConfig } from '../../messaging.js';
+import { formatFeature } from '../format.js';
 import { readTopic, writeTopic } from '../tables/config-codec.js';
 import { TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -49,6 +50,7 @@ export const putTopicKind: CommandKind<PutTopic> = {
       ...readReach(reader),
     };
   },
+  needs: ({ topic }) => (topic.minReadQueues === undefined ? null : formatFeature.READ_QUEUES),
   apply: putTopic,
 };
 
@@ -88,7 +90,8 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   const config = topicAfter(row.config, command);
   if (config instanceof MqError) return config;
   if (config === row.config) return null;
-  const { readQueues } = row;
+  // A queue that was only readable has no messages, unless it has a row.
+  const readQueues = Math.max(row.config.queues, row.queues.length);
   const ends = Array.from({ length: readQueues }, (_, id) => row.queues[id]?.endOffset ?? 0);
   row.queueChanges.note(row.config, config, ends);
   // Save a row for the last queue even if it is empty: it records the previous queue count.

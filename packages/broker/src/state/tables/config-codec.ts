@@ -19,19 +19,26 @@ const topicTypes: readonly TopicType[] = [
   'PRIORITY',
 ];
 
+/** A bit of the type's byte: `minReadQueues` follows the permission. */
+const HAS_READ_QUEUES = 0x40;
+
 /** Name, type, queues, permission: shared by the command and the row. */
 export function writeTopic(writer: BinaryWriter, topic: TopicConfig): void {
+  const { minReadQueues } = topic;
   writer.text(topic.name);
-  writer.byte(topicTypes.indexOf(topic.type));
+  writer.byte(topicTypes.indexOf(topic.type) | (minReadQueues === undefined ? 0 : HAS_READ_QUEUES));
   writer.varint(topic.queues);
   writer.varint(topic.permission);
+  if (minReadQueues !== undefined) writer.varint(minReadQueues);
 }
 
 export function readTopic(reader: BinaryReader): TopicConfig {
   const name = reader.text();
-  const type = topicTypes[reader.byte()];
+  const bits = reader.byte();
+  const type = topicTypes[bits & ~HAS_READ_QUEUES];
   if (type === undefined) reader.fail('has an unknown topic type');
-  return { name, type, queues: reader.varint(), permission: reader.varint() };
+  const topic = { name, type, queues: reader.varint(), permission: reader.varint() };
+  return (bits & HAS_READ_QUEUES) === 0 ? topic : { ...topic, minReadQueues: reader.varint() };
 }
 
 /** The value of a metadata record `topic/<name>`. */

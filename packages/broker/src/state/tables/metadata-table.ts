@@ -64,6 +64,16 @@ export function isSameVersion(a: MetadataVersion | null, b: MetadataVersion | nu
   return a?.counter === b?.counter && a?.brokerGroup === b?.brokerGroup;
 }
 
+/**
+ * Ends the tiebreaker of a deletion that retains a consumer group's offsets. As part of the version,
+ * the mark reaches other broker groups with the tombstone, and with a record that has replaced it.
+ */
+const RETAINS_OFFSETS = '/offsets';
+
+export function retainsOffsets(deletion: MetadataVersion | null): boolean {
+  return deletion?.brokerGroup.endsWith(RETAINS_OFFSETS) === true;
+}
+
 /** The callbacks through which the table reports its row changes. */
 export type RowTracker = Pick<LiteRowTracker, 'changed' | 'dropped'>;
 
@@ -172,6 +182,12 @@ export class MetadataTable implements Row {
     return this.row(key)?.record.value ?? null;
   }
 
+  /** The version of the last deletion of this key; null if none is known. */
+  lastDeletion(key: string): MetadataVersion | null {
+    const record = this.row(key)?.record;
+    return (record?.value === null ? record.version : record?.deletion) ?? null;
+  }
+
   *records(kind: string): Iterable<MetadataRecord> {
     for (const { record } of this.#kinds.get(kind)?.values() ?? []) yield record;
   }
@@ -215,11 +231,13 @@ export class MetadataTable implements Row {
     this.#set({ key, version, deletion, value }, pending, index);
   }
 
-  /** Records a local deletion as a tombstone. */
-  remove(key: string, index: number): void {
+  /** Records a local deletion as a tombstone. See {@link retainsOffsets} for `retainOffsets`. */
+  remove(key: string, index: number, retainOffsets = false): void {
     const before = this.row(key)?.record;
-    if (!this.isOpen || before === undefined || before.value === null) return;
-    const version = this.#version(false);
+    if (!this.isOpen || before === undefined) return;
+    if (before.value === null && (retainOffsets || !retainsOffsets(before.version))) return;
+    const { counter, brokerGroup } = this.#version(false);
+    const version = { counter, brokerGroup: brokerGroup + (retainOffsets ? RETAINS_OFFSETS : '') };
     this.#set({ key, version, deletion: before.deletion, value: null }, pendingWork.NONE, index);
     this.#forgetOld();
   }

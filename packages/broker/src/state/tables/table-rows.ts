@@ -100,7 +100,12 @@ export class TopicRow implements Row {
    * they are still read, but accept no new messages.
    */
   get readQueues(): number {
-    return Math.max(this.config.queues, this.queues.length);
+    return Math.max(this.minReadQueues, this.queues.length);
+  }
+
+  /** The number of queues that remain after the others are consumed. */
+  get minReadQueues(): number {
+    return this.config.minReadQueues ?? this.config.queues;
   }
 
   encode(): Buffer {

@@ -20,6 +20,7 @@ import { cursorName, CursorRow } from './cursor-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { openRow } from '../common/row-format.js';
+import { RetainedOffsetsRow } from './retained-offsets.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
 import { TimersRow, type TimerEffects } from './timers-row.js';
 import { UnsavedRows } from './unsaved-rows.js';
@@ -71,6 +72,8 @@ export class Tables {
   /** Topics with queues that are being removed; see {@link queuesChanged}. */
   readonly shrunkTopics = new Set<TopicRow>();
   readonly groups = new Map<string, GroupRow>();
+  /** The offsets of deleted consumer groups, by group. A name is never also in `groups`. */
+  readonly retainedOffsets = new Map<string, RetainedOffsetsRow>();
   readonly shared = new SharedRow();
   readonly timers = new TimersRow();
   /** The cluster-wide metadata, including the topics of other broker groups. */
@@ -213,6 +216,11 @@ export class Tables {
     for (const group of this.groups.values()) {
       for (const key of group.deliveries.drop(row.config.name)) this.#drop({ key });
     }
+    for (const retained of this.retainedOffsets.values()) {
+      if (!retained.topics.delete(row.config.name)) continue;
+      if (retained.topics.size > 0) this.changed(retained);
+      else this.takeRetainedOffsets(retained.group);
+    }
     this.lite.dropParent(row.config.name);
     this.halves.removeTopic(row.config.name);
   }
@@ -230,6 +238,23 @@ export class Tables {
     this.#drop(row);
     for (const key of row.deliveries.drop()) this.#drop({ key });
     this.lite.dropGroup(row.config.name);
+  }
+
+  /** Copies the offsets of a consumer group that is about to be deleted. */
+  retainOffsets(group: GroupRow): void {
+    const row = RetainedOffsetsRow.of(group);
+    if (row.topics.size === 0) return;
+    this.retainedOffsets.set(row.group, row);
+    this.unsaved.made(row.key);
+    this.changed(row);
+  }
+
+  /** Deletes and returns the retained offsets of a consumer group. */
+  takeRetainedOffsets(group: string): RetainedOffsetsRow | undefined {
+    const row = this.retainedOffsets.get(group);
+    this.retainedOffsets.delete(group);
+    if (row !== undefined) this.#drop(row);
+    return row;
   }
 
   /** Deletes the delivery state of all consumer groups in one queue. */
@@ -257,7 +282,7 @@ export class Tables {
   }
 
   queuesChanged(topic: TopicRow): void {
-    if (topic.readQueues > topic.config.queues) this.shrunkTopics.add(topic);
+    if (topic.readQueues > topic.minReadQueues) this.shrunkTopics.add(topic);
     else this.shrunkTopics.delete(topic);
   }
 
@@ -296,6 +321,7 @@ export class Tables {
       yield group;
       yield* group.deliveries.saved(group.config.fifo);
     }
+    yield* this.retainedOffsets.values();
     yield* this.metadata.rows();
     yield* this.lite.rows();
     yield this.halves.numbers;
@@ -327,6 +353,8 @@ export class Tables {
     else if (this.lite.load(key, row)) return;
     else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);
     else if (table === 'half') this.halves.load(key, Number(name), row);
+    else if (table === 'retained')
+      this.retainedOffsets.set(name, RetainedOffsetsRow.decode(name, row));
     else if (table === 'topic') {
       const reader = openRow(row, key);
       const epoch = reader.varint();

@@ -56,7 +56,7 @@ function useSettings(config: Config) {
       />
       <NativeSelect
         label={t('permission')}
-        data={[6, 4, 2].map((bits) => ({ value: String(bits), label: permissionText(bits) }))}
+        data={[6, 4, 2, 0].map((bits) => ({ value: String(bits), label: permissionText(bits) }))}
         value={permission}
         onChange={({ target }) => set({ permission: Number(target.value) })}
       />
@@ -66,7 +66,7 @@ function useSettings(config: Config) {
     name: form.name,
     set,
     fields,
-    body: { type, queues: Number(queues), permission: permission as 6 | 4 | 2 },
+    body: { type, queues: Number(queues), permission: permission as 6 | 4 | 2 | 0 },
     flags: ['--type', type, '--queues', queues, '--perm', permission],
     valid: isCount(queues, QUEUES_MAX),
     clear: () => set(initial),

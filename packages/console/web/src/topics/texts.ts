@@ -48,6 +48,7 @@ export const t = defineTexts('topics', {
   permission6: ['Read and write', '读写'],
   permission4: ['Read only', '只读'],
   permission2: ['Write only', '只写'],
+  permission0: ['No access', '禁止读写'],
   nameInvalid: [
     'Use letters, digits, "_", "-", "|" and "%".',
     '只能使用字母、数字、“_”、“-”、“|”和“%”。',

@@ -1,0 +1,211 @@
+import { isDeepStrictEqual } from 'node:util';
+import { type Caller } from '@raftmq/auth';
+import { errorText } from '@raftmq/base';
+import {
+  checkRetryPolicy,
+  checkTopicName,
+  consumeLimits,
+  defaultRetryPolicy,
+  retryTopic,
+  retryWaitsMs,
+  Values,
+  type RetryPolicy,
+} from '@raftmq/protocol';
+import {
+  putToolOptions,
+  toolOptionsOf,
+  type ToolOptions,
+} from '../../leader/metadata/tool-options.js';
+import { type GroupConfig } from '../../messaging.js';
+import { QUEUES_MAX } from '../admin/admin-service.js';
+import { groupBehavior } from '../common/services.js';
+import { openGroupTopic, type RemotingServices } from './call.js';
+import {
+  attributeChanges,
+  requireFixedValues,
+  requireKnownFields,
+  unsupportedValue,
+  type FixedValues,
+} from './request-fields.js';
+
+const POLICY = 'groupRetryPolicy';
+const BIND_TOPIC = 'lite.bind.topic';
+
+const FIXED_FIELDS: FixedValues = {
+  brokerId: [
+    '0',
+    'consumers read from the leader; for those that are far behind, set slaveReadEnable',
+  ],
+  notifyConsumerIdsChangedEnable: ['true', 'the broker always tells members to rebalance'],
+  groupSysFlag: ['0', 'RaftMQ has no unit mode'],
+  consumeTimeoutMinute: ['15', 'set the consume timeout in the consumer'],
+  subscriptionDataSet: ['[]', 'set the subscriptions in the consumers'],
+};
+const FIELDS = [
+  ...['groupName', 'consumeEnable', 'consumeFromMinEnable', 'consumeBroadcastEnable'],
+  ...['consumeMessageOrderly', 'retryQueueNums', 'retryMaxTimes', POLICY],
+  ...['whichBrokerWhenConsumeSlowly', 'attributes', ...Object.keys(FIXED_FIELDS)],
+];
+const SHARED_ONLY = 'several members of a group may always subscribe to the same lite topic';
+const FIXED_ATTRIBUTES: FixedValues = {
+  'priority.factor': ['100', 'a higher priority is always delivered first'],
+  'lite.sub.model': ['Shared', SHARED_ONLY],
+  'lite.sub.reset.offset.exclusive': ['false', SHARED_ONLY],
+  'lite.sub.reset.offset.unsubscribe': ['false', 'subscribe again with an offset option instead'],
+  'lite.sub.client.quota': [
+    '2000',
+    'the broker setting maxLiteSubscriptions sets the limit for all groups',
+  ],
+  'lite.sub.client.max.event.cnt': ['400', 'RaftMQ has no event queue for each client'],
+};
+
+/** The values of the fields that RocketMQ's `ExponentialRetryPolicy` omits. */
+const EXPONENTIAL_DEFAULTS = { initial: 5_000, max: 7_200_000, multiplier: 2 };
+
+/** A validated request to create or update a consumer group. */
+export interface GroupChange {
+  readonly config: GroupConfig;
+  readonly options: ToolOptions<'group'>;
+}
+
+/**
+ * Validates RocketMQ's `SubscriptionGroupConfig`, and changes nothing. Fields that older tools do
+ * not send keep their values.
+ * @throws MqError BAD_REQUEST, ILLEGAL_CONSUMER_GROUP, ILLEGAL_TOPIC
+ */
+export function groupChange(services: RemotingServices, values: Values): GroupChange {
+  const old = groupBehavior(services, values.group('groupName'));
+  requireKnownFields(values, FIELDS);
+  requireFixedValues(values, FIXED_FIELDS);
+  const attributes = attributeChanges(values, [BIND_TOPIC], FIXED_ATTRIBUTES);
+  const before = toolOptionsOf(services.messaging.cluster.table, 'group', old.name);
+  const liteBindTopic = attributes.has(BIND_TOPIC)
+    ? (attributes.get(BIND_TOPIC) ?? '')
+    : before.liteBindTopic;
+  if (liteBindTopic !== '') checkTopicName(liteBindTopic);
+  const { retryPolicy: _, ...rest } = old;
+  const retryPolicy = retryPolicyOf(values, old);
+  const retriesMax = consumeLimits.groupAttemptsMax - 1;
+  const flag = (name: 'consumeFromMinEnable' | 'consumeBroadcastEnable'): boolean =>
+    values.boolean(name, before[name]);
+  const count = (name: 'retryQueueNums' | 'whichBrokerWhenConsumeSlowly', min: number): number =>
+    values.between(name, min, QUEUES_MAX, before[name]);
+  return {
+    config: {
+      ...rest,
+      fifo: values.boolean('consumeMessageOrderly', old.fifo),
+      consumeEnabled: values.boolean('consumeEnable', true),
+      maxAttempts: 1 + values.between('retryMaxTimes', 0, retriesMax, old.maxAttempts - 1),
+      ...(retryPolicy === undefined ? {} : { retryPolicy }),
+    },
+    options: {
+      ...before,
+      consumeFromMinEnable: flag('consumeFromMinEnable'),
+      consumeBroadcastEnable: flag('consumeBroadcastEnable'),
+      retryQueueNums: count('retryQueueNums', 1),
+      whichBrokerWhenConsumeSlowly: count('whichBrokerWhenConsumeSlowly', 0),
+      liteBindTopic,
+    },
+  };
+}
+
+/** Creates or updates the consumer group and its retry topic. */
+export async function applyGroupChange(
+  services: RemotingServices,
+  caller: Caller,
+  { config, options }: GroupChange,
+): Promise<void> {
+  const { metadata, cluster } = services.messaging;
+  const { name } = config;
+  await services.quotas.admitCreation(caller, 'group', name);
+  await metadata.putGroup(config);
+  // Admin tools discover a group through its retry topic.
+  await openGroupTopic(services, { caller }, name, retryTopic(name));
+  const queues = options.retryQueueNums;
+  const retries = metadata.topic(retryTopic(name));
+  // An unchanged field leaves a queue count that was set with `updateTopic`.
+  if (retries !== null && queues !== toolOptionsOf(cluster.table, 'group', name).retryQueueNums) {
+    const { type, permission } = retries;
+    await metadata.putTopic({ name: retries.name, type, queues, permission }, { here: true });
+  }
+  await putToolOptions(cluster, 'group', name, options);
+}
+
+/** The consumer group as RocketMQ's `SubscriptionGroupConfig`. */
+export function groupConfig({ messaging }: RemotingServices, group: GroupConfig): object {
+  const { name, fifo, maxAttempts, consumeEnabled = true } = group;
+  const { liteBindTopic, ...options } = toolOptionsOf(messaging.cluster.table, 'group', name);
+  return {
+    groupName: name,
+    consumeEnable: consumeEnabled,
+    consumeMessageOrderly: fifo,
+    retryMaxTimes: maxAttempts - 1,
+    [POLICY]: policyConfig(shownPolicy(group)),
+    ...options,
+    attributes: liteBindTopic === '' ? {} : { [BIND_TOPIC]: liteBindTopic },
+  };
+}
+
+/** RocketMQ's multiplier is an integer, so a policy with a fraction is shown as a list. */
+function shownPolicy({ retryPolicy, maxAttempts }: GroupConfig): RetryPolicy | undefined {
+  if (retryPolicy?.kind !== 'exponential' || Number.isInteger(retryPolicy.multiplier))
+    return retryPolicy;
+  return { kind: 'list', waitsMs: retryWaitsMs(retryPolicy, maxAttempts) };
+}
+
+function policyConfig(policy: RetryPolicy | undefined): object {
+  if (policy === undefined) return { type: 'CUSTOMIZED' };
+  if (policy.kind === 'list')
+    return { type: 'CUSTOMIZED', customizedRetryPolicy: { next: policy.waitsMs } };
+  const { initialMs: initial, maxMs: max, multiplier } = policy;
+  return { type: 'EXPONENTIAL', exponentialRetryPolicy: { initial, max, multiplier } };
+}
+
+/** @returns undefined for the default policy */
+function retryPolicyOf(group: Values, old: GroupConfig): RetryPolicy | undefined {
+  const given = group.raw(POLICY);
+  if (given === undefined) return old.retryPolicy;
+  try {
+    const policy = parsePolicy(group.object(POLICY));
+    if (isDeepStrictEqual(policy, shownPolicy(old))) return old.retryPolicy;
+    return isDeepStrictEqual(policy, defaultRetryPolicy) ? undefined : policy;
+  } catch (error) {
+    throw unsupportedValue(POLICY, given, errorText(error));
+  }
+}
+
+function parsePolicy(values: Values): RetryPolicy | undefined {
+  const parts = { CUSTOMIZED: 'customizedRetryPolicy', EXPONENTIAL: 'exponentialRetryPolicy' };
+  requireKnownFields(values, ['type', ...Object.values(parts)]);
+  const type = values.word('type', ['EXPONENTIAL', 'CUSTOMIZED']) || 'CUSTOMIZED';
+  if (type !== 'CUSTOMIZED' && type !== 'EXPONENTIAL')
+    throw new Error('the type must be CUSTOMIZED or EXPONENTIAL');
+  const other = type === 'CUSTOMIZED' ? 'EXPONENTIAL' : 'CUSTOMIZED';
+  const given = values.raw(parts[type]);
+  if (given === undefined && values.raw(parts[other]) !== undefined)
+    throw new Error(`${parts[other]} needs the type ${other}`);
+  const part = new Values(given ?? {});
+  const policy = type === 'CUSTOMIZED' ? listPolicy(part) : exponentialPolicy(part);
+  if (policy !== undefined) checkRetryPolicy(policy);
+  return policy;
+}
+
+function listPolicy(values: Values): RetryPolicy | undefined {
+  requireKnownFields(values, ['next']);
+  const next = values.raw('next');
+  if (next === undefined) return undefined;
+  if (!Array.isArray(next)) throw new Error('next must be a list of delays in milliseconds');
+  return { kind: 'list', waitsMs: next as number[] };
+}
+
+function exponentialPolicy(values: Values): RetryPolicy {
+  requireKnownFields(values, Object.keys(EXPONENTIAL_DEFAULTS));
+  const read = (name: keyof typeof EXPONENTIAL_DEFAULTS): number =>
+    values.integer(name, EXPONENTIAL_DEFAULTS[name]);
+  return {
+    kind: 'exponential',
+    initialMs: read('initial'),
+    maxMs: read('max'),
+    multiplier: read('multiplier'),
+  };
+}

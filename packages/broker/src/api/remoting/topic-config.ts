@@ -1,0 +1,167 @@
+import { type Caller } from '@raftmq/auth';
+import { errorText } from '@raftmq/base';
+import { parseTopicType, topicTypes, Values, type TopicType } from '@raftmq/protocol';
+import {
+  putToolOptions,
+  toolOptionsOf,
+  type ToolOptions,
+} from '../../leader/metadata/tool-options.js';
+import { checkLimits, limitsOf, type TopicLimits } from '../../leader/retention/topic-limits.js';
+import { READ_WRITE, type TopicConfig } from '../../messaging.js';
+import { checkTopic, QUEUES_MAX } from '../admin/admin-service.js';
+import { type RemotingServices } from './call.js';
+import {
+  attributeChanges,
+  requireFixedValues,
+  requireKnownFields,
+  unsupportedValue,
+  type FixedValues,
+} from './request-fields.js';
+
+const HOUR_MS = 3_600_000;
+const TYPE = 'message.type';
+const RESERVE_TIME = 'reserve.time';
+
+const FIXED_FIELDS: FixedValues = {
+  topicFilterType: ['SINGLE_TAG', 'a message has one tag; for more, filter properties with SQL92'],
+  topicSysFlag: ['0', 'RaftMQ has no unit mode (-u, -s)'],
+};
+const JSON_FIELDS = [
+  ...['topicName', 'readQueueNums', 'writeQueueNums', 'perm', 'order', 'attributes'],
+  ...Object.keys(FIXED_FIELDS),
+];
+const FIXED_ATTRIBUTES: FixedValues = {
+  'cleanup.policy': [
+    'DELETE',
+    'RaftMQ has no compaction topics, and retention would delete the latest message of a key',
+  ],
+  'queue.type': ['SimpleCQ', 'RaftMQ has one kind of ConsumeQueue, which also accepts batches'],
+  'lite.topic.expiration': [
+    '-1',
+    'the broker setting liteTopicIdleMs sets the expiration for all topics',
+  ],
+};
+
+/** A validated request to create or update a topic. */
+export interface TopicChange {
+  readonly config: TopicConfig;
+  readonly options: ToolOptions<'topic'>;
+  /** null = unchanged. */
+  readonly limits: TopicLimits | null;
+}
+
+/**
+ * Validates a topic's configuration, and changes nothing.
+ * @param values RocketMQ's `TopicConfig` as JSON, or a request header
+ * @param nameField `topic` for a header, which also has fields that concern only the transport
+ * @throws MqError BAD_REQUEST, ILLEGAL_TOPIC
+ */
+export function topicChange(
+  services: RemotingServices,
+  values: Values,
+  nameField: 'topic' | 'topicName' = 'topicName',
+): TopicChange {
+  const { metadata, cluster } = services.messaging;
+  const name = values.topic(nameField);
+  if (nameField === 'topicName') requireKnownFields(values, JSON_FIELDS);
+  requireFixedValues(values, FIXED_FIELDS);
+  const attributes = attributeChanges(values, [TYPE, RESERVE_TIME], FIXED_ATTRIBUTES);
+  const old = metadata.topic(name) ?? metadata.clusterTopic(name)?.topic;
+  const type = attributes.has(TYPE) ? typeOf(attributes.get(TYPE)!) : (old?.type ?? 'MIXED');
+  const queues = values.integer('writeQueueNums');
+  if (queues < 1 || queues > QUEUES_MAX)
+    throw unsupportedValue(
+      'writeQueueNums',
+      queues,
+      `use 1 to ${QUEUES_MAX}; to stop sends, set perm to 4`,
+    );
+  const minReadQueues = values.between('readQueueNums', 0, QUEUES_MAX, queues);
+  if (minReadQueues < queues)
+    throw unsupportedValue(
+      'readQueueNums',
+      minReadQueues,
+      `consumers would never receive the messages in the other write queues; use at least writeQueueNums (-r ${queues})`,
+    );
+  const permission = values.integer('perm');
+  if (permission !== (permission & READ_WRITE))
+    throw unsupportedValue(
+      'perm',
+      permission,
+      'a topic cannot be a template or have the priority bit; use 6 (read and write), 4 (read), 2 (write) or 0',
+    );
+  const { order } = toolOptionsOf(cluster.table, 'topic', name);
+  return {
+    config: {
+      ...checkTopic({ name, type, queues, permission }, { queues, permission }),
+      ...(minReadQueues > queues ? { minReadQueues } : {}),
+    },
+    options: { order: values.boolean('order', order) },
+    limits: attributes.has(RESERVE_TIME)
+      ? limitsFor(services, name, attributes.get(RESERVE_TIME)!)
+      : null,
+  };
+}
+
+/** Creates or updates the topic. Its queues are created at this broker group only. */
+export async function applyTopicChange(
+  { messaging, quotas, settings }: RemotingServices,
+  caller: Caller,
+  { config, options, limits }: TopicChange,
+): Promise<void> {
+  await quotas.admitCreation(caller, 'topic', config.name);
+  await messaging.metadata.putTopic(config, { here: true });
+  await putToolOptions(messaging.cluster, 'topic', config.name, options);
+  if (limits !== null) await messaging.retention.limit(config.name, limits, settings.retentionMs);
+}
+
+/** The topic as RocketMQ's `TopicConfig`. */
+export function topicConfig(
+  { messaging: { metadata, cluster } }: RemotingServices,
+  { name, type, queues, permission }: TopicConfig,
+): object {
+  const hours = reserveHours(limitsOf(cluster.table, name));
+  return {
+    topicName: name,
+    readQueueNums: metadata.readQueues(name),
+    writeQueueNums: queues,
+    perm: permission,
+    topicFilterType: 'SINGLE_TAG',
+    topicSysFlag: 0,
+    ...toolOptionsOf(cluster.table, 'topic', name),
+    attributes: {
+      // The Dashboard hides topics of type MIXED.
+      [TYPE]: type === 'MIXED' ? 'UNSPECIFIED' : type,
+      ...(hours === 0 ? {} : { [RESERVE_TIME]: String(hours) }),
+    },
+  };
+}
+
+function typeOf(text: string | null): TopicType {
+  const type = text === null || text === 'UNSPECIFIED' ? 'MIXED' : parseTopicType(text);
+  if (type === null) throw unsupportedValue(TYPE, text, `use one of ${topicTypes.join(', ')}`);
+  return type;
+}
+
+function reserveHours({ retentionMs }: TopicLimits): number {
+  return Math.ceil(retentionMs / HOUR_MS);
+}
+
+/** @param text in hours; -1, 0 and null select the retention of the log */
+function limitsFor(
+  { messaging, settings }: RemotingServices,
+  name: string,
+  text: string | null,
+): TopicLimits | null {
+  const asked = new Values({ [RESERVE_TIME]: text });
+  const hours = Math.max(0, asked.between(RESERVE_TIME, -1, Number.MAX_SAFE_INTEGER, -1));
+  const old = limitsOf(messaging.cluster.table, name);
+  // Tools write back what they read, which was rounded.
+  if (hours === reserveHours(old)) return null;
+  const limits = { ...old, retentionMs: hours * HOUR_MS };
+  try {
+    checkLimits(limits, settings.retentionMs);
+  } catch (error) {
+    throw unsupportedValue(RESERVE_TIME, hours, `the unit is hours; ${errorText(error)}`);
+  }
+  return limits;
+}
