@@ -35,7 +35,7 @@ const sections = [
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    limitations glossary`,
+    admin-fields limitations glossary`,
     true,
   ),
   section(

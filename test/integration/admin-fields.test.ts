@@ -96,6 +96,12 @@ const refuses =
     expect(await state(name)).toEqual(before);
   };
 
+/** The error describes the conflict instead of naming the field. */
+const fails =
+  (changes: Json, reason: string): Check =>
+  async ({ send }) =>
+    expect(await send(changes)).toContain(reason);
+
 const applies =
   (value: unknown, effect: (name: string) => Promise<unknown>, more: Json = {}): Check =>
   async ({ name, field, send }) => {
@@ -137,7 +143,11 @@ const rpc =
       request[outer] =
         inner === undefined ? value : { ...(request[outer] as Json), [inner]: value };
     }
-    return (await grpc.outcome(method, request, ADMIN)).replace(/^(20000|0):.*/, '');
+    const call = grpc.open(method, request, ADMIN);
+    await call.first;
+    const [response] = call.responses;
+    const { code, message } = (response!['result'] ?? response) as Json;
+    return code === 20_000 ? '' : String(message);
   };
 
 const topicOf = (topic: string): Promise<unknown> => broker.json('GET_TOPIC_CONFIG', { topic });
@@ -281,6 +291,33 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       'attributes +cleanup.policy': [accepts('DELETE'), refuses('COMPACTION')],
       'attributes +queue.type': [accepts('SimpleCQ'), refuses('BatchCQ')],
       'attributes +lite.topic.expiration': [accepts(-1), refuses(60)],
+    },
+  },
+  UPDATE_AND_CREATE_STATIC_TOPIC: {
+    defaults: (topic) => ({
+      ...{ topic, defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6 },
+      ...{ topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false, force: false },
+    }),
+    async send(values) {
+      const mapping = { totalQueues: 1, hostedQueues: { 0: [{ bname: 'broker-a' }] } };
+      const response = await broker.call(
+        'UPDATE_AND_CREATE_STATIC_TOPIC',
+        values as Fields,
+        mapping,
+      );
+      return response.code === 0 ? '' : response.remark;
+    },
+    fields: {
+      topic: [selects(topicHas({ writeQueueNums: 1 }))],
+      defaultTopic: [accepts('defaultTopic')],
+      force: [accepts(true)],
+      readQueueNums: [fails({ readQueueNums: 2 }, 'remapping')],
+      writeQueueNums: [refuses(-1)],
+      perm: [applies(4, topicHas({ perm: 4 })), refuses(5)],
+      topicFilterType: [refuses('MULTI_TAG')],
+      topicSysFlag: [refuses(1)],
+      order: [refuses(true)],
+      attributes: [refuses('+message.type=FIFO')],
     },
   },
   DELETE_TOPIC_IN_BROKER: {
@@ -450,9 +487,7 @@ const GRPC: Record<string, RequestRows> = {
         applies(true, topicHas({ perm: 0 })),
         refuses(true, { 'topic.permission': 6 }),
       ],
-      createOnly: [
-        async ({ send }) => expect(await send({ createOnly: true })).toContain('exists with other'),
-      ],
+      createOnly: [fails({ createOnly: true }, 'exists with other')],
       // The effect needs a second broker group: topics-on-demand.test.ts.
       here: [accepts(true)],
       onDemand: [applies(true, topicHas({ perm: 4 }), { 'topic.permission': 6 })],
@@ -469,10 +504,7 @@ const GRPC: Record<string, RequestRows> = {
       'group.paused': [applies(true, groupHas({ consumeEnable: false }))],
       'group.retryPolicy': [
         applies({ waitsMs: [7] }, policyIs({ kind: 'list', waitsMs: [7] })),
-        async ({ send }) =>
-          expect(await send({ 'group.retryPolicy': { waitsMs: [7], maxMs: 9 } })).toContain(
-            'max_ms',
-          ),
+        fails({ 'group.retryPolicy': { waitsMs: [7], maxMs: 9 } }, 'max_ms'),
       ],
       'group.consumeFrom': [
         applies('last', async (name) =>
@@ -482,10 +514,7 @@ const GRPC: Record<string, RequestRows> = {
         ),
       ],
       'group.consumeFromTimestampMs': [refuses(5)],
-      createOnly: [
-        async ({ send }) =>
-          expect(await send({ createOnly: true, 'group.fifo': true })).toContain('exists with'),
-      ],
+      createOnly: [fails({ createOnly: true, 'group.fifo': true }, 'exists with')],
     },
   },
   DeleteGroup: {
@@ -635,6 +664,7 @@ test.each(['NORMAL', 'FIFO', 'DELAY', 'PRIORITY'])(
 );
 
 test('a group whose name starts with CID_RMQ_SYS_ consumes over remoting', async () => {
+  await makeTopic('for-system');
   await broker.send('for-system', 'body');
   expect(await broker.pull('for-system', { consumerGroup: 'CID_RMQ_SYS_mqtt' })).toHaveLength(1);
 });

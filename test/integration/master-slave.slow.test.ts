@@ -176,6 +176,11 @@ test('a consumer that is far behind reads from a follower, and returns to the le
   expect(await next(b, 2)).toBe('2 then 0');
   expect(await next(b, 3)).toBe('3 then 0');
   expect(await readAtSlave()).toBe('2');
+  for (const brokerId of [0, 1]) {
+    const group = { groupName: TOPIC, whichBrokerWhenConsumeSlowly: brokerId };
+    await connect(a).ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, group);
+    expect(await next(a, 0)).toBe(`0 then ${brokerId}`);
+  }
 
   // The leader still checks each pull.
   expect(await run(`group update ${TOPIC} --consume-enable false`)).toMatch(/^0 /);

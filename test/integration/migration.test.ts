@@ -171,7 +171,7 @@ test('reserved names and the queues of deleted groups are obstacles, unless they
     ...['%DLQ%deleted', '%RETRY%deleted', 'SCHEDULE_TOPIC_XXXX', 'rmq_sys_wheel_timer'],
   ];
   const topics = [...withMessages, 'TBW102', '%DLQ%empty', 'rmq_sys_mine'];
-  const groups = ['CID_RMQ_SYS_mine', 'CID_RMQ_SYS_TRANS', 'CID_ONSAPI_PULL'];
+  const groups = ['DEFAULT_CONSUMER', 'CID_RMQ_SYS_TRANS', 'CID_ONSAPI_PULL'];
   await withOddCluster(
     async ({ code, fields }, usual) => {
       const { topic = '' } = fields;
@@ -188,7 +188,7 @@ test('reserved names and the queues of deleted groups are obstacles, unless they
     async (address) => {
       const names = [
         ...['%DLQ%deleted', '%RETRY%deleted', 'BenchmarkTest', 'CID_ONSAPI_PULL'],
-        ...['CID_RMQ_SYS_mine', 'RMQ_SYS_TRACE_TOPIC', 'TRANS_CHECK_MAX_TIME_TOPIC'],
+        ...['DEFAULT_CONSUMER', 'RMQ_SYS_TRACE_TOPIC', 'TRANS_CHECK_MAX_TIME_TOPIC'],
         ...['broker-a', 'rmq_sys_mine', 'unlisted'],
       ];
       const advice = (await obstaclesFrom(address)).match(/(?<=--except ).*$/gm);

@@ -11,7 +11,7 @@ const RUN_ON = 'run on';
 const HEAD = `# Compatibility
 
 The official RocketMQ clients work with RaftMQ unmodified. This page covers the gRPC (v5) SDKs. For the Java and Go remoting clients, Spring,
-\`mqadmin\` and the Dashboard, see [Remoting protocol and RocketMQ tools](remoting.md).
+\`mqadmin\` and the Dashboard, see [Remoting protocol and RocketMQ tools](remoting.md) and [Topic and group fields](admin-fields.md).
 
 ## Connect an SDK
 

@@ -54,9 +54,12 @@ describe('group names', () => {
   test.each(['g', 'x'.repeat(120), '__proto__'])('%j is legal', (name) => {
     expect(() => checkGroupName(name)).not.toThrow();
   });
-  test.each([...wrong, 'x'.repeat(121), 'TOOLS_CONSUMER', 'CID_RMQ_SYS_X'])('%j is not', (name) => {
-    expect(() => checkGroupName(name)).toThrow(illegalGroup);
-  });
+  test.each([...wrong, 'x'.repeat(121), 'TOOLS_CONSUMER', 'CID_RMQ_SYS_TRANS'])(
+    '%j is not',
+    (name) => {
+      expect(() => checkGroupName(name)).toThrow(illegalGroup);
+    },
+  );
 });
 
 describe('namespaces', () => {
@@ -153,4 +156,9 @@ test('the text for an unknown topic starts as official clients expect it', () =>
   expect(topicNotFound('orders').message).toMatch(
     /^CODE: 17 {2}DESC: No topic route info in name server for the topic: orders/,
   );
+});
+
+test('the group prefix CID_RMQ_SYS_ is reserved in gRPC only', () => {
+  expect(() => checkGroupName('CID_RMQ_SYS_X')).not.toThrow();
+  expect(() => resolveGroup({ namespace: '', name: 'CID_RMQ_SYS_X' })).toThrow('reserved');
 });

@@ -1,9 +1,10 @@
 import { MqError } from '@raftmq/base';
 import { parseJsonBody, SUCCESS, Values } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
-import { READ_WRITE } from '../../messaging.js';
 import { QUEUES_MAX } from '../admin/admin-service.js';
 import { type Call, type RemotingServices } from './call.js';
+import { requireFixedValues, unsupportedValue } from './request-fields.js';
+import { FIXED_TOPIC_FIELDS, permissionIn } from './topic-config.js';
 
 /** Parsing blocks the event loop. The mapping of the most queues that a topic can have fits. */
 const MAPPING_BYTES_MAX = 512 * 1024;
@@ -21,7 +22,18 @@ export async function createStaticTopic(
 ): Promise<FrameContent> {
   const name = fields.topic();
   const queues = fields.between('writeQueueNums', 0, QUEUES_MAX);
-  const permission = fields.between('perm', 0, READ_WRITE) & READ_WRITE;
+  const permission = permissionIn(fields);
+  requireFixedValues(fields, {
+    ...FIXED_TOPIC_FIELDS,
+    order: ['false', 'set it afterwards with "mqadmin updateTopic"'],
+  });
+  const attributes = fields.text('attributes', '');
+  if (attributes !== '')
+    throw unsupportedValue(
+      'attributes',
+      attributes,
+      'set them afterwards with "mqadmin updateTopic"',
+    );
   const { totalQueues, hosted } = mappingOf(request);
   const isFirstMapping =
     hosted.length === queues &&

@@ -22,13 +22,13 @@ const HOUR_MS = 3_600_000;
 const TYPE = 'message.type';
 const RESERVE_TIME = 'reserve.time';
 
-const FIXED_FIELDS: FixedValues = {
+export const FIXED_TOPIC_FIELDS: FixedValues = {
   topicFilterType: ['SINGLE_TAG', 'a message has one tag; for more, filter properties with SQL92'],
   topicSysFlag: ['0', 'RaftMQ has no unit mode (-u, -s)'],
 };
 const JSON_FIELDS = [
   ...['topicName', 'readQueueNums', 'writeQueueNums', 'perm', 'order', 'attributes'],
-  ...Object.keys(FIXED_FIELDS),
+  ...Object.keys(FIXED_TOPIC_FIELDS),
 ];
 const FIXED_ATTRIBUTES: FixedValues = {
   'cleanup.policy': [
@@ -64,7 +64,7 @@ export function topicChange(
   const { metadata, cluster } = services.messaging;
   const name = values.topic(nameField);
   if (nameField === 'topicName') requireKnownFields(values, JSON_FIELDS);
-  requireFixedValues(values, FIXED_FIELDS);
+  requireFixedValues(values, FIXED_TOPIC_FIELDS);
   const attributes = attributeChanges(values, [TYPE, RESERVE_TIME], FIXED_ATTRIBUTES);
   const old = metadata.topic(name) ?? metadata.clusterTopic(name)?.topic;
   const type = attributes.has(TYPE) ? typeOf(attributes.get(TYPE)!) : (old?.type ?? 'MIXED');
@@ -82,13 +82,7 @@ export function topicChange(
       minReadQueues,
       `consumers would never receive the messages in the other write queues; use at least writeQueueNums (-r ${queues})`,
     );
-  const permission = values.integer('perm');
-  if (permission !== (permission & READ_WRITE))
-    throw unsupportedValue(
-      'perm',
-      permission,
-      'a topic cannot be a template or have the priority bit; use 6 (read and write), 4 (read), 2 (write) or 0',
-    );
+  const permission = permissionIn(values);
   const { order } = toolOptionsOf(cluster.table, 'topic', name);
   return {
     config: {
@@ -134,6 +128,17 @@ export function topicConfig(
       ...(hours === 0 ? {} : { [RESERVE_TIME]: String(hours) }),
     },
   };
+}
+
+/** @throws MqError BAD_REQUEST if `perm` has other bits than read and write */
+export function permissionIn(values: Values): number {
+  const permission = values.integer('perm');
+  if (permission === (permission & READ_WRITE)) return permission;
+  throw unsupportedValue(
+    'perm',
+    permission,
+    'a topic cannot be a template or have the priority bit; use 6 (read and write), 4 (read), 2 (write) or 0',
+  );
 }
 
 function typeOf(text: string | null): TopicType {

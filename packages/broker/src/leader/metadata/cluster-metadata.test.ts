@@ -2,8 +2,9 @@ import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
 import { type TopicConfig } from '../../messaging.js';
 import { METADATA_BUCKETS, type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { Tables } from '../../state/tables/tables.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
-import { settle } from '../../testing/single-node.js';
+import { MemoryStateStore, settle } from '../../testing/single-node.js';
 
 const orders: TopicConfig = { name: 'orders', type: 'FIFO', queues: 2, permission: 6 };
 const effects: TopicConfig = { name: 'news', type: 'NORMAL', queues: 2, permission: 6 };
@@ -62,6 +63,56 @@ async function agree(...all: readonly ServiceFixture[]): Promise<void> {
 beforeEach(async () => {
   a = await brokerGroup('broker-a');
   b = await brokerGroup('broker-b');
+});
+
+describe("what RocketMQ's tools set", () => {
+  const billing = { name: 'billing', fifo: false, maxAttempts: 5 };
+  const queue = { group: 'billing', topic: 'news', queueId: 0 };
+  const offsetAtB = (): Promise<number | null> => b.service.consumers.committedOffset(queue);
+
+  beforeEach(async () => {
+    await a.service.metadata.putTopic(effects);
+    await a.service.metadata.putGroup(billing);
+    await agree(a, b);
+    await b.service.sends.send('news', [{ ...message, chosenQueueId: 0 }], 'producer');
+    await b.service.consumers.updateOffset(queue, 1);
+  });
+
+  test('other broker groups retain the offsets too, until a deletion with offsets', async () => {
+    await a.service.metadata.deleteGroupConfig('billing');
+    await agree(a, b);
+    expect([b.service.metadata.group('billing'), await offsetAtB()]).toEqual([null, 1]);
+    const { tables } = b.state;
+    const restarted = new Tables(new MemoryStateStore());
+    restarted.load(new Map([...tables.rows()].map((row) => [row.key, row.encode()])));
+    expect([...restarted.retainedOffsets.get('billing')!.offsets()]).toEqual([['news', 0, 1]]);
+    await a.service.metadata.deleteGroup('billing');
+    await agree(a, b);
+    expect(await offsetAtB()).toBeNull();
+  });
+
+  test('a broker group that missed the deletion and the creation retains the offsets', async () => {
+    await a.service.metadata.deleteGroupConfig('billing');
+    await a.service.metadata.putGroup({ ...billing, fifo: true });
+    await agree(a, b);
+    expect([served(b), await offsetAtB()]).toEqual([served(a), 1]);
+    expect(b.state.tables.retainedOffsets.size).toBe(0);
+  });
+
+  test('the read queue count reaches other broker groups', async () => {
+    for (const topic of [{ ...effects, minReadQueues: 4 }, effects]) {
+      await a.service.metadata.putTopic(topic);
+      await agree(a, b);
+      expect(b.service.metadata.topic('news')).toEqual(topic);
+      expect(b.service.cluster.table.pending.size).toBe(0);
+    }
+  });
+
+  test('both wait for the upgrade to be finalized', async () => {
+    const { metadata } = (await ServiceFixture.start({ initialFormatVersion: 1 })).service;
+    await expect(metadata.putTopic({ ...effects, minReadQueues: 4 })).rejects.toThrow('finalize');
+    await expect(metadata.deleteGroupConfig('billing')).rejects.toThrow('finalize');
+  });
 });
 
 describe('topics and consumer groups of several broker groups', () => {

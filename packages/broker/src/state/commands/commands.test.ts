@@ -70,6 +70,8 @@ const commands: readonly Command[] = [
     },
   },
   { kind: 'delete-group', name: 'g' },
+  { kind: 'delete-group', name: 'g', retainOffsets: true },
+  { kind: 'delete-group', name: 'g', reach: 'followed', retainOffsets: true },
   { kind: 'delete-group', name: 'g', reach: 'followed' },
   { kind: 'set-cluster-secret', secret: Buffer.alloc(32, 9) },
   {

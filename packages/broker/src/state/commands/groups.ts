@@ -46,19 +46,22 @@ export const putGroupKind: CommandKind<PutGroup> = {
   apply: putGroup,
 };
 
+/** Precedes the name, so that a truncated command cannot delete the offsets. No name is empty. */
+const RETAIN_OFFSETS = '';
+
 export const deleteGroupKind: CommandKind<DeleteGroup> = {
   number: 4,
   write: (writer, { name, reach, retainOffsets = false }) => {
+    if (retainOffsets) writer.text(RETAIN_OFFSETS);
     writer.text(name);
-    writeReach(writer, reach, retainOffsets);
-    if (retainOffsets) writer.flag(true);
+    writeReach(writer, reach);
   },
-  read: (reader) => ({
-    kind: 'delete-group',
-    name: reader.text(),
-    ...readReach(reader, true),
-    ...(reader.remainingBytes > 0 ? { retainOffsets: reader.flag() } : {}),
-  }),
+  read: (reader) => {
+    const first = reader.text();
+    const named =
+      first === RETAIN_OFFSETS ? { name: reader.text(), retainOffsets: true } : { name: first };
+    return { kind: 'delete-group', ...named, ...readReach(reader) };
+  },
   needs: ({ retainOffsets }) => (retainOffsets === true ? formatFeature.RETAINED_OFFSETS : null),
   apply: (context, { name, reach, retainOffsets = false }) => {
     const { tables } = context;

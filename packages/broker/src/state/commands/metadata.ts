@@ -115,19 +115,14 @@ export type Reach = 'here' | 'followed';
 
 const reaches: readonly (Reach | undefined)[] = [undefined, 'here', 'followed'];
 
-/**
- * Writes the optional last byte of a command. Omitting it keeps the older encoding.
- * @param hasMore another field follows, so an absent reach is written as 0
- */
-export function writeReach(writer: BinaryWriter, reach: Reach | undefined, hasMore = false): void {
-  if (reach !== undefined || hasMore) writer.byte(reaches.indexOf(reach));
+/** Writes the optional last byte of a command. Omitting it keeps the older encoding. */
+export function writeReach(writer: BinaryWriter, reach: Reach | undefined): void {
+  if (reach !== undefined) writer.byte(reaches.indexOf(reach));
 }
 
-export function readReach(reader: BinaryReader, mayHaveMore = false): { readonly reach?: Reach } {
+export function readReach(reader: BinaryReader): { readonly reach?: Reach } {
   if (reader.remainingBytes === 0) return {};
-  const byte = reader.byte();
-  if (byte === 0 && mayHaveMore && reader.remainingBytes > 0) return {};
-  return { reach: reaches[byte] ?? reader.fail('has an unknown reach') };
+  return { reach: reaches[reader.byte()] ?? reader.fail('has an unknown reach') };
 }
 
 /** How a topic or consumer group was created or updated. */
