@@ -79,7 +79,7 @@ describe('three replicas in audit mode', () => {
       { action: 'PutTopic', result: 'success', error: '', details: { queues: '1' } },
       { action: 'PutTopic', result: 'failure', error: expect.stringContaining('other settings') },
       { ...byTool, result: 'success', address: `127.0.0.1:${tool.socket.localPort}` },
-      { ...byTool, result: 'failure', error: expect.stringContaining('queues, not -1') },
+      { ...byTool, result: 'failure', error: expect.stringContaining('writeQueueNums=-1') },
     ]);
     expect(events.map(({ user }) => user)).toEqual(['admin', 'admin', 'admin', 'admin']);
   });

@@ -82,7 +82,7 @@ test('what is deleted in the new cluster while it runs comes again, and is not c
     (await fresh.ok('QUERY_CONSUMER_OFFSET', pullFields('orders'))).fields['offset'];
   await migration.round();
   expect(await migration.round()).toMatchObject({ copied: 0, offsets: 0, obstacles: new Set() });
-  await fresh.ok('DELETE_SUBSCRIPTIONGROUP', { groupName: 'orders' });
+  await fresh.ok('DELETE_SUBSCRIPTIONGROUP', { groupName: 'orders', cleanOffset: true });
   expect(await migration.round()).toMatchObject({ copied: 0, offsets: 1, obstacles: new Set() });
   expect(await offset()).toBe('2');
   await clusters[1]!.admin('topic', 'purge', 'orders');

@@ -57,11 +57,6 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'each has settings of its own; those that both have are compared',
   },
   {
-    commands: /^getConsumerConfig/,
-    hidden: /(?<=^consume(FromMin|Broadcast)Enable =).*/g,
-    reason: 'a group may always broadcast and begin at the first message',
-  },
-  {
     commands: /^topicList/,
     hidden:
       /^(rmq_sys_.*|DefaultCluster.*|broker-a|TBW102|BenchmarkTest|OFFSET_MOVED_EVENT|SELF_TEST_TOPIC|SCHEDULE_TOPIC_XXXX)$/gi,
