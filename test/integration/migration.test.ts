@@ -20,6 +20,8 @@ beforeAll(async () => {
   clusters = await Promise.all([0, 1].map(() => DevCluster.start({ replicas: 1 })));
   old = new TestRemotingClient(clusters[0]!.endpointOf(0));
   fresh = new TestRemotingClient(clusters[1]!.endpointOf(0));
+  // The broker closes a new connection that stays silent, as this one would during a slow round.
+  await fresh.ok('GET_BROKER_CONFIG');
 }, 120_000);
 afterAll(async () => {
   for (const { socket } of [old, fresh]) socket.destroy();
