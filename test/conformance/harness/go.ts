@@ -18,7 +18,7 @@ function prepare(): void {
 /** The official Go module. */
 export const goSdk: Sdk = {
   id: 'go',
-  column: 'Go `rocketmq-clients/golang/v5` 5.1.3',
+  column: 'Go `rocketmq-clients/golang/v5` 5.1.4',
   scenarios: [
     'normal',
     'fifo',

@@ -17,7 +17,7 @@ const WITH_TLS = ['normal', 'fifo', 'push'];
 /** The official Maven artifact. */
 export const javaSdk: Sdk = {
   id: 'java',
-  column: 'Java `rocketmq-client-java` 5.2.0',
+  column: 'Java `rocketmq-client-java` 5.2.2',
   scenarios: scenarios.map(({ id }) => id),
   singleAddress: false,
   parallel: 12,
