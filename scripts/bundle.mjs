@@ -54,8 +54,6 @@ export async function bundle(entryPoints) {
     external: ['rocksdb-native', '@node-rs/crc32', 'lz4-napi'],
     // As globals these are getters, which cost 25 ns at each use.
     banner: { js: '"use strict";\nconst { Buffer, process } = globalThis;' },
-    // The AWS client's version is pinned, so its notice about future releases does not apply.
-    define: { 'process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED': '"true"' },
     loader: { '.c': 'copy', '.java': 'copy' },
     define: { BUNDLED_VERSION: JSON.stringify(buildVersion()) },
     logLevel: 'warning',
