@@ -23,7 +23,7 @@ export interface Step {
   readonly staysUp?: true;
 }
 
-export const STREAMS_JOB = 'CountWords words';
+export const STREAMS_JOB = 'CountWords';
 
 const WORDS_PRODUCER = 'operation.Producer -g p -t words -a a -k key -c 20';
 const SENT = /SEND_OK, msgId=\w+/;

@@ -76,9 +76,7 @@ async function runAll(): Promise<boolean> {
     examples(NAMESRV, ...`org.apache.rocketmq.example.${example}`.split(' '));
   for (const step of STEPS) {
     const program =
-      step.program === STREAMS_JOB
-        ? streams(NAMESRV, ...step.program.split(' '))
-        : start(step.program);
+      step.program === STREAMS_JOB ? streams(NAMESRV, STREAMS_JOB, 'words') : start(step.program);
     try {
       await check(step, program, start);
       say(`OK ${step.program}`);
