@@ -54,9 +54,17 @@ export async function expectReceived(at: Installation, bodies: readonly string[]
 }
 
 /** The bodies of the messages that the brokers have acknowledged to both clients. */
-export async function acknowledged(at: Installation): Promise<readonly string[]> {
+export async function acknowledged(at: Installation, sinceMs = 0): Promise<readonly string[]> {
   const events = [...(await at.events('node', 'sent')), ...(await at.events('java', 'sent'))];
-  return events.map(({ subject }) => subject);
+  return events.filter(({ atMs }) => atMs >= sinceMs).map(({ subject }) => subject);
+}
+
+/** The acknowledged messages that the cluster still stores: a removed broker group took some. */
+async function stored(main: Installation): Promise<readonly string[]> {
+  const ends = (await main.events('node', 'leaderless')).filter(
+    (one) => one.subject === 'broker-c',
+  );
+  return acknowledged(main, ends.at(-1)?.atMs);
 }
 
 async function pendingPod(main: Installation): Promise<void> {
@@ -160,7 +168,7 @@ async function backup(main: Installation, site: Site): Promise<void> {
   const endpoint = `http://${await main.field('pod/s3', '.status.podIP')}:8333`;
   const s3 = { endpoint, pathStyle: true, credentialsSecret: 's3' };
   const location = 's3://backups/raftmq';
-  const sent = await acknowledged(main);
+  const sent = await stored(main);
   await main.upgrade(
     `--set-json=backup=${JSON.stringify({ schedule: '* * * * *', to: location, s3 })}`,
   );
@@ -183,7 +191,7 @@ async function backup(main: Installation, site: Site): Promise<void> {
 async function mirror(main: Installation, site: Site): Promise<void> {
   await separately(site, 'standby', async (standby) => {
     const source = `mirror.from=raftmq.${main.domain}:8081,mirror.passwordSecret=remote`;
-    const sent = await acknowledged(main);
+    const sent = await stored(main);
     await standby.install(SMALL, `--set=broker.replicas=1,${source}`, '--wait');
     await standby.startNode('audit', '--read');
     await expectReceived(standby, sent);
