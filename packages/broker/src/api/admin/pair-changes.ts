@@ -12,7 +12,7 @@ import { adminStub } from '../../cluster/peers/peer-calls.js';
 import { memberAddress, readPeer } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type ClientManagedOffsets } from '../../leader/offsets/client-managed-offsets.js';
-import { formatFeature, formatRefusal } from '../../state/format.js';
+import { formatFeature, formatRefusal } from '../../state/common/format.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type ApiServices } from '../common/services.js';
 import { adminContext, asFailure, DONE, here } from './admin-method.js';

@@ -1,5 +1,5 @@
 import { type Logger } from '@raftmq/base';
-import { hasFormat, requireFormat, type FormatFeature } from '../../state/format.js';
+import { hasFormat, requireFormat, type FormatFeature } from '../../state/common/format.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
 

@@ -1,6 +1,6 @@
 import { type TermSink } from '@raftmq/broker-store';
 import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
-import { type FormatFeature } from '../format.js';
+import { type FormatFeature } from '../common/format.js';
 import { type Tables } from '../tables/tables.js';
 
 /** The tables, and the log entry that contains the command being applied. */

@@ -1,4 +1,4 @@
-import { formatFeature } from '../format.js';
+import { formatFeature } from '../common/format.js';
 import { CursorRow, cursorName } from '../tables/cursor-row.js';
 import { type CommandKind } from './command-kind.js';
 

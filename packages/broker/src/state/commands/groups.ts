@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { type GroupConfig } from '../../messaging.js';
 import { newDelivery } from '../deliveries/rows.js';
-import { formatFeature } from '../format.js';
+import { formatFeature } from '../common/format.js';
 import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';

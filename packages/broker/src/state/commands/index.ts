@@ -11,7 +11,7 @@
 import { MqError } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
-import { formatRefusal } from '../format.js';
+import { formatRefusal } from '../common/format.js';
 import { type Tables } from '../tables/tables.js';
 import { setClusterSecretKind, type SetClusterSecret } from './cluster-secret.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type TopicConfig } from '../../messaging.js';
-import { formatFeature } from '../format.js';
+import { formatFeature } from '../common/format.js';
 import { readTopic, writeTopic } from '../tables/config-codec.js';
 import { TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
