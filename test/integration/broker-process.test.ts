@@ -141,7 +141,8 @@ test('a taken port is one clear line and exit code 1', async () => {
 test.each([
   [['--grcp-port', '1'], 'did you mean --grpc-port?'],
   [['--grpc-port', 'many'], 'must be a number'],
-  [['--broker-role', 'SLAVE'], 'SYNC_DOUBLE_WRITE'],
+  [['--broker-role', 'STANDBY'], 'SYNC_DOUBLE_WRITE'],
+  [['--broker-role', 'SLAVE'], '"brokerId" must be above 0'],
   [['--peers', '0@a:1@a:2;1@b:1@b:2'], '1, 3 or 5'],
   [['--config', '/nowhere/at/all.json'], 'cannot read the config file'],
 ])('wrong settings are one clear line and exit code 2: %j', async (flags, reason) => {

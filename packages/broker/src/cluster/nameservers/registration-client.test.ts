@@ -77,6 +77,8 @@ beforeEach(async () => {
     changedSinceVersion: 0,
     accessControl: '',
     pairRole: '',
+    machineName: '',
+    zone: '',
     verdict: null,
   };
   nameservers = [new FakeNameserver(), new FakeNameserver()];
