@@ -131,6 +131,16 @@ function prepareDirectory(dataDir: string): void {
   }
 }
 
+/** A broker ignores further replicas in `peers`, so they would never become ready. */
+function checkReplicaCount({ brokers }: ClusterPlan, { dataDir, replicas }: DevOptions): void {
+  const kept = brokers.slice(0, replicas).filter((broker) => existsSync(broker.dataDir));
+  const isWholeGroup = kept.length % 2 === 1 && kept.every(({ id }, i) => id === i);
+  if (!isWholeGroup || kept.length === replicas) return;
+  throw new Error(
+    `${dataDir} was created with --replicas ${kept.length}; use that, or another directory. To change the membership, use "raftmq raft add"`,
+  );
+}
+
 /**
  * @returns the exit code
  * @throws ClusterStartError if the cluster does not become ready
@@ -144,6 +154,7 @@ async function runCluster(
   const admin = options.flag('secure') ? firstAdmin(wanted.dataDir, inherited) : null;
   const variables = admin?.variables ?? inherited;
   const plan = await planCluster(wanted, new PortAllocator(loopbackPortIsFree, Math.random));
+  checkReplicaCount(plan, wanted);
   const supervisor = new Supervisor({
     launcher: LAUNCHER,
     variables,
