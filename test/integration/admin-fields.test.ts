@@ -130,7 +130,7 @@ const remoting =
     const given = Object.entries({ ...header, attributes: text }).filter(([, v]) => v !== null);
     const { code, remark } = await (where === 'body'
       ? broker.call(request, {}, values)
-      : broker.call(request, Object.fromEntries(given) as Fields));
+      : broker.call(request, Object.fromEntries(given)));
     return code === 0 ? '' : remark;
   };
 

@@ -45,7 +45,8 @@ class SharedList<Row, Options> {
   }
 
   async page(options: Options): Promise<SummaryPage<Row>> {
-    const { list, pages } = (this.#current ??= { list: this.#start(), pages: new Map() });
+    this.#current ??= { list: this.#start(), pages: new Map<string, SummaryPage<Row>>() };
+    const { list, pages } = this.#current;
     const { items, missing } = await list;
     const key = JSON.stringify(options);
     const page = pages.get(key) ?? { ...this.#select(items, options), missing };

@@ -107,7 +107,7 @@ export class Dispatcher {
     const load = async (): Promise<string> => toJson((await handler(context)) ?? {});
     try {
       if (!isShared) return await load();
-      return await this.cache.get(`${caller.key} ${request.url}`, route.cacheMs!, load);
+      return await this.cache.get(`${caller.key} ${request.url}`, route.cacheMs, load);
     } finally {
       for (const client of clients) client.close().catch(() => undefined);
       if (changes) {

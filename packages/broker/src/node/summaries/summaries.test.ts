@@ -70,7 +70,7 @@ describe('SharedResult', () => {
     clock.nowMs = 999;
     expect(await result.get(1_000)).toBe(1);
     expect(await result.get(0)).toBe(2);
-    clock.nowMs += 10_000;
+    clock.nowMs += 35_000;
     expect(await result.get(3_600_000)).toBe(3);
   });
 
