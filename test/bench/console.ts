@@ -3,7 +3,7 @@
  * lag, compared with one call per group, and the p99 of sends with and without five open consoles.
  * Exits with code 1 if a budget below is exceeded.
  *
- *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 6] [--seconds 15]
+ *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 4] [--seconds 30]
  *     [--rate 1000]
  *   npm run bench -- console --memory-minutes 60
  *
@@ -20,8 +20,9 @@ const { values } = parseArgs({
   options: {
     topics: { type: 'string', default: '10000' },
     groups: { type: 'string', default: '2000' },
-    rounds: { type: 'string', default: '6' },
-    seconds: { type: 'string', default: '15' },
+    rounds: { type: 'string', default: '4' },
+    // A turn must include a refresh of the longest list.
+    seconds: { type: 'string', default: '30' },
     rate: { type: 'string', default: '1000' },
     'memory-minutes': { type: 'string' },
   },
@@ -35,6 +36,8 @@ const MEMORY_MB_MAX = 200;
 const REFRESH_MS = 2_000;
 /** Longer than the console and the brokers reuse a list. */
 const CACHE_MS = 13_000;
+/** A console that was paused reloads all its lists at once, which an open one does not do. */
+const SETTLE_MS = 3_000;
 /** The requests of five different pages, so that the console cannot share their responses. */
 const PAGES = [
   ['overview', 'history'],
@@ -44,7 +47,10 @@ const PAGES = [
   ['groups/g-1', 'history?group=g-1'],
 ];
 
-const median = (all: readonly number[]): number => [...all].sort((a, b) => a - b)[all.length >> 1]!;
+function median(all: readonly number[]): number {
+  const sorted = [...all].sort((a, b) => a - b);
+  return (sorted[(all.length - 1) >> 1]! + sorted[all.length >> 1]!) / 2;
+}
 
 async function timeMs(work: () => Promise<unknown>): Promise<number> {
   const startedMs = performance.now();
@@ -73,9 +79,9 @@ async function whileOpen<T>(
   return result;
 }
 
-async function sendP99Ms(cluster: DevCluster): Promise<number> {
+async function sendP99Ms(cluster: DevCluster, seconds = values.seconds): Promise<number> {
   const { code, stdout, stderr } = await raftmq([
-    ...['bench', 'produce', '--json', '--duration', `${values.seconds}s`, '--rate', values.rate],
+    ...['bench', 'produce', '--json', '--duration', `${seconds}s`, '--rate', values.rate],
     ...['--endpoints', cluster.endpoints],
   ]);
   if (code !== 0) throw new Error(stderr);
@@ -141,10 +147,11 @@ async function main(): Promise<void> {
 
     const p99s = { closed: [] as number[], open: [] as number[] };
     // The first run warms up.
-    await whileOpen(cluster, PAGES, sendP99Ms(cluster));
+    await whileOpen(cluster, PAGES, sendP99Ms(cluster, '10'));
     for (let round = 0; round < rounds; round++) {
       if (round % 2 === 0) p99s.closed.push(await sendP99MsAlone(cluster));
-      p99s.open.push(await whileOpen(cluster, PAGES, sendP99Ms(cluster)));
+      const settled = sleep(SETTLE_MS).then(() => sendP99Ms(cluster));
+      p99s.open.push(await whileOpen(cluster, PAGES, settled));
       if (round % 2 === 1) p99s.closed.push(await sendP99MsAlone(cluster));
       say(
         `p99 of sends: ${p99s.closed[round]} ms without consoles, ${p99s.open[round]} ms with five`,
