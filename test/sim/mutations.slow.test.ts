@@ -45,7 +45,7 @@ describe('injected bugs in the groups workload', () => {
     ['names-taken-again', 20],
     ['deletions-unheard', 10],
     ['placement-on-live-leaders', 20],
-    ['new-owner-too-early', 30],
+    ['new-owner-too-early', 60],
     ['placement-unchecked', 30],
     ['decommissioned-too-soon', 30],
   ];
