@@ -57,6 +57,17 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'each has settings of its own; those that both have are compared',
   },
   {
+    commands: /^getBrokerConfig/,
+    hidden: /(?<=^(storePathRootDir|bindAddress|maxTransferCountOnMessageInMemory) =).*/g,
+    reason: 'the test starts the two brokers with different values',
+  },
+  {
+    commands: /^getBrokerConfig/,
+    hidden:
+      /(?<=^(diskMaxUsedSpaceRatio|deleteWhen|timerMaxDelaySec|recallMessageEnable|flushIntervalCommitLog|shutdownWaitTimeSeconds) =).*/g,
+    reason: 'RaftMQ has its own defaults, which docs/reference/settings.md lists',
+  },
+  {
     commands: /^topicList/,
     hidden:
       /^(rmq_sys_.*|DefaultCluster.*|broker-a|TBW102|BenchmarkTest|OFFSET_MOVED_EVENT|SELF_TEST_TOPIC|SCHEDULE_TOPIC_XXXX)$/gi,
