@@ -66,7 +66,7 @@ describeWith('chromium')('the console shows the cluster', () => {
     await card(successor).getByText('Leader').waitFor();
     await card(old).getByText('Down').waitFor();
     expect(await card(old).getByRole('definition').allInnerTexts()).toEqual(
-      Array(6).fill('unknown'),
+      Array(7).fill('unknown'),
     );
   });
 
