@@ -12,7 +12,8 @@ const PROGRAMS = new Set(['namesrv', 'broker', 'sim', 'chaos']);
 /** RocketMQ's start scripts. Each has a file beside this one, which only loads this one. */
 const SCRIPTS = new Set(['mqnamesrv', 'mqbroker', 'mqproxy', 'mqshutdown']);
 
-const script = basename(require.main.filename);
+// `npm start` imports this file from an ES module, where `require.main` is undefined.
+const script = basename(require.main?.filename ?? '');
 const [bundle, args] = SCRIPTS.has(script)
   ? ['start-scripts', [script, ...process.argv.slice(2)]]
   : route(process.argv.slice(2));
