@@ -29,6 +29,11 @@ export class ManualClock implements Clock {
   wallOffsetMs = 0;
   #timers: { dueMs: number; fire: () => void }[] = [];
 
+  /** The number of timers that have neither fired nor been canceled. */
+  get timerCount(): number {
+    return this.#timers.length;
+  }
+
   monotonicMs(): number {
     return this.nowMs - 1_600_000_000_000;
   }

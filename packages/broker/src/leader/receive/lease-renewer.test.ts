@@ -21,3 +21,19 @@ test('leaders that follow each other quickly let no lease of a living client end
     expect(await fixture.receive({ clientId: 'other' })).toEqual([]);
   }
 });
+
+test('clients that leave add no timers, and none is left after the service has stopped', async () => {
+  fixture = await ServiceFixture.start();
+  const { service, clock } = fixture;
+  await clock.advance(1);
+  const before = clock.timerCount;
+  for (let client = 0; client < 10; client++) {
+    service.consumers.clientGone(`client-${client}`, null);
+    await clock.advance(1);
+  }
+  expect(clock.timerCount).toBe(before);
+  service.stop();
+  service.consumers.clientGone('late', null);
+  await clock.advance(60_000);
+  expect(clock.timerCount).toBe(0);
+});

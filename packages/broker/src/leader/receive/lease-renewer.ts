@@ -56,6 +56,7 @@ export class LeaseRenewer {
   /** The clients that left since the last scan. */
   #departures = new Map<string, Departure>();
   #cancel: CancelTimer = () => undefined;
+  #isStarted = false;
   #busy = false;
   /** A local counter that changes with leadership, to cancel scans from an earlier term. */
   #term = 0;
@@ -67,6 +68,7 @@ export class LeaseRenewer {
   /** Called when leadership begins. Unknown clients count as alive until the expiry time passes. */
   start(): void {
     this.stop();
+    this.#isStarted = true;
     this.#responded = new Set();
     this.#departures = new Map();
     this.#busy = false;
@@ -77,8 +79,8 @@ export class LeaseRenewer {
 
   stop(): void {
     this.#term++;
+    this.#isStarted = false;
     this.#cancel();
-    this.#cancel = () => undefined;
   }
 
   /** Called when an auto-renewed lease was sent to the client. */
@@ -114,7 +116,10 @@ export class LeaseRenewer {
     if (this.#options.clock.monotonicMs() - seenAtMs >= silenceMs) this.gone(clientId, null);
   }
 
+  /** Schedules the next scan, in place of the one that is scheduled. */
   #arm(delayMs: number): void {
+    this.#cancel();
+    if (!this.#isStarted) return;
     this.#cancel = this.#options.clock.setTimer(delayMs, () => {
       this.#arm(consumeLimits.renewScanMs);
       if (!this.#busy) void this.#scan();
