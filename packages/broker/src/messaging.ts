@@ -82,6 +82,8 @@ export interface GroupConfig {
   readonly consumeFrom?: ConsumeFrom;
   /** false = paused: nothing is delivered and polls keep waiting. Default: true. */
   readonly consumeEnabled?: boolean;
+  /** The members share all lite topics of a LITE topic, without subscribing. Default: false. */
+  readonly liteWildcard?: boolean;
 }
 
 /**

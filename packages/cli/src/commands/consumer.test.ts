@@ -192,6 +192,7 @@ describe('group flags', () => {
     [['--consume-from', 'last'], { consumeFrom: { kind: 'last' } }],
     [['--consume-from', '@5'], { consumeFrom: { kind: 'timestamp', timestampMs: 5 } }],
     [['--consume-enable', 'false'], { consumeEnabled: false }],
+    [['--lite-wildcard', 'true'], { liteWildcard: true }],
   ])('create %j', async (words, fields) => {
     expect((await run('group', 'create', 'g', ...words)).code).toBe(0);
     expect(fake.calls).toEqual([['createOrUpdate', { ...base, ...fields }]]);

@@ -29,6 +29,11 @@ export const GROUP_OPTIONS: OptionTable = {
     doc: 'false pauses delivery to the group; long polls keep waiting',
     choices: ['true', 'false'],
   },
+  'lite-wildcard': {
+    value: 'true|false',
+    doc: 'true: the members share all lite topics, without subscribing to them',
+    choices: ['true', 'false'],
+  },
 };
 
 /** Returns the settings that the flags give. The others are omitted. */
@@ -36,12 +41,14 @@ export function groupChanges(options: ParsedOptions): {
   retryPolicy?: RetryPolicy;
   consumeFrom?: ConsumeFrom;
   consumeEnabled?: boolean;
+  liteWildcard?: boolean;
 } {
   const retryPolicy = retryPolicyOf(options);
   return {
     ...(retryPolicy === null ? {} : { retryPolicy }),
     ...(options.has('consume-from') ? { consumeFrom: consumeFromOf(options) } : {}),
     ...(options.has('consume-enable') ? { consumeEnabled: options.flag('consume-enable') } : {}),
+    ...(options.has('lite-wildcard') ? { liteWildcard: options.flag('lite-wildcard') } : {}),
   };
 }
 

@@ -227,6 +227,7 @@ export const groupDescribeCommand: Command = {
     output.data(`${name}: ${fifo ? 'in order' : 'concurrent'}, ${maxAttempts} attempts`);
     output.data(retryPolicyText(retryPolicy));
     output.data(`begins ${consumeFromText(consumeFrom)}${consumeEnabled ? '' : '; paused'}`);
+    if (config.liteWildcard === true) output.data('receives all lite topics');
     output.data(
       `${counted(members, 'member')}, lag ${amount(lag, lagEstimated)}${lag === 0 ? '' : ` (${delayCell(lag, lagMs)})`}, ` +
         `${inFlight} in flight, ${retrying} retrying, ${counted(summary.deadLetters, 'dead letter')}`,

@@ -250,6 +250,7 @@ function toProto(group: ConsumerGroupInfo): ProtoInput<adminProto.Group> {
     consumeFrom: consumeFrom?.kind ?? '',
     consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
     paused: consumeEnabled === false,
+    liteWildcard: group.liteWildcard === true,
   };
 }
 
@@ -279,5 +280,6 @@ function fromProto(group: adminProto.Group): ConsumerGroupInfo {
       ? { consumeFrom: { kind: 'timestamp', timestampMs: consumeFromTimestampMs } }
       : {}),
     ...(group.paused ? { consumeEnabled: false } : {}),
+    ...(group.liteWildcard ? { liteWildcard: true } : {}),
   };
 }

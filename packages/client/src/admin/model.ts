@@ -90,6 +90,8 @@ export interface ConsumerGroupInfo {
     | { readonly kind: 'timestamp'; readonly timestampMs: number };
   /** False pauses delivery to the group. Default: true. */
   readonly consumeEnabled?: boolean;
+  /** The members share all lite topics of a LITE topic, without subscribing. Default: false. */
+  readonly liteWildcard?: boolean;
 }
 
 /** A consumer group on one broker group. */

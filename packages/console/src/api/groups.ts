@@ -37,6 +37,7 @@ const settings = {
     ),
   ),
   consumeEnabled: flag('False pauses delivery.'),
+  liteWildcard: flag('The members share all lite topics, without subscribing to them.'),
 };
 const resetFields = {
   topic: Type.String({ description: 'The topic in which the offsets are reset.' }),

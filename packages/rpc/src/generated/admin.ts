@@ -385,6 +385,7 @@ export declare namespace adminProto {
     readonly consumeFrom: string;
     readonly consumeFromTimestampMs: number;
     readonly paused: boolean;
+    readonly liteWildcard: boolean;
   }
   interface GroupConsumeStatus {
     readonly group: string;

@@ -16,6 +16,7 @@ export function groupFromWire(group: adminProto.Group, maxAttempts: number): Gro
     ...(retryPolicy === null ? {} : { retryPolicy }),
     ...(consumeFrom === null ? {} : { consumeFrom }),
     ...(group.paused ? { consumeEnabled: false } : {}),
+    ...(group.liteWildcard ? { liteWildcard: true } : {}),
   };
 }
 
@@ -35,6 +36,7 @@ export function groupToWire(group: GroupConfig): ProtoComplete<adminProto.Group>
     consumeFrom: consumeFrom?.kind ?? 'first',
     consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
     paused: group.consumeEnabled === false,
+    liteWildcard: group.liteWildcard === true,
   };
 }
 

@@ -27,9 +27,9 @@ import {
   LITE_START_OFFSET,
   type LiteSubscribe,
 } from '../../state/commands/lite.js';
-import { type Tables } from '../../state/tables/tables.js';
+import { type GroupRow, type Tables } from '../../state/tables/tables.js';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
-import { type LiteClientRow } from '../../state/lite/lite-rows.js';
+import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type LiteSettings } from './settings.js';
 
 export interface LiteServiceOptions {
@@ -88,6 +88,12 @@ export class LiteService {
     if (this.#seen.has(clientId)) this.#seen.set(clientId, this.#options.clock.monotonicMs());
   }
 
+  /** The time since a subscribed client's last call to this leader; null for other clients. */
+  silentMs(clientId: string): number | null {
+    const seenMs = this.#seen.get(clientId);
+    return seenMs === undefined ? null : this.#options.clock.monotonicMs() - seenMs;
+  }
+
   /** Removes a client's subscriptions in one consumer group, or (with null) in all groups. */
   clientGone(clientId: string, group: string | null): void {
     for (const client of this.#options.tables.lite.subscriptionsOf(clientId))
@@ -103,6 +109,11 @@ export class LiteService {
     const { topic, group, clientId, names } = change;
     const { proposer, settings, clock } = this.#options;
     const kind = changeOf(change);
+    if (kind === 'add' && this.#options.tables.groups.get(group)?.config.liteWildcard === true)
+      throw new MqError(
+        'BAD_REQUEST',
+        `group ${group} receives all lite topics, so its members cannot subscribe by name; use another group, or run "raftmq group update ${group} --lite-wildcard false"`,
+      );
     this.#seen.set(clientId, clock.monotonicMs());
     if (this.#isKnown(change, kind)) return;
     const starts = kind === 'remove' ? [] : await this.#starts(change);
@@ -218,15 +229,27 @@ export class LiteService {
     });
   }
 
+  /** Whether the group reads the parent topic, and retention has left it a message to finish. */
+  #hasBacklog({ deliveries }: GroupRow, { topic, id, endOffset }: LiteTopicRow): boolean {
+    return (
+      deliveries.has(topic) &&
+      deliveries.progress(topic, id).committedOffset < endOffset &&
+      this.#options.queues.read(topic, id, endOffset - 1, 1).count > 0
+    );
+  }
+
   *#expireTopics(): Steps<void> {
     const { tables, proposer, logger, clock, settings } = this.#options;
     const beforeMs = clock.wallMs() - settings.liteTopicIdleMs;
     if (beforeMs <= 0) return;
+    const wildcards = [...tables.groups.values()].filter(({ config }) => config.liteWildcard);
     const byTopic = new Map<string, number[]>();
     let looks = 0;
-    for (const { topic, id, lastMs } of tables.lite.topics()) {
+    for (const lite of tables.lite.topics()) {
+      const { topic, id, lastMs } = lite;
       if (++looks % LOOKS_PER_STEP === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
+      if (wildcards.some((group) => this.#hasBacklog(group, lite))) continue;
       const ids = byTopic.get(topic);
       if (ids === undefined) byTopic.set(topic, [id]);
       else if (ids.length < EXPIRE_BATCH) ids.push(id);

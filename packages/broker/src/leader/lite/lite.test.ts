@@ -11,8 +11,9 @@ import {
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
 import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings } from '../settings.js';
-import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
+import { type DeliveredMessage, type GroupConfig, type ReceiveRequest } from '../../messaging.js';
 import { Checkpoints } from '../../state/checkpoints.js';
+import { formatFeature } from '../../state/format.js';
 import { openBrokerState } from '../../state/recovery.js';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { LiteService } from './lite-service.js';
@@ -496,5 +497,86 @@ describe('lite topics', () => {
     await leader.failOver();
     // The new leader wrote nothing of its own, and everything was saved or replayed.
     expect(leader.state.digest()).toBe(digest);
+  });
+});
+
+describe('a wildcard group', () => {
+  const putGroup = (more: Partial<GroupConfig> = {}): Promise<unknown> =>
+    leader.service.metadata.putGroup({
+      name: 'g',
+      fifo: false,
+      maxAttempts: 17,
+      liteWildcard: true,
+      ...more,
+    });
+
+  beforeEach(() => leader.service.format.raise(formatFeature.LITE_WILDCARD.version));
+
+  test('its members share all lite topics, also older and later ones, across a failover', async () => {
+    await leader.send('old', 'o1');
+    await leader.send('other', 'x1');
+    await putGroup();
+    await leader.subscribe('one', []);
+    const first = await leader.receive('one', { batchSize: 1 });
+    const second = await leader.receive('two');
+    expect([bodies(first), bodies(second)]).toEqual([['o1'], ['x1']]);
+    const waiting = leader.receive('two', { pollingMs: 5_000 });
+    await settle();
+    await leader.send('new', 'n1');
+    expect(bodies(await waiting)).toEqual(['n1']);
+    await leader.ack([...second, ...(await waiting)]);
+    await leader.checkpoint();
+    await leader.failOver();
+    await leader.clock.advance(11_000);
+    expect(bodies(await leader.receive('three'))).toEqual(['o1']);
+    expect(await leader.receive('one', { group: 'ordinary' })).toEqual([]);
+  });
+
+  test('in order, an acknowledgment wakes another member for the next message', async () => {
+    await putGroup({ fifo: true });
+    for (const body of ['a1', 'a2']) await leader.send('a', body);
+    const first = await leader.receive('one', { batchSize: 1 });
+    const waiting = leader.receive('two', { pollingMs: 5_000 });
+    await settle();
+    await leader.ack(first);
+    expect([bodies(first), bodies(await waiting)]).toEqual([['a1'], ['a2']]);
+  });
+
+  test('subscribing by name is refused, until the group is an ordinary one again', async () => {
+    await putGroup();
+    await leader.send('a', 'a1');
+    await leader.send('b', 'b1');
+    await expect(leader.subscribe('one', ['a'], liteAction.PARTIAL_ADD)).rejects.toThrow(
+      '--lite-wildcard false',
+    );
+    await putGroup({ liteWildcard: false });
+    await leader.subscribe('one', ['a'], liteAction.PARTIAL_ADD);
+    expect(bodies(await leader.receive('one'))).toEqual(['a1']);
+  });
+
+  test('a lite topic does not expire while the group has not finished it', async () => {
+    await putGroup();
+    await leader.send('done', 'd1');
+    await leader.ack(await leader.receive('one'));
+    await leader.send('waiting', 'w1');
+    await leader.clock.advance(settings.liteTopicIdleMs + 60_000);
+    await settle();
+    expect([...leader.state.tables.lite.topics()].map(({ name }) => name)).toEqual(['waiting']);
+  });
+
+  test('hundreds of lite topics in flight do not hide a new message', async () => {
+    const limit = settings.maxLiteTopics;
+    settings.maxLiteTopics = 1_000;
+    try {
+      await putGroup({ fifo: true });
+      for (let i = 0; i < 600; i++) await leader.send(`busy${i}`, `b${i}`);
+      let inFlight = 0;
+      for (let i = 0; i < 600 / 20; i++)
+        inFlight += (await leader.receive('one', { batchSize: 20 })).length;
+      await leader.send('new', 'n1');
+      expect([inFlight, bodies(await leader.receive('two'))]).toEqual([600, ['n1']]);
+    } finally {
+      settings.maxLiteTopics = limit;
+    }
   });
 });

@@ -104,9 +104,10 @@ function* addLiteTopics(
     if (endOffset <= consumeQueues.minOffset(topic, queueId)) continue;
     const subscribed = new Set(subscribers.map(({ group }) => group));
     const offsets = [...subscribed, ...(readers.get(topic) ?? [])].flatMap((group) => {
-      const { committedOffset = 0, open = 0 } =
-        tables.groups.get(group)?.deliveries.progress(topic, id) ?? {};
-      return subscribed.has(group) || committedOffset + open > 0 ? [committedOffset] : [];
+      const row = tables.groups.get(group);
+      const { committedOffset = 0, open = 0 } = row?.deliveries.progress(topic, id) ?? {};
+      const isSubscribed = subscribed.has(group) || row?.config.liteWildcard === true;
+      return isSubscribed || committedOffset + open > 0 ? [committedOffset] : [];
     });
     if (offsets.length === 0 || offsets.some((offset) => offset < endOffset))
       counts.set(topic, (counts.get(topic) ?? 0) + 1);

@@ -1,6 +1,7 @@
 import { type Clock } from '@raftmq/base';
 import { consumeLimits } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
+import { type WildcardReader } from '../../state/lite/lite-table.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
@@ -51,8 +52,16 @@ interface ScanTotals {
 const QUEUES_OF_SMALL_TOPICS = 16;
 /** The maximum number of calls whose deliveries share one proposal. */
 const CALLS_TOGETHER_MAX = 32;
-/** The maximum number of lite topics that one receive call scans. */
+/** The maximum number of lite topics that one delivery takes messages from. */
 const LITE_TOPICS_MAX = 256;
+/** The older lite topics that one scan adds for a wildcard group. */
+const UNSEEN_PER_SCAN = 4_096;
+
+/** The queues that a call may read. The scan starts at index `first` and wraps around. */
+interface ScanOrder {
+  readonly queues: readonly QueueLock[];
+  readonly first: number;
+}
 
 /** Selects the messages that a receive call may take. It does not lease them. */
 export class Planner {
@@ -74,7 +83,41 @@ export class Planner {
     own: GroupQueues,
     cachedRecordLookup: CachedRecordLookup,
   ): readonly QueuePlan[] | number {
-    const { queues, first } = this.#inOrder(call, topic, group, own);
+    if (topic.config.type !== 'LITE')
+      return this.#scan(
+        call,
+        topic,
+        group,
+        own,
+        cachedRecordLookup,
+        this.#inOrder(call, topic, own),
+      );
+    const { lite } = this.#options.tables;
+    const wildcard =
+      group.config.liteWildcard === true ? lite.wildcard(call.topic, call.group) : undefined;
+    const { ready } = wildcard ?? lite.client(call.topic, call.group, call.request.clientId) ?? {};
+    if (ready === undefined) return Infinity;
+    let recheckAtMs =
+      wildcard !== undefined && addUnseen(wildcard) ? this.#options.clock.wallMs() : Infinity;
+    // Lite topics that wait for acknowledgments must not hide those after them.
+    for (let left = ready.size; left > 0; left -= LITE_TOPICS_MAX) {
+      const queues = this.#readyLiteTopics(call.topic, ready, group, own);
+      const found = this.#scan(call, topic, group, own, cachedRecordLookup, { queues, first: 0 });
+      if (typeof found !== 'number') return found;
+      recheckAtMs = Math.min(recheckAtMs, found);
+      if (queues.length === ready.size) break;
+    }
+    return recheckAtMs;
+  }
+
+  #scan(
+    call: ReceiveCall,
+    topic: TopicRow,
+    group: GroupRow,
+    own: GroupQueues,
+    cachedRecordLookup: CachedRecordLookup,
+    { queues, first }: ScanOrder,
+  ): readonly QueuePlan[] | number {
     const batchSize = call.batchSizeMax;
     const scanBudget = { left: SCAN_BUDGET };
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
@@ -257,16 +300,9 @@ export class Planner {
     };
   }
 
-  /** The queues that the call may read. The scan starts at index `first` and wraps around. */
-  #inOrder(
-    call: ReceiveCall,
-    topic: TopicRow,
-    group: GroupRow,
-    own: GroupQueues,
-  ): { readonly queues: readonly QueueLock[]; readonly first: number } {
+  #inOrder(call: ReceiveCall, topic: TopicRow, own: GroupQueues): ScanOrder {
     const { type } = topic.config;
     const { queues } = own;
-    if (type === 'LITE') return { queues: this.#readyLiteTopics(call, group, own), first: 0 };
     if (call.queueId !== null) {
       return { queues: queues.slice(call.queueId, call.queueId + 1), first: 0 };
     }
@@ -276,16 +312,18 @@ export class Planner {
   }
 
   /**
-   * The client's lite topics that have new or unacknowledged messages. Other lite topics are
-   * removed from the client's ready list until a message arrives.
+   * The next lite topics of `ids` that have new or unacknowledged messages. Other lite topics are
+   * removed from `ids` until a message arrives.
    */
-  #readyLiteTopics(call: ReceiveCall, group: GroupRow, own: GroupQueues): QueueLock[] {
-    const { topic, request } = call;
+  #readyLiteTopics(
+    topic: string,
+    ids: Set<number>,
+    group: GroupRow,
+    own: GroupQueues,
+  ): QueueLock[] {
     const { lite: liteTopics } = this.#options.tables;
-    const client = liteTopics.client(topic, call.group, request.clientId);
-    if (client === undefined) return [];
     const ready: QueueLock[] = [];
-    for (const id of client.ready) {
+    for (const id of ids) {
       const lite = liteTopics.byId(topic, id);
       // Start at the committed offset, not the first undelivered offset: a redelivered FIFO batch
       // may be smaller than the original batch.
@@ -294,7 +332,7 @@ export class Planner {
       const next = Math.max(committedOffset, known?.scanFrom ?? 0);
       const waiting = lite !== undefined && next < lite.endOffset;
       if (!waiting && open === 0) {
-        client.ready.delete(id);
+        ids.delete(id);
         if (known?.locked !== true) own.lite.delete(id);
         continue;
       }
@@ -305,11 +343,21 @@ export class Planner {
     }
     // Rotate the list, so that the next call starts with other lite topics.
     for (const { queueId } of ready) {
-      client.ready.delete(queueId);
-      client.ready.add(queueId);
+      ids.delete(queueId);
+      ids.add(queueId);
     }
     return ready;
   }
+}
+
+/** @returns whether more lite topics are left */
+function addUnseen(reader: WildcardReader): boolean {
+  for (let i = 0; i < UNSEEN_PER_SCAN && reader.unseen !== null; i++) {
+    const next = reader.unseen.next();
+    if (next.done === true) reader.unseen = null;
+    else reader.ready.add(next.value);
+  }
+  return reader.unseen !== null;
 }
 
 /**

@@ -104,7 +104,10 @@ export class Receiver implements ReceiveServer {
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
     const { tables, polls, leadership } = this.#options;
     if (request.signal.aborted) return [];
-    const lite = tables.topics.get(request.topic)?.config.type === 'LITE';
+    // The members of a wildcard group wait together, like those of any other group.
+    const lite =
+      tables.topics.get(request.topic)?.config.type === 'LITE' &&
+      tables.groups.get(request.group)?.config.liteWildcard !== true;
     let call!: ReceiveCall;
     const response = new Promise<readonly DeliveredMessage[]>((resolve, reject) => {
       call = new ReceiveCall(request, sinceMs, lite, this, polls, { resolve, reject });

@@ -130,7 +130,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
 
   /**
    * @param sinceMs the call's arrival on the monotonic clock, which starts its long polling timeout
-   * @param lite whether the topic is of type LITE; the call then reads its client's lite topics
+   * @param lite whether the call reads only the lite topics that its client subscribes to
    */
   constructor(
     request: ReceiveRequest,

@@ -43,6 +43,7 @@ export const putGroupKind: CommandKind<PutGroup> = {
     group: readGroup(reader),
     ...readReach(reader),
   }),
+  needs: ({ group }) => (group.liteWildcard === true ? formatFeature.LITE_WILDCARD : null),
   apply: putGroup,
 };
 
@@ -112,6 +113,7 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
       tables.deliveryChanged(delivery);
     }
   }
+  if (config.liteWildcard !== true) tables.lite.dropWildcard(config.name);
   row.config = config;
   note();
   tables.changed(row);

@@ -18,6 +18,7 @@ export interface FormatFeature {
 
 export const formatFeature = {
   COPY_CURSORS: { version: 2, action: 'store copied messages' },
+  LITE_WILDCARD: { version: 2, action: 'subscribe a group to all lite topics' },
   PAIRS: { version: 2, action: 'attach a slave' },
   READ_QUEUES: { version: 2, action: 'set readQueueNums above writeQueueNums' },
   RETAINED_OFFSETS: { version: 2, action: 'delete a group without its offsets (cleanOffset)' },

@@ -26,6 +26,17 @@ export interface RowTracker {
   touched(row: LiteClientRow): void;
 }
 
+/**
+ * The lite topics in which a wildcard group may have messages. Like `LiteClientRow.ready` it is not
+ * replicated. It exists from the group's first receive call at this replica.
+ */
+export interface WildcardReader {
+  readonly group: string;
+  readonly ready: Set<number>;
+  /** The lite topics that are older than this reader and not yet in `ready`; null after the last. */
+  unseen: Iterator<number> | null;
+}
+
 /** The lite topics and subscribers of one topic of type LITE. */
 interface LiteParent {
   readonly row: LiteParentRow;
@@ -33,6 +44,7 @@ interface LiteParent {
   readonly byId: Map<number, LiteTopicRow>;
   /** Clients by group and client id. */
   readonly clients: Map<string, LiteClientRow>;
+  wildcards: readonly WildcardReader[];
 }
 
 /** All lite topics and their subscribers. */
@@ -77,6 +89,11 @@ export class LiteTable {
   /** The ids of all clients that have subscriptions. */
   clientIds(): Iterable<string> {
     return this.#ofClient.keys();
+  }
+
+  /** The subscribed clients of a parent topic, in all consumer groups. */
+  clientsOf(topic: string): Iterable<LiteClientRow> {
+    return this.#parents.get(topic)?.clients.values() ?? [];
   }
 
   subscriptionsOf(clientId: string): readonly LiteClientRow[] {
@@ -128,6 +145,24 @@ export class LiteTable {
       subscribers[i]!.ready.add(lite.id);
       this.#tracker.touched(subscribers[i]!);
     }
+    // The arrival in the parent topic wakes the polls of wildcard groups.
+    const { wildcards } = this.#parents.get(lite.topic)!;
+    for (let i = 0; i < wildcards.length; i++) wildcards[i]!.ready.add(lite.id);
+  }
+
+  /** Returns the reader, creating it if necessary; undefined while there is no lite topic. */
+  wildcard(topic: string, group: string): WildcardReader | undefined {
+    const parent = this.#parents.get(topic);
+    let reader = parent?.wildcards.find((one) => one.group === group);
+    if (parent === undefined || reader !== undefined) return reader;
+    reader = { group, ready: new Set(), unseen: parent.byId.keys() };
+    parent.wildcards = [...parent.wildcards, reader];
+    return reader;
+  }
+
+  dropWildcard(group: string): void {
+    for (const parent of this.#parents.values())
+      parent.wildcards = parent.wildcards.filter((one) => one.group !== group);
   }
 
   /** Replaces a client's subscriptions. */
@@ -164,6 +199,7 @@ export class LiteTable {
     const parent = this.#parents.get(lite.topic);
     parent?.byName.delete(lite.name);
     parent?.byId.delete(lite.id);
+    for (const { ready } of parent?.wildcards ?? []) ready.delete(lite.id);
     this.#tracker.dropped(lite);
   }
 
@@ -179,6 +215,7 @@ export class LiteTable {
 
   /** Removes the subscriptions of a deleted consumer group. */
   dropGroup(group: string): void {
+    this.dropWildcard(group);
     for (const [topic, parent] of this.#parents) {
       for (const client of [...parent.clients.values()]) {
         if (client.group === group) this.dropClient(topic, group, client.clientId);
@@ -244,6 +281,7 @@ export class LiteTable {
         byName: new Map(),
         byId: new Map(),
         clients: new Map(),
+        wildcards: [],
       };
       this.#parents.set(topic, parent);
     }

@@ -113,7 +113,7 @@ export function decodeBrokerGroup(value: Buffer): readonly ReplicaAddress[] {
   }));
 }
 
-const groupFlag = { FIFO: 1, PAUSED: 2 } as const;
+const groupFlag = { FIFO: 1, PAUSED: 2, LITE_WILDCARD: 4 } as const;
 const retryKinds = ['default', 'list', 'exponential'] as const;
 const startKinds = ['first', 'last', 'timestamp'] as const;
 const MULTIPLIER_SCALE = 1_000;
@@ -122,7 +122,11 @@ const MULTIPLIER_SCALE = 1_000;
 export function writeGroup(writer: BinaryWriter, group: GroupConfig): void {
   const { retryPolicy, consumeFrom, consumeEnabled = true } = group;
   writer.text(group.name);
-  writer.byte((group.fifo ? groupFlag.FIFO : 0) | (consumeEnabled ? 0 : groupFlag.PAUSED));
+  writer.byte(
+    (group.fifo ? groupFlag.FIFO : 0) |
+      (consumeEnabled ? 0 : groupFlag.PAUSED) |
+      (group.liteWildcard === true ? groupFlag.LITE_WILDCARD : 0),
+  );
   writer.varint(group.maxAttempts);
   writer.byte(retryKinds.indexOf(retryPolicy?.kind ?? 'default'));
   if (retryPolicy?.kind === 'list') {
@@ -141,7 +145,8 @@ export function writeGroup(writer: BinaryWriter, group: GroupConfig): void {
 export function readGroup(reader: BinaryReader): GroupConfig {
   const name = reader.text();
   const flags = reader.byte();
-  if (flags > (groupFlag.FIFO | groupFlag.PAUSED)) reader.fail(`has group flags ${flags}`);
+  if (flags > (groupFlag.FIFO | groupFlag.PAUSED | groupFlag.LITE_WILDCARD))
+    reader.fail(`has group flags ${flags}`);
   const maxAttempts = reader.varint();
   const retryPolicy = readRetryPolicy(reader);
   const consumeFrom = readConsumeFrom(reader);
@@ -152,6 +157,7 @@ export function readGroup(reader: BinaryReader): GroupConfig {
     ...(retryPolicy === null ? {} : { retryPolicy }),
     ...(consumeFrom === null ? {} : { consumeFrom }),
     ...((flags & groupFlag.PAUSED) === 0 ? {} : { consumeEnabled: false }),
+    ...((flags & groupFlag.LITE_WILDCARD) === 0 ? {} : { liteWildcard: true }),
   };
 }
 

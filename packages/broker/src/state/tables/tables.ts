@@ -158,7 +158,8 @@ export class Tables {
 
   /** Records that the queue may have new deliverable messages for the group. */
   queueTouched(row: DeliveryRow): void {
-    if (!row.isLite) return this.touched(row);
+    if (!row.isLite || this.groups.get(row.group)?.config.liteWildcard === true)
+      return this.touched(row);
     for (const client of this.lite.subscribers(row)) this.touched(client);
   }
 
