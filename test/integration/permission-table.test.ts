@@ -232,6 +232,20 @@ const REMOTING_ROWS: Record<RequestName, string> = {
   GET_NAMESRV_CONFIG: 'R+',
   GET_BROKER_RUNTIME_INFO: 'R+',
   GET_BROKER_HA_STATUS: 'R+',
+  UPDATE_AND_CREATE_TOPIC_LIST: '',
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: '',
+  GET_SYSTEM_TOPIC_LIST_FROM_BROKER: 'R+',
+  GET_BROKER_CONSUME_STATS: 'R+',
+  QUERY_CONSUME_QUEUE: 'R',
+  DELETE_EXPIRED_COMMITLOG: '',
+  CLEAN_EXPIRED_CONSUMEQUEUE: '',
+  CLEAN_UNUSED_TOPIC: '',
+  GET_BROKER_LITE_INFO: 'R+',
+  GET_PARENT_TOPIC_INFO: 'R',
+  GET_LITE_TOPIC_INFO: 'R',
+  GET_LITE_CLIENT_INFO: 'R',
+  GET_LITE_GROUP_INFO: 'R',
+  TRIGGER_LITE_DISPATCH: '',
   GET_PRODUCER_CONNECTION_LIST: 'R+',
   GET_ALL_PRODUCER_INFO: 'R+',
   UPDATE_BROKER_CONFIG: '',
@@ -400,9 +414,11 @@ test.each(['broker', 'namesrv'] as const)('every remoting request code at the %s
   closers.push(() => clients.forEach(({ socket }) => socket.destroy()));
   for (const [name, allowed] of Object.entries(rows) as [RequestName, string][]) {
     const actual = await actualRow(async (user, topic, g) => {
-      const fields: Fields = { topic, b: topic, consumerGroup: g, group: g, groupName: g };
+      const groups = { consumerGroup: g, group: g, groupName: g };
+      const fields: Fields = { topic, b: topic, parentTopic: topic, ...groups };
+      const lists = { topicConfigList: [{ topicName: topic }], groupConfigList: [groups] };
       const consumerDataSet = [{ groupName: g, subscriptionDataSet: [{ topic }] }];
-      const body = { ...fields, mqSet: [{ topic }], consumerDataSet };
+      const body = { ...fields, ...lists, mqSet: [{ topic }], consumerDataSet };
       const { code, remark } = await clients.get(user)!.call(name, fields, body);
       if (allowed === '*') return code === 16 ? remark : null;
       if (remark === PASSED) return null;

@@ -125,10 +125,11 @@ class LastWrite implements StreamWriter<Buffer> {
 }
 
 const changeByCode = new Map<number, (typeof REMOTING_AUDIT)[keyof typeof requestCode]>(
-  Object.entries(REMOTING_AUDIT).map(([name, change]) => [
-    requestCode[name as keyof typeof requestCode],
-    change,
-  ]),
+  Object.entries(REMOTING_AUDIT).flatMap(([name, change]) => {
+    const code = requestCode[name as keyof typeof requestCode];
+    // The binary header format truncates the request code to 16 bits.
+    return [code, code & 0xffff].map((one) => [one, change] as const);
+  }),
 );
 
 /** Wraps a remoting handler so that the requests that change something are recorded. */

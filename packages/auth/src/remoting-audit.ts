@@ -37,6 +37,18 @@ const inBody =
   ({ body }) =>
     changeIn(jsonOf(body), kind, name, details);
 
+/** The resource has the names in a list of the body, so that a search for one name finds it. */
+const inList =
+  (kind: string, listName: string, name: string): RemotingChange =>
+  ({ body }) => {
+    const list = jsonOf(body)[listName];
+    const items = Array.isArray(list) ? (list as unknown[]) : [];
+    const resources = items.map((one) => changeIn(Object(one) as object, kind, name, []).resource);
+    return { resource: resources.join(','), details: { count: items.length } };
+  };
+
+const cleaning: RemotingChange = () => ({ resource: 'Cluster' });
+
 /** No setting that can be changed is a secret, but a rejected value might be one. */
 const setting: RemotingChange = ({ body }, hasSucceeded) => {
   const settings = settingsIn(body);
@@ -87,6 +99,12 @@ export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingC
     'consumeMessageOrderly',
     'retryMaxTimes',
   ),
+  UPDATE_AND_CREATE_TOPIC_LIST: inList('Topic', 'topicConfigList', 'topicName'),
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: inList('Group', 'groupConfigList', 'groupName'),
+  DELETE_EXPIRED_COMMITLOG: cleaning,
+  CLEAN_EXPIRED_CONSUMEQUEUE: cleaning,
+  CLEAN_UNUSED_TOPIC: cleaning,
+  TRIGGER_LITE_DISPATCH: inFields('Group', 'group', 'clientId'),
   DELETE_SUBSCRIPTIONGROUP: inFields('Group', 'groupName', 'cleanOffset'),
   INVOKE_BROKER_TO_RESET_OFFSET: inFields(
     'Group',
@@ -167,6 +185,14 @@ export const REMOTING_AUDIT: Readonly<Record<keyof typeof requestCode, RemotingC
   RECALL_MESSAGE: null,
   QUERY_ASSIGNMENT: null,
   GET_BROKER_HA_STATUS: null,
+  GET_SYSTEM_TOPIC_LIST_FROM_BROKER: null,
+  GET_BROKER_CONSUME_STATS: null,
+  QUERY_CONSUME_QUEUE: null,
+  GET_BROKER_LITE_INFO: null,
+  GET_PARENT_TOPIC_INFO: null,
+  GET_LITE_TOPIC_INFO: null,
+  GET_LITE_CLIENT_INFO: null,
+  GET_LITE_GROUP_INFO: null,
   AUTH_GET_USER: null,
   AUTH_LIST_USER: null,
   AUTH_GET_ACL: null,

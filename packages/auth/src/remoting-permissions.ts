@@ -43,6 +43,12 @@ function member(values: Values, groupName: string, listName: string): Permission
 const lock: RemotingPermissions = ({ body }) =>
   member(Values.ofJson(body), 'consumerGroup', 'mqSet');
 
+/** One permission for each object of a list in the body. */
+const listed =
+  (listName: string, permissionOf: (one: Values) => Permission): RemotingPermissions =>
+  ({ body }) =>
+    Values.ofJson(body).objects(listName).map(permissionOf);
+
 /** Unknown requests, and requests that only servers send, require the strongest permission. */
 export const UNKNOWN_REQUEST_PERMISSIONS = cluster('Update');
 
@@ -106,6 +112,9 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     // Topics.
     UPDATE_AND_CREATE_TOPIC: topic('Create'),
     UPDATE_AND_CREATE_STATIC_TOPIC: topic('Create'),
+    UPDATE_AND_CREATE_TOPIC_LIST: listed('topicConfigList', (one) =>
+      onTopic(one.text('topicName'), 'Create'),
+    ),
     DELETE_TOPIC_IN_BROKER: topic('Delete'),
     DELETE_TOPIC_IN_NAMESRV: topic('Delete'),
     GET_TOPIC_CONFIG: topic('Get'),
@@ -115,15 +124,34 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     GET_ALL_TOPIC_LIST_FROM_NAMESERVER: allTopics,
     GET_TOPICS_BY_CLUSTER: allTopics,
     GET_SYSTEM_TOPIC_LIST_FROM_NS: allTopics,
+    GET_SYSTEM_TOPIC_LIST_FROM_BROKER: () => [onSome('Topic', 'List')],
+    // The handler also checks the group, if the request names one.
+    QUERY_CONSUME_QUEUE: topic('Get'),
+
+    // Lite topics. The handlers check or filter the topics and groups that they find.
+    GET_BROKER_LITE_INFO: cluster('Get'),
+    GET_PARENT_TOPIC_INFO: topic('Get'),
+    GET_LITE_TOPIC_INFO: (request) => [onTopic(field(request, 'parentTopic'), 'Get')],
+    GET_LITE_CLIENT_INFO: (request) => [
+      onGroup(field(request, 'group'), 'Get'),
+      onTopic(field(request, 'parentTopic'), 'Get'),
+    ],
+    GET_LITE_GROUP_INFO: group('group', 'Get'),
+    TRIGGER_LITE_DISPATCH: group('group', 'Update'),
 
     // Groups.
     UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: ({ body }) => [
       onGroup(Values.ofJson(body).text('groupName'), 'Update'),
     ],
+    UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: listed('groupConfigList', (one) =>
+      onGroup(one.text('groupName'), 'Update'),
+    ),
     DELETE_SUBSCRIPTIONGROUP: group('groupName', 'Delete'),
     GET_SUBSCRIPTIONGROUP_CONFIG: group('group', 'Get'),
     GET_ALL_SUBSCRIPTIONGROUP_CONFIG: () => [onSome('Group', 'List')],
     GET_CONSUME_STATS: group('consumerGroup', 'Get'),
+    // The handler leaves out the groups that the caller may not see.
+    GET_BROKER_CONSUME_STATS: () => [onSome('Group', 'Get')],
     QUERY_TOPICS_BY_CONSUMER: group('group', 'Get'),
     GET_CONSUMER_CONNECTION_LIST: group('consumerGroup', 'Get'),
     GET_CONSUMER_RUNNING_INFO: group('consumerGroup', 'Get'),
@@ -156,6 +184,9 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     GET_PRODUCER_CONNECTION_LIST: cluster('Get'),
     GET_ALL_PRODUCER_INFO: cluster('Get'),
     UPDATE_BROKER_CONFIG: cluster('Update'),
+    DELETE_EXPIRED_COMMITLOG: cluster('Update'),
+    CLEAN_EXPIRED_CONSUMEQUEUE: cluster('Update'),
+    CLEAN_UNUSED_TOPIC: cluster('Update'),
     VIEW_BROKER_STATS_DATA: cluster('Get'),
     GET_KV_CONFIG: cluster('Get'),
     GET_KVLIST_BY_NAMESPACE: cluster('Get'),

@@ -120,6 +120,7 @@ export class MessagingService implements Messaging, StateListener {
   /** The only service that also runs on followers. */
   readonly replicaReads: ReplicaReads;
   readonly shares: QueueShares;
+  readonly lite: LiteService;
   readonly failedCopies: FailedCopies;
   /** Lists and resends dead letters for operators. */
   readonly deadLetterResend: DeadLetterResend;
@@ -138,7 +139,6 @@ export class MessagingService implements Messaging, StateListener {
   readonly #attempts: ReceiveDeduplicator;
   readonly #receiver: Receiver;
   readonly #renewals: LeaseRenewer;
-  readonly #lite: LiteService;
   readonly #cursors: PullCursors;
   #groupsChanged: (groups: readonly string[]) => void = () => undefined;
   #groupDeleted: (group: string) => void = () => undefined;
@@ -267,7 +267,7 @@ export class MessagingService implements Messaging, StateListener {
       attempts: this.#attempts,
       renewals: this.#renewals,
     });
-    this.#lite = new LiteService({
+    this.lite = new LiteService({
       ...shared,
       queues,
       offsetByTime: (topic, queueId, timestampMs) =>
@@ -285,7 +285,7 @@ export class MessagingService implements Messaging, StateListener {
       shares,
       retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
       groupOffsets,
-      lite: this.#lite,
+      lite: this.lite,
       renewals: this.#renewals,
       confirmLeading,
     });
@@ -349,6 +349,11 @@ export class MessagingService implements Messaging, StateListener {
     this.#groupsChanged = changed;
   }
 
+  /** Has the waiting polls of a consumer group look for messages again. */
+  wakePolls(group: string): void {
+    this.#polls.wakeGroup(group);
+  }
+
   /** Sets the listener for deleted consumer groups. It runs on every replica, during apply. */
   watchDeletedGroups(deleted: (group: string) => void): void {
     this.#groupDeleted = deleted;
@@ -362,7 +367,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#receiver.reset();
       this.#attempts.start();
       this.#renewals.start();
-      this.#lite.start();
+      this.lite.start();
       this.timers.start();
       this.retention.start();
       this.transactions.start();
@@ -412,7 +417,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#cursors.stop();
     this.#attempts.stop();
     this.#renewals.stop();
-    this.#lite.stop();
+    this.lite.stop();
     this.timers.stop();
     this.retention.stop();
     this.transactions.stop();

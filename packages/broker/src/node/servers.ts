@@ -264,6 +264,7 @@ export class Servers {
 
   #remotingApi(api: Apis, admin: AdminSource): RemotingApi {
     const { shares } = this.#parts.messaging;
+    const { state, checkpoints, consumeQueues } = this.#parts.replica;
     return openRemotingApi({
       ...api,
       admin,
@@ -273,6 +274,12 @@ export class Servers {
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,
       stored: this.#querySource().messages,
+      tables: state.tables,
+      clean: {
+        log: async () => void (await this.#parts.retention.runNow()),
+        // A checkpoint drops the entries of deleted segments, and the flush waits for their files.
+        queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
+      },
       orderlyLocks: new OrderlyLockTable(this.#parts.clock, api.peers, shares),
       storeHost: this.#parts.addresses.storeHost,
       delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),

@@ -8,6 +8,7 @@
 
 import { type ErrorCode, type MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
+import { inapplicableReason } from './inapplicable.js';
 
 /** The remoting requests that RaftMQ handles or sends, by RocketMQ's names. */
 export const requestCode = {
@@ -17,6 +18,7 @@ export const requestCode = {
   QUERY_CONSUMER_OFFSET: 14,
   UPDATE_CONSUMER_OFFSET: 15,
   UPDATE_AND_CREATE_TOPIC: 17,
+  UPDATE_AND_CREATE_TOPIC_LIST: 18,
   GET_ALL_TOPIC_CONFIG: 21,
   UPDATE_BROKER_CONFIG: 25,
   GET_BROKER_CONFIG: 26,
@@ -56,20 +58,27 @@ export const requestCode = {
   RESET_CONSUMER_CLIENT_OFFSET: 220,
   INVOKE_BROKER_TO_RESET_OFFSET: 222,
   GET_TOPICS_BY_CLUSTER: 224,
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: 225,
   QUERY_TOPIC_CONSUME_BY_WHO: 300,
   GET_SYSTEM_TOPIC_LIST_FROM_NS: 304,
+  GET_SYSTEM_TOPIC_LIST_FROM_BROKER: 305,
+  CLEAN_EXPIRED_CONSUMEQUEUE: 306,
   GET_CONSUMER_RUNNING_INFO: 307,
   CONSUME_MESSAGE_DIRECTLY: 309,
   SEND_MESSAGE_V2: 310,
   VIEW_BROKER_STATS_DATA: 315,
+  CLEAN_UNUSED_TOPIC: 316,
+  GET_BROKER_CONSUME_STATS: 317,
   UPDATE_NAMESRV_CONFIG: 318,
   GET_NAMESRV_CONFIG: 319,
   SEND_BATCH_MESSAGE: 320,
+  QUERY_CONSUME_QUEUE: 321,
   SEND_REPLY_MESSAGE: 324,
   SEND_REPLY_MESSAGE_V2: 325,
   PUSH_REPLY_MESSAGE_TO_CLIENT: 326,
   ADD_WRITE_PERM_OF_BROKER: 327,
   GET_ALL_PRODUCER_INFO: 328,
+  DELETE_EXPIRED_COMMITLOG: 329,
   QUERY_TOPICS_BY_CONSUMER: 343,
   GET_TOPIC_CONFIG: 351,
   GET_SUBSCRIPTIONGROUP_CONFIG: 352,
@@ -92,6 +101,12 @@ export const requestCode = {
   POP_MESSAGE: 200_050,
   ACK_MESSAGE: 200_051,
   CHANGE_MESSAGE_INVISIBLETIME: 200_053,
+  GET_BROKER_LITE_INFO: 200_074,
+  GET_PARENT_TOPIC_INFO: 200_075,
+  GET_LITE_TOPIC_INFO: 200_076,
+  GET_LITE_CLIENT_INFO: 200_077,
+  GET_LITE_GROUP_INFO: 200_078,
+  TRIGGER_LITE_DISPATCH: 200_079,
 } as const;
 
 /** The response codes of the remoting protocol. */
@@ -160,11 +175,11 @@ export function failureResponse({ code, message }: MqError): FrameContent {
 }
 
 /**
- * The response to an unknown request code.
+ * The response to an unknown request code. It says what replaces a part that RaftMQ does not have.
  *
  * @param hint describes this server and its ports
  */
 export function unsupportedResponse(code: number, hint: string): FrameContent {
-  const remark = `request type ${code} not supported. ${hint}`;
+  const remark = `request type ${code} not supported. ${inapplicableReason(code) ?? hint}`;
   return { code: responseCode.REQUEST_CODE_NOT_SUPPORTED, remark };
 }

@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
-import { DAY, Traffic } from './traffic.js';
+import { DAY } from '../../leader/common/statistics-windows.js';
+import { Traffic } from './traffic.js';
 
 test('beyond 20,000 rows calls count only for the broker, until others have been idle for a day', () => {
   let nowMs = 1_700_000_000_000;

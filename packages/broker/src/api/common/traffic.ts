@@ -1,11 +1,8 @@
 import { Meter, type Clock, type MeterWindow } from '@raftmq/base';
 import { TRACE_TOPIC } from '@raftmq/protocol';
+import { DAY, HOUR, MINUTE, STATISTICS_WINDOWS } from '../../leader/common/statistics-windows.js';
 import { type GroupQueue } from '../../messaging.js';
 
-/** The windows of RocketMQ's statistics of topics and groups. */
-export const MINUTE = { spanMs: 60_000, stepMs: 10_000 };
-export const HOUR = { spanMs: 3_600_000, stepMs: 600_000 };
-export const DAY = { spanMs: 86_400_000, stepMs: 3_600_000 };
 /** The windows of broker-wide rates. */
 export const BROKER_WINDOWS = [
   { spanMs: 10_000, stepMs: 1_000 },
@@ -151,8 +148,6 @@ export class Traffic {
   }
 }
 
-const ROW_WINDOWS = [MINUTE, HOUR, DAY];
-
 function newMeter(): Meter {
-  return new Meter(ROW_WINDOWS);
+  return new Meter(STATISTICS_WINDOWS);
 }

@@ -24,6 +24,7 @@ import { type MessagingService } from '../../leader/messaging-service.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { remotingSender } from '../../leader/transactions/producers.js';
 import { type GroupQueue } from '../../messaging.js';
+import { type Tables } from '../../state/tables/tables.js';
 import { type AdminSource } from '../admin/admin-source.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
@@ -45,6 +46,14 @@ export interface RemotingServices extends ApiServices {
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
+  readonly tables: Pick<Tables, 'topics' | 'groups' | 'lite'>;
+  /** Does now what this replica otherwise does periodically. Resolves when the files are gone. */
+  readonly clean: {
+    /** Deletes the segments of the log that retention allows. */
+    readonly log: () => Promise<void>;
+    /** Deletes the ConsumeQueue files of deleted segments and of deleted topics. */
+    readonly queues: () => Promise<void>;
+  };
   readonly remoting: RemotingFinder;
   readonly membership: RemotingMembership;
   readonly orderlyLocks: OrderlyLockTable;

@@ -51,6 +51,9 @@ import { retryMethods } from './retries.js';
 import { sendMethods } from './send.js';
 import { createStaticTopic } from './static-topic.js';
 import { configMethods } from './tool-config.js';
+import { cleaningMethods } from './tool-cleaning.js';
+import { liteMethods } from './tool-lite.js';
+import { metadataMethods } from './tool-metadata.js';
 import { insightMethods } from './tool-queries.js';
 import { statusMethods } from './tool-status.js';
 import { userMethods } from './tool-users.js';
@@ -64,6 +67,9 @@ const METHODS: Methods = {
   ...configMethods,
   ...insightMethods,
   ...statusMethods,
+  ...metadataMethods,
+  ...cleaningMethods,
+  ...liteMethods,
   ...userMethods,
   UPDATE_AND_CREATE_STATIC_TOPIC: { atLeader: createStaticTopic },
 };

@@ -11,8 +11,10 @@ import {
 } from '@raftmq/protocol';
 import { addressOfConnection, encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type RemotingClientInfo } from '../../cluster/clients/remoting-clients.js';
+import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { type ResetTarget } from '../../messaging.js';
-import { MINUTE, rateOf } from '../common/traffic.js';
+import { MINUTE } from '../../leader/common/statistics-windows.js';
+import { rateOf } from '../common/traffic.js';
 import {
   noteReader,
   remotingReader,
@@ -23,17 +25,21 @@ import {
 import { remotingFilter } from './pull.js';
 import { unsupportedValue } from './request-fields.js';
 import { namedTopic } from './tool-config.js';
-import { namedRecord, recordsById, recordsByKey } from './tool-records.js';
+import { namedRecord, recordsById, recordsByKey, RESPONSE_BYTES_MAX } from './tool-records.js';
 import { ZLIB_READER } from '../../leader/common/body-converter.js';
 import { readableRecord } from '../common/object-permissions.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
+/** The most ConsumeQueue entries in a response. */
+const QUEUE_ENTRIES_MAX = 10_000;
 const CREDENTIALS: ReadonlySet<string> = new Set(['AccessKey', 'Signature', 'SecurityToken']);
 
 /** Admin requests that inspect queues, consumer groups, clients and messages, or reset offsets. */
 export const insightMethods: Methods = {
   GET_TOPIC_STATS_INFO: { atLeader: topicStats },
   GET_CONSUME_STATS: { atLeader: consumeStats },
+  GET_BROKER_CONSUME_STATS: { atLeader: brokerConsumeStats },
+  QUERY_CONSUME_QUEUE: { atLeader: queryConsumeQueue },
   INVOKE_BROKER_TO_RESET_OFFSET: { atLeader: resetOffset },
   QUERY_TOPIC_CONSUME_BY_WHO: {
     atLeader({ messaging }, { fields, caller }) {
@@ -101,9 +107,30 @@ async function consumeStats(
   const topics = `${fields.text('topic', '')};${fields.text('topicList', '')}`
     .split(';')
     .filter((name) => name !== '');
-  const group = fields.group();
+  const isWanted = (topic: string): boolean => topics.length === 0 || topics.includes(topic);
+  const { rows, consumeTps } = await progressRows(services, fields.group(), isWanted);
+  // Connectors read an empty table as a failure, and offset 0 as "start at the beginning".
+  const read = new Set(rows.map(([name]) => name));
+  const unread = [...new Set(topics)]
+    .filter((topic) => !read.has(topic) && caller.may(onTopic(topic, 'Sub', 'Get')))
+    .flatMap((topic) => unreadRows(services, topic));
+  return offsetTable(services, [...rows, ...unread], { consumeTps });
+}
+
+type ProgressRow = readonly [
+  topic: string,
+  queueId: number,
+  offsets: Record<'brokerOffset' | 'consumerOffset' | 'pullOffset' | 'lastTimestamp', number>,
+];
+
+/** A group's offsets in the topics that it has read, and the messages per second that it gets. */
+async function progressRows(
+  services: RemotingServices,
+  group: string,
+  isWanted: (topic: string) => boolean,
+): Promise<{ rows: ProgressRow[]; consumeTps: number }> {
   const { traffic } = services.probe;
-  const rows: OffsetTableRow[] = [];
+  const rows: ProgressRow[] = [];
   for (const {
     topic,
     queueId,
@@ -111,7 +138,7 @@ async function consumeStats(
     maxOffset,
     inFlight,
   } of await services.admin.groupProgress(group)) {
-    if (topics.length > 0 && !topics.includes(topic)) continue;
+    if (!isWanted(topic)) continue;
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
     const pulledTo = services.messaging.keptOffsets.isMoving({ group, topic, queueId })
       ? 0
@@ -127,15 +154,10 @@ async function consumeStats(
       },
     ]);
   }
-  // Connectors read an empty table as a failure, and offset 0 as "start at the beginning".
-  const read = new Set(rows.map(([name]) => name));
-  for (const topic of new Set(topics))
-    if (!read.has(topic) && caller.may(onTopic(topic, 'Sub', 'Get')))
-      rows.push(...unreadRows(services, topic));
   let consumeTps = 0;
-  for (const topic of read)
+  for (const topic of new Set(rows.map(([name]) => name)))
     consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
-  return offsetTable(services, rows, { consumeTps });
+  return { rows, consumeTps };
 }
 
 function unreadRows({ messaging, admin }: RemotingServices, topic: string): OffsetTableRow[] {
@@ -147,6 +169,79 @@ function unreadRows({ messaging, admin }: RemotingServices, topic: string): Offs
       queueId,
       { brokerOffset: maxOffset, consumerOffset: 0, pullOffset: 0, lastTimestamp: 0 },
     ]);
+}
+
+/** The progress of every group that the caller may see. With `isOrder`, only in ordered topics. */
+async function brokerConsumeStats(
+  services: RemotingServices,
+  { fields, caller, signal }: Call,
+): Promise<FrameContent> {
+  const { metadata, cluster } = services.messaging;
+  const isOrder = fields.flag('isOrder');
+  const groups: string[] = [];
+  let [totalDiff, totalInflightDiff, sizeBytes] = [0, 0, 0];
+  for (const { name } of [...metadata.groups()]) {
+    if (signal.aborted) throw new MqError('REQUEST_TIMEOUT', 'the client has disconnected');
+    if (!caller.may(onGroup(name, 'Get'))) continue;
+    const { rows, consumeTps } = await progressRows(
+      services,
+      name,
+      (topic) => !isOrder || toolOptionsOf(cluster.table, 'topic', topic).order,
+    );
+    for (const [, , { brokerOffset, consumerOffset, pullOffset }] of rows) {
+      totalDiff += brokerOffset - consumerOffset;
+      totalInflightDiff += pullOffset - consumerOffset;
+    }
+    const table = offsetTableBody(services.ownGroup, rows, { consumeTps });
+    if ((sizeBytes += table.length) > RESPONSE_BYTES_MAX)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `the offsets of all groups exceed ${RESPONSE_BYTES_MAX} bytes; use "raftmq group list", or "mqadmin consumerProgress -g GROUP"`,
+      );
+    groups.push(`{${JSON.stringify(name)}:[${table.toString()}]}`);
+  }
+  // The tables are not valid JSON, so the body is joined as text.
+  const totals = `"totalDiff":${totalDiff},"totalInflightDiff":${totalInflightDiff}`;
+  return { ...SUCCESS, body: Buffer.from(`{"consumeStatsList":[${groups.join()}],${totals}}`) };
+}
+
+/** Entries of a ConsumeQueue, and the subscription of a group if the request names one. */
+async function queryConsumeQueue(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { fields, caller } = call;
+  const { metadata, queues } = services.messaging;
+  const { name } = namedTopic(services, call);
+  const queueId = fields.between('queueId', 0, metadata.readQueues(name) - 1);
+  const { minOffset, maxOffset } = services.stored.rangeOf(name, queueId);
+  // The tool numbers the entries from `index`, so they must start exactly there.
+  const index = fields.between('index', minOffset, maxOffset);
+  const end = Math.min(maxOffset, index + fields.between('count', 0, QUEUE_ENTRIES_MAX));
+  const queueData: object[] = [];
+  while (index + queueData.length < end) {
+    const at = index + queueData.length;
+    const { count, positions, sizesBytes, tagHashes } = queues.read(name, queueId, at, end - at);
+    if (count === 0) break;
+    for (let i = 0; i < count; i++)
+      queueData.push({
+        physicOffset: positions[i],
+        physicSize: sizesBytes[i],
+        tagsCode: tagHashes[i],
+      });
+  }
+  const body = { minQueueIndex: minOffset, maxQueueIndex: maxOffset, queueData };
+  if (fields.text('consumerGroup', '') === '') return jsonResponse(body);
+  const group = fields.group();
+  caller.require(onGroup(group, 'Get'));
+  const [member] = await services.remoting.members(group);
+  const subscription = member?.subscriptions.find(({ topic }) => topic === name);
+  return jsonResponse(
+    subscription === undefined
+      ? { ...body, filterData: `${group}@${name} is not online!` }
+      : { ...body, subscriptionData: subscriptionData(subscription) },
+  );
+}
+
+function subscriptionData(one: RemotingClientInfo['subscriptions'][number]): object {
+  return { ...one, tagsSet: remotingFilter(one.expressionType, one.subString).tags ?? [] };
 }
 
 async function resetOffset(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
@@ -219,10 +314,7 @@ async function consumerConnections(
     };
   const { consumeType, messageModel, consumeFromWhere, subscriptions } = members[0]!;
   const subscriptionTable = Object.fromEntries(
-    subscriptions.map((one) => [
-      one.topic,
-      { ...one, tagsSet: remotingFilter(one.expressionType, one.subString).tags ?? [] },
-    ]),
+    subscriptions.map((one) => [one.topic, subscriptionData(one)]),
   );
   return jsonResponse({
     connectionSet: members.map(connectionOf),

@@ -15,6 +15,7 @@ import {
   propertyName,
   recordOfDelivery,
   storedChosenQueue,
+  Values,
 } from '@raftmq/protocol';
 import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
 import { type Call, type RemotingServices } from './call.js';
@@ -22,7 +23,7 @@ import { type Call, type RemotingServices } from './call.js';
 /** Holds the message id while `UNIQ_KEY` holds the offset message id that a tool searched for. */
 const ORIGIN_UNIQ_KEY = 'ORIGIN_UNIQ_KEY';
 /** No page is added to a response of this size, so that it stays below the frame limit of 16 MiB. */
-const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
+export const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Copies a record with this replica, the leader, as its store host. */
 export function recordForTool({ storeHost }: RemotingServices, record: Buffer): Buffer {
@@ -96,6 +97,11 @@ export async function recordsByKey(
 ): Promise<QueriedRecords> {
   const { stored, settings, clock } = services;
   const { fields, signal, deadlineMs } = call;
+  if (fields.text('indexType', '') === 'T')
+    throw new MqError(
+      'BAD_REQUEST',
+      'RaftMQ has no index of tags; use "raftmq message list --tag", or "mqadmin printMsg -s"',
+    );
   const countMax = Math.min(fields.integer('maxNum'), settings.maxQueryMessages);
   const query = {
     topic: fields.topic(),
@@ -105,7 +111,10 @@ export async function recordsByKey(
   };
   const records: Buffer[] = [];
   let [sizeBytes, missingBytes] = [0, 0];
-  let beforePosition: number | null = null;
+  // `lastKey` is the last result of the previous page, and ends with its log position.
+  const lastKey = fields.text('lastKey', '');
+  let beforePosition =
+    lastKey === '' ? null : new Values({ lastKey: lastKey.split('@').at(-1) }).integer('lastKey');
   do {
     if (signal.aborted || clock.wallMs() >= deadlineMs)
       throw new MqError(

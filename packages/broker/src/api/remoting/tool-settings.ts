@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import { MqError } from '@raftmq/base';
 import {
   acceptsValue,
@@ -25,6 +26,8 @@ function shownSettings({
     ...rocketMqSettings(settings),
     brokerId: String(leads ? 0 : followerBrokerId(settings.nodeId, slaveId === settings.nodeId)),
     brokerRole: leads ? master : 'SLAVE',
+    // `mqadmin exportMetrics` reports this as the number of processors.
+    clientCallbackExecutorThreads: String(availableParallelism()),
   };
 }
 

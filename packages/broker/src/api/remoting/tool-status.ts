@@ -1,16 +1,9 @@
 import { MqError, type Meter, type MeterWindow } from '@raftmq/base';
 import { fieldsResponse, jsonResponse } from '@raftmq/protocol';
 import { REMOTING_VERSION, type FrameContent } from '@raftmq/rpc';
+import { DAY, HOUR, MINUTE } from '../../leader/common/statistics-windows.js';
 import { TIMER_RATE_WINDOW } from '../../leader/timers/probe.js';
-import {
-  BROKER_WINDOWS,
-  DAY,
-  HOUR,
-  MINUTE,
-  rateOf,
-  type Figure,
-  type Traffic,
-} from '../common/traffic.js';
+import { BROKER_WINDOWS, rateOf, type Figure, type Traffic } from '../common/traffic.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
 
 /**
@@ -59,11 +52,19 @@ export const statusMethods: Methods = {
   GET_BROKER_HA_STATUS: { here: haStatus },
 };
 
-function statistics({ probe, clock }: RemotingServices, { fields }: Call): FrameContent {
+/** RocketMQ counts half and delayed messages under the system topics that hold them. */
+function waitingMeter({ messaging }: RemotingServices, topic: string): Meter | undefined {
+  if (topic === 'RMQ_SYS_TRANS_HALF_TOPIC') return messaging.transactions.probe.storedRate;
+  return topic === 'SCHEDULE_TOPIC_XXXX' ? messaging.timers.probe.putRate : undefined;
+}
+
+function statistics(services: RemotingServices, { fields }: Call): FrameContent {
+  const { probe, clock } = services;
   const [name, key] = [fields.label('statsName'), fields.text('statsKey')];
   const [topic = '', group = ''] = key.split('@', 2);
   const [meterOf, figure] = STATISTICS.get(name) ?? [];
-  const meter = meterOf?.(probe.traffic, topic, group);
+  const waiting = name === 'TOPIC_PUT_NUMS' ? waitingMeter(services, topic) : undefined;
+  const meter = waiting ?? meterOf?.(probe.traffic, topic, group);
   // Tools match the beginning of this text.
   if (meter === undefined || figure === undefined || meter.calls === 0)
     throw new MqError(

@@ -29,7 +29,10 @@ export const userMethods: Methods = {
   AUTH_CREATE_USER: withPassword(async ({ admin }, call) => {
     const { type, status, ciphertext } = updateOf(call);
     if (ciphertext === null)
-      throw new MqError('BAD_REQUEST', `password can not be blank or the mask ${PASSWORD_MASK}`);
+      throw new MqError(
+        'BAD_REQUEST',
+        `password can not be blank or the mask ${PASSWORD_MASK}; to copy users from RaftMQ, set revealPasswords there`,
+      );
     const name = userName(call);
     const user = { name, ciphertext, type: type ?? 'Normal', status: status ?? 'enable' };
     return changed(await admin.users.changes.create(user, call));

@@ -7,6 +7,18 @@ import { type Tables } from '../../state/tables/tables.js';
 const PAGE_MAX = 1_000;
 
 /**
+ * @returns the name of the topic
+ * @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST for a topic of another type
+ */
+export function requireLiteTopic(tables: Pick<Tables, 'topics'>, topic: string): string {
+  const type = tables.topics.get(topic)?.config.type;
+  if (type === undefined) throw noTopic(topic);
+  if (type !== 'LITE')
+    throw new MqError('BAD_REQUEST', `topic ${topic} has type ${type}; only LITE has lite topics`);
+  return topic;
+}
+
+/**
  * One page of a topic's lite topics by name. It holds two pages at most, however many there are.
  * @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST for a topic of another type
  */
@@ -14,10 +26,7 @@ export function* listLiteTopics(
   tables: Pick<Tables, 'topics' | 'lite'>,
   { topic, prefix, after, countMax }: adminProto.ListLiteTopicsRequest,
 ): Steps<Omit<adminProto.ListLiteTopicsResponse, 'result'>> {
-  const type = tables.topics.get(topic)?.config.type;
-  if (type === undefined) throw noTopic(topic);
-  if (type !== 'LITE')
-    throw new MqError('BAD_REQUEST', `topic ${topic} has type ${type}; only LITE has lite topics`);
+  requireLiteTopic(tables, topic);
   const count = countMax > 0 ? Math.min(countMax, PAGE_MAX) : PAGE_MAX;
   const first = (rows: LiteTopicRow[]): LiteTopicRow[] =>
     rows.sort((a, b) => (a.name < b.name ? -1 : 1)).slice(0, count);

@@ -1,4 +1,5 @@
 import { DurationHistogram, Meter } from '@raftmq/base';
+import { STATISTICS_WINDOWS } from '../common/statistics-windows.js';
 
 /** The window over which timer rates are measured. */
 export const TIMER_RATE_WINDOW = { spanMs: 10_000, stepMs: 1_000 };
@@ -30,7 +31,7 @@ export function createTimerProbe(): TimerProbe {
   return {
     put: 0,
     fired: 0,
-    putRate: new Meter([TIMER_RATE_WINDOW]),
+    putRate: new Meter([TIMER_RATE_WINDOW, ...STATISTICS_WINDOWS]),
     firedRate: new Meter([TIMER_RATE_WINDOW]),
     recalled: 0,
     recallsFailed: 0,

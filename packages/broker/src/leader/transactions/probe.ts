@@ -1,8 +1,12 @@
+import { Meter } from '@raftmq/base';
 import { type BodyProbe } from '../common/body-converter.js';
+import { STATISTICS_WINDOWS } from '../common/statistics-windows.js';
 
 /** The leader's counters for transactional messages. */
 export interface TransactionProbe extends BodyProbe {
   halvesStored: number;
+  /** The rate of `halvesStored`. */
+  readonly storedRate: Meter;
   /** Duplicate half messages, which were not stored again. */
   halvesRepeated: number;
   /** Half messages rejected because too many transactions are pending. */
@@ -26,6 +30,7 @@ export interface TransactionProbe extends BodyProbe {
 export function createTransactionProbe(): TransactionProbe {
   return {
     halvesStored: 0,
+    storedRate: new Meter(STATISTICS_WINDOWS),
     halvesRepeated: 0,
     halvesRefused: 0,
     committed: 0,

@@ -290,7 +290,10 @@ export class Transactions implements TransactionMessaging {
       half.number = result.number;
       half.position = result.position;
       if (result.again) this.probe.halvesRepeated++;
-      else this.probe.halvesStored++;
+      else {
+        this.probe.halvesStored++;
+        this.probe.storedRate.add(this.#options.clock.wallMs(), 1);
+      }
     }
   }
 
