@@ -1,10 +1,12 @@
 /*
  * Runs the same mqadmin 5.5.0 commands (`Tools.java`) against RaftMQ and against Apache RocketMQ.
  * The outputs must be equal except for the differences in `mqadmin-differences.ts`.
+ * `UserTools.java` and `OwnTools.java` run the remaining commands against RaftMQ only.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
+import { Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { expectLine, remotingJava, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
@@ -16,9 +18,10 @@ import {
 import { runWithRocketMq } from '../conformance/remoting/with-rocketmq.js';
 import { describeWith, testWith } from '../with-tools.js';
 
-const SOURCE = join(CHECKOUT, 'test', 'conformance', 'java-remoting', 'Tools.java');
+const sourceOf = (name: string): string =>
+  readFileSync(join(CHECKOUT, 'test', 'conformance', 'java-remoting', `${name}.java`), 'utf8');
 /** The fixed start of the title of each step, in the order in which the steps run. */
-const TITLES = [...readFileSync(SOURCE, 'utf8').matchAll(/^ +(expect|check)\("([^"]+)"/gm)].map(
+const TITLES = [...sourceOf('Tools').matchAll(/^ +(expect|check)\("([^"]+)"/gm)].map(
   ([, kind, text]) => (kind === 'check' ? `then ${text!}` : text!.trim()),
 );
 
@@ -79,15 +82,84 @@ testWith('jdk', 'maven')(
   'mqadmin manages users and ACLs in a secured cluster of two broker groups',
   async () => {
     const java = remotingJava('5.5.0');
-    const cluster = await DevCluster.start({ secure: true, groups: 2 });
+    const [cluster, other] = await Promise.all([
+      DevCluster.start({ secure: true, groups: 2 }),
+      DevCluster.start({ secure: true, replicas: 1, set: ['revealPasswords=true'] }),
+    ]);
     try {
+      const { remoting } = other.ready().nodes.find(({ kind }) => kind === 'broker')!;
       const { accessKey, secretKey } = cluster.credentials!;
-      const program = java(cluster.ready().namesrv.join(';'), 'UserTools', accessKey, secretKey);
+      const program = java(
+        cluster.ready().namesrv.join(';'),
+        'UserTools',
+        accessKey,
+        secretKey,
+        remoting,
+      );
       await program.ended;
       expect(stepsOf(program.lines).filter(({ matched }) => !matched)).toEqual([]);
     } finally {
-      await cluster.stop();
+      await Promise.all([cluster.stop(), other.stop()]);
     }
   },
   SUITE_TIMEOUT_MS,
 );
+
+describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
+  let lines: readonly string[] = [];
+  beforeAll(async () => {
+    const java = remotingJava('5.5.0');
+    const cluster = await DevCluster.start({ replicas: 1 });
+    const { endpoints, namesrv } = cluster.ready();
+    const producer = new Producer({ endpoints });
+    const subscriptions = { sessions: '*' };
+    const consumer = new SimpleConsumer({
+      endpoints,
+      group: 'chat',
+      subscriptions,
+      liteTopics: true,
+    });
+    try {
+      await cluster.admin('topic', 'create', 'sessions', '--type', 'LITE', '--queues', '1');
+      await producer.start();
+      for (const liteTopic of ['alice', 'carol', 'alice', 'bob', 'alice'])
+        await producer.send({ topic: 'sessions', liteTopic, body: 'hello' });
+      await consumer.start();
+      await consumer.lite.subscribe(['alice']);
+      await consumer.ack((await consumer.receive(1, 60_000))[0]!);
+      await consumer.lite.subscribe(['bob']);
+      const program = java(namesrv.join(';'), 'OwnTools', consumer.clientId);
+      await program.ended;
+      lines = program.lines;
+    } finally {
+      await Promise.all([producer.close(), consumer.close()]);
+      await cluster.stop();
+    }
+  }, SUITE_TIMEOUT_MS);
+
+  test('each works, or says why it does not apply and what to use', () => {
+    expect(stepsOf(lines).filter(({ matched }) => !matched)).toEqual([]);
+  });
+
+  test('every command of the tool is tested, and the reference has its result', () => {
+    const commands = lines
+      .find((line) => line.startsWith('COMMANDS '))!
+      .split(' ')
+      .slice(1);
+    expect(commands).toHaveLength(96);
+    const results = { expect: 'Works', refused: 'Refused', failsInTool: 'Fails in the tool' };
+    const steps = ['Tools', 'UserTools', 'OwnTools'].map(sourceOf).join('');
+    const tested = new Map(
+      [...steps.matchAll(/^ +(expect|refused|failsInTool)\("(\w+)/gm)].map(([, kind, name]) => [
+        name,
+        results[kind as keyof typeof results],
+      ]),
+    );
+    expect(commands.filter((name) => !tested.has(name))).toEqual([]);
+    const page = readFileSync(join(CHECKOUT, 'docs', 'reference', 'mqadmin.md'), 'utf8');
+    const rows = [...page.matchAll(/^\| `(\w+)` \| (Works|Refused|Fails in the tool) \|/gm)];
+    expect(rows.map(([, name, result]) => `${name} ${result}`).sort()).toEqual(
+      commands.map((name) => `${name} ${tested.get(name)}`).sort(),
+    );
+  });
+});

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { loadConfig, silentLogger, systemClock, type Clock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { SimpleConsumer } from '@raftmq/client';
@@ -154,4 +154,105 @@ test('a NameServer keeps values up to a limit, and puts the order of a topic int
   expect([await put(20), await put(19)]).toEqual([2, 0]);
   await names.ok('DELETE_KV_CONFIG', { namespace: 'big', key: 0 });
   expect(await put(20)).toBe(0);
+});
+
+test('a list of topics or groups with an invalid entry changes nothing', async () => {
+  const topic = (topicName: string, perm = 6): object => ({ topicName, writeQueueNums: 2, perm });
+  const putTopics = (...topicConfigList: object[]): ReturnType<typeof broker.call> =>
+    broker.call('UPDATE_AND_CREATE_TOPIC_LIST', {}, { topicConfigList });
+  expect((await putTopics(topic('listed0'), topic('listed1', 99))).remark).toMatch(
+    /^nothing was changed, because entry 2 is invalid.*perm/,
+  );
+  expect((await putTopics(topic('listed0'), topic('listed0'))).remark).toContain('twice');
+  expect((await broker.call('GET_TOPIC_CONFIG', { topic: 'listed0' })).code).toBe(17);
+  const many = Array.from({ length: 70 }, (_, i) => topic(`listed${i}`));
+  expect((await putTopics(...many)).code).toBe(0);
+  expect(await route('listed69')).toMatchObject({ queueDatas: [{ writeQueueNums: 2 }] });
+  const groupConfigList = [{ groupName: 'listed' }, { groupName: 'no spaces' }];
+  const groups = await broker.call(
+    'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST',
+    {},
+    { groupConfigList },
+  );
+  expect(groups.remark).toContain('entry 2 is invalid');
+  expect((await broker.call('GET_SUBSCRIPTIONGROUP_CONFIG', { group: 'listed' })).code).toBe(26);
+});
+
+test('a query by key continues after lastKey, and a query by tag is refused', async () => {
+  const topic = 'paged';
+  await makeTopic(topic);
+  for (const body of ['older', 'newer'])
+    await broker.ok('SEND_MESSAGE_V2', sendFields(topic, { KEYS: 'k' }), Buffer.from(body));
+  const [, newer] = await broker.pull(topic);
+  const query = { topic, key: 'k', maxNum: 8, beginTimestamp: 0, endTimestamp: 2 ** 50 };
+  const lastKey = `0@${topic}@K@k@id@${newer!.physicalOffset}`;
+  const { body } = await broker.ok('QUERY_MESSAGE', { ...query, lastKey });
+  expect([body.includes('older'), body.includes('newer')]).toEqual([true, false]);
+  const byTag = await broker.call('QUERY_MESSAGE', { ...query, indexType: 'T' });
+  expect(byTag.remark).toContain('raftmq message list --tag');
+});
+
+test('half and delayed messages are counted under the system topics of RocketMQ', async () => {
+  await makeTopic('waiting');
+  const half = {
+    ...sendFields('waiting', { TRAN_MSG: true, PGROUP: 'senders', UNIQ_KEY: 'A1' }),
+    f: 4,
+  };
+  await broker.ok('SEND_MESSAGE_V2', half, Buffer.from('half'));
+  await broker.ok('SEND_MESSAGE_V2', sendFields('waiting', { DELAY: 18 }), Buffer.from('late'));
+  for (const statsKey of ['RMQ_SYS_TRANS_HALF_TOPIC', 'SCHEDULE_TOPIC_XXXX']) {
+    const stats = await broker.json('VIEW_BROKER_STATS_DATA', {
+      statsName: 'TOPIC_PUT_NUMS',
+      statsKey,
+    });
+    expect(stats).toMatchObject({ statsDay: { sum: 1 } });
+  }
+});
+
+test('the cleaning requests delete expired segments and queue entries outside retentionHours', async () => {
+  let aheadMs = 0;
+  const clock: Clock = {
+    ...systemClock,
+    wallMs: () => systemClock.wallMs() + aheadMs,
+    monotonicMs: () => systemClock.monotonicMs() + aheadMs,
+  };
+  const flags = {
+    dataDir: join(dataDir, 'cleaned'),
+    segmentSizeBytes: '64KiB',
+    retentionMs: '1m',
+    retentionHours: String((new Date().getHours() + 12) % 24),
+    retentionDiskPercent: '99',
+    diskRefusePercent: '100',
+  };
+  const own = await startBroker(flags, clock);
+  const tool = new TestRemotingClient(own.grpcAddress);
+  try {
+    const topic = 'old';
+    await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm: 6 });
+    for (let i = 0; i < 8; i++)
+      await tool.ok('SEND_MESSAGE_V2', sendFields(topic), Buffer.alloc(30_000, i));
+    const logStart = async (): Promise<number> => {
+      const info = (await tool.json('GET_BROKER_RUNTIME_INFO')) as {
+        table: Record<string, string>;
+      };
+      return Number(info.table['commitLogMinOffset']);
+    };
+    await tool.ok('DELETE_EXPIRED_COMMITLOG');
+    expect(await logStart()).toBe(0);
+    aheadMs = 120_000;
+    await tool.ok('CLEAN_UNUSED_TOPIC');
+    expect(await logStart()).toBe(0);
+    await tool.ok('DELETE_EXPIRED_COMMITLOG');
+    expect(await logStart()).toBeGreaterThan(0);
+    await tool.ok('CLEAN_EXPIRED_CONSUMEQUEUE');
+    const entries = { topic, queueId: 0, count: 8 };
+    expect((await tool.call('QUERY_CONSUME_QUEUE', { ...entries, index: 0 })).code).toBe(29);
+    expect(await tool.json('QUERY_CONSUME_QUEUE', { ...entries, index: 8 })).toMatchObject({
+      maxQueueIndex: 8,
+      queueData: [],
+    });
+  } finally {
+    tool.socket.destroy();
+    await own.stop();
+  }
 });

@@ -1,31 +1,25 @@
+import com.alibaba.fastjson2.*;
 import java.io.*;
+import java.nio.file.*;
 import java.util.*;
 import java.util.concurrent.Callable;
-import java.util.regex.Pattern;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.impl.MQClientManager;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
-import org.apache.rocketmq.tools.command.MQAdminStartup;
+import org.apache.rocketmq.tools.monitor.*;
 
 /**
  * Runs mqadmin commands beside a producer and a consumer, and checks the output of each against a
- * pattern that holds for both RaftMQ and RocketMQ. Prints "OK title" or "FAILED title", then the
- * output.
+ * pattern that holds for both RaftMQ and RocketMQ. Mqadmin.java prints the steps.
  */
 public class Tools {
-  static final PrintStream OUT = System.out;
-  static final int TRIES = 60;
+  /** Steps are repeated for a while, because offset commits and broker registrations are asynchronous. */
+  static final int TRIES = 120;
 
   public static void main(String[] args) {
-    try {
-      play("tools");
-      OUT.println("DONE");
-    } catch (Throwable failure) {
-      failure.printStackTrace(OUT);
-    }
-    Runtime.getRuntime().halt(0);
+    Mqadmin.playAndHalt(() -> play("tools"));
   }
 
   static void play(String name) throws Exception {
@@ -86,6 +80,12 @@ public class Tools {
     expect("queryMsgByOffset -b broker-a -i 0 -o 0" + t, "key7");
     expect("queryMsgTraceById -i " + sent.getMsgId(), "Pub +" + name);
     expect("printMsg" + t, "BODY: body7");
+    expect("printMsgByQueue -a broker-a -i 0 -p true -d true" + t, "BODY: body7");
+    expect("queryCq -q 0 -i 0" + t, "max: 1, min: 0.*idx: 0.*tagsCode=65");
+    expect("brokerConsumeStats" + b, name + " +" + name + " +broker-a +0 +1 +1 +0 +20.*Diff Total: 0");
+    expect("cloneGroupOffset -s tools -d clone" + t, "success");
+    check("the clone has the offsets", () -> admin.examineConsumeStats("clone", name).getOffsetTable().get(sent.getMessageQueue()).getConsumerOffset(), "^1$");
+    check("a monitor reports the group", () -> monitored(name), "tools 0");
     expect("consumeMessage" + t, "BODY: hello");
     expect("queryMsgById -i " + sent.getOffsetMsgId() + " -d " + consumer.buildMQClientId() + g + t, "CR_SUCCESS");
     run.got.clear();
@@ -100,30 +100,46 @@ public class Tools {
     }, "POP");
     consumer.shutdown();
     expect("clusterRT -a 5" + c, "broker-a +[\\d.]+ +5 +0 ");
+    expect("sendMsgStatus -b broker-a -c 1", "SEND_OK");
+    expect("checkMsgSendRT -a 2" + t, "broker-a +0 +true.*broker-a +1 +true");
+
+    Path directory = Files.createTempDirectory(Path.of(System.getProperty("user.home")), "mqadmin-");
+    String f = " -f " + directory;
+    Files.writeString(directory.resolve("topics"), "[{'topicName':'one','readQueueNums':1,'writeQueueNums':1,'attributes':{'+message.type':'FIFO'}},{'topicName':'two','readQueueNums':3,'writeQueueNums':3}]".replace('\'', '"'));
+    Files.writeString(directory.resolve("groups"), "[{'groupName':'one','retryMaxTimes':1},{'groupName':'two','consumeMessageOrderly':true}]".replace('\'', '"'));
+    expect("updateTopicList" + f + "/topics" + c, "success");
+    expect("updateSubGroupList" + f + "/groups" + c, "success");
+    expect("exportMetadata" + f + c, "success");
+    check("the export has the lists", () -> List.of(
+        exported(directory, "metadata.json", "$.topicConfigTable.one.attributes['message.type']"),
+        exported(directory, "metadata.json", "$.topicConfigTable.two.writeQueueNums"),
+        exported(directory, "metadata.json", "$.subscriptionGroupTable.one.retryMaxTimes"),
+        exported(directory, "metadata.json", "$.subscriptionGroupTable.two.consumeMessageOrderly")), "FIFO, 3, 1, true");
+    expect("exportConfigs" + f + c, "success");
+    check("the export has the settings", () -> List.of(
+        exported(directory, "configs.json", "$.brokerConfigs['broker-a'].fileReservedTime"),
+        exported(directory, "configs.json", "$.clusterScale.slaveBrokerSize")), "99, 2");
+    expect("exportMetrics" + f + c, "success");
+    check("the export has the figures", () -> List.of(
+        exported(directory, "metrics.json", "$.evaluateReport['broker-a'].runtimeEnv.cpuNum") != null,
+        exported(directory, "metrics.json", "$.totalData.totalOneDayNum.transOneDayInNum")), "true, 0");
+    expect("deleteExpiredCommitLog" + c, "success");
+    expect("cleanExpiredCQ" + c, "success");
+    expect("cleanUnusedTopic" + c, "success");
     expect("updateTopicPerm -p 4" + t + c, "from 6 to 4");
     expect("deleteSubGroup" + g + c, "success");
     expect("deleteTopic" + t + c, "from NameServer success");
+    // It keeps running, and reports only to its log file.
+    expect("startMonitoring", "^$");
   }
 
   static void expect(String command, String pattern) throws Exception {
-    step(command, pattern, () -> {
-      ByteArrayOutputStream bytes = new ByteArrayOutputStream();
-      System.setOut(new PrintStream(bytes, true));
-      System.setErr(System.out);
-      Thread thread = new Thread(() -> MQAdminStartup.main0((command + " -n " + System.getenv("NAMESRV_ADDR")).split(" "), null));
-      thread.start();
-      // clusterRT goes on for ever.
-      while (thread.isAlive() && !(command.startsWith("clusterRT") && bytes.toString().matches("(?s).*\\n.*\\n"))) thread.join(50);
-      String printed = bytes.toString();
-      thread.interrupt();
-      thread.join();
-      return printed;
-    });
+    Mqadmin.step(command, pattern, TRIES, () -> Mqadmin.run(command, null));
   }
 
   /** Looks at what a command has done. */
   static void check(String claim, Callable<Object> look, String pattern) throws Exception {
-    step("then " + claim, pattern, () -> {
+    Mqadmin.step("then " + claim, pattern, TRIES, () -> {
       try {
         return String.valueOf(look.call());
       } catch (Exception failure) {
@@ -132,16 +148,23 @@ public class Tools {
     });
   }
 
-  /** Retries for a while, because offset commits and broker registrations are asynchronous. */
-  static void step(String title, String pattern, Callable<String> take) throws Exception {
-    for (int tries = 1; ; tries++) {
-      String printed = take.call();
-      boolean fits = !printed.contains("\tat ") && Pattern.compile(pattern, Pattern.DOTALL).matcher(printed).find();
-      if (fits || tries == TRIES) {
-        OUT.println((fits ? "OK " : "FAILED ") + title + "\n" + printed);
-        return;
+  /** A value in a file that an export command has written. */
+  static Object exported(Path directory, String file, String path) throws IOException {
+    return JSONPath.eval(JSON.parse(Files.readString(directory.resolve(file))), path);
+  }
+
+  /** One round of what startMonitoring does every minute. Returns the backlog that it reports for the group. */
+  static String monitored(String group) throws Exception {
+    List<String> reports = new ArrayList<>();
+    var monitor = new MonitorService(new MonitorConfig(), new DefaultMonitorListener() {
+      @Override
+      public void reportUndoneMsgs(UndoneMsgs undone) {
+        if (undone.getTopic().equals(group)) reports.add(undone.getConsumerGroup() + " " + undone.getUndoneMsgsTotal());
       }
-      Thread.sleep(1_000);
-    }
+    }, null);
+    monitor.start();
+    monitor.doMonitorWork();
+    monitor.shutdown();
+    return reports.toString();
   }
 }

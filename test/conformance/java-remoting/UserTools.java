@@ -1,30 +1,22 @@
-import java.io.*;
-import java.util.regex.Pattern;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
-import org.apache.rocketmq.tools.command.MQAdminStartup;
 
 /**
  * Runs the user and ACL commands of mqadmin in one JVM, and prints like Tools. A command gets one
  * attempt, because a change must be in effect everywhere when it is acknowledged. The arguments are
- * the name and the password of a Super user.
+ * the name and the password of a Super user,
+ * and a broker of another cluster with the same Super user
+ * and with revealPasswords.
  */
 public class UserTools {
-  static final PrintStream OUT = System.out;
   static AclClientRPCHook credentials;
 
   public static void main(String[] args) {
-    try {
-      play(new AclClientRPCHook(new SessionCredentials(args[0], args[1])));
-      OUT.println("DONE");
-    } catch (Throwable failure) {
-      failure.printStackTrace(OUT);
-    }
-    Runtime.getRuntime().halt(0);
+    Mqadmin.playAndHalt(() -> play(new AclClientRPCHook(new SessionCredentials(args[0], args[1])), args[2]));
   }
 
-  static void play(AclClientRPCHook superUser) throws Exception {
+  static void play(AclClientRPCHook superUser, String other) throws Exception {
     credentials = superUser;
     DefaultMQAdminExt admin = new DefaultMQAdminExt(superUser, 30_000);
     admin.start();
@@ -45,18 +37,23 @@ public class UserTools {
     expect("getAcl -s User:demo" + b, "Custom +Topic:t\\* +\\[Pub, Sub\\] +\\[10.0.0.0/8\\] +Allow");
     expect("deleteUser -u demo" + b, "CODE: 16 +DESC: User:demo has no permission");
     credentials = superUser;
+    String here = a.substring(" -b ".length());
+    expect("copyUser -u demo -f " + here + " -t " + other, "CODE: 16 +DESC: password can not be blank or the mask.*revealPasswords");
+    expect("createUser -u moved -p moved-secret -b " + other, "success");
+    expect("createAcl -s User:moved -r Cluster:* -a Get -d Allow -b " + other, "success");
+    expect("copyUser -u moved -f " + other + " -t " + here, "success");
+    expect("copyAcl -s User:moved -f " + other + " -t " + here, "success");
+    credentials = new AclClientRPCHook(new SessionCredentials("moved", "moved-secret"));
+    expect("getUser -u moved" + b, "moved .* Normal +enable");
+    credentials = superUser;
+    expect("deleteUser -u moved" + a, "success");
     expect("deleteAcl -s User:demo -r Group:g" + c, atAll);
     expect("listAcl" + b, "^(?!.*Group:g).*User:demo +Custom +Cluster:\\* +\\[Get\\] +null +Allow");
     expect("deleteUser -u demo" + c, atAll);
     expect("listUser" + a, "^(?!.*demo).*admin");
   }
 
-  static void expect(String command, String pattern) {
-    ByteArrayOutputStream bytes = new ByteArrayOutputStream();
-    System.setOut(new PrintStream(bytes, true));
-    System.setErr(System.out);
-    MQAdminStartup.main0((command + " -n " + System.getenv("NAMESRV_ADDR")).split(" "), credentials);
-    boolean fits = Pattern.compile(pattern, Pattern.DOTALL).matcher(bytes.toString()).find();
-    OUT.println((fits ? "OK " : "FAILED ") + command + "\n" + bytes);
+  static void expect(String command, String pattern) throws Exception {
+    Mqadmin.step(command, pattern, 1, () -> Mqadmin.run(command, credentials));
   }
 }

@@ -36,6 +36,9 @@ const OF_THE_RUN: readonly Omit<Difference, 'reason'>[] = [
     commands: /^brokerStatus/,
     hidden: /(?<=^(\w+Tps|\w+Ratio|runtime|commitLogDirCapacity|\w+TimeMax|pageCache\w+) :).*/g,
   },
+  { commands: /^sendMsgStatus/, hidden: /(?<=rt=)\d+/g },
+  { commands: /^checkMsgSendRT/, hidden: /(?<=true |RT: )[\d.]+$/g },
+  { commands: /^export/, hidden: /(?<=mqadmin-)\d+/g },
   // Objects of the client.
   { commands: /^consumerStatus/, hidden: /(\$\$Lambda.*)?@[\da-f]+$/g },
   { commands: /^queryMsgById .* -d /, hidden: /(?<=spentTimeMills=)\d+/g },
@@ -82,6 +85,11 @@ export const DIFFERENCES: readonly Difference[] = [
     commands: /^haStatus/,
     hidden: /(?<=^#MasterCommitLogMaxOffset) \d+|(?<=^127\S+) \d+ \d+ [\d.]+|(?<=OK) \d+$/g,
     reason: 'offsets count entries of the log, not bytes; the rate is not measured',
+  },
+  {
+    commands: /^queryCq/,
+    hidden: /(?<=physicOffset=|physicSize=)\d+/g,
+    reason: 'positions and sizes are those of the log of RaftMQ',
   },
   {
     commands: MESSAGES,

@@ -52,12 +52,12 @@ const REASONS = new Map<number, string>([
   // SWITCH_TIMER_ENGINE
   [
     5001,
-    'RaftMQ has one engine for delayed messages, which needs no configuration. Inspect it with "mqadmin brokerStatus"',
+    'RaftMQ has one engine for delayed messages, which needs no configuration. Inspect them with "raftmq delayed list"',
   ],
   // POP_ROLLBACK
   [
     200_056,
-    'RaftMQ keeps POP leases in its replicated log, so there are no records to export from RocksDB. Inspect them with "raftmq consumer progress"',
+    'RaftMQ keeps POP leases in its replicated log, so there are no records to export from RocksDB. Inspect them with "raftmq consumer in-flight"',
   ],
 ]);
 

@@ -143,7 +143,10 @@ function clientInfo(services: RemotingServices, call: Call): FrameContent {
     clientId,
     liteTopicCount: ids?.size ?? -1,
     liteTopicSet:
-      ids && [...ids].slice(0, countMax).map((id) => tables.lite.byId(parentTopic, id)!.name),
+      ids &&
+      [...ids]
+        .slice(0, countMax)
+        .map((id) => `%LMQ%$${parentTopic}$${tables.lite.byId(parentTopic, id)!.name}`),
     lastAccessTime: silentMs === null ? -1 : Math.round(clock.wallMs() - silentMs),
   });
 }
