@@ -36,6 +36,8 @@ const sections = [
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
     admin-fields limitations glossary`,
+    `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting mqadmin
+    limitations glossary`,
     true,
   ),
   section(
