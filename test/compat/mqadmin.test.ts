@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
-import { Producer, SimpleConsumer } from '@raftmq/client';
+import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { expectLine, remotingJava, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
@@ -111,6 +111,7 @@ describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
     const java = remotingJava('5.5.0');
     const cluster = await DevCluster.start({ replicas: 1 });
     const { endpoints, namesrv } = cluster.ready();
+    const admin = new AdminClient({ endpoints });
     const producer = new Producer({ endpoints });
     const subscriptions = { sessions: '*' };
     const consumer = new SimpleConsumer({
@@ -120,7 +121,7 @@ describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
       liteTopics: true,
     });
     try {
-      await cluster.admin('topic', 'create', 'sessions', '--type', 'LITE', '--queues', '1');
+      await admin.topics.create({ name: 'sessions', type: 'LITE', queues: 1 });
       await producer.start();
       for (const liteTopic of ['alice', 'carol', 'alice', 'bob', 'alice'])
         await producer.send({ topic: 'sessions', liteTopic, body: 'hello' });
@@ -128,10 +129,12 @@ describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
       await consumer.lite.subscribe(['alice']);
       await consumer.ack((await consumer.receive(1, 60_000))[0]!);
       await consumer.lite.subscribe(['bob']);
-      const program = java(namesrv.join(';'), 'OwnTools', consumer.clientId);
+      const { clients } = await admin.clients.list({ consumerGroup: 'chat' });
+      const program = java(namesrv.join(';'), 'OwnTools', clients[0]!.clientId);
       await program.ended;
       lines = program.lines;
     } finally {
+      admin.close();
       await Promise.all([producer.close(), consumer.close()]);
       await cluster.stop();
     }

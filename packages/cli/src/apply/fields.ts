@@ -160,6 +160,7 @@ export const GROUP_FIELDS: Fields<ConsumerGroupInfo> = {
         : (from?.kind ?? 'first'),
   },
   consumeEnabled: { ...flag, write: (isEnabled) => isEnabled ?? true },
+  liteWildcard: { ...flag, write: (isWildcard) => isWildcard ?? false },
 };
 
 function retryPolicyOf(value: Value): RetryPolicy {

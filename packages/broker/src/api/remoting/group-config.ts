@@ -30,6 +30,7 @@ import {
 
 const POLICY = 'groupRetryPolicy';
 const BIND_TOPIC = 'lite.bind.topic';
+const WILDCARD = 'lite.sub.wildcard';
 
 const FIXED_FIELDS: FixedValues = {
   brokerId: [
@@ -77,7 +78,11 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
   const old = groupBehavior(services, values.group('groupName'));
   requireKnownFields(values, FIELDS);
   requireFixedValues(values, FIXED_FIELDS);
-  const attributes = attributeChanges(values, [BIND_TOPIC], FIXED_ATTRIBUTES);
+  const attributes = attributeChanges(values, [BIND_TOPIC, WILDCARD], FIXED_ATTRIBUTES);
+  const wildcard = attributes.get(WILDCARD);
+  // In RocketMQ any value turns it on, even "false".
+  if (typeof wildcard === 'string' && wildcard !== 'true')
+    throw unsupportedValue(WILDCARD, wildcard, `use true, or -${WILDCARD} to turn it off`);
   const before = toolOptionsOf(services.messaging.cluster.table, 'group', old.name);
   const liteBindTopic = attributes.has(BIND_TOPIC)
     ? (attributes.get(BIND_TOPIC) ?? '')
@@ -93,6 +98,7 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
   return {
     config: {
       ...rest,
+      ...(wildcard === undefined ? {} : { liteWildcard: wildcard !== null }),
       fifo: values.boolean('consumeMessageOrderly', old.fifo),
       consumeEnabled: values.boolean('consumeEnable', true),
       maxAttempts: 1 + values.between('retryMaxTimes', 0, retriesMax, old.maxAttempts - 1),
@@ -142,7 +148,10 @@ export function groupConfig({ messaging }: RemotingServices, group: GroupConfig)
     retryMaxTimes: maxAttempts - 1,
     [POLICY]: policyConfig(shownPolicy(group)),
     ...options,
-    attributes: liteBindTopic === '' ? {} : { [BIND_TOPIC]: liteBindTopic },
+    attributes: {
+      ...(liteBindTopic === '' ? {} : { [BIND_TOPIC]: liteBindTopic }),
+      ...(group.liteWildcard === true ? { [WILDCARD]: 'true' } : {}),
+    },
   };
 }
 

@@ -11,6 +11,7 @@ import { MqError, runYielding } from '@raftmq/base';
 import { jsonResponse, noGroup, SUCCESS } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { countLiteMessages, type LiteCount } from '../../leader/lite/lite-counts.js';
+import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { requireLiteTopic } from '../../leader/query/lite-topic-list.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type GroupRow } from '../../state/tables/tables.js';
@@ -62,10 +63,13 @@ function parentTopics({ tables }: RemotingServices): string[] {
   return [...tables.topics].flatMap(([name, { config }]) => (config.type === 'LITE' ? [name] : []));
 }
 
-/** The groups that have read the topic or subscribe to its lite topics. */
+/** The groups that have read the topic, subscribe to its lite topics, or are bound to it. */
 function groupsOf({ tables, messaging }: RemotingServices, topic: string): string[] {
   const subscribed = Array.from(tables.lite.clientsOf(topic), ({ group }) => group);
-  return [...new Set([...messaging.metadata.readersOf(topic), ...subscribed])].sort();
+  const bound = [...tables.groups.keys()].filter(
+    (name) => toolOptionsOf(messaging.cluster.table, 'group', name).liteBindTopic === topic,
+  );
+  return [...new Set([...messaging.metadata.readersOf(topic), ...subscribed, ...bound])].sort();
 }
 
 function listedGroupsOf(services: RemotingServices, { caller }: Call, topic: string): string[] {

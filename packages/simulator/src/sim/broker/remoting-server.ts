@@ -98,6 +98,8 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
         .driver!.status(),
     live: unavailable<RemotingServices['live']>('live settings'),
     startedAtMs: clock.wallMs(),
+    tables,
+    clean: unavailable<RemotingServices['clean']>('cleaning'),
     stored: new MessageQueries({
       tables,
       consumeQueues: messaging.queues,
