@@ -121,7 +121,7 @@ describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
       liteTopics: true,
     });
     try {
-      await admin.topics.create({ name: 'sessions', type: 'LITE', queues: 1 });
+      await admin.topics.create({ name: 'sessions', type: 'LITE', queues: 1, permission: 6 });
       await producer.start();
       for (const liteTopic of ['alice', 'carol', 'alice', 'bob', 'alice'])
         await producer.send({ topic: 'sessions', liteTopic, body: 'hello' });

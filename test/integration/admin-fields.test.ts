@@ -221,6 +221,8 @@ const pops = async (name: string): Promise<void> =>
 const setting = (key: string, value: string) => async () =>
   expect((await broker.ok('GET_BROKER_CONFIG')).body.toString()).toContain(`${key}=${value}\n`);
 
+const isWildcard = groupHas({ attributes: { 'lite.sub.wildcard': 'true' } });
+
 const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   UPDATE_AND_CREATE_TOPIC: {
     defaults: (topic) => ({
@@ -394,6 +396,7 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
           expect(await grpc.outcome('SyncLiteSubscription', request)).toContain('lite.bind.topic');
         }),
       ],
+      'attributes +lite.sub.wildcard': [applies('true', isWildcard), refuses('false')],
       'attributes +priority.factor': [accepts('100'), refuses('50')],
       'attributes +lite.sub.model': [accepts('Shared'), refuses('Exclusive')],
       'attributes +lite.sub.reset.offset.exclusive': [accepts('false'), refuses('true')],
@@ -501,6 +504,7 @@ const GRPC: Record<string, RequestRows> = {
       'group.name': [selects(groupHas({ consumeEnable: true }))],
       'group.fifo': [applies(true, groupHas({ consumeMessageOrderly: true }))],
       'group.maxAttempts': [applies(3, groupHas({ retryMaxTimes: 2 }))],
+      'group.liteWildcard': [applies(true, isWildcard)],
       'group.paused': [applies(true, groupHas({ consumeEnable: false }))],
       'group.retryPolicy': [
         applies({ waitsMs: [7] }, policyIs({ kind: 'list', waitsMs: [7] })),
@@ -554,6 +558,12 @@ const GRPC: Record<string, RequestRows> = {
 /** Changing requests whose few fields are all required, and the tests that check their effect. */
 const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   DELETE_TOPIC_IN_NAMESRV: 'a route ends with its topic: conformance/java-remoting/Tools.java',
+  TRIGGER_LITE_DISPATCH: 'conformance/java-remoting/OwnTools.java',
+  UPDATE_AND_CREATE_TOPIC_LIST: 'remoting-tools.test.ts',
+  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: 'remoting-tools.test.ts',
+  DELETE_EXPIRED_COMMITLOG: 'remoting-tools.test.ts',
+  CLEAN_EXPIRED_CONSUMEQUEUE: 'remoting-tools.test.ts',
+  CLEAN_UNUSED_TOPIC: 'remoting-tools.test.ts',
   CONSUME_MESSAGE_DIRECTLY: 'relayed to the consumer: conformance/java-remoting/Tools.java',
   ...Object.fromEntries([
     ...['UPDATE_NAMESRV_CONFIG', 'PUT_KV_CONFIG', 'DELETE_KV_CONFIG']

@@ -194,19 +194,22 @@ test('a query by key continues after lastKey, and a query by tag is refused', as
 
 test('half and delayed messages are counted under the system topics of RocketMQ', async () => {
   await makeTopic('waiting');
+  const totals = (): Promise<number[]> =>
+    Promise.all(
+      ['RMQ_SYS_TRANS_HALF_TOPIC', 'SCHEDULE_TOPIC_XXXX'].map(async (statsKey) => {
+        const fields = { statsName: 'TOPIC_PUT_NUMS', statsKey };
+        const { body } = await broker.call('VIEW_BROKER_STATS_DATA', fields);
+        return Number(/"statsDay":\{"sum":(\d+)/.exec(body.toString())?.[1] ?? 0);
+      }),
+    );
+  const before = await totals();
   const half = {
     ...sendFields('waiting', { TRAN_MSG: true, PGROUP: 'senders', UNIQ_KEY: 'A1' }),
     f: 4,
   };
   await broker.ok('SEND_MESSAGE_V2', half, Buffer.from('half'));
   await broker.ok('SEND_MESSAGE_V2', sendFields('waiting', { DELAY: 18 }), Buffer.from('late'));
-  for (const statsKey of ['RMQ_SYS_TRANS_HALF_TOPIC', 'SCHEDULE_TOPIC_XXXX']) {
-    const stats = await broker.json('VIEW_BROKER_STATS_DATA', {
-      statsName: 'TOPIC_PUT_NUMS',
-      statsKey,
-    });
-    expect(stats).toMatchObject({ statsDay: { sum: 1 } });
-  }
+  expect(await totals()).toEqual(before.map((total) => total + 1));
 });
 
 test('the cleaning requests delete expired segments and queue entries outside retentionHours', async () => {

@@ -74,6 +74,9 @@ export class ConsumerCalls implements ConsumerMessaging {
     renewals.seen(request.clientId);
     lite.clientSeen(request.clientId);
     const group = tables.groups.get(request.group);
+    // A wildcard group receives without a subscription, where this is otherwise checked.
+    if (topic.type === 'LITE' && group?.config.liteWildcard === true)
+      this.#requireBoundTopic(request);
     // For lite topics, the subscriptions hold the group's start position.
     const hasBegun =
       group !== undefined && (topic.type === 'LITE' || group.deliveries.has(request.topic));
@@ -108,15 +111,19 @@ export class ConsumerCalls implements ConsumerMessaging {
         `topic ${change.topic} of type LITE does not exist; create it with raftmq topic create`,
       );
     }
-    const { liteBindTopic } = toolOptionsOf(this.#options.tables.metadata, 'group', change.group);
-    if (liteBindTopic !== '' && liteBindTopic !== change.topic) {
-      throw new MqError(
-        'BAD_REQUEST',
-        `consumer group ${change.group} is bound to topic ${liteBindTopic}; use another group, or change its attribute lite.bind.topic`,
-      );
-    }
+    this.#requireBoundTopic(change);
     if (names.group(change.group) === null) await names.createGroup(change.group);
     await lite.sync(change);
+  }
+
+  #requireBoundTopic({ group, topic }: Pick<ReceiveRequest, 'group' | 'topic'>): void {
+    const { liteBindTopic } = toolOptionsOf(this.#options.tables.metadata, 'group', group);
+    if (liteBindTopic !== '' && liteBindTopic !== topic) {
+      throw new MqError(
+        'BAD_REQUEST',
+        `consumer group ${group} is bound to topic ${liteBindTopic}; use another group, or change its attribute lite.bind.topic`,
+      );
+    }
   }
 
   clientGone(clientId: string, group: string | null): void {
