@@ -52,6 +52,8 @@ const FIXED_NAMES: readonly RegExp[] = [
   /'moving-homes'/g,
   // An event type in the history files of `raftmq chaos`.
   /['`]standstill['`]/g,
+  // Fields of RocketMQ's response to QUERY_CONSUME_QUEUE.
+  /(min|max)QueueIndex/g,
   // Names that belong to other programs and to the operating system.
   /[A-Z_]*HOME\b|(\b|-D)(user|java|rocketmq)\.home\b|\bhome:|ProtectHome|rocketmqHome|\/home\/rocketmq/g,
 ];

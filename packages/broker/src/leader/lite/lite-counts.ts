@@ -25,7 +25,7 @@ interface Scan {
 const CHUNK = 1_024;
 
 /**
- * Counts messages in one pass over each queue of the parent, however many lite topics there are.
+ * Counts messages with one scan of each queue of the parent, however many lite topics there are.
  * Lite topics of one queue whose names have the same hash count each other's messages.
  * @param starts lite topics of one parent, each with the offset to count from; null is skipped
  * @returns a count for each start before the end of its lite topic
