@@ -35,9 +35,7 @@ const sections = [
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    admin-fields limitations glossary`,
-    `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting mqadmin
-    limitations glossary`,
+    mqadmin admin-fields limitations glossary`,
     true,
   ),
   section(
