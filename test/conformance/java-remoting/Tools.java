@@ -16,7 +16,7 @@ import org.apache.rocketmq.tools.monitor.*;
  */
 public class Tools {
   /** Steps are repeated for a while, because offset commits and broker registrations are asynchronous. */
-  static final int TRIES = 50;
+  static final int TRIES = 120;
 
   public static void main(String[] args) {
     Mqadmin.playAndHalt(() -> play("tools"));
