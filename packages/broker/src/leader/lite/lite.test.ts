@@ -13,7 +13,7 @@ import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings } from '../settings.js';
 import { type DeliveredMessage, type GroupConfig, type ReceiveRequest } from '../../messaging.js';
 import { Checkpoints } from '../../state/checkpoints.js';
-import { formatFeature } from '../../state/format.js';
+import { formatFeature } from '../../state/common/format.js';
 import { openBrokerState } from '../../state/recovery.js';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { LiteService } from './lite-service.js';
