@@ -229,11 +229,21 @@ export class LiteService {
     });
   }
 
-  /** Whether the group reads the parent topic, and retention has left it a message to finish. */
-  #hasBacklog({ deliveries }: GroupRow, { topic, id, endOffset }: LiteTopicRow): boolean {
+  /**
+   * Whether a wildcard group needs the lite topic. The group needs each one with a stored message
+   * to finish, and also the first one that it has read: that row records that it reads the parent.
+   * @param recorded the parent topics for which this scan has kept such a row of the group
+   */
+  #needs({ deliveries }: GroupRow, recorded: Set<string>, lite: LiteTopicRow): boolean {
+    const { topic, id, endOffset } = lite;
+    if (!deliveries.has(topic)) return false;
+    const { committedOffset, open } = deliveries.progress(topic, id);
+    if (committedOffset + open > 0 && !recorded.has(topic)) {
+      recorded.add(topic);
+      return true;
+    }
     return (
-      deliveries.has(topic) &&
-      deliveries.progress(topic, id).committedOffset < endOffset &&
+      committedOffset < endOffset &&
       this.#options.queues.read(topic, id, endOffset - 1, 1).count > 0
     );
   }
@@ -242,14 +252,16 @@ export class LiteService {
     const { tables, proposer, logger, clock, settings } = this.#options;
     const beforeMs = clock.wallMs() - settings.liteTopicIdleMs;
     if (beforeMs <= 0) return;
-    const wildcards = [...tables.groups.values()].filter(({ config }) => config.liteWildcard);
+    const wildcards = [...tables.groups.values()]
+      .filter(({ config }) => config.liteWildcard)
+      .map((group) => ({ group, recorded: new Set<string>() }));
     const byTopic = new Map<string, number[]>();
     let looks = 0;
     for (const lite of tables.lite.topics()) {
       const { topic, id, lastMs } = lite;
       if (++looks % LOOKS_PER_STEP === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
-      if (wildcards.some((group) => this.#hasBacklog(group, lite))) continue;
+      if (wildcards.some(({ group, recorded }) => this.#needs(group, recorded, lite))) continue;
       const ids = byTopic.get(topic);
       if (ids === undefined) byTopic.set(topic, [id]);
       else if (ids.length < EXPIRE_BATCH) ids.push(id);

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { createPrng, defaultsOf, isMqError, silentLogger } from '@raftmq/base';
+import { atOnce, createPrng, defaultsOf, isMqError, silentLogger } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   fifoQueueId,
@@ -12,6 +12,7 @@ import { NextOffsets, RecordsProposer } from '../common/proposals.js';
 import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings } from '../settings.js';
 import { type DeliveredMessage, type GroupConfig, type ReceiveRequest } from '../../messaging.js';
+import { findRetained } from '../../node/operations/retained-messages.js';
 import { Checkpoints } from '../../state/checkpoints.js';
 import { formatFeature } from '../../state/common/format.js';
 import { openBrokerState } from '../../state/recovery.js';
@@ -556,12 +557,27 @@ describe('a wildcard group', () => {
 
   test('a lite topic does not expire while the group has not finished it', async () => {
     await putGroup();
+    await leader.send('first', 'f1');
     await leader.send('done', 'd1');
     await leader.ack(await leader.receive('one'));
     await leader.send('waiting', 'w1');
     await leader.clock.advance(settings.liteTopicIdleMs + 60_000);
     await settle();
-    expect([...leader.state.tables.lite.topics()].map(({ name }) => name)).toEqual(['waiting']);
+    const names = [...leader.state.tables.lite.topics()].map(({ name }) => name);
+    expect(names).toEqual(['first', 'waiting']);
+    expect(bodies(await leader.receive('one'))).toEqual(['w1']);
+  });
+
+  test('retention by disk usage waits for the group, although another group has finished', async () => {
+    await putGroup();
+    await leader.send('read', 'r1');
+    await leader.ack(await leader.receive('one'));
+    await leader.send('unread', 'u1');
+    await leader.subscribe('two', ['unread'], liteAction.COMPLETE_ADD, null, 'other');
+    await leader.ack(await leader.receive('two', { group: 'other' }), 'other');
+    const steps = findRetained(leader.state.tables, leader.consumeQueues);
+    const { unconsumed } = atOnce(steps);
+    expect(unconsumed.map(({ groups }) => [...groups.keys()])).toEqual([['g']]);
   });
 
   test('hundreds of lite topics in flight do not hide a new message', async () => {
@@ -571,8 +587,9 @@ describe('a wildcard group', () => {
       await putGroup({ fifo: true });
       for (let i = 0; i < 600; i++) await leader.send(`busy${i}`, `b${i}`);
       let inFlight = 0;
-      for (let i = 0; i < 600 / 20; i++)
-        inFlight += (await leader.receive('one', { batchSize: 20 })).length;
+      // A batch comes from at most 256 lite topics, so it can be short.
+      for (let count = 1; count > 0; inFlight += count)
+        count = (await leader.receive('one', { batchSize: 20 })).length;
       await leader.send('new', 'n1');
       expect([inFlight, bodies(await leader.receive('two'))]).toEqual([600, ['n1']]);
     } finally {

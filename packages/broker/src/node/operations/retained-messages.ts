@@ -102,7 +102,7 @@ function* backlogs(
   }
 }
 
-/** A lite topic is read by the groups that subscribe to it or have received from it. */
+/** A lite topic is read by the groups that subscribe to it, to all, or have received from it. */
 function* liteBacklogs(
   tables: Tables,
   topic: string,
@@ -112,7 +112,8 @@ function* liteBacklogs(
     const offsets = new Map<string | null, number>(lite.subscribers.map(({ group }) => [group, 0]));
     for (const { config, deliveries } of readers) {
       const { committedOffset, open } = deliveries.progress(topic, lite.id);
-      if (committedOffset + open > 0) offsets.set(config.name, committedOffset);
+      if (config.liteWildcard === true || committedOffset + open > 0)
+        offsets.set(config.name, committedOffset);
     }
     if (offsets.size === 0) offsets.set(null, 0);
     for (const [group, committedOffset] of offsets) {
