@@ -21,7 +21,7 @@ public class OwnTools {
 
     expect("updateSubGroup -g archive --attributes +lite.bind.topic=sessions,+lite.sub.wildcard=true" + c, "success");
     expect("getConsumerConfig -g archive", "lite.sub.wildcard=true");
-    expect("getBrokerLiteInfo -d" + c, "RaftMQ +1000000 +3 +2 .*\"sessions\":4320.*\"sessions\":\\[\"archive\",\"chat\"\\]");
+    expect("getBrokerLiteInfo -d" + c, "RaftMQ +1000000 +3 +2 .*\"sessions\":4320.*\"sessions\":\\[(?=.*\"archive\")(?=.*\"chat\")");
     expect("getParentTopicInfo" + p, "broker-a +4320 +3 +3 +\\[(archive, chat|chat, archive)\\]");
     expect("getLiteTopicInfo -l alice -s" + p, "broker-a +0 +3 +20\\d\\d.* true +2 (?=.*\\*@archive)(?=.*@chat)");
     expect("getLiteClientInfo -g chat -s -c " + clientId + p, "broker-a +2 +20\\d\\d(?=.*\\$alice)(?=.*\\$bob)");

@@ -83,6 +83,7 @@ public class Tools {
     expect("printMsgByQueue -a broker-a -i 0 -p true -d true" + t, "BODY: body7");
     expect("queryCq -q 0 -i 0" + t, "max: 1, min: 0.*idx: 0.*tagsCode=65");
     expect("brokerConsumeStats" + b, name + " +" + name + " +broker-a +0 +1 +1 +0 +20.*Diff Total: 0");
+    expect("updateSubGroup -g clone" + c, "success");
     expect("cloneGroupOffset -s tools -d clone" + t, "success");
     check("the clone has the offsets", () -> admin.examineConsumeStats("clone", name).getOffsetTable().get(sent.getMessageQueue()).getConsumerOffset(), "^1$");
     check("a monitor reports the group", () -> monitored(name), "tools 0");
