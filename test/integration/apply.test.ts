@@ -10,7 +10,7 @@ import { awaitLogin, credentialsOf, SecuredCluster } from './secured.js';
 
 const EVERYTHING = `
 topics:
-  - { name: orders, type: FIFO, queues: 3, permission: r, retention: 90061001ms, retentionSize: 1.5GiB, brokerGroups: all }
+  - { name: orders, type: FIFO, queues: 3, minReadQueues: 6, permission: r, retention: 90061001ms, retentionSize: 1.5GiB, brokerGroups: all }
   - name: 'on'
 consumerGroups:
   - name: billing
@@ -158,6 +158,14 @@ quotas: [{ kind: user, name: shop, limits: { connections: 5 } }]`;
   expect((await quotas.list()).quotas.find(({ name }) => name === 'shop')!.limits).toEqual({
     connections: 5,
   });
+});
+
+test('minReadQueues is exported, survives a change of queues, and can be removed', async () => {
+  expect(await exported()).toContain('queues: 4\n    minReadQueues: 6\n');
+  const low = await apply('topics: [{ name: orders, queues: 4, minReadQueues: 4 }]');
+  expect(low.err).toContain('minReadQueues must be none, or above');
+  await apply('topics: [{ name: orders, minReadQueues: none }]');
+  expect(await exported()).not.toContain('minReadQueues: 6');
 });
 
 test('comparing a password creates no user', async () => {

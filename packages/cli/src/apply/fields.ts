@@ -39,6 +39,8 @@ export interface Field<T> {
 export type Fields<Spec> = { readonly [Name in keyof Required<Spec>]: Field<Spec[Name]> };
 
 export interface TopicSpec extends TopicInfo, TopicRetention {
+  /** 0 = none. */
+  readonly minReadQueues: number;
   readonly brokerGroups: readonly string[] | 'all';
 }
 export type UserSpec = Required<Omit<NewUser, 'password' | 'acl'>> & {
@@ -108,6 +110,10 @@ export const TOPIC_FIELDS: Fields<TopicSpec> = {
   },
   type: { read: (value) => value.choice(topicTypes) },
   queues: { read: (value) => value.integer(1, QUEUES_MAX) },
+  minReadQueues: {
+    read: (value) => (value.raw === 'none' ? 0 : value.integer(1, QUEUES_MAX)),
+    write: (count) => count || 'none',
+  },
   permission: {
     read: (value) =>
       [...PERMISSIONS].find(([bits, word]) => value.raw === bits || value.raw === word)?.[0] ??

@@ -1,6 +1,6 @@
 /* How each kind of resource is read from a cluster, checked against it, and changed. */
 import pMap from 'p-map';
-import { formatDuration, isMqError } from '@raftmq/base';
+import { formatDuration, isMqError, MqError } from '@raftmq/base';
 import {
   type AccessChange,
   type AdminClient,
@@ -86,21 +86,37 @@ const topics: Kind<TopicSpec, StoredTopic> = {
   noun: 'topic',
   fields: TOPIC_FIELDS,
   idFields: ['name'],
+  check: ({ queues = Infinity, minReadQueues = 0 }) => {
+    if (minReadQueues > 0 && minReadQueues <= queues)
+      throw new MqError(
+        'BAD_REQUEST',
+        'minReadQueues must be none, or above the number that queues gives',
+      );
+  },
   load: async (cluster, isWanted) => {
-    const found = new Map<string, { config: TopicInfo; owners: string[]; messages: number }>();
-    for (const { brokerGroup, topic, queues } of await cluster.admin.topics.list()) {
+    const found = new Map<
+      string,
+      { config: TopicInfo; minReadQueues: number; owners: string[]; messages: number }
+    >();
+    for (const status of await cluster.admin.topics.list()) {
+      const { brokerGroup, topic, queues, minReadQueues = 0 } = status;
       if (isSystemTopic(topic.name) || isGroupTopic(topic.name) || !isWanted(topic.name)) continue;
-      const one = found.get(topic.name) ?? { config: topic, owners: [], messages: 0 };
+      const one = found.get(topic.name) ?? {
+        config: topic,
+        minReadQueues,
+        owners: [],
+        messages: 0,
+      };
       found.set(topic.name, one);
       one.owners.push(brokerGroup);
       for (const { minOffset, maxOffset } of queues) one.messages += maxOffset - minOffset;
     }
     return pMap(
       found.values(),
-      async ({ config, owners, messages }) => {
+      async ({ config, owners, ...rest }) => {
         const { retentionMs, retentionBytes } = await cluster.admin.topics.getStorage(config.name);
         const brokerGroups = placementOf(cluster, owners.sort());
-        return { ...config, retentionMs, retentionBytes, brokerGroups, config, messages };
+        return { ...config, retentionMs, retentionBytes, brokerGroups, config, ...rest };
       },
       { concurrency: CONCURRENT_READS },
     );
@@ -132,13 +148,20 @@ const topics: Kind<TopicSpec, StoredTopic> = {
       : null;
   },
   put: async (cluster, stored, changed) => {
-    const { retentionMs, retentionBytes, brokerGroups, ...config } = changed;
+    const { retentionMs, retentionBytes, brokerGroups, minReadQueues, ...config } = changed;
     const { topics: api } = cluster.admin;
     const targets = targetsOf(cluster, stored, changed);
     const topic = { ...(stored?.config ?? NEW_TOPIC), ...config };
-    if (stored === null || brokerGroups !== undefined || Object.keys(config).length > 1) {
-      if (placementOf(cluster, targets) === 'all') await api.createOrUpdate(topic);
-      else for (const brokerGroup of targets) await api.createOrUpdate(topic, { brokerGroup });
+    const isChanged =
+      (brokerGroups ?? minReadQueues) !== undefined || Object.keys(config).length > 1;
+    if (stored === null || isChanged) {
+      const options = {
+        minReadQueues: Math.max(topic.queues, minReadQueues ?? stored?.minReadQueues ?? 0),
+      };
+      if (placementOf(cluster, targets) === 'all') await api.createOrUpdate(topic, options);
+      else
+        for (const brokerGroup of targets)
+          await api.createOrUpdate(topic, { ...options, brokerGroup });
     }
     const before = stored ?? { retentionMs: 0, retentionBytes: 0 };
     const after = {

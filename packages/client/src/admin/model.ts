@@ -63,6 +63,8 @@ export interface TopicStatus {
   readonly brokerGroup: string;
   /** The configuration on this broker group. */
   readonly topic: TopicInfo;
+  /** RocketMQ's `readQueueNums`, if it is above `topic.queues`. */
+  readonly minReadQueues?: number;
   /** The queues, ordered by ID. */
   readonly queues: readonly {
     /** The number of the queue, from 0. */

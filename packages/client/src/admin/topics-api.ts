@@ -22,6 +22,11 @@ import {
 export interface TopicOptions {
   /** Puts the queues on this broker group only. Default: every broker group. */
   readonly brokerGroup?: string | undefined;
+  /**
+   * RocketMQ's `readQueueNums`: consumers read at least this many queues, from `queues` to 1024.
+   * Default: unchanged, or `queues` if that changes.
+   */
+  readonly minReadQueues?: number | undefined;
 }
 
 /** The retention limits of a topic, which apply in addition to those of the commit log. */
@@ -192,19 +197,24 @@ export class TopicsApi {
   async #list(request: AdminRequest<'ListTopics'>): Promise<readonly TopicStatus[]> {
     const responses = await this.#calls.broadcast('ListTopics', request, NOT_FOUND);
     return responses.flatMap(({ brokerGroup, response }) =>
-      response.topics.map(({ topic, queues }) => ({
+      response.topics.map(({ topic, queues, minReadQueues }) => ({
         brokerGroup,
         topic: { ...topic!, type: parseTopicType(topic!.type) ?? 'NORMAL' },
+        ...(minReadQueues > 0 ? { minReadQueues } : {}),
         queues: [...queues].sort((a, b) => a.queueId - b.queueId),
       })),
     );
   }
 
-  #put(request: AdminRequest<'PutTopic'>, { brokerGroup }: TopicOptions): Promise<void> {
+  #put(
+    request: AdminRequest<'PutTopic'>,
+    { brokerGroup, minReadQueues }: TopicOptions,
+  ): Promise<void> {
     return this.#calls.change(
       'PutTopic',
       {
         ...request,
+        minReadQueues,
         here: brokerGroup !== undefined,
         noPermission: request.topic?.permission === 0,
       },

@@ -743,6 +743,7 @@ export declare namespace adminProto {
     readonly here: boolean;
     readonly onDemand: boolean;
     readonly noPermission: boolean;
+    readonly minReadQueues: number;
   }
   interface PutTopicRetentionRequest {
     readonly topic: string;
@@ -1050,6 +1051,7 @@ export declare namespace adminProto {
   interface TopicStats {
     readonly topic: Topic | null;
     readonly queues: readonly QueueStats[];
+    readonly minReadQueues: number;
   }
   interface TopicStorage {
     readonly result: AdminResult | null;

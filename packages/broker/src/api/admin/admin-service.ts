@@ -45,27 +45,22 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
   const { messaging } = services;
   const context = adminContext(services);
   return [
-    atLeader(
-      context,
-      'PutTopic',
-      asResult,
-      async ({ topic, createOnly, here: isHere, onDemand, noPermission }, caller) => {
-        const old = messaging.metadata.topic(topic?.name ?? '');
-        if (noPermission && topic?.permission !== 0)
-          throw new MqError('BAD_REQUEST', 'no_permission needs a topic with the permission 0');
-        const asked = checkTopic(topic, {
-          queues: old?.queues ?? brokerDefaults.queuesPerTopic,
-          permission: noPermission ? 0 : (old?.permission ?? READ_WRITE),
-        });
-        // A read queue count that RocketMQ's tools have set lasts until the queue count changes.
-        const config = asked.queues === old?.queues ? { ...old, ...asked } : asked;
-        checkTopicChange(old, config, createOnly);
-        // The broker group that spreads a new topic has admitted it.
-        if (!(onDemand && caller.isBroker && caller.userName === null))
-          await services.quotas.admitCreation(caller, 'topic', config.name);
-        await messaging.metadata.putTopic(config, { here: isHere, onDemand });
-      },
-    ),
+    atLeader(context, 'PutTopic', asResult, async (request, caller) => {
+      const { topic, createOnly, here: isHere, onDemand, noPermission } = request;
+      const old = messaging.metadata.topic(topic?.name ?? '');
+      if (noPermission && topic?.permission !== 0)
+        throw new MqError('BAD_REQUEST', 'no_permission needs a topic with the permission 0');
+      const asked = checkTopic(topic, {
+        queues: old?.queues ?? brokerDefaults.queuesPerTopic,
+        permission: noPermission ? 0 : (old?.permission ?? READ_WRITE),
+      });
+      const config = withReadQueues(asked, old, request.minReadQueues);
+      checkTopicChange(old, config, createOnly);
+      // The broker group that spreads a new topic has admitted it.
+      if (!(onDemand && caller.isBroker && caller.userName === null))
+        await services.quotas.admitCreation(caller, 'topic', config.name);
+      await messaging.metadata.putTopic(config, { here: isHere, onDemand });
+    }),
     atLeader(context, 'DeleteTopic', asResult, async ({ name }) => {
       checkTopicName(name);
       const { metadata } = messaging;
@@ -156,11 +151,27 @@ export function checkTopic(
   return { name: topic.name, type, queues, permission };
 }
 
+/** @param minReadQueues 0 keeps the topic's count, unless its number of queues changes */
+function withReadQueues(
+  asked: TopicConfig,
+  old: TopicConfig | null,
+  minReadQueues: number,
+): TopicConfig {
+  if (minReadQueues === 0) return asked.queues === old?.queues ? { ...old, ...asked } : asked;
+  if (minReadQueues < asked.queues || minReadQueues > QUEUES_MAX)
+    throw new MqError(
+      'BAD_REQUEST',
+      `minReadQueues must be from the number of queues, ${asked.queues}, to ${QUEUES_MAX}, not ${minReadQueues}`,
+    );
+  return minReadQueues === asked.queues ? asked : { ...asked, minReadQueues };
+}
+
 function checkTopicChange(old: TopicConfig | null, config: TopicConfig, createOnly: boolean): void {
   if (old === null) return;
   const same =
     old.type === config.type &&
     old.queues === config.queues &&
+    old.minReadQueues === config.minReadQueues &&
     old.permission === config.permission;
   if (createOnly && !same) {
     throw new MqError(
@@ -208,7 +219,8 @@ function* withQueues(
   source: AdminSource,
   topics: readonly TopicConfig[],
 ): Iterable<ProtoComplete<adminProto.TopicStats>> {
-  for (const topic of topics) yield { topic, queues: source.queueStats(topic.name) };
+  for (const topic of topics)
+    yield { topic, queues: source.queueStats(topic.name), minReadQueues: topic.minReadQueues ?? 0 };
 }
 
 function byName<T extends { readonly name: string }>(configs: Iterable<T>): T[] {

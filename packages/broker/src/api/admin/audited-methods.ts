@@ -36,11 +36,12 @@ function userChange(request: adminProto.PutUserRequest): Change {
  * read. A new method does not compile without an entry here. A dry run is never recorded.
  */
 export const ADMIN_AUDIT: { readonly [M in keyof Admin]: Describe<M> | null } = {
-  PutTopic: ({ topic, onDemand }) => ({
+  PutTopic: ({ topic, onDemand, minReadQueues }) => ({
     resource: `Topic:${topic?.name ?? ''}`,
     details: {
       type: topic?.type,
       queues: topic?.queues || undefined,
+      minReadQueues: minReadQueues || undefined,
       permission: topic?.permission || undefined,
       onDemand: onDemand || undefined,
     },
