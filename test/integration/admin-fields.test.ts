@@ -17,11 +17,12 @@ import {
   TestRemotingClient,
   type Fields,
 } from './remoting-client.js';
+import { securedFlags } from './secured.js';
 
-/* Every field of every request that changes a topic, a group or a setting takes effect, or is refused by name. */
+/* Every field of every request that changes something takes effect, or is refused by name. */
 
 const HOUR_MS = 3_600_000;
-const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-fields-'));
+const directory = mkdtempSync(join(tmpdir(), 'raftmq-fields-'));
 let namesrv: Namesrv;
 let replica: Awaited<ReturnType<typeof startBroker>>;
 let names: TestRemotingClient;
@@ -37,13 +38,19 @@ function connect(to = address): TestRemotingClient {
 }
 
 beforeAll(async () => {
+  // Brokers need the secret to store passwords.
+  const clusterSecretFile = securedFlags(directory)['clusterSecretFile']!;
+  const ports = { host: '127.0.0.1', port: '0', metricsPort: '0' };
   namesrv = new Namesrv(
-    loadConfig(namesrvSettings, { flags: { host: '127.0.0.1', port: '0', metricsPort: '0' } }),
+    loadConfig(namesrvSettings, {
+      flags: { ...ports, clusterSecretFile, allowUnsignedChanges: 'true' },
+    }),
     silentLogger,
   );
   await namesrv.start();
   replica = await startBroker({
-    dataDir,
+    dataDir: join(directory, 'data'),
+    clusterSecretFile,
     namesrvAddr: `127.0.0.1:${namesrv.port}`,
     flushDiskType: 'ASYNC_FLUSH',
   });
@@ -59,7 +66,7 @@ afterAll(async () => {
   admin?.close();
   await replica?.stop();
   await namesrv?.stop();
-  rmSync(dataDir, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 type Json = Record<string, unknown>;
@@ -120,18 +127,29 @@ const selects =
     await effect(name);
   };
 
+async function errorOf(call: Promise<{ code: number; remark: string }>): Promise<string> {
+  const { code, remark } = await call;
+  return code === 0 ? '' : remark;
+}
+
+function linesOf(values: Json): Buffer {
+  const lines = Object.entries(values).map(([key, value]) => `${key}=${String(value)}\n`);
+  return Buffer.from(lines.join(''));
+}
+
 const remoting =
   (request: RequestName, where: 'header' | 'body') =>
-  async (values: Json): Promise<string> => {
+  (values: Json): Promise<string> => {
     const { attributes, ...header } = values;
     const text = Object.entries((attributes as Json | null) ?? {})
       .map(([key, value]) => (value === '' ? key : `${key}=${String(value)}`))
       .join(',');
     const given = Object.entries({ ...header, attributes: text }).filter(([, v]) => v !== null);
-    const { code, remark } = await (where === 'body'
-      ? broker.call(request, {}, values)
-      : broker.call(request, Object.fromEntries(given)));
-    return code === 0 ? '' : remark;
+    return errorOf(
+      where === 'body'
+        ? broker.call(request, {}, values)
+        : broker.call(request, Object.fromEntries(given)),
+    );
   };
 
 const rpc =
@@ -223,6 +241,100 @@ const setting = (key: string, value: string) => async () =>
 
 const isWildcard = groupHas({ attributes: { 'lite.sub.wildcard': 'true' } });
 
+const PASSWORD = 'dummy-password';
+const ENTRY = { resource: 'Topic:a', actions: ['Pub'], sourceIps: [], decision: 'Allow' };
+
+const userHas = (part: Json) => async (username: string) =>
+  expect(await broker.json('AUTH_GET_USER', { username })).toMatchObject(part);
+const aclIs =
+  (...entries: readonly Json[]) =>
+  async (name: string) =>
+    expect((await admin.access.getUser(name)).acl).toMatchObject(entries);
+
+/** The tools put the name into both the header and the body. */
+const sendUser =
+  (request: RequestName) =>
+  ({ username, 'body.username': inBody, ...user }: Json): Promise<string> =>
+    errorOf(broker.call(request, { username } as Fields, { ...user, username: inBody }));
+
+const sendAcl =
+  (request: RequestName) =>
+  ({ subject, 'body.subject': inBody, policyType, ...entry }: Json): Promise<string> => {
+    const acl = { subject: inBody, policies: [{ policyType, entries: [entry] }] };
+    return errorOf(broker.call(request, { subject } as Fields, acl));
+  };
+
+async function makeUser(username: string): Promise<void> {
+  await broker.ok('AUTH_CREATE_USER', { username }, { password: PASSWORD });
+}
+
+const userRows = (request: RequestName): RequestRows => ({
+  defaults: (username) => ({
+    ...{ username, 'body.username': username, password: PASSWORD },
+    ...{ userType: null, userStatus: null },
+  }),
+  send: sendUser(request),
+  fields: {
+    username: [selects(userHas({ userType: 'Normal', userStatus: 'enable' })), refuses(' ')],
+    'body.username': [fails({ 'body.username': 'other' }, 'username')],
+    password: [
+      applies('dummy-other', async (name) => {
+        const user = await admin.access.getUser(name);
+        expect(await admin.access.hasPassword(user, 'dummy-other')).toBe(true);
+      }),
+    ],
+    userType: [
+      applies('Super', userHas({ userType: 'Super' })),
+      fails({ userType: 'Root' }, 'user type'),
+    ],
+    userStatus: [
+      applies('disable', userHas({ userStatus: 'disable' })),
+      fails({ userStatus: 'off' }, 'user status'),
+    ],
+  },
+});
+
+const aclRows = (request: RequestName): RequestRows => ({
+  defaults: (name) => ({
+    ...{ subject: `User:${name}`, 'body.subject': `User:${name}`, policyType: null },
+    ...ENTRY,
+  }),
+  prepare: makeUser,
+  send: sendAcl(request),
+  fields: {
+    subject: [selects(aclIs({ ...ENTRY, policy: 'Custom' })), refuses('Role:a')],
+    'body.subject': [fails({ 'body.subject': 'User:other' }, 'subject')],
+    policyType: [
+      applies('Default', aclIs({ policy: 'Default' })),
+      fails({ policyType: 'Other' }, 'policy type'),
+    ],
+    resource: [applies('Group:g*', aclIs({ resource: 'Group:g*' })), refuses('Topic:a*b')],
+    actions: [
+      applies(['Sub', 'Get'], aclIs({ actions: ['Sub', 'Get'] })),
+      refuses([]),
+      fails({ actions: ['Read'] }, '"Read"'),
+    ],
+    sourceIps: [
+      applies(['10.0.0.0/8'], aclIs({ sourceIps: ['10.0.0.0/8'] })),
+      fails({ sourceIps: ['10.0.0.0/33'] }, 'source ip'),
+    ],
+    decision: [applies('Deny', aclIs({ decision: 'Deny' })), refuses('Maybe')],
+  },
+});
+
+const toNamesrv = (request: RequestName) => (values: Json) =>
+  errorOf(names.call(request, values as Fields));
+const entryOf = (name: string): Fields => ({ namespace: name, key: 'key' });
+const valueIs =
+  (value: string | undefined, entry: Fields = {}) =>
+  async (name: string) =>
+    expect(
+      (await names.call('GET_KV_CONFIG', { ...entryOf(name), ...entry })).fields['value'],
+    ).toBe(value);
+const namesrvSetting = (line: string) => async () =>
+  expect((await names.ok('GET_NAMESRV_CONFIG')).body.toString()).toContain(`${line}\n`);
+const permIs = (perm: number) => (name: string) => routeIs(name, { perm });
+
 const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   UPDATE_AND_CREATE_TOPIC: {
     defaults: (topic) => ({
@@ -300,14 +412,9 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       ...{ topic, defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6 },
       ...{ topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false, force: false },
     }),
-    async send(values) {
+    send(values) {
       const mapping = { totalQueues: 1, hostedQueues: { 0: [{ bname: 'broker-a' }] } };
-      const response = await broker.call(
-        'UPDATE_AND_CREATE_STATIC_TOPIC',
-        values as Fields,
-        mapping,
-      );
-      return response.code === 0 ? '' : response.remark;
+      return errorOf(broker.call('UPDATE_AND_CREATE_STATIC_TOPIC', values as Fields, mapping));
     },
     fields: {
       topic: [selects(topicHas({ writeQueueNums: 1 }))],
@@ -460,11 +567,7 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   // `BROKER_KEYS` has a rule for each key, so these rows are samples.
   UPDATE_BROKER_CONFIG: {
     defaults: () => ({ enablePropertyFilter: true, brokerPermission: 6, traceTopicEnable: true }),
-    async send(values) {
-      const lines = Object.entries(values).map(([key, value]) => `${key}=${String(value)}\n`);
-      const response = await broker.call('UPDATE_BROKER_CONFIG', {}, Buffer.from(lines.join('')));
-      return response.code === 0 ? '' : response.remark;
-    },
+    send: (values) => errorOf(broker.call('UPDATE_BROKER_CONFIG', {}, linesOf(values))),
     fields: {
       enablePropertyFilter: [refuses(false)],
       brokerPermission: [refuses(4)],
@@ -473,6 +576,84 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       brokerIP1: [refuses('192.0.2.1')],
       diskMaxUsedSpaceRatio: [applies(77, setting('diskMaxUsedSpaceRatio', '77'))],
     },
+  },
+  AUTH_CREATE_USER: userRows('AUTH_CREATE_USER'),
+  AUTH_UPDATE_USER: { ...userRows('AUTH_UPDATE_USER'), prepare: makeUser },
+  AUTH_DELETE_USER: {
+    defaults: (username) => ({ username }),
+    prepare: makeUser,
+    send: remoting('AUTH_DELETE_USER', 'header'),
+    fields: {
+      username: [
+        selects((name) => expect(admin.access.getUser(name)).rejects.toThrow()),
+        refuses(''),
+      ],
+    },
+  },
+  AUTH_CREATE_ACL: aclRows('AUTH_CREATE_ACL'),
+  AUTH_UPDATE_ACL: aclRows('AUTH_UPDATE_ACL'),
+  AUTH_DELETE_ACL: {
+    defaults: (name) => ({ subject: `User:${name}`, policyType: null, resource: null }),
+    async prepare(name) {
+      await makeUser(name);
+      for (const policyType of ['Custom', 'Default'])
+        await sendAcl('AUTH_CREATE_ACL')({ subject: `User:${name}`, policyType, ...ENTRY });
+    },
+    send: remoting('AUTH_DELETE_ACL', 'header'),
+    fields: {
+      subject: [selects(aclIs()), refuses('Role:a')],
+      resource: [applies('Topic:a', aclIs({ policy: 'Default' })), refuses('Queue:a')],
+      policyType: [
+        applies('Default', aclIs({ policy: 'Custom' }), { resource: 'Topic:a' }),
+        applies('Default', aclIs({ policy: 'Custom' })),
+        fails({ policyType: 'Other' }, 'policy type'),
+      ],
+    },
+  },
+  // `changeSetting` refuses every setting that is not live, so these rows are samples.
+  UPDATE_NAMESRV_CONFIG: {
+    defaults: () => ({}),
+    send: (values) => errorOf(names.call('UPDATE_NAMESRV_CONFIG', {}, linesOf(values))),
+    fields: {
+      orderMessageEnable: [
+        applies(true, namesrvSetting('orderMessageEnable=true')),
+        refuses('maybe'),
+      ],
+      scanNotActiveBrokerInterval: [applies(7_000, namesrvSetting('scanIntervalMs=7000'))],
+      listenPort: [refuses(9_877)],
+      serverWorkerThreads: [refuses(16)],
+    },
+  },
+  PUT_KV_CONFIG: {
+    defaults: (name) => ({ ...entryOf(name), value: 'a' }),
+    send: toNamesrv('PUT_KV_CONFIG'),
+    fields: {
+      namespace: [selects(valueIs('a'))],
+      key: [applies('other', valueIs('a', { key: 'other' }))],
+      value: [applies('b', valueIs('b'))],
+    },
+  },
+  DELETE_KV_CONFIG: {
+    defaults: entryOf,
+    prepare: (name) => names.ok('PUT_KV_CONFIG', { ...entryOf(name), value: 'a' }),
+    send: toNamesrv('DELETE_KV_CONFIG'),
+    fields: {
+      namespace: [selects(valueIs(undefined)), applies('other', valueIs('a'))],
+      key: [applies('other', valueIs('a'))],
+    },
+  },
+  WIPE_WRITE_PERM_OF_BROKER: {
+    defaults: () => ({ brokerName: 'broker-a' }),
+    prepare: makeTopic,
+    send: toNamesrv('WIPE_WRITE_PERM_OF_BROKER'),
+    fields: { brokerName: [applies('other', permIs(6)), selects(permIs(4))] },
+  },
+  ADD_WRITE_PERM_OF_BROKER: {
+    defaults: () => ({ brokerName: 'broker-a' }),
+    prepare: (name) =>
+      makeTopic(name).then(() => names.ok('WIPE_WRITE_PERM_OF_BROKER', { brokerName: 'broker-a' })),
+    send: toNamesrv('ADD_WRITE_PERM_OF_BROKER'),
+    fields: { brokerName: [applies('other', permIs(4)), selects(permIs(6))] },
   },
 };
 
@@ -485,6 +666,10 @@ const GRPC: Record<string, RequestRows> = {
       'topic.name': [selects(topicHas({ writeQueueNums: 2, perm: 4 }))],
       'topic.type': [applies('FIFO', topicHas({ attributes: { 'message.type': 'FIFO' } }))],
       'topic.queues': [applies(3, topicHas({ writeQueueNums: 3 })), refuses(-1)],
+      minReadQueues: [
+        applies(5, topicHas({ readQueueNums: 5, writeQueueNums: 2 })),
+        fails({ minReadQueues: 1 }, 'minReadQueues'),
+      ],
       'topic.permission': [applies(2, topicHas({ perm: 2 })), refuses(7)],
       noPermission: [
         applies(true, topicHas({ perm: 0 })),
@@ -565,14 +750,6 @@ const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   CLEAN_EXPIRED_CONSUMEQUEUE: 'remoting-tools.test.ts',
   CLEAN_UNUSED_TOPIC: 'remoting-tools.test.ts',
   CONSUME_MESSAGE_DIRECTLY: 'relayed to the consumer: conformance/java-remoting/Tools.java',
-  ...Object.fromEntries([
-    ...['UPDATE_NAMESRV_CONFIG', 'PUT_KV_CONFIG', 'DELETE_KV_CONFIG']
-      .concat('WIPE_WRITE_PERM_OF_BROKER', 'ADD_WRITE_PERM_OF_BROKER')
-      .map((request) => [request, 'remoting-tools.test.ts'] as const),
-    ...['CREATE_USER', 'UPDATE_USER', 'DELETE_USER', 'CREATE_ACL', 'UPDATE_ACL', 'DELETE_ACL'].map(
-      (request) => [`AUTH_${request}`, 'users.test.ts'] as const,
-    ),
-  ]),
 };
 
 let rowCount = 0;

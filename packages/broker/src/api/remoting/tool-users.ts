@@ -98,6 +98,11 @@ function withPassword(handle: Handler): Method {
       try {
         const name = userName(call);
         const user = Values.ofJson(call.request.body);
+        if ((user.text('username', '') || name) !== name)
+          throw new MqError(
+            'BAD_REQUEST',
+            'The username of the request differs from that of its body.',
+          );
         const [password, userType, userStatus] = ['password', 'userType', 'userStatus'].map(
           (field) => user.text(field, ''),
         );
@@ -222,9 +227,12 @@ function deleteAcl({ admin }: RemotingServices, call: Call): Promise<FrameConten
   const { fields } = call;
   const name = subjectName(fields.text('subject', ''));
   const resource = fields.text('resource', '');
-  const policy = parsePolicyType(fields.text('policyType', '') || 'Custom');
+  const policyType = fields.text('policyType', '');
+  const policy = parsePolicyType(policyType || 'Custom');
   const only = resource === '' ? null : [{ policy, resource: parseResource(resource) }];
   const editsOf = ({ entries }: StoredUser): ReturnType<typeof revoking>[] =>
-    (only ?? entries).map((id) => revoking(id, ['All'], null));
+    (only ?? entries.filter((one) => policyType === '' || one.policy === policy)).map((id) =>
+      revoking(id, ['All'], null),
+    );
   return admin.users.changes.changeAcl(name, editsOf, call).then(changed, successIfMissing);
 }
