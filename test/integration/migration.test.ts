@@ -167,6 +167,33 @@ test('names that cannot be copied and retries of POP consumers are obstacles, un
   );
 });
 
+test('the fields of groups and topics are copied, or reported', async () => {
+  const attributes = { 'lite.bind.topic': 'chats', 'lite.sub.wildcard': 'true' };
+  const group = { groupName: 'tuned', retryQueueNums: 3, attributes };
+  await old.ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, group);
+  const topic = { topic: 'tuned', writeQueueNums: 1, perm: 4, attributes: '+reserve.time=5' };
+  await old.ok('UPDATE_AND_CREATE_TOPIC', topic);
+  await withOddCluster(
+    async (_, usual) => {
+      const response = await usual();
+      const text = response.body
+        .toString('latin1')
+        .replace('"groupName":"tuned"', '$&,"consumeTimeoutMinute":30,"brokerId":0')
+        .replace('"lite.bind.topic"', '"priority.factor":"50",$&');
+      return { ...response, body: Buffer.from(text, 'latin1') };
+    },
+    async (address) => {
+      const migration = new Migration({ from: [address], to: [namesrv(1)], except: [] });
+      const { notCopied, obstacles } = await migration.round().finally(() => migration.close());
+      expect([...obstacles, ...notCopied]).toEqual([
+        'consumeTimeoutMinute=30, priority.factor=50 of consumer group tuned',
+        'perm=4, reserve.time=5 of topic tuned',
+      ]);
+    },
+  );
+  expect(await fresh.json('GET_SUBSCRIPTIONGROUP_CONFIG', { group: 'tuned' })).toMatchObject(group);
+});
+
 test('reserved names and the queues of deleted groups are obstacles, unless they are excepted', async () => {
   const withMessages = [
     ...['BenchmarkTest', 'TRANS_CHECK_MAX_TIME_TOPIC', 'RMQ_SYS_TRACE_TOPIC', 'broker-a'],

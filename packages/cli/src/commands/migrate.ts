@@ -14,6 +14,7 @@ interface Progress {
   /** The number of messages that the last verification compared; null before a quiet period. */
   readonly verified: number | null;
   readonly except: readonly string[];
+  readonly notCopied: readonly string[];
 }
 
 /** `raftmq migrate`. */
@@ -58,6 +59,7 @@ export const migrateCommand: Command = {
       acceptGaps: options.list('accept-gap'),
     });
     signal.addEventListener('abort', () => migration.close());
+    const reported = new Set<string>();
     try {
       let verification: Awaited<ReturnType<Migration['verify']>> | null = null;
       for (let lastLine = '', copied = 0, quietAtMs = performance.now(); !signal.aborted;) {
@@ -68,6 +70,10 @@ export const migrateCommand: Command = {
         // This round also finds what has changed during the verification.
         const round = await migration.round();
         if (signal.aborted) break;
+        for (const settings of round.notCopied) {
+          if (!reported.has(settings)) output.note(`not copied: ${settings}`);
+          reported.add(settings);
+        }
         copied += round.copied;
         if (round.copied + round.lag + round.offsets + round.obstacles.size > 0) {
           quietAtMs = performance.now();
@@ -80,6 +86,7 @@ export const migrateCommand: Command = {
           safe: verification?.obstacles.size === 0,
           verified: verification?.compared ?? null,
           except,
+          notCopied: [...round.notCopied].sort(),
         };
         const line = options.flag('json') ? JSON.stringify(progress) : describe(progress, quietMs);
         if (line !== lastLine) output.data((lastLine = line));

@@ -12,6 +12,8 @@ export interface TopicEntry {
 export interface GroupEntry {
   readonly groupName: string;
   readonly retryMaxTimes: number;
+  readonly retryQueueNums?: number;
+  readonly attributes?: Readonly<Record<string, string>>;
 }
 
 /** The topics and consumer groups of a broker, by name. */

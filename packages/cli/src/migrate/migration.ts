@@ -9,7 +9,7 @@
 import pMap from 'p-map';
 import { isMqError, MqError } from '@raftmq/base';
 import { AdminClient } from '@raftmq/client';
-import { consumeLimits, groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
+import { groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { type Security } from '../connection.js';
 import { TopicCopy } from '../copy/topic-copy.js';
@@ -27,6 +27,7 @@ import {
   type GroupEntry,
   type TopicEntry,
 } from './catalog.js';
+import { copiedGroup, uncopiedOfGroup, uncopiedOfTopic } from './copied-fields.js';
 import { QueueCopy, type Pair } from './queue-copy.js';
 import { RemotingBroker } from './remoting-broker.js';
 import { rocketMqSource, type TopicPart } from './rocketmq-source.js';
@@ -34,7 +35,6 @@ import { hasMembers, unfinishedAt } from './unfinished.js';
 
 const COPY_NAME = 'migrate';
 const QUEUES_AT_ONCE = 32;
-const RETRIES_MAX = consumeLimits.groupAttemptsMax - 1;
 
 export interface MigrationOptions {
   /** NameServers of the old cluster, and of the new one: `host:port`. */
@@ -57,6 +57,8 @@ export interface MigrationRound {
   offsets: number;
   /** Other reasons why switching is not safe yet, one sentence each. */
   readonly obstacles: Set<string>;
+  /** Settings that the new cluster does not get, one phrase for each topic or consumer group. */
+  readonly notCopied: Set<string>;
 }
 
 /** A topic on one pair of broker groups, after it was created in the new cluster. */
@@ -158,6 +160,7 @@ export class Migration {
         if (!this.#isWanted(name)) continue;
         await attempt(round, async () => {
           await makeGroup(to, group, made);
+          noteUncopied(round, `consumer group ${name}`, uncopiedOfGroup(group));
           groups.add(name);
           if (await hasMembers(from, name))
             round.obstacles.add(`consumers of ${name} are connected to the old cluster`);
@@ -170,6 +173,7 @@ export class Migration {
           // In RaftMQ, a topic has the same number of queues in every broker group.
           const queues = Math.max(...catalogs.map((one) => queuesOf(one.topics.get(topic))));
           await makeTopic(to, entry, queues, made.topics.get(topic));
+          if (owner === null) noteUncopied(round, `topic ${topic}`, uncopiedOfTopic(entry));
           const all = (await from.readersOf(topic)).filter(this.#isWanted);
           for (const name of all.filter((one) => !old.groups.has(one) && !isToolGroup(one)))
             round.obstacles.add(
@@ -255,7 +259,11 @@ export class Migration {
 }
 
 function newRound(): MigrationRound {
-  return { copied: 0, lag: 0, offsets: 0, obstacles: new Set() };
+  return { copied: 0, lag: 0, offsets: 0, obstacles: new Set(), notCopied: new Set() };
+}
+
+function noteUncopied(round: MigrationRound, owner: string, settings: readonly string[]): void {
+  if (settings.length > 0) round.notCopied.add(`${settings.join(', ')} of ${owner}`);
 }
 
 function foreignMessages(topic: string): MqError {
@@ -265,25 +273,14 @@ function foreignMessages(topic: string): MqError {
   );
 }
 
-/** The other fields name brokers of the old cluster, or configure what RaftMQ does not have. */
-const COPIED_GROUP_FIELDS: ReadonlySet<string> = new Set([
-  ...['groupName', 'consumeEnable', 'consumeFromMinEnable', 'consumeBroadcastEnable'],
-  ...['consumeMessageOrderly', 'groupRetryPolicy'],
-]);
-
 /** @throws MqError UNSUPPORTED */
 async function makeGroup(to: RemotingBroker, group: GroupEntry, made: Catalog): Promise<void> {
-  const { groupName: name, retryMaxTimes } = group;
+  const { groupName: name } = group;
   const refusal = groupRefusal(name);
   if (refusal !== null)
     throw new MqError('UNSUPPORTED', leftBehind(`consumer group ${name}`, name, refusal));
   if (made.groups.has(name)) return;
-  const copied = Object.entries(group).filter(([field]) => COPIED_GROUP_FIELDS.has(field));
-  const body = {
-    ...Object.fromEntries(copied),
-    retryMaxTimes: Math.min(retryMaxTimes, RETRIES_MAX),
-  };
-  await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body });
+  await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body: copiedGroup(group) });
 }
 
 /** @throws MqError UNSUPPORTED */
