@@ -142,7 +142,8 @@ export function productImage(): Image {
   });
   const dockerfile = readFileSync(join(CHECKOUT, 'deploy', 'Dockerfile'), 'utf8');
   const variables = /^ENV (.*\\\n)*.*/m.exec(dockerfile)![0].match(/\w+=\S+/g)!;
-  const config = { User: '1000', WorkingDir: '/var/lib/raftmq', Entrypoint: ['raftmq'] };
+  const Entrypoint = JSON.parse(/^ENTRYPOINT (.*)/m.exec(dockerfile)![1]!) as string[];
+  const config = { User: '1000', WorkingDir: '/var/lib/raftmq', Entrypoint };
   return image('raftmq', [nodeLayer(), product], { ...config, Env: [PATH, ...variables] });
 }
 
