@@ -87,26 +87,30 @@ function* backlogs(
   readers: readonly GroupRow[],
 ): Iterable<Backlog> {
   const { name, type } = topic.config;
+  const keptFrom = (queueId: number): number =>
+    Math.max(topic.queues[queueId]?.startOffset ?? 0, queues.minOffset(name, queueId));
   if (type === 'LITE') {
-    yield* liteBacklogs(tables, name, readers);
+    yield* liteBacklogs(tables, name, readers, keptFrom);
     return;
   }
   for (const [queueId, queue] of topic.queues.entries()) {
     if (queue === undefined) continue;
-    if (readers.length === 0 && name !== TRACE_TOPIC) {
-      const minOffset = Math.max(queue.startOffset, queues.minOffset(name, queueId));
-      yield [queueId, topic.resent.nextMissing(minOffset), null];
-    }
+    if (readers.length === 0 && name !== TRACE_TOPIC)
+      yield [queueId, topic.resent.nextMissing(keptFrom(queueId)), null];
     for (const { config, deliveries } of readers)
       yield [queueId, deliveries.progress(name, queueId).committedOffset, config.name];
   }
 }
 
-/** A lite topic is read by the groups that subscribe to it, to all, or have received from it. */
+/**
+ * A lite topic is read by the groups that subscribe to it, to all, or have received from it.
+ * @param keptFrom the first offset of a queue that is neither purged nor expired
+ */
 function* liteBacklogs(
   tables: Tables,
   topic: string,
   readers: readonly GroupRow[],
+  keptFrom: (queueId: number) => number,
 ): Iterable<Backlog> {
   for (const lite of tables.lite.topicsOf(topic)) {
     const offsets = new Map<string | null, number>(lite.subscribers.map(({ group }) => [group, 0]));
@@ -117,10 +121,8 @@ function* liteBacklogs(
     }
     if (offsets.size === 0) offsets.set(null, 0);
     for (const [group, committedOffset] of offsets) {
-      const { offset } = lite.nextFrom(committedOffset);
-      const isPurged =
-        lite.endOffset <= (tables.topics.get(topic)?.queues[lite.queueId]?.startOffset ?? 0);
-      yield [lite.queueId, offset < 0 || isPurged ? Infinity : offset, group];
+      const { offset } = lite.nextFrom(Math.max(committedOffset, keptFrom(lite.queueId)));
+      yield [lite.queueId, offset < 0 ? Infinity : offset, group];
     }
   }
 }

@@ -1,0 +1,114 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { atOnce } from '@raftmq/base';
+import { liteAction } from '@raftmq/protocol';
+import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { findRetained } from './retained-messages.js';
+
+let fixture: ServiceFixture;
+beforeEach(async () => {
+  fixture = await ServiceFixture.start();
+});
+afterEach(() => fixture.service.stop());
+
+/** For each topic that holds the log: the offset of its oldest unconsumed message, and the groups. */
+function holders(): string[] {
+  const { state, consumeQueues } = fixture;
+  return atOnce(findRetained(state.tables, consumeQueues)).unconsumed.map(
+    ({ topic, position, groups }) => {
+      const { fromOffset, positions } = consumeQueues.read(topic, 0, 0, 100);
+      const offset = fromOffset + [...positions].indexOf(position);
+      return [`${topic}@${offset}`, ...[...groups.keys()].sort()].join(' ');
+    },
+  );
+}
+
+async function consume(group: string, topic: string, batchSize: number): Promise<void> {
+  const messages = await fixture.receive({ group, topic, batchSize });
+  expect(messages).toHaveLength(batchSize);
+  const targets = messages.map(({ handle }) => ({ messageId: '', receiptHandle: handle }));
+  await fixture.service.receipts.ack(group, topic, targets);
+}
+
+describe('dead letters', () => {
+  beforeEach(async () => {
+    const { metadata } = fixture.service;
+    await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+    await metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 1 });
+    for (const body of ['a', 'b']) {
+      await fixture.send(body);
+      await fixture.receive();
+      await fixture.clock.advance(10_001);
+      await fixture.receive();
+    }
+  });
+
+  test('are unconsumed until they are resent, and their copies until they are consumed', async () => {
+    const { deadLetterResend } = fixture.service;
+    expect(holders()).toEqual(['%DLQ%g@0']);
+    await deadLetterResend.resend('g', [1], 'topic');
+    expect(holders()).toEqual(['%DLQ%g@0', 'T@2 g']);
+    await consume('g', 'T', 1);
+    await deadLetterResend.resend('g', [0]);
+    expect(holders()).toEqual([expect.stringMatching(/^%RETRY%g@0/)]);
+    await fixture.ack('g', (await fixture.receive())[0]!.handle);
+    expect(holders()).toEqual([]);
+  });
+
+  test('are unconsumed until their reader has acknowledged them, or they are purged', async () => {
+    await consume('reader', '%DLQ%g', 1);
+    await fixture.receive({ group: 'reader', topic: '%DLQ%g' });
+    expect(holders()).toEqual(['%DLQ%g@1 reader']);
+    await fixture.service.retention.purge('%DLQ%g', Infinity, false);
+    expect(holders()).toEqual([]);
+  });
+});
+
+describe('the messages of a lite topic', () => {
+  let sent = 0;
+  const send = async (...names: string[]): Promise<void> => {
+    for (const liteTopic of names) await fixture.publish(testMessage(`${sent++}`, { liteTopic }));
+  };
+  const subscribe = (group: string, ...names: string[]): Promise<void> =>
+    fixture.service.consumers.syncLiteSubscription({
+      ...{ topic: 'T', group, clientId: 'client', names },
+      ...{ action: liteAction.COMPLETE_ADD, start: null },
+    });
+
+  beforeEach(async () => {
+    await fixture.service.metadata.putTopic({ name: 'T', type: 'LITE', queues: 1, permission: 6 });
+  });
+
+  test('are unconsumed without a subscriber, even if later ones in the queue are consumed', async () => {
+    await send('a', 'b', 'a', 'a');
+    expect(holders()).toEqual(['T@0']);
+    await subscribe('g', 'a');
+    await consume('g', 'T', 3);
+    expect(holders()).toEqual(['T@1']);
+  });
+
+  test('are unconsumed until every subscribed group has acknowledged them', async () => {
+    await subscribe('fast', 'a');
+    await subscribe('slow', 'a');
+    await send('a', 'a');
+    await consume('fast', 'T', 2);
+    expect(holders()).toEqual(['T@0 slow']);
+    await consume('slow', 'T', 1);
+    await fixture.receive({ group: 'slow' });
+    expect(holders()).toEqual(['T@1 slow']);
+  });
+
+  test.each([
+    ['purged', () => fixture.service.retention.purge('T', Infinity, false)],
+    ['expired', async () => fixture.consumeQueues.forgetBelow('T', 0, 1)],
+  ])('hold nothing once they are %s', async (_, remove) => {
+    await subscribe('absent', 'old');
+    await send('old');
+    await remove();
+    await subscribe('g', 'new');
+    await send('new', 'new');
+    await consume('g', 'T', 2);
+    expect(holders()).toEqual([]);
+    await send('old');
+    expect(holders()).toEqual(['T@3 absent']);
+  });
+});
