@@ -8,14 +8,13 @@
  */
 
 import { followerBrokerId } from '@raftmq/protocol';
+import { currentFollowers } from '../../cluster/peers/current-followers.js';
 import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { type FollowerRead, type GroupQueue } from '../../messaging.js';
 import { type Call, type RemotingServices } from './call.js';
 
 /** In a forwarded pull: the {@link FollowerRead}. In the response: the leader agrees with it. */
 export const FOLLOWER_READ_FIELD = 'raftmqFollowerRead';
-/** A follower that has not responded for this long gets no consumers. */
-const SILENT_MS = 1_000;
 
 /** Whether a follower should read the message at this offset. */
 export function isFarBehind(
@@ -37,16 +36,9 @@ export function suggestedBrokerId(
   const options = toolOptionsOf(services.messaging.cluster.table, 'group', queue.group);
   const preferredId = options.whichBrokerWhenConsumeSlowly;
   if (preferredId === 0) return 0;
-  const { peers, peersConnected, members, commitIndex } = services.raftStatus();
-  const minIndex = commitIndex - services.settings.maxReadyLagEntries;
-  const newestMs = Math.max(...peers.map(({ contactMs }) => contactMs));
-  const ids = peers.flatMap(({ id, state, recovery, matchIndex, contactMs }) => {
-    const { voter, slave } = members.find((member) => member.id === id)!;
-    const isUp = peersConnected.includes(id) && newestMs - contactMs < SILENT_MS;
-    const isCurrent = state === 'replicate' && recovery === 'none' && matchIndex >= minIndex;
-    const serves = voter || slave !== undefined;
-    return isUp && isCurrent && serves ? [followerBrokerId(id, slave !== undefined)] : [];
-  });
+  const ids = currentFollowers(services.raftStatus(), services.settings.maxReadyLagEntries)
+    .filter(({ voter, slave }) => voter || slave !== undefined)
+    .map(({ id, slave }) => followerBrokerId(id, slave !== undefined));
   if (preferredId > 1 && ids.includes(preferredId)) return preferredId;
   // A queue stays at one follower, whose page cache then reads ahead.
   return ids[queue.queueId % ids.length] ?? 0;

@@ -30,10 +30,15 @@ test('a leader never joins a busier machine for the sake of a zone', () => {
   expect(betterLeader(groups, groups[0]!, ALL)).toBeNull();
 });
 
-test('nothing moves to a lagging or unlocated replica, or during an election', () => {
+test('nothing moves to a lagging or unlocated replica', () => {
   const groups = [group(0, 'a1', 'b1', ''), group(0, 'a1'), group(0, 'a1')];
   expect(betterLeader(groups, groups[0]!, ALL)).toBe(1);
   expect(betterLeader(groups, groups[0]!, [2])).toBeNull();
-  groups[2]!.leaderId = -1;
+});
+
+test('a broker group without a leader counts on no machine, and the others still spread', () => {
+  const groups = [group(0, 'a1', 'b1'), group(0, 'a1'), group(-1, 'a1', 'b1')];
+  expect(betterLeader(groups, groups[0]!, ALL)).toBe(1);
+  groups[1]!.leaderId = -1;
   expect(betterLeader(groups, groups[0]!, ALL)).toBeNull();
 });

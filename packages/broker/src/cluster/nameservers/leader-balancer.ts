@@ -10,6 +10,7 @@ import { type CancelTimer, type Clock, errorText, type Logger } from '@raftmq/ba
 import { type GroupRoute } from '@raftmq/protocol';
 import { type RaftDriver } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
+import { currentFollowers } from '../peers/current-followers.js';
 
 /** Where a replica runs; '' or absent = unknown. */
 interface Location {
@@ -51,12 +52,11 @@ export function betterLeader(
   const leaderOf = ({ leaderId, replicas }: LocatedGroup): Location | undefined =>
     replicas.find(({ nodeId }) => nodeId === leaderId);
   const from = leaderOf(own);
-  const others = groups.filter((group) => group !== own).map(leaderOf);
-  // During an election, the counts are about to change.
-  if (!from?.machineName || others.includes(undefined)) return null;
+  if (!from?.machineName) return null;
+  // A broker group can stay without a leader for long, so the others do not wait for its election.
+  const others = groups.filter((group) => group !== own).flatMap((group) => leaderOf(group) ?? []);
   const gain = (to: Location, key: 'machineName' | 'zone'): number => {
-    const leadersAt = (at: Location): number =>
-      others.filter((one) => one![key] === at[key]).length;
+    const leadersAt = (at: Location): number => others.filter((one) => one[key] === at[key]).length;
     return from[key] && to[key] ? leadersAt(from) - leadersAt(to) : 0;
   };
   const [best] = own.replicas
@@ -114,13 +114,10 @@ export class LeaderBalancer {
   /** The voters that are up and have caught up; none unless this replica leads. */
   #candidates(): number[] {
     const { settings, driver } = this.#options;
-    const { writable, peers, peersConnected, members, commitIndex } = driver.status();
-    if (!writable) return [];
-    return peers
-      .filter(({ state, recovery }) => state === 'replicate' && recovery === 'none')
-      .filter(({ matchIndex }) => matchIndex >= commitIndex - settings.maxReadyLagEntries)
-      .map(({ id }) => id)
-      .filter((id) => peersConnected.includes(id))
-      .filter((id) => members.some((member) => member.id === id && member.voter));
+    const status = driver.status();
+    if (!status.writable) return [];
+    return currentFollowers(status, settings.maxReadyLagEntries)
+      .filter(({ voter }) => voter)
+      .map(({ id }) => id);
   }
 }
