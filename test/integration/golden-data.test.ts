@@ -115,7 +115,7 @@ function codecs(): string {
     .sort()
     .flatMap((path) => {
       const calls = readFileSync(join(root, path), 'utf8').match(
-        /(?<=\bwriter\.)(?!finish)\w+(?=\()/g,
+        /(?<=\bwriter\.)(?!finish|write\(|drained)\w+(?=\()/g,
       );
       return calls === null ? [] : [`${path}: ${calls.join(' ')}\n`];
     });

@@ -1,3 +1,5 @@
+import { appendFileSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
@@ -227,6 +229,16 @@ describe('commands', () => {
       expect(decodeCommand(frame, 5, record.length)).toEqual(command);
     },
   );
+
+  // A round trip misses a change to both directions. `REWRITE=1` only adds the lines of new samples.
+  test('no command changes its bytes, because older builds and logs depend on them', () => {
+    const path = join(__dirname, 'testdata', 'commands.txt');
+    const golden = (): string[] => readFileSync(path, 'utf8').match(/.+\n/g) ?? [];
+    const lines = commands.map((one) => `${one.kind} ${encodeCommand(one).toString('hex')}\n`);
+    if (process.env['REWRITE'] === '1')
+      appendFileSync(path, lines.filter((line) => !golden().includes(line)).join(''));
+    expect(lines.sort()).toEqual(golden().sort());
+  });
 
   test('bytes of an ack, as documented', () => {
     const record = encodeCommand({
