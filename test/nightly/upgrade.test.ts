@@ -1,16 +1,19 @@
 /*
- * Upgrades a broker group from the last build of format version 1 under load, goes back, upgrades
- * again and finalizes. `RAFTMQ_TEST_OLD_BUILD` names a built checkout of that commit; without it,
- * the test builds the commit from the Git history.
+ * Upgrades from the last build of format version 1, and the ways back to it.
+ * `RAFTMQ_TEST_OLD_BUILD` names a built checkout of that commit; without it, the test builds the
+ * commit from the Git history.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { afterAll, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
+import { main } from '@raftmq/cli';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { CHECKOUT } from '../checkout.js';
+import { ADMIN, GrpcCaller } from '../integration/grpc-caller.js';
 import { Machines, RAFTMQ, type Machine } from '../integration/machines.js';
 import { say } from '../say.js';
 import { runTool } from '../tools.js';
@@ -20,18 +23,28 @@ const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NO
 const DELAY_MS = 10_000;
 const PAUSE_MS = 40;
 
-const machines = new Machines(
-  '--transaction-check-first-ms=2s',
-  '--transaction-check-interval-ms=2s',
-  '--transaction-check-max=1000',
-  '--disk-refuse-percent=99',
-);
 const closers: (() => unknown)[] = [];
+let old: string;
+let machines: Machines;
 let isLoaded = true;
 let isConsuming = true;
-afterAll(async () => {
+
+beforeAll(() => {
+  old = oldLauncher();
+});
+beforeEach(() => {
+  isLoaded = isConsuming = true;
+  machines = new Machines(
+    '--transaction-check-first-ms=2s',
+    '--transaction-check-interval-ms=2s',
+    '--transaction-check-max=1000',
+    '--disk-refuse-percent=99',
+    '--segment-size-bytes=1MiB',
+  );
+});
+afterEach(async () => {
   isLoaded = isConsuming = false;
-  await Promise.allSettled(closers.map(async (close) => await close()));
+  await Promise.allSettled(closers.splice(0).map(async (close) => await close()));
   await machines.close();
 });
 
@@ -62,23 +75,48 @@ function filesOf(directory: string): string[] {
     .sort();
 }
 
+/** The start flags of each machine. */
+const flagsOf = new WeakMap<Machine, readonly string[]>();
+
+async function createGroup(name: string, count: number): Promise<Machine[]> {
+  const group: Machine[] = [];
+  while (group.length < count) group.push(await machines.broker(group.length));
+  const flags = [`--group=${name}`, `--peers=${group.map(({ line }) => line).join(';')}`];
+  for (const machine of group) flagsOf.set(machine, flags);
+  return group;
+}
+
+async function restart(machine: Machine, launcher: string): Promise<void> {
+  await machine.end('SIGTERM');
+  machine.launcher = launcher;
+  await machine.start(...flagsOf.get(machine)!);
+}
+
+function isReady(machine: Machine): Promise<unknown> {
+  return waitFor(() => machine.output.includes('"ready":true'), `${machine.line} is ready`).catch(
+    (cause: unknown) => {
+      throw new Error(machines.output, { cause });
+    },
+  );
+}
+
+async function restartAll(replicas: readonly Machine[], launcher: string): Promise<void> {
+  await Promise.all(replicas.map((machine) => restart(machine, launcher)));
+  await Promise.all(replicas.map(isReady));
+}
+
+/** Runs a command of this build. @returns its exit code, followed by its output */
+async function raftmq(...words: string[]): Promise<string> {
+  const lines: string[] = [];
+  const print = (text: string): void => void lines.push(text);
+  const { signal } = new AbortController();
+  const code = await main(words, { variables: {}, output: { data: print, note: print }, signal });
+  return `${code}: ${lines.join('\n')}`;
+}
+
 test('upgrade, go back, upgrade again and finalize: everything pending is delivered', async () => {
-  const old = oldLauncher();
-  const group = [await machines.broker(0), await machines.broker(1), await machines.broker(2)];
-  const flags = [`--peers=${group.map(({ line }) => line).join(';')}`, '--segment-size-bytes=1MiB'];
-  const restart = async (machine: Machine, launcher: string): Promise<void> => {
-    await machine.end('SIGTERM');
-    machine.launcher = launcher;
-    await machine.start(...flags);
-  };
-  const isReady = (machine: Machine): Promise<unknown> =>
-    waitFor(() => machine.output.includes('"ready":true'), `${machine.line} is ready`).catch(
-      (cause: unknown) => {
-        throw new Error(machines.output, { cause });
-      },
-    );
-  await Promise.all(group.map((machine) => restart(machine, old)));
-  await Promise.all(group.map(isReady));
+  const group = await createGroup('broker-a', 3);
+  await restartAll(group, old);
 
   const endpoints = group.map(({ endpoint }) => endpoint).join(';');
   const admin = new AdminClient({ endpoints });
@@ -194,4 +232,91 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     (topic) => `${[...sent].filter((body) => body.startsWith(topic)).length} ${topic}`,
   );
   say(`delivered: ${counts.join(', ')}; ${held.length} leases of the old build acknowledged`);
+});
+
+test('several broker groups are finalized together, also after an interruption', async () => {
+  const namesrv = (await machines.startNameserver()).endpoint;
+  const admin = new AdminClient({ namesrv });
+  closers.push(() => admin.close());
+  const upgrade = (action: string): Promise<string> =>
+    raftmq('cluster', 'upgrade', action, '--namesrv', namesrv);
+  const expectVersions = (expected: string): Promise<unknown> =>
+    waitFor(async () => {
+      const { replicas } = await admin.cluster.upgradeStatus().catch(() => ({ replicas: [] }));
+      return replicas.map((one) => one.formatVersion ?? '-').join('') === expected;
+    }, `the replicas have the format versions ${expected}`);
+  const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
+  await restartAll([...a, ...b], old);
+
+  await restartAll(a, RAFTMQ);
+  await expectVersions('1111');
+  expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b reads .* up to 1/);
+  await admin.topics.create({ name: 'mixed', type: 'NORMAL', queues: 1, permission: 6 });
+  expect(await admin.topics.describe('mixed')).toHaveLength(2);
+  await b[0]!.end('SIGTERM');
+  expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b does not respond/);
+  await restartAll(b, RAFTMQ);
+  await restartAll(await createGroup('broker-c', 1), RAFTMQ);
+  await expectVersions('11111');
+
+  // This is the state after a command that was interrupted after the first broker group.
+  const leader = await waitFor(async () => {
+    const [status] = await admin.cluster.raftStatus();
+    return a.find(({ id }) => id === status!.leader);
+  }, 'broker-a has a leader');
+  const caller = new GrpcCaller(leader.endpoint, null);
+  closers.push(() => caller.close());
+  await caller.outcome('FinalizeUpgrade', { formatVersion: 2 }, ADMIN);
+  await expectVersions('22211');
+  const follower = a.find((machine) => machine !== leader)!;
+  await follower.end('SIGKILL');
+  const status = await upgrade('status');
+  expect(await upgrade('finalize')).toMatch(/^0: the upgrade is finalized/);
+  expect(status).toContain('broker-a cannot go back');
+  expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
+
+  await restartAll([follower, ...(await createGroup('broker-d', 1))], RAFTMQ);
+  await expectVersions('222222');
+  await restart(b[0]!, old);
+  expect(await b[0]!.end()).toBe(1);
+});
+
+test('the old build starts from a backup that this build took before finalizing', async () => {
+  const backup = mkdtempSync(join(tmpdir(), 'raftmq-backup-'));
+  closers.push(() => rmSync(backup, { recursive: true }));
+  const [original] = await createGroup('broker-a', 1);
+  const run = async (line: string, { endpoint }: Machine): Promise<string> => {
+    const output = await raftmq(...line.split(' '), '--endpoints', endpoint);
+    expect(output).toMatch(/^0: /);
+    return output;
+  };
+  await restartAll([original!], old);
+  await run('topic create orders --queues 1', original!);
+  await run('message send --topic orders --body before-upgrade', original!);
+  await restartAll([original!], RAFTMQ);
+  await run('message send --topic orders --body after-upgrade', original!);
+  await run(`backup --to ${backup}`, original!);
+  const [generation] = /\d{8}T[\d.]+Z/.exec(await raftmq('backup', 'list', '--from', backup))!;
+  await run('cluster upgrade finalize', original!);
+  await run(`backup --to ${backup}`, original!);
+  await original!.end('SIGTERM');
+
+  const restore = async (replicas: readonly Machine[], ...flags: string[]): Promise<void> => {
+    const words = ['restore', '--from', backup, '--broker-group', 'broker-a', ...flags];
+    for (const { directory } of replicas)
+      expect(await raftmq(...words, '--data-dir', directory)).toMatch(/^0: /);
+  };
+  const group = await createGroup('broker-a', 3);
+  await restore(group, '--generation', generation);
+  await restartAll(group, old);
+  const listed = await run('message list --topic orders', group[0]!);
+  expect(listed).toMatch(/before-upgrade[^]*after-upgrade/);
+
+  // The old build must not serve a backup from after the finalization, nor make it unusable.
+  const [tooNew] = await createGroup('broker-a', 1);
+  await restore([tooNew!]);
+  await restart(tooNew!, old);
+  expect(await tooNew!.end()).toBe(1);
+  expect(tooNew!.output).toContain('written by a newer version');
+  await restartAll([tooNew!], RAFTMQ);
 });

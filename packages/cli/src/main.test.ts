@@ -52,6 +52,7 @@ const PENDING_UPGRADE: UpgradeStatus = {
   state: 'pending',
   formatVersion: 1,
   targetFormatVersion: 2,
+  finalizedGroups: [],
   obstacles: [],
   replicas: [
     { brokerGroup: 'broker-a', nodeId: 1, version: '1.2.3', formatVersion: 1, formatVersionMax: 2 },

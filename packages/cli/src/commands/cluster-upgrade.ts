@@ -54,8 +54,11 @@ export const clusterUpgradeCommand: Command = {
 };
 
 /** One sentence on the format version of the cluster, with the next step. */
-export function upgradeText({ state, formatVersion, targetFormatVersion }: UpgradeStatus): string {
+export function upgradeText(status: UpgradeStatus): string {
+  const { state, formatVersion, targetFormatVersion, finalizedGroups } = status;
   const head = `format version ${formatVersion}`;
+  if (formatVersion < targetFormatVersion && finalizedGroups.length > 0)
+    return `${head}, but ${finalizedGroups.join(', ')} cannot go back from ${targetFormatVersion}: run "raftmq cluster upgrade finalize" for the other broker groups`;
   return {
     finalized: `${head}; nothing to finalize`,
     unknown: `${head}, except for broker groups that are down`,

@@ -85,14 +85,18 @@ export class ClusterApi {
    * @throws MqError `PRECONDITION_FAILED` if a replica is down or older; nothing was changed then
    */
   async finalizeUpgrade({ dryRun = false }: FinalizeUpgradeOptions = {}): Promise<FormatChange> {
-    const { formatVersion: from, targetFormatVersion: to, obstacles } = await this.upgradeStatus();
+    const status = await this.upgradeStatus();
+    const { formatVersion: from, targetFormatVersion: to, obstacles } = status;
     if (obstacles.length > 0)
       throw new MqError(
         'PRECONDITION_FAILED',
         `cannot finalize the upgrade: ${obstacles.join('; ')}`,
       );
     if (from === to) return { from, to };
-    const groups = await this.#calls.allBrokerGroups();
+    // A finalized broker group would wait for its replicas again, and fail if one is down by now.
+    const groups = (await this.#calls.allBrokerGroups()).filter(
+      ({ name }) => !status.finalizedGroups.includes(name),
+    );
     // No broker group changes unless the leaders of all of them agree.
     for (const isCheck of dryRun ? [true] : [true, false])
       for (const group of groups) {

@@ -42,6 +42,11 @@ test.each([
   expect(diagnose(groupsOf(text)).findings.map(({ code }) => code)).toEqual(codes);
 });
 
+test('the status names the broker groups that an interrupted finalization has reached', () => {
+  const status = upgradeStatusOf(groupsOf('1/2 2/2 down | 1/2 | down'));
+  expect(status.finalizedGroups).toEqual(['g0']);
+});
+
 test('a new broker group that is still joining has no upgrade pending', () => {
   expect(diagnose(groupsOf('1/2', ['joining'])).findings).toMatchObject([{ code: 'joining' }]);
 });

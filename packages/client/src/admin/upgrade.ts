@@ -31,6 +31,8 @@ export interface UpgradeStatus {
   readonly formatVersion: number;
   /** The newest format version that any running broker supports. */
   readonly targetFormatVersion: number;
+  /** The broker groups that have `targetFormatVersion` already, and so cannot go back. */
+  readonly finalizedGroups: readonly string[];
   /** What prevents finalizing, with the remedies; empty unless the state is `incomplete` or `unknown`. */
   readonly obstacles: readonly string[];
   /** Every replica, by broker group and node ID. */
@@ -73,7 +75,17 @@ export function upgradeStatusOf(
     ? (['finalized', 'unknown'] as const)
     : (['pending', 'incomplete'] as const);
   const state = obstacles.length === 0 ? clear : blocked;
-  return { state, formatVersion, targetFormatVersion: target, obstacles, replicas };
+  const finalizedGroups = byGroup
+    .filter((_, at) => versions[at] === target)
+    .map(([first]) => first!.brokerGroup);
+  return {
+    state,
+    formatVersion,
+    targetFormatVersion: target,
+    finalizedGroups,
+    obstacles,
+    replicas,
+  };
 }
 
 function obstacleOf(
