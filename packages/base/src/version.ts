@@ -19,7 +19,7 @@ export const FORMAT_VERSION_MIN = 1;
  * The newest format version that this build reads and writes. A format version covers everything
  * that a broker group stores and replicates; `docs/internals/formats/index.md` lists the versions.
  */
-export const FORMAT_VERSION_MAX = 2;
+export const FORMAT_VERSION_MAX = 3;
 
 /**
  * @param subject what has the version, such as a path

@@ -21,6 +21,8 @@ export const formatFeature = {
   PAIRS: { version: 2, action: 'attach a slave' },
   READ_QUEUES: { version: 2, action: 'set readQueueNums above writeQueueNums' },
   RETAINED_OFFSETS: { version: 2, action: 'delete a group without its offsets (cleanOffset)' },
+  RECORD_CHECKSUMS: { version: 3, action: 'store checksums in message records' },
+  MESSAGE_RUNS: { version: 3, action: 'store runs of messages' },
 } as const satisfies Record<string, FormatFeature>;
 
 /** The holder of the version: `tables.shared`. */
