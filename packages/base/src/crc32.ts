@@ -30,3 +30,36 @@ function library(): Crc32 | null {
     return null;
   }
 }
+
+const POLYNOMIAL = 0xedb88320;
+const TABLE_SIZE = 256;
+/** Table k, from index 256 k, has the CRC of each byte followed by k zero bytes (slicing-by-8). */
+const tables = new Int32Array(8 * TABLE_SIZE);
+for (let i = 0; i < tables.length; i++) {
+  let crc = i < TABLE_SIZE ? i : tables[i - TABLE_SIZE]!;
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (POLYNOMIAL & -(crc & 1));
+  tables[i] = crc;
+}
+
+/**
+ * Like {@link crc32}, for `bytes[from, end)`. A short range needs neither a view nor a native call,
+ * which would cost more than the computation.
+ */
+export function crc32OfRange(bytes: Buffer, from: number, end: number, seed = 0): number {
+  if (end - from >= LIBRARY_BYTES_MIN) return crc32(bytes.subarray(from, end), seed);
+  let crc = ~seed;
+  let at = from;
+  for (; at + 8 <= end; at += 8) {
+    crc =
+      tables[0x700 + ((crc ^ bytes[at]!) & 0xff)]! ^
+      tables[0x600 + (((crc >>> 8) ^ bytes[at + 1]!) & 0xff)]! ^
+      tables[0x500 + (((crc >>> 16) ^ bytes[at + 2]!) & 0xff)]! ^
+      tables[0x400 + ((crc >>> 24) ^ bytes[at + 3]!)]! ^
+      tables[0x300 + bytes[at + 4]!]! ^
+      tables[0x200 + bytes[at + 5]!]! ^
+      tables[0x100 + bytes[at + 6]!]! ^
+      tables[bytes[at + 7]!]!;
+  }
+  for (; at < end; at++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[at]!) & 0xff]!;
+  return ~crc >>> 0;
+}

@@ -7,7 +7,7 @@
  */
 export { adoptSocket } from './adopted-socket.js';
 export { assert, assertSafeInteger, AssertionFailure } from './assert.js';
-export { crc32 } from './crc32.js';
+export { crc32, crc32OfRange } from './crc32.js';
 export {
   readInt32,
   readInt64,

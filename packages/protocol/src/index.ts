@@ -171,6 +171,7 @@ export {
   storedTopic,
   type StoredMessage,
 } from './stored/stored-fields.js';
+export { areSealedMessages, sealStoredMessage } from './stored/record-checksum.js';
 export { StoredView } from './stored/stored-view.js';
 export {
   formatStoredHost,

@@ -7,6 +7,7 @@
  */
 
 import { readInt64, writeInt64 } from '@raftmq/base';
+import { isChecksum } from './record-checksum.js';
 import { storedBodyStart } from './stored-fields.js';
 
 const OFFSET_RANGE = 2 ** 38;
@@ -34,11 +35,12 @@ export function decodeOrigin(field: Buffer): CopyOrigin | null {
   return { cursorId: Math.floor(value / OFFSET_RANGE), offset: value % OFFSET_RANGE };
 }
 
-/** Writes an origin field. Without an origin, it clears only what an earlier copy left there. */
+/** Writes an origin field. Without an origin, it clears only an earlier origin or record checksum. */
 export function writeOrigin(field: Buffer, origin: CopyOrigin | undefined): void {
   if (origin !== undefined)
     writeInt64(field, -(origin.cursorId * OFFSET_RANGE + (origin.offset % OFFSET_RANGE)), 0);
   else if (field.readInt8(0) < 0) field.fill(0);
+  else if (isChecksum(field.readInt32BE(0))) field.fill(0, 0, 4);
 }
 
 /** The full source offset of an origin: of all candidates, the nearest to the cursor's offset. */

@@ -8,6 +8,7 @@ import {
   reservedPropertyNames,
 } from './properties.js';
 import { parseTtlMs, TTL_PROPERTY } from '../model/message-ttl.js';
+import { isChecksum } from './record-checksum.js';
 import { formatStoredHost } from './stored-host.js';
 import { STORED_MESSAGE_MAGIC, sysFlag } from './stored-message.js';
 
@@ -64,7 +65,8 @@ export function storedReconsumeTimes(record: Buffer): number {
  * prepared transaction offset in this field instead.
  */
 export function storedSender(record: Buffer): number {
-  return readInt64(record, bodyLengthAt(record) - 8);
+  const at = bodyLengthAt(record) - 8;
+  return isChecksum(readInt32(record, at)) ? readUInt32(record, at + 4) : readInt64(record, at);
 }
 
 /** CRC32 of the body, without its top bit. */
