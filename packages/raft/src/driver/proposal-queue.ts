@@ -86,6 +86,20 @@ export class ProposalQueue {
   }
 
   /**
+   * Reserves space for more records in a proposal that is in the queue.
+   * @returns false if the queue is full, or the proposal would exceed the limits of an entry
+   */
+  extend({ sizeBytes, recordCount }: Proposal, moreBytes: number, moreRecords: number): boolean {
+    const { maxBatchBytes, maxBatchRecords, maxQueuedProposalBytes } = this.#limits;
+    const fits =
+      ENTRY_HEADER_SIZE_BYTES + sizeBytes + moreBytes <= maxBatchBytes &&
+      recordCount + moreRecords <= maxBatchRecords &&
+      this.#bytes + moreBytes <= maxQueuedProposalBytes;
+    if (fits) this.#bytes += moreBytes;
+    return fits;
+  }
+
+  /**
    * Writes the oldest proposals into one entry. The queue must not be empty.
    * @throws AssertionFailure when a proposal wrote another size than it announced
    */

@@ -246,6 +246,18 @@ export class RaftDriver {
   }
 
   /**
+   * Lets a proposal that is neither sealed nor rejected take more records.
+   * @returns true if the caller must now raise its `sizeBytes` and `recordCount` by these amounts;
+   *   false if the records need a proposal of their own
+   */
+  extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean {
+    // Without a quorum, each caller counts toward `maxPendingWithoutQuorum`.
+    const isWritable = this.#running() && this.#role.writable;
+    if (!isWritable || !this.#core!.leaseValid(this.#clock.monotonicMs())) return false;
+    return this.#queue.extend(proposal, moreBytes, moreRecords);
+  }
+
+  /**
    * A linearizable read (ReadIndex, R10): confirms with a majority that this replica still leads.
    * @returns an index that is applied locally and covers everything committed before the call
    * @throws MqError HA_NOT_AVAILABLE if not the leader; TOO_MANY_REQUESTS; REQUEST_TIMEOUT if no

@@ -32,6 +32,8 @@ export interface Proposer {
   /** Whether the proposer calls {@link Proposal.storedByLeader} (asynchronous replication). */
   readonly acknowledgesEarly?: boolean;
   propose(proposal: Proposal): void;
+  /** See `RaftDriver.extend`. */
+  extend?(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   /** See `RaftDriver.awaitSlave`. */
   awaitSlave?(): Promise<SlaveOutcome> | null;
 }
