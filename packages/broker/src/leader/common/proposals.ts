@@ -11,6 +11,8 @@ import { isMqError, MqError, InFlightMap } from '@raftmq/base';
 import {
   fifoQueueId,
   placeTransactionalMessage,
+  sealStoredMessage,
+  storedSizeBytes,
   storedTopic,
   writeStoredMessage,
   type PreparedMessage,
@@ -24,6 +26,7 @@ import {
 import { type TopicConfig } from '../../messaging.js';
 import { commandRefusal, encodeCommand, type Command } from '../../state/commands/index.js';
 import { topicAfter, type PutTopic } from '../../state/commands/topics.js';
+import { formatFeature, hasFormat } from '../../state/common/format.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 
@@ -162,13 +165,13 @@ export class RecordsProposal implements Proposal {
       const { storeTimestampMs } = context;
       const physicalOffset = context.position + at;
       const placement = { queueId, queueOffset, physicalOffset, storeTimestampMs };
-      if ('message' in record) {
-        at = writeStoredMessage(frame, at, record.message, placement);
-        continue;
+      if ('message' in record) writeStoredMessage(frame, at, record.message, placement);
+      else {
+        const { transactionFlag, preparedTransactionOffset } = record;
+        const transition = { ...placement, transactionFlag, preparedTransactionOffset };
+        placeTransactionalMessage(record.copy, frame, at, transition);
       }
-      const { transactionFlag, preparedTransactionOffset } = record;
-      const transition = { ...placement, transactionFlag, preparedTransactionOffset };
-      at = placeTransactionalMessage(record.copy, frame, at, transition);
+      at = this.#offsets.seal(frame, at);
     }
     return at;
   }
@@ -309,6 +312,16 @@ export class NextOffsets {
     const first = next[queueId] ?? (fresh ? 0 : applied());
     next[queueId] = first + count;
     return first;
+  }
+
+  /**
+   * Completes the placed message at `frame[at]` with its record checksum, if the format has one.
+   * @returns the offset after the message
+   */
+  seal(frame: Buffer, at: number): number {
+    if (hasFormat(this.#tables.shared, formatFeature.RECORD_CHECKSUMS))
+      sealStoredMessage(frame, at);
+    return at + storedSizeBytes(frame, at);
   }
 
   /** Whether messages that are sealed now reach this very topic, and it has `queues` queues. */

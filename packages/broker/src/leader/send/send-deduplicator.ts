@@ -319,7 +319,8 @@ class SendProposal implements Proposal {
     for (let i = 0; i < messages.length; i++) {
       placement.queueOffset = first + i;
       placement.physicalOffset = context.position + at;
-      at = writeStoredMessage(frame, at, messages[i]!, placement);
+      writeStoredMessage(frame, at, messages[i]!, placement);
+      at = this.#offsets.seal(frame, at);
     }
     return at;
   }

@@ -69,12 +69,13 @@ export class PutTimersProposal implements Proposal {
       message.position = context.position + at;
       if (dueMs === null) {
         const queueId = this.#offsets.queueOf(prepared.topic, this.#queueId, null);
-        at = writeStoredMessage(frame, at, prepared, {
+        writeStoredMessage(frame, at, prepared, {
           queueId,
           queueOffset: this.#offsets.take(prepared.topic, queueId, 1),
           physicalOffset: message.position,
           storeTimestampMs,
         });
+        at = this.#offsets.seal(frame, at);
         continue;
       }
       at = writeCommandHeader(frame, at, 'put-timer', recordSize(message));
@@ -168,7 +169,8 @@ export class FireProposal implements Proposal {
       placement.queueId = this.#offsets.queueOf(topic, queueId, null);
       placement.queueOffset = this.#offsets.take(topic, placement.queueId, 1);
       placement.physicalOffset = context.position + at;
-      at = placeStoredMessage(record, frame, at, placement);
+      placeStoredMessage(record, frame, at, placement);
+      at = this.#offsets.seal(frame, at);
     }
     return at + this.#command.copy(frame, at);
   }
