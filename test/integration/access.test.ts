@@ -11,9 +11,16 @@ import {
   decodeStatusResponse,
   NAMESRV_SERVICE,
   requestCode,
+  statusCode,
   type RequestName,
 } from '@raftmq/protocol';
-import { HEALTH_SERVICE, loadService, RpcChannel, type RpcError } from '@raftmq/rpc';
+import {
+  HEALTH_SERVICE,
+  loadService,
+  RpcChannel,
+  type peerProto,
+  type RpcError,
+} from '@raftmq/rpc';
 import { TestRemotingClient, heartbeatOf, pullFields, sendFields } from './remoting-client.js';
 import { LocalGroup } from './local-group.js';
 import { metricSum } from './mutated-frames.js';
@@ -190,6 +197,34 @@ describe('a policy', () => {
       code: 1,
       remark: expect.stringMatching(/authorization failed/),
     });
+  });
+
+  test('decides each call of a bundle, as the client that made it', async () => {
+    const seen: string[] = [];
+    policy = (attempt) => {
+      const topics = attempt.permissions().map(({ name }) => name);
+      seen.push([attempt.method, attempt.claimedUser, attempt.address, ...topics].join(' '));
+      return attempt.claimedUser === 'bob' ? new MqError('UNAUTHORIZED', 'not bob') : null;
+    };
+    const send = loadService(MESSAGING).get('SendMessage')!;
+    const request = send.request.encode({ messages: [{ topic: { name: 't' } }] });
+    const calls = ['ann', 'bob', null].map((user) => ({
+      request,
+      headers: user === null ? {} : { ...FORWARDED, 'x-raftmq-user': user },
+    }));
+    const forward = loadService(PEER).get('ForwardCalls')!;
+    const signed = channelTo(broker.grpcAddress, secretOf('a').signCall);
+    const bundle = forward.request.encode({ path: send.path, calls });
+    const codes: number[] = [];
+    for await (const part of signed.serverStream(forward.path, bundle, { deadlineMs: null })) {
+      const { results } = forward.response.decode(part) as peerProto.ForwardCallsResponse;
+      for (const { index, content } of results) codes[index] = decodeStatusResponse(content).code;
+    }
+    const { MESSAGE_BODY_EMPTY, UNAUTHORIZED } = statusCode;
+    expect(codes).toEqual([MESSAGE_BODY_EMPTY, UNAUTHORIZED, UNAUTHORIZED]);
+    expect(seen.slice(1)).toEqual(
+      ['ann', 'bob', 'bob'].map((user) => `SendMessage ${user} 10.9.9.9:9 t`),
+    );
   });
 
   test('is not asked for those who only say that they are brokers', async () => {

@@ -148,6 +148,7 @@ const PEER_ROWS: Record<string, Row> = {
   GetFeatures: 'B',
   AwaitApplied: 'B',
   AnswerFrame: 'B',
+  ForwardCalls: 'B',
   FindClassicClients: 'B',
   AskClassicClient: 'B',
   NoteQueueOwner: 'B',

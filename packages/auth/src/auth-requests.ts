@@ -6,6 +6,7 @@
 import { type MqError } from '@raftmq/base';
 import { type CallContext, type ClientConnection, type Frame } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
+import { BundledContext } from './bundled-calls.js';
 import { type ApiName, type Caller } from './caller.js';
 import {
   signedTextOf,
@@ -177,9 +178,10 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
     this.method = apiMethod.method;
     this.needsBroker = apiMethod.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
     this.isBroker =
-      context.lacksNodeCertificate !== true &&
-      (this.needsBroker || signature !== null) &&
-      checker.verifySignature(signature ?? '', signedTextOfCall(context), request);
+      context instanceof BundledContext ||
+      (context.lacksNodeCertificate !== true &&
+        (this.needsBroker || signature !== null) &&
+        checker.verifySignature(signature ?? '', signedTextOfCall(context), request));
     this.#need = apiMethod.need;
     this.isDiagnostic = apiMethod.isDiagnostic;
     this.context = context;

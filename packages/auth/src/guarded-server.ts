@@ -16,6 +16,7 @@ import {
   type FrameContent,
   type Health,
   type RawMethod,
+  type RawMethodOf,
   type RemotingConnection,
   type RpcServerOptions,
   type RpcStream,
@@ -30,6 +31,7 @@ import {
   type GrpcRequest,
 } from './auth-requests.js';
 import { type Authorizer } from './authorizer.js';
+import { bundleHandler } from './bundled-calls.js';
 import { BROKER_TOKEN_HEADER } from './cluster-secret.js';
 import { type RequiredPermissions } from './permission.js';
 import { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
@@ -82,7 +84,7 @@ function timeLeftMs({ deadlineMs }: CallContext): number {
 }
 
 type Responder = (error: MqError, context: CallContext) => Buffer;
-type StreamHandler = Extract<RawMethod, { kind: 'server-stream' }>['handler'];
+type StreamHandler = RawMethodOf<'server-stream'>['handler'];
 
 /** An RPC server that authorizes every gRPC call and remoting request before its handler runs. */
 export class GuardedServer {
@@ -91,6 +93,7 @@ export class GuardedServer {
   readonly #server: RpcServer;
   readonly #authorizer: Authorizer;
   readonly #remoting: GuardedRemotingHandler;
+  readonly #unaryHandlers = new Map<string, RawMethodOf<'unary'>['handler']>();
   /** For calls without valid credentials, whose bodies only name the resource of the refusal. */
   readonly #refusedMemory = new MethodMemory(16 * MIB, 64 * 1024);
   /** For calls whose credentials cannot be checked yet. A message of the largest size fits. */
@@ -123,10 +126,16 @@ export class GuardedServer {
       const audit = api.auditOf?.(method) ?? null;
       const served = audit === null ? raw : auditedMethod(this.#authorizer.audit, raw, audit);
       const isDiagnostic = api.diagnostics?.includes(method) ?? false;
-      this.#server.register(
-        this.#guarded(served, api, { api: api.name, method, need, isDiagnostic }),
-      );
+      const guarded = this.#guarded(served, api, { api: api.name, method, need, isDiagnostic });
+      if (guarded.kind === 'unary') this.#unaryHandlers.set(guarded.path, guarded.handler);
+      this.#server.register(guarded);
     }
+  }
+
+  /** Serves the method at `path` in which brokers forward several unary calls at once. */
+  openBundles(path: string): void {
+    const handler = bundleHandler(this.#unaryHandlers, this.#server);
+    this.open({ name: 'peer', needOf: () => 'broker' }, [{ kind: 'server-stream', path, handler }]);
   }
 
   /** Serves gRPC's health checks. */

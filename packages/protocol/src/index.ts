@@ -382,3 +382,12 @@ export {
   positionOf,
   type MembershipReport,
 } from './nameserver/membership-report.js';
+export {
+  BUNDLE_CALLS_MAX,
+  decodeBundledResults,
+  decodeCallBundle,
+  encodeBundledResults,
+  encodeCallBundle,
+  type BundledCall,
+  type BundledResult,
+} from './grpc/call-bundle.js';

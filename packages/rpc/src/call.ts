@@ -32,7 +32,7 @@ export interface ClientConnection {
 /** What a handler knows about its call. */
 export interface CallContext {
   /** Absent if the call did not arrive over the network. */
-  readonly connection?: ClientConnection;
+  readonly connection?: ClientConnection | undefined;
   /** Who made the call. Set and read by `@raftmq/auth`. */
   caller?: unknown;
   /** Ends the call with a last message or an error while its handler runs, and aborts `signal`. */

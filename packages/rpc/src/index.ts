@@ -13,6 +13,7 @@ export {
   type ClientConnection,
   type ProtoHandlers,
   type RawMethod,
+  type RawMethodOf,
   type RpcStream,
   type StreamListener,
   type StreamWriter,

@@ -47,6 +47,8 @@ export interface ApisOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly draining: () => boolean;
+  /** See `ForwarderOptions.mayBundle`. Default: never. */
+  readonly mayBundle?: () => boolean;
   /** Default: network connections. The simulator passes its own. */
   readonly channels?: Pick<PeerChannels, 'to' | 'close'>;
 }
@@ -97,6 +99,7 @@ export function openApis(options: ApisOptions): Apis {
     clock,
     holdMs: settings.forwardHoldMs,
     inFlightMax: settings.maxInflightForwards,
+    mayBundle: options.mayBundle ?? (() => false),
   });
   lifecycle.opened('forwarding', () => {
     forwarder.close();

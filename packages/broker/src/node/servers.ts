@@ -34,6 +34,7 @@ import { syncMetadataMethods } from '../api/admin/sync-metadata.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
+import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { pairMethods, type PairChanges } from '../api/admin/pair-changes.js';
 import { ReplicaChanges } from '../api/admin/replica-changes.js';
@@ -205,6 +206,7 @@ export class Servers {
       }),
       ...syncMetadataMethods(services, metadataSync.exchange, users),
     ]);
+    apis.openBundles(BUNDLE_PATH);
     const { readiness } = this;
     const ready = (): boolean => readiness.reasons().length === 0;
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });

@@ -13,6 +13,7 @@ export declare namespace peerProto {
     FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
     FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
     FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
+    ForwardCalls: { kind: 'serverStream'; request: ForwardCallsRequest; response: ForwardCallsResponse };
     GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
     HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
     ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
@@ -53,6 +54,16 @@ export declare namespace peerProto {
     readonly appliedIndex: number;
     readonly hasUsers: boolean;
   }
+  interface BundledCall {
+    readonly headers: {[key: string]: string};
+    readonly ageMs: number;
+    readonly request: Buffer;
+  }
+  interface BundledResult {
+    readonly index: number;
+    readonly status: number;
+    readonly content: Buffer;
+  }
   interface ClientsLostRequest {
     readonly clientIds: readonly string[];
   }
@@ -79,6 +90,13 @@ export declare namespace peerProto {
   }
   interface FindRemotingClientsResponse {
     readonly clients: readonly RemotingClientInfo[];
+  }
+  interface ForwardCallsRequest {
+    readonly path: string;
+    readonly calls: readonly BundledCall[];
+  }
+  interface ForwardCallsResponse {
+    readonly results: readonly BundledResult[];
   }
   interface GetFeaturesRequest {
   }

@@ -253,6 +253,11 @@ export class RpcServer {
     this.#runner.register(method);
   }
 
+  /** The gRPC status for a handler's error. It counts the error, and logs an unexpected one. */
+  statusOf(path: string, error: unknown): { readonly code: number; readonly details: string } {
+    return this.#runner.statusOf(path, error);
+  }
+
   /**
    * Adds methods that work on decoded messages. Methods without a handler respond UNIMPLEMENTED.
    *

@@ -34,7 +34,7 @@ export function ackMessage(services: ApiServices): RawMethod {
     const byBroker = await byGroup(services, entries, topicName);
     if (byBroker.size === 1) {
       const [brokerGroup] = byBroker.keys();
-      return services.forwarder.unary(call, bytes, brokerGroup!, () => atLeader(entries));
+      return services.forwarder.bundled(call, bytes, brokerGroup!, () => atLeader(entries));
     }
     // The handles belong to several broker groups: split the request, then merge the responses.
     const outcomes = new Map<AckEntry, Status>();

@@ -208,12 +208,13 @@ export class RemotingApi {
     if (method.withoutMaster !== undefined && !hasLeader && services.raftStatus().isWithoutMaster)
       return method.withoutMaster(services, call);
     const forward = (): Promise<FrameContent> =>
-      this.#forward(call, async () => method.atLeader(services, call));
+      this.#forward(call, 'stores' in method, async () => method.atLeader(services, call));
     return method.atFollower?.(services, call, forward) ?? forward();
   }
 
   async #forward(
     { request, peer, caller, connectionId, signal, deadlineMs }: Call,
+    isSend: boolean,
     local: () => Promise<FrameContent>,
   ): Promise<FrameContent> {
     const { forwarder, ownGroup, clock } = this.#services;
@@ -232,7 +233,7 @@ export class RemotingApi {
     };
     const wrap = (content: FrameContent): Buffer =>
       this.#frames.encode({ frame: encodeFrame(content, request) });
-    const bytes = await forwarder.unary(
+    const bytes = await forwarder[isSend ? 'bundled' : 'unary'](
       apiCall(context, clock, TIMEOUT_MS),
       wrap(request),
       ownGroup,

@@ -6,6 +6,7 @@ import {
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
+  FORWARDED_USER_HEADER,
 } from '@raftmq/auth';
 import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
@@ -54,6 +55,17 @@ export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number
     peer: (hops > 0 ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer,
     caller: callerOf(context),
     context,
+  };
+}
+
+/** The headers that tell the leader of `group` who made a call that is forwarded to it. */
+export function identityHeaders(call: ApiCall, group: string): Record<string, string> {
+  const { userName } = call.caller;
+  return {
+    [FORWARDED_HEADER]: String(call.hops + 1),
+    [FORWARDED_GROUP_HEADER]: group,
+    [FORWARDED_PEER_HEADER]: call.peer,
+    ...(userName === null ? {} : { [FORWARDED_USER_HEADER]: userName }),
   };
 }
 

@@ -1,6 +1,8 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import {
+  decodeCallBundle,
+  encodeBundledResults,
   encodeReceiveDeliveryTimestamp,
   encodeStatusResponse,
   OK_STATUS,
@@ -336,5 +338,96 @@ describe('a streaming call', () => {
     await done;
     expect(cancelled).toBe(true);
     expect(api.forwarder.inFlight).toBe(0);
+  });
+});
+
+describe('bundled calls', () => {
+  const leader = '10.0.0.1:8081';
+  const bundled = (text: string, of: ApiCall = call()): Promise<string> =>
+    api.forwarder.bundled(of, Buffer.from(text), 'broker-a', local).then(String, String);
+  /** Responds to each call of a bundle with its request, the last call first. */
+  async function* echo({ request: bytes }: Made): AsyncIterable<Buffer> {
+    for (const [index, one] of [...decodeCallBundle(bytes).calls.entries()].reverse())
+      yield encodeBundledResults([{ index, status: 0, content: one.request }]);
+  }
+  function follow(options: Parameters<typeof make>[0] = {}): void {
+    make(options);
+    api.follow(1);
+    peers.responses.set(leader, (made) => Promise.resolve(made.request));
+    peers.streams.set(leader, echo);
+  }
+
+  it('of one turn share a call, and each keeps its client and gets its own response', async () => {
+    follow();
+    const other = call({ 'x-mq-client-id': 'd', 'x-mq-namespace': 'n' });
+    const responses = [bundled('a'), bundled('b'), bundled('c', other)];
+    expect(api.forwarder.inFlight).toBe(3);
+    expect(await Promise.all(responses)).toEqual(['a', 'b', 'c']);
+    expect(peers.calls).toHaveLength(1);
+    const { path, calls } = decodeCallBundle(peers.calls[0]!.request);
+    const common = {
+      'x-raftmq-forwarded': '1',
+      'x-raftmq-group': 'broker-a',
+      'x-raftmq-peer': '10.0.0.9:5',
+    };
+    expect(path).toBe('/p/M');
+    expect(calls.map(({ headers }) => Object.fromEntries(headers))).toEqual([
+      { ...common, 'x-mq-client-id': 'c' },
+      { ...common, 'x-mq-client-id': 'c' },
+      { ...common, 'x-mq-client-id': 'd', 'x-mq-namespace': 'n' },
+    ]);
+    await settle();
+    expect(api.forwarder.inFlight).toBe(0);
+  });
+
+  it('go alone, and in order, if their deadlines or sizes do not fit together', async () => {
+    follow();
+    const early = call(undefined, api.clock.wallMs() + 3_000);
+    await Promise.all([
+      bundled('a'),
+      bundled('b', early),
+      bundled('c'.repeat(300_000)),
+      bundled('d'),
+    ]);
+    expect(peers.calls.map(({ request: bytes }) => String(bytes)[0])).toEqual(['a', 'b', 'c', 'd']);
+    expect(peers.calls[1]!.settings.deadlineMs).toBe(early.deadlineMs - 50);
+  });
+
+  it('are retried only if they have no result when the connection breaks', async () => {
+    follow();
+    peers.streams.set(leader, async function* () {
+      yield encodeBundledResults([{ index: 0, status: 0, content: Buffer.from('first') }]);
+      throw unavailable();
+    });
+    const responses = Promise.all([bundled('a'), bundled('b')]);
+    await new Promise(setImmediate);
+    await settle();
+    await api.clock.advance(100);
+    expect(await responses).toEqual(['first', 'b']);
+  });
+
+  it('fail one by one', async () => {
+    follow();
+    peers.streams.set(leader, async function* () {
+      yield encodeBundledResults([
+        { index: 0, status: 3, content: Buffer.from('malformed') },
+        { index: 1, status: 0, content: Buffer.from('stored') },
+      ]);
+    });
+    const [first, second] = await Promise.all([bundled('a'), bundled('b')]);
+    expect([first, second]).toEqual([expect.stringContaining('malformed'), 'stored']);
+  });
+
+  it('have an unknown outcome if the leader accepted them and never responded', async () => {
+    follow({ holdMs: 0 });
+    peers.streams.set(leader, async function* () {});
+    for (const error of await Promise.all([bundled('a'), bundled('b')]))
+      expect(error).toContain('may have been executed');
+  });
+
+  it('count one by one toward the limit', async () => {
+    follow({ inFlightMax: 2 });
+    const responses = await Promise.all([bundled('a'), bundled('b'), bundled('c')]);
+    expect(responses).toEqual(['a', 'b', expect.stringContaining('2 requests are already')]);
   });
 });

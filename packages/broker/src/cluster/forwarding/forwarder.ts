@@ -15,18 +15,13 @@ import {
   type CancelTimer,
   type Clock,
 } from '@raftmq/base';
-import {
-  FORWARDED_AGE_HEADER,
-  FORWARDED_HEADER,
-  FORWARDED_GROUP_HEADER,
-  FORWARDED_PEER_HEADER,
-  FORWARDED_USER_HEADER,
-} from '@raftmq/auth';
+import { FORWARDED_AGE_HEADER } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS } from '../../messaging.js';
-import { FORWARD_HOPS_MAX, type ApiCall } from './api-call.js';
+import { FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
+import { Bundle } from './bundle.js';
 import { type LeaderWatch } from './leader-watch.js';
 
 export interface ForwarderOptions {
@@ -43,6 +38,8 @@ export interface ForwarderOptions {
   /** The longest time that a request waits for a reachable leader. */
   readonly holdMs: number;
   readonly inFlightMax: number;
+  /** Whether all replicas of the own group accept bundles. */
+  readonly mayBundle: () => boolean;
 }
 
 interface InFlight {
@@ -82,6 +79,11 @@ export class Forwarder {
   readonly #inFlight = new Set<InFlight>();
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
+  /** The bundles of this turn of the event loop, in the order of their calls. */
+  readonly #unsent: { readonly bundle: Bundle; readonly entry: InFlight }[] = [];
+  /** The bundles that have not ended, each of which is in `#inFlight`, and their calls. */
+  #bundles = 0;
+  #bundledCalls = 0;
   #cancelScan: CancelTimer | null = null;
   #draining = false;
 
@@ -91,7 +93,7 @@ export class Forwarder {
 
   /** Requests at other replicas, and requests that wait for a leader. */
   get inFlight(): number {
-    return this.#inFlight.size + this.#options.watch.waiting;
+    return this.#inFlight.size - this.#bundles + this.#bundledCalls + this.#options.watch.waiting;
   }
 
   /**
@@ -125,6 +127,25 @@ export class Forwarder {
       (address) => this.#unaryAt(address, call, request, group),
       hasMoved,
     );
+  }
+
+  /**
+   * Like {@link unary}, for a frequent call that the leader does not hold: a send or an
+   * acknowledgment. A follower forwards those of one turn of the event loop in a {@link Bundle}.
+   */
+  bundled(
+    call: ApiCall,
+    request: Buffer,
+    group: string,
+    local: () => Promise<Buffer>,
+    hasMoved?: () => boolean,
+  ): Promise<Buffer> {
+    const { ownGroup, self, mayBundle } = this.#options;
+    if (group !== ownGroup || self.role.writable || !mayBundle())
+      return this.unary(call, request, group, local, hasMoved);
+    const remote = (address: string): Promise<Buffer | null> =>
+      this.#bundledAt(address, call, request);
+    return this.#hold(call, group, local, remote, hasMoved);
   }
 
   /**
@@ -238,13 +259,53 @@ export class Forwarder {
         headers: forwardedHeaders(call, group, this.#options.clock.monotonicMs()),
         signal: entry.cancellation,
       });
-      return this.#isRefusal(response, group) || this.#isTooLate(call, response) ? null : response;
+      return this.#responded(call, response, group);
     } catch (error) {
-      if (!isRpcError(error) || !error.neverBegun) this.#lost.add(call);
-      return this.#failed(error, group, entry);
+      return this.#unaryFailed(call, error, entry);
     } finally {
       this.#inFlight.delete(entry);
     }
+  }
+
+  #bundledAt(address: string, call: ApiCall, request: Buffer): Promise<Buffer | null> {
+    const { ownGroup, clock } = this.#options;
+    const { path } = call.context;
+    // Only the newest bundle of a method takes calls, so that its calls stay in order.
+    let open = this.#unsent.findLast(({ bundle }) => bundle.path === path);
+    if (open?.bundle.address !== address || !open.bundle.hasSpaceFor(call, request)) {
+      const entry = this.#started(ownGroup, address, SUSPECT_AFTER_MS);
+      open = { bundle: new Bundle(address, path, ownGroup), entry };
+      this.#bundles++;
+      if (this.#unsent.push(open) === 1) setImmediate(this.#sendBundles);
+    }
+    const { bundle, entry } = open;
+    this.#bundledCalls++;
+    return bundle.add(call, request, clock.monotonicMs()).then(
+      (response) => this.#responded(call, response, ownGroup),
+      (error: unknown) => this.#unaryFailed(call, error, entry),
+    );
+  }
+
+  readonly #sendBundles = (): void => {
+    for (const { bundle, entry } of this.#unsent.splice(0)) {
+      const channel = (): RpcChannel => this.#options.channel(entry.address);
+      const deadlineMs = bundle.earliestDeadlineMs - DEADLINE_MARGIN_MS;
+      void bundle.send(channel, deadlineMs, entry.cancellation).then(() => {
+        this.#inFlight.delete(entry);
+        this.#bundles--;
+        this.#bundledCalls -= bundle.size;
+      });
+    }
+  };
+
+  /** @returns null if the call should be retried */
+  #responded(call: ApiCall, response: Buffer, group: string): Buffer | null {
+    return this.#isRefusal(response, group) || this.#isTooLate(call, response) ? null : response;
+  }
+
+  #unaryFailed(call: ApiCall, error: unknown, entry: InFlight): null {
+    if (!isRpcError(error) || !error.neverBegun) this.#lost.add(call);
+    return this.#failed(error, entry.group, entry);
   }
 
   async #streamAt(
@@ -394,14 +455,10 @@ async function orNull<T>(promise: Promise<T>): Promise<T | null> {
 }
 
 function forwardedHeaders(call: ApiCall, group: string, nowMs: number): Record<string, string> {
-  const headers: Record<string, string> = {};
+  const headers = identityHeaders(call, group);
   for (const [name, value] of Object.entries(call.context.headers())) {
     if (name.startsWith('x-mq-')) headers[name] = value;
   }
-  headers[FORWARDED_HEADER] = String(call.hops + 1);
-  headers[FORWARDED_GROUP_HEADER] = group;
-  headers[FORWARDED_PEER_HEADER] = call.peer;
-  if (call.caller.userName !== null) headers[FORWARDED_USER_HEADER] = call.caller.userName;
   headers[FORWARDED_AGE_HEADER] = String(Math.round(nowMs - call.receivedAtMs));
   return headers;
 }

@@ -23,6 +23,7 @@ export const formatFeature = {
   RETAINED_OFFSETS: { version: 2, action: 'delete a group without its offsets (cleanOffset)' },
   RECORD_CHECKSUMS: { version: 3, action: 'store checksums in message records' },
   MESSAGE_RUNS: { version: 3, action: 'store runs of messages' },
+  FORWARDED_BUNDLES: { version: 3, action: 'forward several calls at once' },
 } as const satisfies Record<string, FormatFeature>;
 
 /** The holder of the version: `tables.shared`. */

@@ -1,0 +1,137 @@
+/*
+ * A bundle: the short calls of one method that a follower receives in one turn of the event loop.
+ * It forwards them in one call, with one signature.
+ *
+ * Invariant: each call ends as if it had been forwarded alone: with the leader's response, or with
+ * the `RpcError` that the call, or else the whole bundle, ended with.
+ */
+
+import { type Cancellation } from '@raftmq/base';
+import { FORWARDED_AGE_HEADER } from '@raftmq/auth';
+import {
+  BUNDLE_CALLS_MAX,
+  decodeBundledResults,
+  encodeCallBundle,
+  type BundledCall,
+} from '@raftmq/protocol';
+import { RpcError, rpcStatusName, type RpcChannel } from '@raftmq/rpc';
+import { PEER_SERVICE } from '../peers/peer-calls.js';
+import { identityHeaders, type ApiCall } from './api-call.js';
+
+/** The method that carries bundles. */
+export const BUNDLE_PATH = `/${PEER_SERVICE}/ForwardCalls`;
+
+/** A bundle with more request bytes takes no more calls. */
+const BUNDLE_BYTES_MAX = 256 * 1024;
+/** A bundle has the earliest deadline of its calls, so their deadlines must be this close. */
+const DEADLINE_SPREAD_MS = 100;
+/** The client's headers that sends and acknowledgments depend on. */
+const CLIENT_HEADERS = ['x-mq-client-id', 'x-mq-namespace', 'x-mq-language', 'x-mq-client-version'];
+
+interface WaitingCall extends BundledCall {
+  readonly call: ApiCall;
+  readonly resolve: (response: Buffer) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Collects calls, and then sends them. */
+export class Bundle {
+  readonly address: string;
+  readonly path: string;
+  /** Unix milliseconds. */
+  earliestDeadlineMs = Infinity;
+  #latestDeadlineMs = 0;
+  #sizeBytes = 0;
+  readonly #group: string;
+  readonly #calls: WaitingCall[] = [];
+
+  constructor(address: string, path: string, group: string) {
+    this.address = address;
+    this.path = path;
+    this.#group = group;
+  }
+
+  get size(): number {
+    return this.#calls.length;
+  }
+
+  hasSpaceFor({ deadlineMs }: ApiCall, request: Buffer): boolean {
+    return (
+      this.#calls.length < BUNDLE_CALLS_MAX &&
+      this.#sizeBytes + request.length <= BUNDLE_BYTES_MAX &&
+      deadlineMs - this.earliestDeadlineMs <= DEADLINE_SPREAD_MS &&
+      this.#latestDeadlineMs - deadlineMs <= DEADLINE_SPREAD_MS
+    );
+  }
+
+  /**
+   * @param nowMs on the monotonic clock
+   * @returns the response, after {@link send}
+   */
+  add(call: ApiCall, request: Buffer, nowMs: number): Promise<Buffer> {
+    const last = this.#calls.at(-1);
+    const isSame = last !== undefined && isSameClient(last.call, call);
+    const headers = isSame ? last.headers : this.#headersOf(call);
+    const ageMs = Math.round(nowMs - call.receivedAtMs);
+    this.#sizeBytes += request.length;
+    this.earliestDeadlineMs = Math.min(this.earliestDeadlineMs, call.deadlineMs);
+    this.#latestDeadlineMs = Math.max(this.#latestDeadlineMs, call.deadlineMs);
+    return new Promise((resolve, reject) => {
+      this.#calls.push({ call, request, headers, ageMs, resolve, reject });
+    });
+  }
+
+  /**
+   * Sends the calls, and resolves when all have ended. Never rejects.
+   * @param open returns the channel; it is not called after a cancellation
+   */
+  async send(open: () => RpcChannel, deadlineMs: number, signal: Cancellation): Promise<void> {
+    const calls = this.#calls;
+    try {
+      if (signal.aborted)
+        throw new RpcError('CANCELLED', 'the call was not sent', { neverBegun: true });
+      const channel = open();
+      if (calls.length === 1) {
+        const { request, ageMs, resolve } = calls[0]!;
+        const headers = Object.fromEntries(calls[0]!.headers);
+        headers[FORWARDED_AGE_HEADER] = String(ageMs);
+        return resolve(await channel.unary(this.path, request, { deadlineMs, headers, signal }));
+      }
+      const bundle = encodeCallBundle({ path: this.path, calls });
+      let left = calls.length;
+      for await (const part of channel.serverStream(BUNDLE_PATH, bundle, { deadlineMs, signal })) {
+        for (const { index, status, content } of decodeBundledResults(part)) {
+          left--;
+          if (status === 0) calls[index]?.resolve(content);
+          else calls[index]?.reject(new RpcError(rpcStatusName(status), content.toString()));
+        }
+      }
+      if (left > 0) throw new RpcError('UNAVAILABLE', 'a bundle ended before all of its results');
+    } catch (error) {
+      // A call that has its result keeps it.
+      for (const { reject } of calls) reject(error);
+    }
+  }
+
+  #headersOf(call: ApiCall): Map<string, string> {
+    const headers = new Map(Object.entries(identityHeaders(call, this.#group)));
+    for (const name of CLIENT_HEADERS) {
+      const value = call.context.header(name);
+      if (value !== null) headers.set(name, value);
+      this.#sizeBytes += value?.length ?? 0;
+    }
+    return headers;
+  }
+}
+
+/** Whether two calls have the same values of all headers that are forwarded. */
+function isSameClient(a: ApiCall, b: ApiCall): boolean {
+  return (
+    a.peer === b.peer &&
+    a.caller.userName === b.caller.userName &&
+    a.clientId === b.clientId &&
+    a.namespace === b.namespace &&
+    a.language === b.language &&
+    a.clientVersion === b.clientVersion
+  );
+}
