@@ -65,6 +65,8 @@ export { MessageIndex } from './messageindex/message-index.js';
 export {
   keyTerm,
   messageIdTerm,
+  hashKey,
+  hashMessageId,
   queueRangeTerm,
   STRIPE_SIZE_BYTES,
   type Term,
@@ -76,3 +78,4 @@ export {
   supersededDirectory,
 } from './superseded.js';
 export { type RetentionRequest } from './commitlog/retention.js';
+export { TermHash } from './messageindex/term-hash.js';

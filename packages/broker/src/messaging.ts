@@ -3,6 +3,7 @@ import {
   type LiteStart,
   type MessageFilter,
   type MessageType,
+  type PlainSend,
   type PublishMessage,
   type RetryPolicy,
   type BrokerGroupState,
@@ -344,6 +345,12 @@ export interface SendMessaging {
    *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
    */
   send(topic: string, messages: readonly SentMessage[], clientId?: string): Promise<SendResult>;
+  /**
+   * The fast path of {@link send}. The messages go to consecutive offsets of any queue.
+   * @returns null if nothing was done, and the call must go to `send`: for every case but new
+   *   messages for a writable topic at the leader of an active broker group
+   */
+  sendPlain(topic: string, send: PlainSend, clientId: string): Promise<SendResult> | null;
 }
 
 /** Delayed (timer) messages. */

@@ -383,6 +383,12 @@ export {
   type MembershipReport,
 } from './nameserver/membership-report.js';
 export {
+  readPlainSend,
+  type PlainSend,
+  type PlainTarget,
+  type RangeSink,
+} from './grpc/plain-send.js';
+export {
   BUNDLE_CALLS_MAX,
   decodeBundledResults,
   decodeCallBundle,

@@ -177,6 +177,8 @@ export interface Proposal {
    * the entry. The caller may acknowledge now if it accepts that a failover can lose the entry.
    */
   storedByLeader?(): void;
+  /** How many of the records are messages, if not all are. */
+  readonly messageCount?: number;
 }
 
 /** Persists whether this replica may have lost the end of its log (R23). */

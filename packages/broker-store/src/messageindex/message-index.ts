@@ -130,6 +130,10 @@ export class MessageIndex implements TermSink {
     if (position >= this.#end) this.#collector.message(message, position);
   }
 
+  hashed(high: number, low: number, position: number): void {
+    if (position >= this.#end) this.#collector.hashed(high, low, position);
+  }
+
   messageId(messageId: string, position: number): void {
     if (position >= this.#end) this.#collector.messageId(messageId, position);
   }

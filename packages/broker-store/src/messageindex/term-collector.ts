@@ -48,6 +48,10 @@ export class TermCollector implements TermSink {
     if (message.keysEnd > message.keysStart) this.#addKeys(message, position);
   }
 
+  hashed(high: number, low: number, position: number): void {
+    this.#buffer.add(high, low, position);
+  }
+
   messageId(messageId: string, position: number): void {
     const bytes = Buffer.from(messageId);
     this.#addId(bytes, 0, bytes.length, position);
@@ -85,14 +89,12 @@ export class TermCollector implements TermSink {
 
   #addId(bytes: Buffer, start: number, end: number, position: number): void {
     const hash = this.#hash;
-    hash.start(termKind.messageId);
-    hash.bytes(bytes, start, end);
-    hash.finish();
+    hashMessageId(hash, bytes, start, end);
     this.#buffer.add(hash.high, hash.low, position);
   }
 
   #addKeys(message: StoredView, position: number): void {
-    const { bytes, topicStart, topicEnd, keysEnd } = message;
+    const { bytes, keysEnd } = message;
     const separator = message.keysExact ? EXACT_SEPARATOR : SPACE;
     const hash = this.#hash;
     // `protocolLimits.keysPerSendMax` bounds the work for one entry.
@@ -100,15 +102,27 @@ export class TermCollector implements TermSink {
       let keyEnd = at;
       while (keyEnd < keysEnd && bytes[keyEnd] !== separator) keyEnd++;
       if (keyEnd > at) {
-        hash.start(termKind.key);
-        hash.bytes(bytes, topicStart, topicEnd);
-        hash.bytes(bytes, at, keyEnd);
-        hash.finish();
+        hashKey(hash, message, at, keyEnd);
         this.#buffer.add(hash.high, hash.low, position);
       }
       at = keyEnd + 1;
     }
   }
+}
+
+/** Sets `hash` to the term of the message ID in `bytes[start, end)`. */
+export function hashMessageId(hash: TermHash, bytes: Buffer, start: number, end: number): void {
+  hash.start(termKind.messageId);
+  hash.bytes(bytes, start, end);
+  hash.finish();
+}
+
+/** Sets `hash` to the term of the key in `message.bytes[start, end)`. */
+export function hashKey(hash: TermHash, message: StoredView, start: number, end: number): void {
+  hash.start(termKind.key);
+  hash.bytes(message.bytes, message.topicStart, message.topicEnd);
+  hash.bytes(message.bytes, start, end);
+  hash.finish();
 }
 
 /** The hash of a search term. */

@@ -777,7 +777,8 @@ describe('limits and failures', () => {
     const old = await receive();
     const done = await Promise.allSettled([
       service.metadata.deleteTopic('T'),
-      service.sends.send(topic.name, [message('lost')]),
+      // With a message group, its run does not take the next send.
+      service.sends.send(topic.name, [message('lost', { messageGroup: 'm' })]),
       service.metadata.putTopic(topic),
       service.sends.send(topic.name, [message('new')]),
     ]);

@@ -1,3 +1,4 @@
+import { hashMessageId, TermHash } from '@raftmq/broker-store';
 import { type StoredView } from '@raftmq/protocol';
 import { IdHash, IdTable } from './tables/id-table.js';
 
@@ -8,6 +9,8 @@ const TABLE_SIZE_MIN = 1024;
  */
 const MATCHES_MAX = 64;
 const GROWTH = 4;
+/** More than any message id that a send may have. */
+const ID_BYTES_MAX = 1024;
 
 /** Separates the entries that hold timer ids from those that hold command positions. */
 const TIMER_IDS = 0x54494d45;
@@ -51,6 +54,8 @@ export class RecentSends {
   readonly #countMax: number;
   readonly #windowMs: number;
   readonly #hash: IdHash;
+  readonly #term = new TermHash();
+  readonly #text = Buffer.alloc(ID_BYTES_MAX);
 
   /** @param seed at least 8 random bytes, so that clients cannot choose colliding ids */
   constructor(limits: RecentSendsLimits, seed: Buffer) {
@@ -80,6 +85,19 @@ export class RecentSends {
    */
   add(salt: number, message: StoredView, position: number, storeTimestampMs: number): void {
     if (this.#hashId(salt, message)) this.#put(storeTimestampMs, message.sizeBytes, position);
+  }
+
+  /** Like {@link add}, from the message index term of the id, which the head of a run has. */
+  addTerm(
+    salt: number,
+    termHigh: number,
+    termLow: number,
+    position: number,
+    sizeBytes: number,
+    storeTimestampMs: number,
+  ): void {
+    this.#hash.ofHash(salt, termHigh, termLow);
+    this.#put(storeTimestampMs, sizeBytes, position);
   }
 
   /**
@@ -134,7 +152,14 @@ export class RecentSends {
 
   /** The hash of a message id: valid until the next call of any method. */
   hashOf(salt: number, messageId: string): IdHash {
-    this.#hash.ofText(salt, messageId);
+    return this.hashOfBytes(salt, this.#text, 0, this.#text.write(messageId));
+  }
+
+  /** Like {@link hashOf}, for the id in `bytes[start, end)`. */
+  hashOfBytes(salt: number, bytes: Buffer, start: number, end: number): IdHash {
+    const term = this.#term;
+    hashMessageId(term, bytes, start, end);
+    this.#hash.ofHash(salt, term.high, term.low);
     return this.#hash;
   }
 
@@ -176,7 +201,7 @@ export class RecentSends {
   #hashId(salt: number, message: StoredView): boolean {
     const { idStart, idEnd } = message;
     if (idEnd === idStart) return false;
-    this.#hash.ofBytes(salt, message.bytes, idStart, idEnd);
+    this.hashOfBytes(salt, message.bytes, idStart, idEnd);
     return true;
   }
 

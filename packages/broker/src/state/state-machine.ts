@@ -15,7 +15,7 @@
  * Callers: the Raft driver applies entries; ../leader reads the tables and listens for changes.
  */
 
-import { assert, atOnce, MqError, readUInt32, type Steps } from '@raftmq/base';
+import { assert, atOnce, MqError, readInt32, readUInt32, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
@@ -28,10 +28,13 @@ import {
 } from '@raftmq/raft';
 import {
   applyCommand,
+  COMMAND_HEADER_SIZE_BYTES,
   decodeCommand,
   isCommandMagic,
+  isRunHead,
   type ApplyContext,
 } from './commands/index.js';
+import { rowSizeBytes, rowTerms, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
 import { digestSteps, type StateDigest } from './digest.js';
 import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';
@@ -256,6 +259,12 @@ export class BrokerStateMachine implements StateMachine {
           `entry ${entry.index}: the record at byte ${at} has size ${sizeBytes}, which does not fit its entry`,
         );
       }
+      const runEnd = isRunHead(frame, at) ? this.#applyRun(entry, at, left - 1, results) : 0;
+      if (runEnd > 0) {
+        left -= (sizeBytes - COMMAND_HEADER_SIZE_BYTES) / RUN_ROW_SIZE_BYTES;
+        at = runEnd;
+        continue;
+      }
       const result = this.#applyRecord(entry, at, sizeBytes);
       this.#context.followsStored = isStoredMessage(frame, at) && typeof result === 'number';
       if (results !== null) results.push(result);
@@ -267,6 +276,68 @@ export class BrokerStateMachine implements StateMachine {
         `entry ${entry.index} has ${frame.length - at} bytes after its records`,
       );
     }
+  }
+
+  /**
+   * Applies the messages of the run whose head is at `at` from their rows, with the same effect as
+   * {@link #applyMessage} on each.
+   * @param recordsLeft the number of records after the head
+   * @returns the offset after the run; 0 if its records must be applied one by one
+   */
+  #applyRun(entry: Entry, at: number, recordsLeft: number, results: unknown[] | null): number {
+    const { frame, position, storeTimestampMs } = entry;
+    const rowsEnd = at + readUInt32(frame, at);
+    let row = at + COMMAND_HEADER_SIZE_BYTES;
+    const count = (rowsEnd - row) / RUN_ROW_SIZE_BYTES;
+    if (!Number.isInteger(count) || count < 1 || count > recordsLeft) return 0;
+    const message = this.#view;
+    message.read(frame, rowsEnd, rowSizeBytes(frame, row));
+    const topic = this.#topicOf(message);
+    const { queueId } = message;
+    if (topic === null || topic.config.type === 'LITE' || queueId >= topic.config.queues) return 0;
+    const { name } = topic.config;
+    const queue = this.tables.queue(topic, queueId);
+    assert(message.queueOffset === queue.endOffset, 'queue offsets are dense');
+    const { recentSends } = this;
+    const terms = this.#terms;
+    results?.push(null);
+    for (at = rowsEnd; row < rowsEnd; row += RUN_ROW_SIZE_BYTES) {
+      const sizeBytes = rowSizeBytes(frame, row);
+      const tagHash = readInt32(frame, row + runRow.TAG_HASH);
+      const recordPosition = position + at;
+      results?.push(queue.endOffset);
+      this.#consumeQueues.append(
+        name,
+        queueId,
+        queue.endOffset,
+        recordPosition,
+        sizeBytes,
+        tagHash,
+      );
+      queue.append(recordPosition, sizeBytes, tagHash);
+      const rowHas = frame[row + runRow.SIZE];
+      if (rowHas === rowTerms.NONE) {
+        message.read(frame, at, sizeBytes);
+        terms?.message(message, recordPosition);
+        recentSends?.add(topic.idSalt, message, recordPosition, storeTimestampMs);
+      } else {
+        const high = readUInt32(frame, row + runRow.ID);
+        const low = readUInt32(frame, row + runRow.ID + 4);
+        recentSends?.addTerm(topic.idSalt, high, low, recordPosition, sizeBytes, storeTimestampMs);
+        terms?.hashed(high, low, recordPosition);
+      }
+      if (rowHas === rowTerms.ID_AND_KEY) {
+        const key = row + runRow.KEY;
+        terms?.hashed(readUInt32(frame, key), readUInt32(frame, key + 4), recordPosition);
+      }
+      at += sizeBytes;
+    }
+    this.tables.changed(queue);
+    this.tables.arrived(topic);
+    this.#context.followsStored = true;
+    this.probe.messagesApplied += count;
+    this.probe.messageBytesApplied += at - rowsEnd;
+    return at;
   }
 
   #applyRecord(entry: Entry, at: number, sizeBytes: number): unknown {

@@ -118,6 +118,10 @@ export class FakeMessaging
     return { queueId: 0, firstQueueOffset: outcomes[0]!.offset, outcomes };
   }
 
+  sendPlain(): null {
+    return null;
+  }
+
   #store(topic: string, messages: readonly SentMessage[], timed: boolean): SendResult {
     this.#fail();
     this.sent.push({ topic, messages });

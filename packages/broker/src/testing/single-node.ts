@@ -370,6 +370,10 @@ export class SingleNode {
     });
   }
 
+  extend(): boolean {
+    return this.refuse === null;
+  }
+
   /** Takes away what waits: the test decides what becomes of it. */
   take(): readonly Proposal[] {
     const proposals = this.#queue;

@@ -336,7 +336,7 @@ function textOrNull(text: string): string | null {
 }
 
 /** Reads a Digest { 1 type, 2 checksum }; one without both is none. */
-function readDigest(reader: WireReader): BodyDigest | null {
+export function readDigest(reader: WireReader): BodyDigest | null {
   const outer = reader.enter();
   let type: number = digestType.UNSPECIFIED;
   let checksum = '';

@@ -91,7 +91,8 @@ function encodeStatus(status: Status): Buffer {
 }
 
 const okResponseBytes = encodeStatus(OK_STATUS);
-const okStatusBytes = okResponseBytes.subarray(2);
+/** The content of the Status OK. */
+export const okStatusBytes = okResponseBytes.subarray(2);
 
 /**
  * Reads the status code of an encoded response without decoding the rest. The Status is field 1 of

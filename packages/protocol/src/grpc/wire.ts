@@ -165,6 +165,14 @@ export class WireReader {
     return Math.max(-TIME_MS_MAX, Math.min(TIME_MS_MAX, timeMs));
   }
 
+  /** Skips a string or bytes, and returns where its content starts. It ends at `position`. */
+  skipBytes(): number {
+    const size = this.#length();
+    const start = this.#at;
+    this.#at = start + size;
+    return start;
+  }
+
   /** Skips an unknown field. */
   skip(tag: number): void {
     switch (tag & 7) {

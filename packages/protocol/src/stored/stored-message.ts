@@ -50,7 +50,7 @@ export const sysFlag = {
 } as const;
 
 /** Everything but body, topic and properties, with two IPv4 hosts. */
-const FIXED_SIZE_BYTES = 91;
+export const FIXED_SIZE_BYTES = 91;
 const TOPIC_SIZE_BYTES_MAX = 127;
 /** Up to this size, a loop writes a string faster than `Buffer.write`. */
 const LOOP_BYTES_MAX = 24;

@@ -54,7 +54,7 @@ export class EarlyAcks {
       this.#ackedCount++;
       for (const proposal of next.proposals) {
         if (proposal.storedByLeader === undefined) continue;
-        next.ackedRecords += proposal.recordCount;
+        next.ackedRecords += proposal.messageCount ?? proposal.recordCount;
         proposal.storedByLeader();
       }
       next.proposals = [];

@@ -84,6 +84,16 @@ describe('ProposalQueue', () => {
     expect(queue.bytes).toBe(0);
   });
 
+  it('lets a queued proposal grow up to the limits of an entry', () => {
+    const queue = new ProposalQueue(limits);
+    const proposal = new TestProposal(100);
+    queue.push(proposal);
+    expect(queue.extend(proposal, 45, 1)).toBe(false);
+    expect(queue.extend(proposal, 1, limits.maxBatchRecords)).toBe(false);
+    expect(queue.extend(proposal, 44, 1)).toBe(true);
+    expect(queue.bytes).toBe(144);
+  });
+
   it('refuses at its limits, but never the only proposal', () => {
     const queue = new ProposalQueue({ ...limits, maxQueuedProposals: 3 });
     expect(queue.push(new TestProposal(5000))).toBe(true);

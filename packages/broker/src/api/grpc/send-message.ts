@@ -6,18 +6,27 @@ import {
   encodeSendOkResponse,
   OK_STATUS,
   protocolLimits,
+  readPlainSend,
   resolveTopic,
   statusCode,
   statusOf,
   topicTypeFor,
   validateSendContent,
   type DecodedMessage,
+  type PlainSend,
   type Status,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { admitSend, countStored, releaseMemory, reserveMemory } from '../common/send-admission.js';
+import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
+import {
+  admitSend,
+  checkDiskSpace,
+  countStored,
+  releaseMemory,
+  reserveMemory,
+} from '../common/send-admission.js';
 import { unaryMethod } from './pipeline.js';
 import { ownersOf, isMisrouted, otherWritable, splitSend } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
@@ -34,10 +43,10 @@ export function sendMessage(services: ApiServices): RawMethod {
     request: Buffer,
     owner: string | null,
     moves = 0,
+    isAdmitted = false,
   ): Promise<Buffer> => {
     const nowMs = services.clock.wallMs();
     const send = decodeSendMessageRequest(request, { peer: call.peer, nowMs });
-    limits.bodySizeBytesMax = services.settings.maxMessageBytes;
     validateSendContent(send, limits, nowMs);
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];
@@ -54,7 +63,7 @@ export function sendMessage(services: ApiServices): RawMethod {
       isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
     const group =
       owners?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
-    if (services.quotas.isActive) {
+    if (services.quotas.isActive && !isAdmitted) {
       const sizeBytes = send.messages.reduce((total, { body }) => total + body.length, 0);
       services.quotas.admitSend(call.caller, topic, group, send.messages.length, sizeBytes);
     }
@@ -77,17 +86,53 @@ export function sendMessage(services: ApiServices): RawMethod {
         : encodeOutcomes(services, call, messages, result);
     };
     try {
-      return await services.forwarder.unary(call, request, group, store, hasMoved);
+      return await services.forwarder.bundled(call, request, group, store, hasMoved);
     } catch (error) {
-      const isRefused = isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
-      if (!isRefused || call.hops > 0 || !hasMoved()) throw error;
+      if (!isNotAvailable(error) || call.hops > 0 || !hasMoved()) throw error;
       return handle(call, request, null, moves + 1);
     }
+  };
+  /** The fast path, for a request that is already validated. */
+  const handlePlain = (call: ApiCall, send: PlainSend): Promise<Buffer> => {
+    const { messaging, quotas, ownGroup, forwarder, probe } = services;
+    const { request, count, bodiesSizeBytes } = send;
+    const topic = resolveTopic(send.topic, call.namespace);
+    const { metadata } = messaging;
+    if (metadata.topic(topic) === null || metadata.brokerGroupState(ownGroup) !== 'active')
+      return handle(call, request, null);
+    if (quotas.isActive) quotas.admitSend(call.caller, topic, ownGroup, count, bodiesSizeBytes);
+    const general = (): Promise<Buffer> => handle(call, request, null, 0, true);
+    if (!messaging.role.writable) {
+      const hasMoved = (): boolean => metadata.brokerGroupState(ownGroup) !== 'active';
+      return forwarder
+        .bundled(call, request, ownGroup, general, hasMoved)
+        .catch((error: unknown) => {
+          if (isNotAvailable(error) && call.hops === 0 && hasMoved()) return general();
+          throw error;
+        });
+    }
+    checkDiskSpace(services);
+    const stored = messaging.sends.sendPlain(topic, send, call.clientId);
+    if (stored === null) return general();
+    return stored.then(
+      (result) => {
+        probe.sent(topic, count, bodiesSizeBytes);
+        if (result.slaveFailure === undefined) return send.response(result.firstQueueOffset);
+        const { messages } = decodeSendMessageRequest(request, { peer: call.peer, nowMs: 0 });
+        return encodeOutcomes(services, call, messages, result);
+      },
+      (error: unknown) => {
+        if (isNotAvailable(error)) return general();
+        throw error;
+      },
+    );
   };
   return unaryMethod(services, 'SendMessage', async (call, request) => {
     reserveMemory(services, request.length);
     try {
-      return await handle(call, request, null);
+      limits.bodySizeBytesMax = services.settings.maxMessageBytes;
+      const plain = readPlainSend(request, limits);
+      return await (plain === null ? handle(call, request, null) : handlePlain(call, plain));
     } finally {
       releaseMemory(services, request.length);
     }

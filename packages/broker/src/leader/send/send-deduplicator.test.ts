@@ -53,6 +53,7 @@ async function lead(proposer: Proposer = node, remembers = true): Promise<void> 
   records = new RecordsProposer(proposer, offsets, state.tables);
   deduplicator = new SendDeduplicator({
     recent: state.recentSends,
+    tables: state.tables,
     proposer,
     offsets,
     consumeQueues,
@@ -262,7 +263,7 @@ describe('a message in flight', () => {
     const sent = [message('a', 'one'), message('a', 'two')].map((m) => send([m]));
     sent.push(send([message('a', 'one')], 0, 1));
     await settle();
-    expect(node.waiting).toBe(3);
+    expect(node.waiting).toBe(1);
     node.hold = false;
     node.commit();
     expect((await Promise.all(sent)).map((result) => result.firstQueueOffset)).toEqual([0, 1, 2]);

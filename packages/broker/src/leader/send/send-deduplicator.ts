@@ -1,4 +1,4 @@
-import { assert, isMqError, type Clock, type MqError } from '@raftmq/base';
+import { type Clock, type MqError } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -6,30 +6,28 @@ import {
   storedQueueId,
   storedQueueOffset,
   storedTopic,
-  writeStoredMessage,
+  type PlainSend,
   type PreparedMessage,
-  type StoredPlacement,
+  type RangeSink,
 } from '@raftmq/protocol';
-import { type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
 import { type PublishMessage, type SendResult } from '../../messaging.js';
 import { IdTable } from '../../state/tables/id-table.js';
-import { type RecentSends } from '../../state/recent-sends.js';
+import { type RecentSends, type SendHash } from '../../state/recent-sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingProbe } from '../common/probe.js';
-import {
-  OpenProposals,
-  rejectionError,
-  type LogProgress,
-  type NextOffsets,
-  type Proposer,
-} from '../common/proposals.js';
+import { OpenProposals, type LogProgress } from '../common/proposals.js';
 import { type Placement } from '../placement/placement.js';
+import { PreparedRecords, type PlainRecords } from './call-records.js';
+import {
+  MessageRuns,
+  type CallRecords,
+  type MessageRun,
+  type MessageRunsOptions,
+} from './message-run.js';
 
-export interface SendDeduplicatorOptions {
+export interface SendDeduplicatorOptions extends MessageRunsOptions {
   /** The deduplication window of recently stored messages; null disables deduplication. */
   readonly recent: RecentSends | null;
-  readonly proposer: Proposer;
-  readonly offsets: NextOffsets;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly clock: Clock;
@@ -50,19 +48,12 @@ export interface SendCall {
   readonly prepared: readonly PreparedMessage[];
 }
 
-interface OpenCall extends SendCall {
-  /** Settles when the entry is committed. Until then the call is in flight. */
-  readonly result: Promise<SendResult>;
-  /** What the producer waits for: `result`, or an earlier result with asynchronous replication. */
-  readonly response: Promise<SendResult>;
-}
-
-/** A possible original of a duplicate message, either in an in-flight call or in the log. */
+/** A possible original of a duplicate message, either in an in-flight run or in the log. */
 interface Candidate {
-  /** The negated number of the in-flight call, or the position in the log. */
+  /** The negated number of the in-flight run, or the position in the log. */
   readonly key: number;
-  readonly open: OpenCall | null;
-  /** The message's index in the in-flight call. */
+  readonly open: MessageRun | null;
+  /** The message's index in the in-flight run. */
   readonly at: number;
   /** Size of the record in the log. */
   readonly sizeBytes: number;
@@ -83,20 +74,23 @@ const IN_FLIGHT_MAX = 256 * 1024;
  */
 export class SendDeduplicator {
   readonly #options: SendDeduplicatorOptions;
-  /** Maps the id hash of an in-flight message to its call number and its index in the call. */
+  readonly #runs: MessageRuns;
+  /** Maps the id hash of an in-flight message to the number of its run and its index in the run. */
   #inFlight = new IdTable(IN_FLIGHT_MIN);
-  /** In-flight calls by call number. */
-  readonly #open: OpenProposals<number, OpenCall>;
-  #nextCall = 1;
-  /** Scratch buffer for the id hashes of the current call: high, low, high, low, ... */
-  #hashes = new Uint32Array(64);
+  /** In-flight runs by number. */
+  readonly #open: OpenProposals<number, MessageRun>;
+  #nextRun = 1;
+  /** The id hashes of the current call; null without deduplication. */
+  readonly #hashes: IdHashes | null;
 
   constructor(options: SendDeduplicatorOptions) {
     this.#options = options;
+    this.#runs = new MessageRuns(options);
     this.#open = new OpenProposals(options.state);
+    this.#hashes = options.recent === null ? null : new IdHashes(options.recent);
   }
 
-  /** The number of calls in flight. */
+  /** The number of runs in flight. */
   get open(): number {
     return this.#open.size;
   }
@@ -107,10 +101,27 @@ export class SendDeduplicator {
    */
   send(call: SendCall): Promise<SendResult> {
     const { recent } = this.#options;
-    if (recent === null) return this.#propose(call).response;
-    const hashes = this.#hash(call, recent);
-    const isKnown = this.#isKnown(hashes, call.messages.length, recent);
-    return isKnown ? this.#sendWithDuplicates(call, recent) : this.#store(call, hashes);
+    const isKnown = recent !== null && this.#isKnown(this.#hashes!.ofMessages(call), recent);
+    return isKnown ? this.#sendWithDuplicates(call, recent) : this.#store(call);
+  }
+
+  /**
+   * Stores a call of the fast path in any queue.
+   * @param nextQueue selects the queue of a new run
+   * @returns null if a message may be a duplicate, which only {@link send} can resolve
+   */
+  sendPlain(
+    topic: TopicRow,
+    records: PlainRecords,
+    nextQueue: (topic: TopicRow) => number,
+  ): Promise<SendResult> | null {
+    const { recent } = this.#options;
+    if (recent !== null && this.#isKnown(this.#hashes!.ofPlain(topic, records.send), recent))
+      return null;
+    const run =
+      this.#runs.join(topic, null, records) ??
+      this.#runs.start(topic, nextQueue(topic), null, records);
+    return this.#track(run, records);
   }
 
   /** The slow path, taken when an id hash matches: resolves the duplicates and stores the rest. */
@@ -139,7 +150,8 @@ export class SendDeduplicator {
         this.#options.refusal() ?? this.#options.placement.refusal(call.topic.config, left);
       if (refusal !== null) throw refusal;
       const rest = { ...call, messages: left, prepared: prepared.filter((_, i) => isNew[i]) };
-      const stored = await this.#store(rest, this.#hash(rest, recent));
+      this.#hashes!.ofMessages(rest);
+      const stored = await this.#store(rest);
       if (left.length === messages.length) return stored;
       let next = stored.firstQueueOffset;
       for (let i = 0; i < isNew.length; i++) if (isNew[i]!) offsets[i] = next++;
@@ -163,7 +175,7 @@ export class SendDeduplicator {
     for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
       const number = table.stamp(found);
       const open = this.#open.get(number);
-      // Keys cannot collide: positions are never negative, and call numbers start at 1.
+      // Keys cannot collide: positions are never negative, and run numbers start at 1.
       if (open === undefined || others.has(-number)) continue;
       return { key: -number, open, at: table.extra(found), sizeBytes: 0 };
     }
@@ -180,7 +192,7 @@ export class SendDeduplicator {
     const prepared = call.prepared[i]!;
     const { open, at } = candidate;
     if (open !== null) {
-      const first = open.prepared[at]!;
+      const first = open.prepared(at);
       if (first.topic !== prepared.topic || !isSentAgain(first, prepared)) return -1;
       const { firstQueueOffset } = await open.result;
       // If the topic was recreated, only the stored records show whether the original exists.
@@ -200,21 +212,43 @@ export class SendDeduplicator {
     return isThere && slice.positions[0] === position ? offset : -1;
   }
 
-  /** Proposes new messages and registers them as in flight. */
-  #store(call: SendCall, hashes: Uint32Array): Promise<SendResult> {
-    const open = this.#propose(call);
-    const number = this.#nextCall;
-    this.#nextCall = number === 0xffff_ffff ? 1 : number + 1;
-    this.#open.add([[number, open]], open.result);
-    for (let i = 0, lookedAt = 0; i < call.messages.length; i++) {
+  /** Proposes new messages. */
+  #store(call: SendCall): Promise<SendResult> {
+    const { topic, queueId, messages } = call;
+    const { messageGroup } = messages[0]!;
+    const records = new PreparedRecords(call.prepared);
+    const run =
+      (messageGroup === null ? this.#runs.join(topic, queueId, records) : null) ??
+      this.#runs.start(topic, queueId, messageGroup, records);
+    return this.#track(run, records);
+  }
+
+  /**
+   * Registers the last messages of a run, whose ids were hashed last, as in flight.
+   * @returns their result
+   */
+  #track(run: MessageRun, { count }: CallRecords): Promise<SendResult> {
+    const first = run.messageCount - count;
+    if (this.#hashes !== null) this.#addInFlight(run, first, this.#hashes);
+    return run.response.then(({ queueId, firstQueueOffset }) => {
+      return { queueId, firstQueueOffset: firstQueueOffset + first, outcomes: null };
+    });
+  }
+
+  #addInFlight(run: MessageRun, first: number, { words, count }: IdHashes): void {
+    if (run.number === 0) {
+      run.number = this.#nextRun;
+      this.#nextRun = run.number === 0xffff_ffff ? 1 : run.number + 1;
+      this.#open.add([[run.number, run]], run.result);
+    }
+    for (let i = 0, lookedAt = 0; i < count; i++) {
       let table = this.#inFlight;
       if (table.isFull && table.oldestStamp !== lookedAt) {
         if (this.#open.get(table.oldestStamp) === undefined) lookedAt = table.oldestStamp;
         else table = this.#growInFlight();
       }
-      table.add(hashes[2 * i]!, hashes[2 * i + 1]!, number, i, 0);
+      table.add(words[2 * i]!, words[2 * i + 1]!, run.number, first + i, 0);
     }
-    return open.response;
   }
 
   #growInFlight(): IdTable {
@@ -225,128 +259,52 @@ export class SendDeduplicator {
     return this.#inFlight;
   }
 
-  #propose(call: SendCall): OpenCall {
-    const { proposer, offsets } = this.#options;
-    const { topic, queueId, messages, prepared } = call;
-    let proposal!: SendProposal;
-    const result = new Promise<SendResult>((resolve, reject) => {
-      const { messageGroup } = messages[0]!;
-      proposal = new SendProposal(prepared, queueId, messageGroup, offsets, resolve, reject);
-    });
-    const response =
-      proposer.acknowledgesEarly === true ? Promise.race([result, proposal.stored()]) : result;
-    proposer.propose(proposal);
-    return { topic, queueId, messages, prepared, result, response };
-  }
-
-  #hash({ messages, topic }: SendCall, recent: RecentSends): Uint32Array {
-    if (this.#hashes.length < messages.length * 2) {
-      this.#hashes = new Uint32Array(messages.length * 4);
-    }
-    const hashes = this.#hashes;
-    for (let i = 0; i < messages.length; i++) {
-      const { high, low } = recent.hashOf(topic.idSalt, messages[i]!.messageId);
-      hashes[2 * i] = high;
-      hashes[2 * i + 1] = low;
-    }
-    return hashes;
-  }
-
-  #isKnown(hashes: Uint32Array, count: number, recent: RecentSends): boolean {
+  #isKnown({ words, count }: IdHashes, recent: RecentSends): boolean {
     const nowMs = this.#options.clock.wallMs();
     for (let i = 0; i < count; i++) {
-      const high = hashes[2 * i]!;
-      const low = hashes[2 * i + 1]!;
+      const high = words[2 * i]!;
+      const low = words[2 * i + 1]!;
       if (this.#inFlight.newest(high, low) !== 0 || recent.has(high, low, nowMs)) return true;
     }
     return false;
   }
 }
 
-/** Proposes the messages of one send call to one queue, with a single promise for all of them. */
-class SendProposal implements Proposal {
-  readonly sizeBytes: number;
-  readonly recordCount: number;
-  storedByLeader?: () => void;
-  readonly #messages: readonly PreparedMessage[];
-  readonly #messageGroup: string | null;
-  readonly #offsets: NextOffsets;
-  #queueId: number;
-  readonly #resolve: (result: SendResult) => void;
-  readonly #reject: (error: MqError) => void;
-  #firstQueueOffset = -1;
-  #sealedIndex = 0;
+/** The id hashes of one call: high, low, high, low, ... One instance serves all calls. */
+class IdHashes implements RangeSink {
+  words = new Uint32Array(64);
+  count = 0;
+  readonly #recent: RecentSends;
+  #salt = 0;
 
-  /**
-   * @param messages at least one message, all of the same topic
-   * @param queueId the queue selected at the time of the call
-   * @param messageGroup the message group of all messages, or null. Its queue is selected again
-   *   when the proposal is sealed, because the number of queues may have changed.
-   */
-  constructor(
-    messages: readonly PreparedMessage[],
-    queueId: number,
-    messageGroup: string | null,
-    offsets: NextOffsets,
-    resolve: (result: SendResult) => void,
-    reject: (error: MqError) => void,
-  ) {
-    let sizeBytes = 0;
-    for (const message of messages) sizeBytes += message.sizeBytes;
-    this.sizeBytes = sizeBytes;
-    this.recordCount = messages.length;
-    this.#messages = messages;
-    this.#queueId = queueId;
-    this.#messageGroup = messageGroup;
-    this.#offsets = offsets;
-    this.#resolve = resolve;
-    this.#reject = reject;
+  constructor(recent: RecentSends) {
+    this.#recent = recent;
   }
 
-  write(frame: Buffer, at: number, context: SealContext): number {
-    const messages = this.#messages;
-    const { topic } = messages[0]!;
-    this.#sealedIndex = context.index;
-    this.#queueId = this.#offsets.queueOf(topic, this.#queueId, this.#messageGroup);
-    const first = this.#offsets.take(topic, this.#queueId, messages.length);
-    this.#firstQueueOffset = first;
-    const placement: StoredPlacement = {
-      queueId: this.#queueId,
-      queueOffset: first,
-      physicalOffset: 0,
-      storeTimestampMs: context.storeTimestampMs,
-    };
-    for (let i = 0; i < messages.length; i++) {
-      placement.queueOffset = first + i;
-      placement.physicalOffset = context.position + at;
-      writeStoredMessage(frame, at, messages[i]!, placement);
-      at = this.#offsets.seal(frame, at);
-    }
-    return at;
+  ofMessages({ topic, messages }: SendCall): this {
+    this.#begin(topic, messages.length);
+    for (const { messageId } of messages) this.#add(this.#recent.hashOf(this.#salt, messageId));
+    return this;
   }
 
-  committed(results: readonly unknown[], from: number): void {
-    const result = results[from];
-    if (isMqError(result)) return this.#reject(result);
-    assert(
-      result === this.#firstQueueOffset,
-      'a message is applied at the offset it was sealed with',
-    );
-    this.#resolve(this.#place());
+  ofPlain(topic: TopicRow, send: PlainSend): this {
+    this.#begin(topic, send.count);
+    send.eachId(this);
+    return this;
   }
 
-  /** Resolves when the leader's own log has the entry; never if the proposal settles first. */
-  stored(): Promise<SendResult> {
-    return new Promise((resolve) => {
-      this.storedByLeader = () => resolve(this.#place());
-    });
+  range(bytes: Buffer, start: number, end: number): void {
+    this.#add(this.#recent.hashOfBytes(this.#salt, bytes, start, end));
   }
 
-  #place(): SendResult {
-    return { queueId: this.#queueId, firstQueueOffset: this.#firstQueueOffset, outcomes: null };
+  #begin(topic: TopicRow, count: number): void {
+    if (this.words.length < 2 * count) this.words = new Uint32Array(4 * count);
+    this.#salt = topic.idSalt;
+    this.count = 0;
   }
 
-  rejected(reason: RejectReason): void {
-    this.#reject(rejectionError(reason, this.#sealedIndex));
+  #add({ high, low }: SendHash): void {
+    this.words[2 * this.count] = high;
+    this.words[2 * this.count++ + 1] = low;
   }
 }

@@ -17,6 +17,7 @@ import {
   protocolLimits,
   topicNotFound,
   validateSendTopic,
+  type PlainSend,
   type PreparedMessage,
   type PrepareOptions,
   type StoredHost,
@@ -38,13 +39,14 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type Proposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Placement } from '../placement/placement.js';
+import { PlainRecords } from './call-records.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueSelector } from './queue-selector.js';
 
 export interface SendsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
-  readonly placement: Pick<Placement, 'refusal'>;
+  readonly placement: Pick<Placement, 'refusal' | 'brokerGroupState'>;
   readonly queueSelector: QueueSelector;
   readonly deduplicator: SendDeduplicator;
   /** Stores delayed messages. A message that is already due goes directly to its queue. */
@@ -76,6 +78,9 @@ const SEND_SIZE_BYTES_MAX = protocolLimits.sendBodiesSizeBytesMax + 16 * 1024 * 
 /** Handles send calls from all protocols. */
 export class Sends implements SendMessaging {
   readonly #options: SendsOptions;
+  /** The sender hash of the last call, because consecutive calls usually share their client. */
+  #lastClientId: string | null = null;
+  #lastSender = 0;
 
   constructor(options: SendsOptions) {
     this.#options = options;
@@ -87,7 +92,7 @@ export class Sends implements SendMessaging {
     clientId: string = '',
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
-    const { leadership, tables, placement, replication } = this.#options;
+    const { leadership, tables, placement } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
@@ -101,11 +106,46 @@ export class Sends implements SendMessaging {
       result = await sendInParts(messages, (part, timed) =>
         timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
       );
-    const waiting = replication.awaitSlave?.() ?? null;
-    const outcome = waiting === null ? 'stored' : await waiting;
-    if (outcome === 'stored') return result;
-    const slaveFailure = outcome === 'timeout' ? 'FLUSH_SLAVE_TIMEOUT' : 'SLAVE_NOT_AVAILABLE';
-    return { ...result, slaveFailure };
+    return this.#afterSlave(result);
+  }
+
+  sendPlain(name: string, send: PlainSend, clientId: string): Promise<SendResult> | null {
+    const { leadership, tables, placement, deduplicator, storeHost, probe } = this.#options;
+    const topic = tables.topics.get(name);
+    if (!leadership.serves || topic === undefined) return null;
+    const { type, permission } = topic.config;
+    if ((type !== 'NORMAL' && type !== 'MIXED') || (permission & WRITABLE) === 0) return null;
+    if (placement.brokerGroupState() !== 'active') return null;
+    if (clientId !== this.#lastClientId) this.#lastSender = nameSalt(clientId) >>> 0;
+    this.#lastClientId = clientId;
+    const records = new PlainRecords(send, name, storeHost, this.#lastSender);
+    if (records.sizeBytes > SEND_SIZE_BYTES_MAX) return null;
+    const stored = deduplicator.sendPlain(topic, records, this.#nextQueue);
+    if (stored === null) return null;
+    probe.messageBytesSent += records.sizeBytes;
+    return stored.then((result) => {
+      probe.messagesSent += send.count;
+      return this.#afterSlave(result);
+    }, this.#failed);
+  }
+
+  readonly #nextQueue = ({ config }: TopicRow): number =>
+    this.#options.queueSelector.next(config, null);
+
+  readonly #failed = (error: unknown): never => {
+    this.#options.probe.sendsFailed++;
+    throw error;
+  };
+
+  /** On a synchronous master, waits for the slave and adds its failure to the result. */
+  #afterSlave(result: SendResult): SendResult | Promise<SendResult> {
+    const waiting = this.#options.replication.awaitSlave?.() ?? null;
+    if (waiting === null) return result;
+    return waiting.then((outcome) => {
+      if (outcome === 'stored') return result;
+      const slaveFailure = outcome === 'timeout' ? 'FLUSH_SLAVE_TIMEOUT' : 'SLAVE_NOT_AVAILABLE';
+      return { ...result, slaveFailure };
+    });
   }
 
   async #store(
@@ -125,8 +165,7 @@ export class Sends implements SendMessaging {
       probe.messagesSent += countNew(messages, result.outcomes);
       return result;
     } catch (error) {
-      probe.sendsFailed++;
-      throw error;
+      return this.#failed(error);
     }
   }
 
@@ -148,8 +187,7 @@ export class Sends implements SendMessaging {
       probe.messagesRepeated += messages.length - stored;
       return { queueId, firstQueueOffset: outcomes[0]!.offset, outcomes };
     } catch (error) {
-      probe.sendsFailed++;
-      throw error;
+      return this.#failed(error);
     }
   }
 

@@ -8,7 +8,7 @@
  * Callers: ../../leader encodes commands, and the state machine decodes and applies them.
  */
 
-import { MqError } from '@raftmq/base';
+import { MqError, readUInt32 } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { formatRefusal } from '../common/format.js';
@@ -38,6 +38,7 @@ import {
   type LiteForget,
   type LiteSubscribe,
 } from './lite.js';
+import { messageRunKind, type MessageRunHead } from './message-run.js';
 import {
   mergeMetadataKind,
   openMetadataKind,
@@ -125,7 +126,8 @@ export type Command =
   | MarkResent
   | AdvanceCursor
   | OpenMetadata
-  | MergeMetadata;
+  | MergeMetadata
+  | MessageRunHead;
 
 type Kinds = {
   readonly [K in Command['kind']]: CommandKind<Extract<Command, { readonly kind: K }>>;
@@ -165,6 +167,7 @@ const kinds: Kinds = {
   'advance-cursor': advanceCursorKind,
   'open-metadata': openMetadataKind,
   'merge-metadata': mergeMetadataKind,
+  'message-run': messageRunKind,
 };
 
 const byNumber = new Map<number, CommandKind<never>>(
@@ -214,6 +217,12 @@ export function commandRefusal(tables: Tables, command: Command): MqError | null
 /** Whether a record's magic is that of a command, of a known kind or not. */
 export function isCommandMagic(magic: number): boolean {
   return (magic & 0xffffff00) >>> 0 === COMMAND_MAGIC;
+}
+
+/** Whether the record at `at` is the head of a run, in the version that this build writes. */
+export function isRunHead(bytes: Buffer, at: number): boolean {
+  const magic = readUInt32(bytes, at + 4);
+  return magic === COMMAND_MAGIC + messageRunKind.number && bytes[at + 8] === COMMAND_VERSION;
 }
 
 /** Whether the command record at `at` is of one of these kinds. Reads only its magic. */

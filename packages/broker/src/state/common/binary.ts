@@ -148,6 +148,13 @@ export class BinaryReader {
     return value;
   }
 
+  /** Reads the remaining bytes as a view. */
+  rest(): Buffer {
+    const rest = this.#bytes.subarray(this.#at, this.#end);
+    this.discard();
+    return rest;
+  }
+
   /** Skips the remaining bytes. */
   discard(): void {
     this.#at = this.#end;

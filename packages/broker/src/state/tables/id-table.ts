@@ -256,6 +256,13 @@ export class IdHash {
     this.#finish(a, b, last, end - start);
   }
 
+  /** Hashes another hash, so that the result depends on the seed. */
+  ofHash(salt: number, high: number, low: number): void {
+    const a = Math.imul(this.#seedA ^ salt ^ high, 0x9e3779b1);
+    const b = Math.imul((this.#seedB + salt) ^ high, 0x85ebca77);
+    this.#finish((a << 13) | (a >>> 19), (b << 17) | (b >>> 15), low, 8);
+  }
+
   #finish(a: number, b: number, last: number, size: number): void {
     a = Math.imul(a ^ last, 0x9e3779b1) ^ size;
     b = Math.imul(b ^ last, 0x85ebca77) + size;

@@ -1,0 +1,72 @@
+import {
+  decodeSendMessageRequest,
+  prepareStoredMessage,
+  writeStoredMessage,
+  type PlainSend,
+  type PlainTarget,
+  type PreparedMessage,
+  type StoredHost,
+  type StoredPlacement,
+} from '@raftmq/protocol';
+import { type CallRecords } from './message-run.js';
+
+/** The records of a call that took the general path. */
+export class PreparedRecords implements CallRecords {
+  readonly count: number;
+  readonly sizeBytes: number;
+  readonly #messages: readonly PreparedMessage[];
+
+  constructor(messages: readonly PreparedMessage[]) {
+    let sizeBytes = 0;
+    for (const message of messages) sizeBytes += message.sizeBytes;
+    this.count = messages.length;
+    this.sizeBytes = sizeBytes;
+    this.#messages = messages;
+  }
+
+  write(frame: Buffer, at: number, placement: StoredPlacement): number {
+    for (const message of this.#messages) {
+      at = writeStoredMessage(frame, at, message, placement);
+      placement.queueOffset++;
+      placement.physicalOffset += message.sizeBytes;
+    }
+    return at;
+  }
+
+  prepared(i: number): PreparedMessage {
+    return this.#messages[i]!;
+  }
+}
+
+/** The records of a call that took the fast path. They are written from the bytes of its request. */
+export class PlainRecords implements CallRecords, PlainTarget {
+  readonly count: number;
+  readonly sizeBytes: number;
+  readonly send: PlainSend;
+  readonly topic: string;
+  readonly storeHost: StoredHost;
+  readonly sender: number;
+  #prepared: readonly PreparedMessage[] | null = null;
+
+  constructor(send: PlainSend, topic: string, storeHost: StoredHost, sender: number) {
+    this.send = send;
+    this.topic = topic;
+    this.storeHost = storeHost;
+    this.sender = sender;
+    this.count = send.count;
+    this.sizeBytes = send.sizeBytes(this);
+  }
+
+  write(frame: Buffer, at: number, first: StoredPlacement): number {
+    return this.send.write(frame, at, this, first);
+  }
+
+  prepared(i: number): PreparedMessage {
+    // A plain message has its own born host and timestamp, so the defaults are not used.
+    this.#prepared ??= decodeSendMessageRequest(this.send.request, {
+      peer: '',
+      nowMs: 0,
+    }).messages.map((message) => prepareStoredMessage(message, this.topic, this));
+    return this.#prepared[i]!;
+  }
+}
