@@ -242,6 +242,10 @@ export class BrokerApplication implements Application {
     this.#proposer.propose(proposal);
   }
 
+  extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean {
+    return this.#proposer!.extend(proposal, moreBytes, moreRecords);
+  }
+
   started(): void {
     this.#parts.checkpoints.start();
     this.sync?.start();

@@ -1,6 +1,14 @@
-import { crc32 } from '@raftmq/base';
+import { crc32, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { type PublishMessage } from '@raftmq/broker/internal';
-import { messageType, transactionSource, type TopicType } from '@raftmq/protocol';
+import {
+  encodeSendMessageRequest,
+  messageType,
+  protocolLimits,
+  readPlainSend,
+  transactionSource,
+  type PlainSend,
+  type TopicType,
+} from '@raftmq/protocol';
 import { WALL_START_MS } from '../clock.js';
 import { type World } from '../world.js';
 import { type CallOutcome } from './client-network.js';
@@ -17,13 +25,24 @@ export class Producer extends SimClient {
 
   protected override async run(): Promise<void> {
     const { scenario } = this.tools;
+    // A run starts in the first format version, and the first producer that gets here raises it.
+    let finalizeAt = this.random.fork('finalize').pick([0, 20, 100, Infinity]);
     while (!this.stopping) {
       await this.pause(scenario.cluster.thinkMs);
+      if (this.#sequence >= finalizeAt && (await this.#finalizeUpgrade())) finalizeAt = Infinity;
       const { name, type } = this.random.pick(scenario.topics);
       if (type === 'DELAY') await this.#sendTimed(name);
       else if (type === 'TRANSACTION') await this.#transact(name);
       else await this.#send(name, this.#place(type));
     }
+  }
+
+  async #finalizeUpgrade(): Promise<boolean> {
+    const { kind } = await this.call({
+      label: 'finalize the upgrade',
+      run: (messaging) => messaging.format.raise(FORMAT_VERSION_MAX),
+    });
+    return kind === 'ok';
   }
 
   /** The fields that route a message to a queue, by topic type. */
@@ -38,11 +57,13 @@ export class Producer extends SimClient {
     const { watch } = this.tools;
     const messages = this.#messages(place);
     const ids = messages.map((message) => message.messageId);
+    const plain = plainSend(topic, messages);
     await this.#sendWithRetries(topic, ids, (before) =>
       this.call({
         label: `send ${ids[0]}`,
         run: async (messaging) => {
-          const result = await messaging.sends.send(topic, messages);
+          const fast = plain === null ? null : messaging.sends.sendPlain(topic, plain, '');
+          const result = await (fast ?? messaging.sends.send(topic, messages));
           watch.sent(topic, ids, result, before);
         },
       }),
@@ -166,9 +187,24 @@ export class Producer extends SimClient {
       ...newMessage(`${this.name}.${number}`, world),
       body: Buffer.alloc(this.random.integer(1, scenario.bodyBytesMax), number & 0xff),
       tag: this.random.withProbability(0.2) ? null : this.random.pick(scenario.tagNames),
+      // A host with a port keeps a call off the fast path.
+      ...(number % 16 === 0 ? {} : { bornHost: this.name }),
       ...place,
     };
   }
+}
+
+/** The messages as the gRPC API passes them to the fast path; null if it would not. */
+function plainSend(name: string, messages: readonly PublishMessage[]): PlainSend | null {
+  const outgoing = messages.map((message) => ({
+    messageType: messageType.NORMAL,
+    deliveryTimestampMs: null,
+    ...message,
+    liteTopic: message.liteTopic ?? null,
+    priority: message.priority ?? null,
+  }));
+  const request = encodeSendMessageRequest({ namespace: '', name }, outgoing);
+  return readPlainSend(request, protocolLimits);
 }
 
 /** A message without content. */

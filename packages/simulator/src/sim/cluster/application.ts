@@ -26,6 +26,7 @@ export interface ApplicationContext {
 /** The part of the Raft driver that accepts proposals and confirms leadership. */
 export interface Proposer {
   propose(proposal: Proposal): void;
+  extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   readIndex(): Promise<number>;
 }
 
