@@ -346,9 +346,9 @@ export interface SendMessaging {
    */
   send(topic: string, messages: readonly SentMessage[], clientId?: string): Promise<SendResult>;
   /**
-   * The fast path of {@link send}. The messages go to consecutive offsets of any queue.
+   * The fast path of {@link send}. The messages go to consecutive offsets of one queue.
    * @returns null if nothing was done, and the call must go to `send`: for every case but new
-   *   messages for a writable topic at the leader of an active broker group
+   *   messages for a writable topic at the leader of a broker group that accepts them
    */
   sendPlain(topic: string, send: PlainSend, clientId: string): Promise<SendResult> | null;
 }

@@ -323,6 +323,8 @@ export {
   unsupportedResponse,
 } from './remoting/codes.js';
 export {
+  chosenQueueOf,
+  REGION,
   remotingMessage,
   decodeSendHeader,
   sentTopic,
@@ -382,12 +384,9 @@ export {
   positionOf,
   type MembershipReport,
 } from './nameserver/membership-report.js';
-export {
-  readPlainSend,
-  type PlainSend,
-  type PlainTarget,
-  type RangeSink,
-} from './grpc/plain-send.js';
+export { readPlainSend, type PlainGrpcSend } from './grpc/plain-send.js';
+export { readPlainRemotingSend } from './remoting/plain-send.js';
+export { type PlainSend, type PlainTarget, type RangeSink } from './stored/plain-records.js';
 export {
   BUNDLE_CALLS_MAX,
   decodeBundledResults,

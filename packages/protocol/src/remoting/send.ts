@@ -28,6 +28,14 @@ export interface SendHeader {
   readonly isBatch: boolean;
 }
 
+/** The region of every broker. Clients record message traces only if a response names one. */
+export const REGION = 'DefaultRegion';
+
+/** The queue that the producer chose; undefined if any queue will do. */
+export function chosenQueueOf({ queueId }: SendHeader): number | undefined {
+  return queueId < 0 ? undefined : queueId;
+}
+
 /** One message of a send; `body` is a view of the request. */
 export interface SendPart {
   readonly flag: number;

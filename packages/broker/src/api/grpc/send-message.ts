@@ -13,7 +13,7 @@ import {
   topicTypeFor,
   validateSendContent,
   type DecodedMessage,
-  type PlainSend,
+  type PlainGrpcSend,
   type Status,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
@@ -93,9 +93,9 @@ export function sendMessage(services: ApiServices): RawMethod {
     }
   };
   /** The fast path, for a request that is already validated. */
-  const handlePlain = (call: ApiCall, send: PlainSend): Promise<Buffer> => {
+  const handlePlain = (call: ApiCall, request: Buffer, send: PlainGrpcSend): Promise<Buffer> => {
     const { messaging, quotas, ownGroup, forwarder, probe } = services;
-    const { request, count, bodiesSizeBytes } = send;
+    const { count, bodiesSizeBytes } = send;
     const topic = resolveTopic(send.topic, call.namespace);
     const { metadata } = messaging;
     if (metadata.topic(topic) === null || metadata.brokerGroupState(ownGroup) !== 'active')
@@ -118,8 +118,7 @@ export function sendMessage(services: ApiServices): RawMethod {
       (result) => {
         probe.sent(topic, count, bodiesSizeBytes);
         if (result.slaveFailure === undefined) return send.response(result.firstQueueOffset);
-        const { messages } = decodeSendMessageRequest(request, { peer: call.peer, nowMs: 0 });
-        return encodeOutcomes(services, call, messages, result);
+        return encodeOutcomes(services, call, send.messages(), result);
       },
       (error: unknown) => {
         if (isNotAvailable(error)) return general();
@@ -132,7 +131,9 @@ export function sendMessage(services: ApiServices): RawMethod {
     try {
       limits.bodySizeBytesMax = services.settings.maxMessageBytes;
       const plain = readPlainSend(request, limits);
-      return await (plain === null ? handle(call, request, null) : handlePlain(call, plain));
+      return await (plain === null
+        ? handle(call, request, null)
+        : handlePlain(call, request, plain));
     } finally {
       releaseMemory(services, request.length);
     }

@@ -1,6 +1,9 @@
 import { onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
+  chosenQueueOf,
+  readPlainRemotingSend,
+  REGION,
   compressionOf,
   withCompression,
   responseCode,
@@ -39,8 +42,6 @@ import { senderOf, type Call, type Method, type Methods, type RemotingServices }
 import { retriedMessages } from './retries.js';
 import { ZLIB_READER } from '../../leader/common/body-converter.js';
 
-/** Clients record message traces only if the response names a region. */
-const REGION = 'DefaultRegion';
 const REPLY_TIMEOUT_MS = 10_000;
 const MULTI_DISPATCH = 'INNER_MULTI_DISPATCH';
 const REPLY_TO = 'REPLY_TO_CLIENT';
@@ -86,9 +87,33 @@ function noteProducer(
     registry.remoting.requests(connection.id, clientId, properties.get(CORRELATION_ID));
 }
 
-async function store(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { messaging, ownGroup } = services;
+/** Stores a send on the fast path, or else on the general path. */
+function store(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { messaging, settings, disk, probe } = services;
   const header = decodeSendHeader(call.request);
+  const { topic } = header;
+  const plain = readPlainRemotingSend(
+    header,
+    call.request.body,
+    call.peer,
+    settings.maxMessageBytes,
+  );
+  if (plain === null || disk.refusal !== null || isGroupTopic(topic))
+    return storeMessages(services, call, header);
+  const stored = messaging.sends.sendPlain(topic, plain, senderOf(call, header.producerGroup));
+  if (stored === null) return storeMessages(services, call, header);
+  return stored.then((result) => {
+    probe.sent(topic, 1, plain.bodiesSizeBytes);
+    return sendResponse(services, topic, [plain], result);
+  });
+}
+
+async function storeMessages(
+  services: RemotingServices,
+  call: Call,
+  header: SendHeader,
+): Promise<FrameContent> {
+  const { messaging, ownGroup } = services;
   // Fail immediately, with a code that makes clients retry at another broker group.
   if (
     !messaging.placement.accepts({ chosenQueueId: chosenQueueOf(header) }) &&
@@ -126,10 +151,6 @@ async function store(services: RemotingServices, call: Call): Promise<FrameConte
   const result = await messaging.sends.send(topic, messages, sender);
   countStored(services, topic, messages, result.outcomes);
   return sendResponse(services, topic, messages, result);
-}
-
-function chosenQueueOf({ queueId }: SendHeader): number | undefined {
-  return queueId < 0 ? undefined : queueId;
 }
 
 /** The trace topic, and the topics named after the cluster and the broker group. */
@@ -240,7 +261,7 @@ function numberIn(properties: SendPart['properties'], name: string): number | nu
 function sendResponse(
   { stored, storeHost, ownGroup }: RemotingServices,
   topic: string,
-  messages: readonly SentMessage[],
+  messages: readonly Pick<SentMessage, 'messageId'>[],
   { queueId, firstQueueOffset, outcomes, slaveFailure }: SendResult,
 ): FrameContent {
   const first = messages[0]!;

@@ -1,5 +1,4 @@
 import {
-  decodeSendMessageRequest,
   prepareStoredMessage,
   writeStoredMessage,
   type PlainSend,
@@ -62,11 +61,9 @@ export class PlainRecords implements CallRecords, PlainTarget {
   }
 
   prepared(i: number): PreparedMessage {
-    // A plain message has its own born host and timestamp, so the defaults are not used.
-    this.#prepared ??= decodeSendMessageRequest(this.send.request, {
-      peer: '',
-      nowMs: 0,
-    }).messages.map((message) => prepareStoredMessage(message, this.topic, this));
+    this.#prepared ??= this.send
+      .messages()
+      .map((message) => prepareStoredMessage(message, this.topic, this));
     return this.#prepared[i]!;
   }
 }

@@ -17,6 +17,7 @@ import { type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { OpenProposals, type LogProgress } from '../common/proposals.js';
 import { type Placement } from '../placement/placement.js';
+import { type QueueSelector } from './queue-selector.js';
 import { PreparedRecords, type PlainRecords } from './call-records.js';
 import {
   MessageRuns,
@@ -106,21 +107,23 @@ export class SendDeduplicator {
   }
 
   /**
-   * Stores a call of the fast path in any queue.
-   * @param nextQueue selects the queue of a new run
+   * Stores a call of the fast path. Unless its producer chose a queue, it joins the newest run.
    * @returns null if a message may be a duplicate, which only {@link send} can resolve
    */
   sendPlain(
     topic: TopicRow,
     records: PlainRecords,
-    nextQueue: (topic: TopicRow) => number,
+    queues: Pick<QueueSelector, 'next'>,
   ): Promise<SendResult> | null {
     const { recent } = this.#options;
     if (recent !== null && this.#isKnown(this.#hashes!.ofPlain(topic, records.send), recent))
       return null;
+    const { chosenQueueId } = records.send;
+    const chosen =
+      chosenQueueId === undefined ? null : queues.next(topic.config, null, chosenQueueId);
     const run =
-      this.#runs.join(topic, null, records) ??
-      this.#runs.start(topic, nextQueue(topic), null, records);
+      this.#runs.join(topic, chosen, records) ??
+      this.#runs.start(topic, chosen ?? queues.next(topic.config, null), null, records);
     return this.#track(run, records);
   }
 

@@ -46,7 +46,7 @@ import { type QueueSelector } from './queue-selector.js';
 export interface SendsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
-  readonly placement: Pick<Placement, 'refusal' | 'brokerGroupState'>;
+  readonly placement: Pick<Placement, 'refusal'>;
   readonly queueSelector: QueueSelector;
   readonly deduplicator: SendDeduplicator;
   /** Stores delayed messages. A message that is already due goes directly to its queue. */
@@ -115,12 +115,14 @@ export class Sends implements SendMessaging {
     if (!leadership.serves || topic === undefined) return null;
     const { type, permission } = topic.config;
     if ((type !== 'NORMAL' && type !== 'MIXED') || (permission & WRITABLE) === 0) return null;
-    if (placement.brokerGroupState() !== 'active') return null;
+    const { chosenQueueId } = send;
+    if (placement.refusal(topic.config, [{ messageGroup: null, chosenQueueId }]) !== null)
+      return null;
     if (clientId !== this.#lastClientId) this.#lastSender = nameSalt(clientId) >>> 0;
     this.#lastClientId = clientId;
     const records = new PlainRecords(send, name, storeHost, this.#lastSender);
     if (records.sizeBytes > SEND_SIZE_BYTES_MAX) return null;
-    const stored = deduplicator.sendPlain(topic, records, this.#nextQueue);
+    const stored = deduplicator.sendPlain(topic, records, this.#options.queueSelector);
     if (stored === null) return null;
     probe.messageBytesSent += records.sizeBytes;
     return stored.then((result) => {
@@ -128,9 +130,6 @@ export class Sends implements SendMessaging {
       return this.#afterSlave(result);
     }, this.#failed);
   }
-
-  readonly #nextQueue = ({ config }: TopicRow): number =>
-    this.#options.queueSelector.next(config, null);
 
   readonly #failed = (error: unknown): never => {
     this.#options.probe.sendsFailed++;
