@@ -227,6 +227,16 @@ export const sourceMutations = {
     'wrong === 0',
     'true',
   ]),
+  'run-offset-shared': inBroker('every call of a run gets the offset of its first message', [
+    'broker/src/leader/send/send-deduplicator.ts',
+    'firstQueueOffset + first',
+    'firstQueueOffset',
+  ]),
+  'run-tags-dropped': inBroker('the rows of a run have no tag hash', [
+    'broker/src/state/commands/message-run.ts',
+    'message.tagHash()',
+    '0',
+  ]),
   'stale-offsets-trusted': withRemoting(
     'a remoting consumer keeps its offsets when its topic is recreated',
     ['broker/src/leader/messaging-service.ts', 'this.#cursors.topicDeleted(topic);', ''],
