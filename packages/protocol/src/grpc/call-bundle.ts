@@ -83,7 +83,7 @@ function readCall(reader: WireReader, previous?: BundledCall['headers']): Bundle
   let request: Buffer = EMPTY;
   const outer = reader.enter();
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) readHeader(reader, (own ??= new Map()));
+    if (tag === 10) readHeader(reader, (own ??= new Map<string, string>()));
     else if (tag === 16) ageMs = reader.int32();
     else if (tag === 26) request = reader.bytes();
     else reader.skip(tag);

@@ -1,5 +1,5 @@
 /*
- * The fast path of a single remoting send: one pass over its properties makes the plan of its record.
+ * The fast path of a single remoting send: one scan of its properties gives its record plan.
  *
  * Invariant: if `readPlainRemotingSend` accepts a request, the general path (`decodeSendParts`,
  * `remotingMessage`, `prepareStoredMessage`, `writeStoredMessage`) accepts it too, and writes the
