@@ -1,8 +1,10 @@
 import { type Clock } from '@raftmq/base';
+import { areSealedMessages } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import { BLOCK_SIZE_BYTES, BlockChecksums } from './block-checksums.js';
 import { ColdFrames, type LogBytes } from './cold-frames.js';
 import { decodeAt, recordOf } from './disk-reads.js';
+import { EntryDemand } from './entry-demand.js';
 import { logCorrupted } from './scan.js';
 import { type Segment } from './segment.js';
 import { type SegmentList } from './segment-list.js';
@@ -16,6 +18,8 @@ const PARTIAL_READ_BYTES_MAX = 512 * BLOCK_SIZE_BYTES;
 const PARTIAL_READ_ENTRIES_MAX = 4_096;
 /** Read-ahead for reads smaller than a block, because the reader usually continues. */
 const READ_AHEAD_BYTES = 4 * BLOCK_SIZE_BYTES;
+/** From this size, rounding a read to whole blocks adds at most half to it. */
+const LONG_READ_BYTES_MIN = 4 * BLOCK_SIZE_BYTES;
 /**
  * Partial reads usually hit the page cache, where a synchronous read is cheaper than the thread
  * pool. To bound the cost of misses, synchronous reads get this share of the event loop's time and
@@ -26,8 +30,11 @@ const SYNC_READ_BURST_MS = 10;
 
 /**
  * Reads records that are no longer in the tail cache (cold reads), and verifies their checksums.
- * Concurrent reads of one entry share one disk read. An entry holds batches for many queues, whose
- * consumers arrive at different times: the first reads the whole entry, the others only their part.
+ *
+ * Messages with a record checksum are read and verified alone, until their entry is in demand (see
+ * {@link EntryDemand}). Anything else is verified by the checksum of its entry. Concurrent reads of
+ * one entry then share one disk read. An entry holds batches for many queues, whose consumers arrive
+ * at different times: the first reads the whole entry, the others only their part.
  */
 export class ColdReader {
   readonly #segments: SegmentList;
@@ -36,6 +43,9 @@ export class ColdReader {
   readonly #clock: Clock;
   /** Block checksums by entry index, in the order of first read. */
   readonly #checksums = new Map<number, BlockChecksums>();
+  /** Counted separately, so that the long reads of a busy topic do not affect a rare topic. */
+  readonly #shortReads = new EntryDemand();
+  readonly #longReads = new EntryDemand();
   #loads = new Map<number, Promise<Entry | null>>();
   /** The monotonic time until which the budget for synchronous reads is used up. */
   #usedUntilMs = -Infinity;
@@ -83,6 +93,35 @@ export class ColdReader {
   async records(position: number, sizeBytes: number): Promise<Buffer | null> {
     const segment = this.#segments.ofPosition(position);
     const index = segment.indexAt(position);
+    const end = segment.endOf(index);
+    const isLong = sizeBytes >= LONG_READ_BYTES_MIN;
+    const demand = isLong ? this.#longReads : this.#shortReads;
+    const readsAlone =
+      position + sizeBytes <= end &&
+      // One checksum over blocks is cheaper than two for each record.
+      !(isLong && this.#checksums.has(index)) &&
+      !demand.isDense(index, end - segment.positionOf(index), position, sizeBytes);
+    if (readsAlone) {
+      const loads = this.#loads;
+      const bytes = this.#mayReadSynchronously(segment)
+        ? this.#readSynchronously(segment, position, sizeBytes)
+        : await segment.readHeld(position, sizeBytes);
+      if (bytes === null || loads !== this.#loads) return null;
+      if (bytes.length === sizeBytes && areSealedMessages(bytes, position)) return bytes;
+      // Retention deleted the segment during the read.
+      if (position < this.#segments.oldest.start) return null;
+      demand.setDense(index);
+    }
+    return this.#recordsOfEntry(segment, index, position, sizeBytes);
+  }
+
+  /** Reads records, and verifies them by the checksum of their entry or of its blocks. */
+  async #recordsOfEntry(
+    segment: Segment,
+    index: number,
+    position: number,
+    sizeBytes: number,
+  ): Promise<Buffer | null> {
     const checksums = this.#checksums.get(index);
     const payloadAt = segment.positionOf(index) + ENTRY_HEADER_SIZE_BYTES;
     const isSmall = sizeBytes < BLOCK_SIZE_BYTES;
@@ -91,7 +130,7 @@ export class ColdReader {
       sizeBytes,
       isSmall ? READ_AHEAD_BYTES : 0,
     );
-    const isSyncRead = this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
+    const isSyncRead = this.#mayReadSynchronously(segment);
     // A request may need many small records of one entry; they share one thread pool read.
     if (range === undefined || range === null || (isSmall && !isSyncRead)) {
       const entry = await this.load(position);
@@ -120,7 +159,13 @@ export class ColdReader {
     this.#frames.clear();
     this.#parts.clear();
     this.#checksums.clear();
+    this.#shortReads.clear();
+    this.#longReads.clear();
     this.#loads = new Map();
+  }
+
+  #mayReadSynchronously(segment: Segment): boolean {
+    return this.#clock.monotonicMs() >= this.#usedUntilMs && segment.file !== null;
   }
 
   #readSynchronously(segment: Segment, position: number, lengthBytes: number): Buffer {

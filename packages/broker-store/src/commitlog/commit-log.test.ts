@@ -201,7 +201,8 @@ describe('CommitLog', () => {
       expect(bytes!.equals(frame.subarray(9_000, 18_000))).toBe(true);
       counts.push(inPlace);
     }
-    expect(counts).toEqual([0, 1, 1, 1, 2]);
+    // The first read looks for record checksums in place, and finds the disk slow.
+    expect(counts).toEqual([1, 1, 1, 1, 2]);
     await log.close();
   });
 
