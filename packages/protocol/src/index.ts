@@ -262,7 +262,7 @@ export {
   TRACE_TOPIC,
 } from './model/names.js';
 export {
-  leaseOfHandle,
+  namesBrokerGroup,
   peekReceiptHandle,
   RECEIPT_SECRET_SIZE_BYTES,
   ReceiptHandles,

@@ -53,6 +53,7 @@ import { Puller } from './receive/puller.js';
 import { QueueSelector } from './send/queue-selector.js';
 import { QueueShares } from './receive/queue-shares.js';
 import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
+import { AckBatcher } from './receive/ack-batch.js';
 import { ReceiptCalls } from './receive/receipt-calls.js';
 import { ReceiptSecret } from './common/receipt-secret.js';
 import { Receiver } from './receive/receiver.js';
@@ -312,7 +313,8 @@ export class MessagingService implements Messaging, StateListener {
         allowsUnknownGroups: true,
       }),
     });
-    this.receipts = new ReceiptCalls({ ...shared, secret, deadLetters });
+    const batcher = new AckBatcher(options.proposer);
+    this.receipts = new ReceiptCalls({ ...shared, batcher, secret, deadLetters });
     state.setListener(this);
   }
 

@@ -84,7 +84,7 @@ class ReceiptLease {
   /** Whether a handle claims to be of this lease. */
   isClaimed(text: string, group: string, topic: string): boolean {
     const name = this.#name;
-    return group === name.group && topic === name.topic && leaseOfHandle(text) === this.#prefix;
+    return group === name.group && topic === name.topic && isOfLease(text, this.#prefix);
   }
 
   /**
@@ -233,8 +233,25 @@ export function peekReceiptHandle(text: string): ClaimedReceipt | null {
   return bytes === null ? null : read(bytes);
 }
 
+/** The lease of the handle that was read last, because the handles of a lease arrive together. */
+let lastNamed = { lease: '', brokerGroup: '' };
+
+/** Whether a handle claims to be of this broker group. Does not check that it is genuine. */
+export function namesBrokerGroup(text: string, brokerGroup: string): boolean {
+  if (lastNamed.lease === '' || !isOfLease(text, lastNamed.lease)) {
+    const claimed = peekReceiptHandle(text);
+    if (claimed === null) return false;
+    lastNamed = { lease: leaseOfHandle(text), brokerGroup: claimed.brokerGroup };
+  }
+  return lastNamed.brokerGroup === brokerGroup;
+}
+
+function isOfLease(text: string, lease: string): boolean {
+  return text.length === lease.length + SUFFIX_LENGTH && leaseOfHandle(text) === lease;
+}
+
 /** The part of a handle that all of its lease have in common: broker group, queue and lease. */
-export function leaseOfHandle(text: string): string {
+function leaseOfHandle(text: string): string {
   return text.slice(0, -SUFFIX_LENGTH);
 }
 

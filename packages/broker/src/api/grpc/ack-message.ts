@@ -17,39 +17,56 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** AckMessage: acknowledges messages. The response has one status per entry, in request order. */
 export function ackMessage(services: ApiServices): RawMethod {
-  return unaryMethod(services, 'AckMessage', async (call, bytes) => {
-    const { topic, group, entries } = decodeAckMessageRequest(bytes);
-    const topicName = topicOf(topic, call);
-    const groupName = groupOf(group, call);
+  // Not `async`: the SDKs make one call for each message.
+  return unaryMethod(services, 'AckMessage', (call, bytes) => {
+    const request = decodeAckMessageRequest(bytes);
+    const { entries } = request;
+    const topic = topicOf(request.topic, call);
+    const group = groupOf(request.group, call);
     if (entries.length === 0)
       throw new MqError('BAD_REQUEST', 'the request names no message to acknowledge');
-    const atLeader = async (own: readonly AckEntry[]): Promise<Buffer> => {
-      requireTopic(services, topicName);
-      const outcomes = await services.messaging.receipts.ack(groupName, topicName, own);
-      return encodeAckMessageResponse(
-        own,
-        outcomes.map((error) => (error === null ? OK_STATUS : statusOf(error, call.language))),
+    const atLeader = (own = entries): Promise<Buffer> => {
+      requireTopic(services, topic);
+      return services.messaging.receipts.ack(group, topic, own).then((outcomes) =>
+        encodeAckMessageResponse(
+          own,
+          outcomes.map((error) => (error === null ? OK_STATUS : statusOf(error, call.language))),
+        ),
       );
     };
-    const byBroker = await byGroup(services, entries, topicName);
-    if (byBroker.size === 1) {
-      const [brokerGroup] = byBroker.keys();
-      return services.forwarder.bundled(call, bytes, brokerGroup!, () => atLeader(entries));
-    }
-    // The handles belong to several broker groups: split the request, then merge the responses.
-    const outcomes = new Map<AckEntry, Status>();
-    await Promise.all(
-      [...byBroker].map(async ([brokerGroup, own]) => {
-        const part = encodeAckMessageRequest({ topic, group, entries: own });
-        const statuses = await ackPart(services, call, part, brokerGroup, own, () => atLeader(own));
-        own.forEach((entry, i) => outcomes.set(entry, statuses[i]!));
-      }),
-    );
-    return encodeAckMessageResponse(
-      entries,
-      entries.map((entry) => outcomes.get(entry)!),
-    );
+    return nameOwnGroup(services, entries)
+      ? services.forwarder.bundled(call, bytes, services.ownGroup, atLeader)
+      : ackAtGroups(services, call, bytes, topic, atLeader);
   });
+}
+
+/** Acknowledges messages whose handles do not all name this broker group. */
+async function ackAtGroups(
+  services: ApiServices,
+  call: ApiCall,
+  bytes: Buffer,
+  topicName: string,
+  atLeader: (own?: readonly AckEntry[]) => Promise<Buffer>,
+): Promise<Buffer> {
+  const { topic, group, entries } = decodeAckMessageRequest(bytes);
+  const byBroker = await byGroup(services, entries, topicName);
+  if (byBroker.size === 1) {
+    const [brokerGroup] = byBroker.keys();
+    return services.forwarder.bundled(call, bytes, brokerGroup!, atLeader);
+  }
+  // The handles belong to several broker groups: split the request, then merge the responses.
+  const outcomes = new Map<AckEntry, Status>();
+  await Promise.all(
+    [...byBroker].map(async ([brokerGroup, own]) => {
+      const part = encodeAckMessageRequest({ topic, group, entries: own });
+      const statuses = await ackPart(services, call, part, brokerGroup, own, () => atLeader(own));
+      own.forEach((entry, i) => outcomes.set(entry, statuses[i]!));
+    }),
+  );
+  return encodeAckMessageResponse(
+    entries,
+    entries.map((entry) => outcomes.get(entry)!),
+  );
 }
 
 async function byGroup(
@@ -57,8 +74,6 @@ async function byGroup(
   entries: readonly AckEntry[],
   topic: string,
 ): Promise<Map<string, AckEntry[]>> {
-  // Fast path: every handle belongs to this broker group.
-  if (nameOwnGroup(services, entries)) return new Map([[services.ownGroup, [...entries]]]);
   const groups = new Map<string, AckEntry[]>();
   for (const entry of entries) {
     const group = await groupOfHandle(services, entry.receiptHandle, topic);

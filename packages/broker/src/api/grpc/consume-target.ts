@@ -1,4 +1,9 @@
-import { type AckEntry, leaseOfHandle, peekReceiptHandle, topicNotFound } from '@raftmq/protocol';
+import {
+  type AckEntry,
+  namesBrokerGroup,
+  peekReceiptHandle,
+  topicNotFound,
+} from '@raftmq/protocol';
 import { groupWithTopic } from '../common/find-topic.js';
 import { type ApiServices } from '../common/services.js';
 
@@ -18,15 +23,8 @@ export async function groupOfHandle(
 }
 
 /** Whether all receipt handles name this broker group. Does not verify them. */
-export function nameOwnGroup(services: ApiServices, entries: readonly AckEntry[]): boolean {
-  let before: string | null = null;
-  for (const { receiptHandle } of entries) {
-    const lease = leaseOfHandle(receiptHandle);
-    if (lease !== before && peekReceiptHandle(receiptHandle)?.brokerGroup !== services.ownGroup)
-      return false;
-    before = lease;
-  }
-  return true;
+export function nameOwnGroup({ ownGroup }: ApiServices, entries: readonly AckEntry[]): boolean {
+  return entries.every(({ receiptHandle }) => namesBrokerGroup(receiptHandle, ownGroup));
 }
 
 /** @throws MqError TOPIC_NOT_FOUND, at the leader */

@@ -2,18 +2,20 @@ import { MqError } from '@raftmq/base';
 import { retryTopic, type ReceiptHandle } from '@raftmq/protocol';
 import { type AckTarget, type ReceiptMessaging } from '../../messaging.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
-import { type ChangeInvisibleResult, type LeasedOffset } from '../../state/commands/index.js';
+import { type ChangeInvisibleResult } from '../../state/commands/index.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type DeadLetterCause } from '../dead-letters/failed-copies.js';
 import { type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
-import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
+import { type RecordsProposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
+import { type Ack, type AckBatcher, type AckOutcomes } from './ack-batch.js';
 
 export interface ReceiptCallsOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
+  readonly batcher: AckBatcher;
   readonly leadership: Leadership;
   readonly secret: ReceiptSecret;
   readonly deadLetters: DeadLetters;
@@ -31,52 +33,41 @@ export class ReceiptCalls implements ReceiptMessaging {
     this.#options = options;
   }
 
-  async ack(
+  /** Not `async`: the SDKs make one call for each message. */
+  ack(
     group: string,
     topic: string,
     targets: readonly AckTarget[],
   ): Promise<readonly (MqError | null)[]> {
-    const { leadership, secret, proposer, probe } = this.#options;
-    leadership.requireLeader();
-    const responses: (MqError | null)[] = new Array<MqError | null>(targets.length).fill(null);
-    /** Keyed by queue id, or by its bitwise complement for the group's retry topic. */
-    const byQueue = new Map<number, { readonly at: number[]; readonly targets: LeasedOffset[] }>();
-    for (let i = 0; i < targets.length; i++) {
-      const { receiptHandle } = targets[i]!;
-      const own = secret.parse(receiptHandle, group, topic);
-      const receipt = own ?? secret.parse(receiptHandle, group, retryTopic(group));
-      if (receipt === null) {
-        responses[i] = forgedReceipt();
-        continue;
-      }
-      const key = own === null ? ~receipt.queueId : receipt.queueId;
-      let queue = byQueue.get(key);
-      if (queue === undefined) byQueue.set(key, (queue = { at: [], targets: [] }));
-      queue.at.push(i);
-      queue.targets.push({ offset: receipt.queueOffset, leaseId: receipt.leaseId });
-    }
-    if (byQueue.size > 0) {
-      const records: ProposedRecord[] = [];
-      for (const [key, queue] of byQueue) {
-        const from = key < 0 ? retryTopic(group) : topic;
-        const queueId = key < 0 ? ~key : key;
-        records.push({
-          command: { kind: 'ack', group, topic: from, queueId, targets: queue.targets },
-        });
-      }
-      const results = (await proposer.propose(records)) as readonly (readonly DeliveryOutcome[])[];
-      let record = 0;
-      for (const queue of byQueue.values()) {
-        const outcomes = results[record++]!;
-        for (let i = 0; i < queue.at.length; i++)
-          responses[queue.at[i]!] = receiptError(outcomes[i]!);
-      }
-    }
-    for (const response of responses) {
-      if (response === null) probe.messagesAcked++;
+    const { leadership, batcher } = this.#options;
+    const refusal = leadership.refusal();
+    if (refusal !== null) return Promise.reject(refusal);
+    const acks = targets.map(({ receiptHandle }) => this.#ackOf(receiptHandle, group, topic));
+    const genuine = acks.includes(null) ? acks.filter((ack) => ack !== null) : (acks as Ack[]);
+    if (genuine.length === 0) return Promise.resolve(this.#ackResults(acks, []));
+    return batcher.propose(group, genuine).then((outcomes) => this.#ackResults(acks, outcomes));
+  }
+
+  /** @returns null if the handle is forged or malformed */
+  #ackOf(receiptHandle: string, group: string, named: string): Ack | null {
+    const { secret } = this.#options;
+    const own = secret.parse(receiptHandle, group, named);
+    const topic = own === null ? retryTopic(group) : named;
+    const receipt = own ?? secret.parse(receiptHandle, group, topic);
+    if (receipt === null) return null;
+    const { queueId, queueOffset: offset, leaseId } = receipt;
+    return { topic, queueId, offset, leaseId, command: 0, index: 0 };
+  }
+
+  #ackResults(acks: readonly (Ack | null)[], outcomes: AckOutcomes): (MqError | null)[] {
+    const { probe } = this.#options;
+    return acks.map((ack) => {
+      const error =
+        ack === null ? forgedReceipt() : receiptError(outcomes[ack.command]![ack.index]!);
+      if (error === null) probe.messagesAcked++;
       else probe.staleReceipts++;
-    }
-    return responses;
+      return error;
+    });
   }
 
   async changeInvisible(
