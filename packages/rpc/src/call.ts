@@ -68,6 +68,11 @@ export interface StreamWriter<Out> {
    * @returns false above the high-water mark (backpressure): wait for `drained()` before writing
    */
   write(message: Out): boolean;
+  /**
+   * Like {@link write}, for one or more whole messages that each have their five-byte gRPC prefix.
+   * They count as one queued message. Absent if the writer needs to see each message.
+   */
+  writeFramed?(messages: Buffer): boolean;
   /** Resolves when the queue is below the high-water mark again, or the stream is closed. */
   drained(): Promise<void>;
   /** The number of queued messages that the connection has not sent yet. */

@@ -20,6 +20,9 @@ export interface SenderOwner {
   starve(stream: MessageSender): void;
 }
 
+/** A message, or several that already have their prefixes. */
+type Queued = Buffer | { readonly framed: Buffer };
+
 /**
  * The writing half of a gRPC call: messages wait, and are put into DATA as windows and fairness allow.
  *
@@ -39,7 +42,9 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
    */
   #head: Buffer | null = null;
   #headSentBytes = 0;
-  #behind: RingQueue<Buffer> | null = null;
+  #behind: RingQueue<Queued> | null = null;
+  /** The size of the prefix that `#head` still needs. */
+  #headPrefixBytes = 0;
   #unsentBytes = 0;
   #pending = 0;
   #pendingBytes = 0;
@@ -75,6 +80,12 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     return this.#hasCapacity;
   }
 
+  writeFramed(messages: Buffer): boolean {
+    if (this.closed) return false;
+    this.#enqueue({ framed: messages }, messages.length, 0);
+    return this.#hasCapacity;
+  }
+
   drained(): Promise<void> {
     if (this.closed || this.#hasCapacity) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));
@@ -100,13 +111,23 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
   }
 
   protected enqueue(message: Buffer): void {
-    if (this.#head === null) this.#head = message;
-    else (this.#behind ??= new RingQueue()).push(message);
-    this.#unsentBytes += MESSAGE_PREFIX_BYTES + message.length;
+    this.#enqueue(message, message.length, MESSAGE_PREFIX_BYTES);
+  }
+
+  #enqueue(queued: Queued, sizeBytes: number, prefixBytes: number): void {
+    if (this.#head === null) this.#setHead(queued);
+    else (this.#behind ??= new RingQueue()).push(queued);
+    this.#unsentBytes += prefixBytes + sizeBytes;
     this.#pending++;
-    this.#pendingBytes += message.length;
-    this.connection.pendingChanged(message.length);
+    this.#pendingBytes += sizeBytes;
+    this.connection.pendingChanged(sizeBytes);
     this.connection.ready(this);
+  }
+
+  #setHead(queued: Queued | null): void {
+    const isFramed = queued !== null && 'framed' in queued;
+    this.#head = isFramed ? queued.framed : queued;
+    this.#headPrefixBytes = isFramed ? 0 : MESSAGE_PREFIX_BYTES;
   }
 
   /** Nothing will be written any more. */
@@ -174,13 +195,14 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     while (rest > 0) {
       const message = this.#head!;
       let sent = this.#headSentBytes;
-      if (sent < MESSAGE_PREFIX_BYTES) {
-        const part = Math.min(rest, MESSAGE_PREFIX_BYTES - sent);
+      const prefixBytes = this.#headPrefixBytes;
+      if (sent < prefixBytes) {
+        const part = Math.min(rest, prefixBytes - sent);
         batch.messagePrefix(message.length, sent, sent + part);
         sent += part;
         rest -= part;
       }
-      const from = sent - MESSAGE_PREFIX_BYTES;
+      const from = sent - prefixBytes;
       const part = Math.min(rest, message.length - from);
       if (part > 0) {
         batch.piece(message, from, from + part);
@@ -188,13 +210,13 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
         rest -= part;
       }
       this.#headSentBytes = sent;
-      if (sent === MESSAGE_PREFIX_BYTES + message.length) this.#next(message.length);
+      if (sent === prefixBytes + message.length) this.#next(message.length);
     }
     this.#unsentBytes -= size;
   }
 
   #next(sentBodyBytes: number): void {
-    this.#head = this.#behind?.shift() ?? null;
+    this.#setHead(this.#behind?.shift() ?? null);
     this.#headSentBytes = 0;
     this.#pending--;
     this.#pendingBytes -= sentBodyBytes;

@@ -278,11 +278,20 @@ export class ServerCall extends GrpcStream implements CallContext {
   }
 
   override write(message: Buffer): boolean {
-    if (this.closed || !this.connection.isSlowReader) return super.write(message);
+    this.#refuseSlowReader();
+    return super.write(message);
+  }
+
+  override writeFramed(messages: Buffer): boolean {
+    this.#refuseSlowReader();
+    return super.writeFramed(messages);
+  }
+
+  #refuseSlowReader(): void {
+    if (this.closed || !this.connection.isSlowReader) return;
     this.connection.probe.refusedSlowReader++;
     if (!this.midMessage) this.dropUnsent();
     this.refuse('RESOURCE_EXHAUSTED', SLOW_READER_DETAILS);
-    return false;
   }
 
   /** Sends the response of a unary call. */

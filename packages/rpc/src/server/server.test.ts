@@ -363,6 +363,32 @@ describe('streams', () => {
     expect(seen).toEqual(Array.from({ length: 500 }, (_, i) => i));
   });
 
+  test('from the server may mix single and framed messages, under back-pressure', async () => {
+    const bodies = Array.from({ length: 300 }, (_, i) => Buffer.alloc((i * 977) % 30_000, i));
+    const framed = (body: Buffer): Buffer[] => [
+      Buffer.of(0, 0, 0, body.length >> 8, body.length & 0xff),
+      body,
+    ];
+    const { channel } = await start((server) =>
+      server.register({
+        kind: 'server-stream',
+        path: '/t.T/Mixed',
+        async handler(_request, writer) {
+          for (let i = 0; i < bodies.length; i += 4) {
+            writer.write(bodies[i]!);
+            const three = Buffer.concat(bodies.slice(i + 1, i + 4).flatMap(framed));
+            if (!writer.writeFramed!(three)) await writer.drained();
+            expect(writer.pendingBytes).toBeLessThan(400_000);
+          }
+        },
+      }),
+    );
+    const seen: boolean[] = [];
+    for await (const message of channel().serverStream('/t.T/Mixed', Buffer.alloc(0), soon()))
+      seen.push(message.equals(bodies[seen.length]!));
+    expect(seen).toEqual(bodies.map(() => true));
+  });
+
   test('from the server end with the status of a failure', async () => {
     const { channel } = await start((server) =>
       server.register({
