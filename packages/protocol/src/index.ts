@@ -47,7 +47,6 @@ export {
   type LiteSubscriptionRequest,
 } from './grpc/lite-subscription.js';
 export {
-  ResponseAllocator,
   encodePullMessagePart,
   encodeReceiveMessagePart,
   encodeRecoverOrphanedTransaction,
@@ -55,6 +54,7 @@ export {
   encodeVerifyMessage,
   type BodyDigestName,
 } from './grpc/delivered-message.js';
+export { encodeFramedMessages, recordOfMessage } from './grpc/framed-messages.js';
 export {
   decodeEndTransactionRequest,
   encodeEndTransactionRequest,

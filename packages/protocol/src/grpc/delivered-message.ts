@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { crc32OfRange } from '@raftmq/base';
 import { bodyEncoding, digestType, type Resource } from '../model/message.js';
 import { messageType, type MessageType } from '../model/topic.js';
 import { splitFullName } from '../model/names.js';
@@ -13,6 +14,7 @@ import { encodeResource } from './shared.js';
 import {
   storedBody,
   storedBodyCrc,
+  storedBodyStart,
   storedBornHost,
   storedBornTimestampMs,
   storedProperties,
@@ -27,21 +29,24 @@ import { sysFlag } from '../stored/stored-message.js';
 import { WireWriter } from './wire.js';
 
 /** One delivery of a stored message. */
-interface Delivery {
+export interface Delivery {
   /** The record in the stored layout, with a body that the client can decompress; read only. */
   readonly record: Buffer;
-  /** Empty if the message is only shown, not delivered; the delivery fields are then omitted. */
+  /** ASCII. Empty if the message is only shown, not delivered; the delivery fields are then omitted. */
   readonly receiptHandle: string;
   /** From 1. */
   readonly deliveryAttempt: number;
   readonly invisibleMs: number;
 }
 
-/** The checksum with which a consumer verifies a body. */
-export type BodyDigestName = 'MD5' | 'STORED_CRC32';
+/**
+ * The checksum with which a consumer verifies a body. CRC32 is written as the Java SDK expects it:
+ * in upper-case hexadecimal without leading zeros.
+ */
+export type BodyDigestName = 'MD5' | 'CRC32' | 'STORED_CRC32';
 
 /** The slots of the system properties. */
-const slot = {
+export const slot = {
   TAG: 0,
   KEYS: 1,
   MESSAGE_ID: 2,
@@ -109,7 +114,7 @@ function buildKnownNames(): Map<number, KnownName[]> {
  * The properties of the current record, as byte ranges. Encoding is synchronous, so all records
  * share one instance and no garbage is created.
  */
-class PropertyRanges {
+export class PropertyRanges {
   readonly starts = new Int32Array(SLOT_COUNT);
   /** Exclusive; 0 = the record has no such property. */
   readonly ends = new Int32Array(SLOT_COUNT);
@@ -160,33 +165,10 @@ function find(cursor: PropertyCursor): KnownName | null {
 
 const ranges = new PropertyRanges();
 
-const SLAB_SIZE_BYTES_MAX = 64 * 1024;
-const NO_BYTES = Buffer.alloc(0);
-
-/**
- * Allocates the messages of one response from shared slabs, because Node's own pool holds only five
- * messages of 1 KiB. Responses do not share slabs: an unread response would retain them.
- */
-export class ResponseAllocator {
-  #messagesLeft: number;
-  #slab = NO_BYTES;
-  #usedBytes = 0;
-
-  constructor(messages: number) {
-    this.#messagesLeft = messages;
-  }
-
-  take(sizeBytes: number): Buffer {
-    if (this.#usedBytes + sizeBytes > this.#slab.length) {
-      // A large message among small ones does not discard the current slab.
-      if (sizeBytes > SLAB_SIZE_BYTES_MAX / 8) return Buffer.allocUnsafe(sizeBytes);
-      const count = Math.min(this.#messagesLeft, Math.floor(SLAB_SIZE_BYTES_MAX / sizeBytes));
-      this.#slab = Buffer.allocUnsafe(sizeBytes * Math.max(1, count));
-      this.#usedBytes = 0;
-    }
-    this.#messagesLeft--;
-    return this.#slab.subarray(this.#usedBytes, (this.#usedBytes += sizeBytes));
-  }
+/** Finds the properties of a record. The result is valid until the next call. */
+export function scanProperties(record: Buffer): PropertyRanges {
+  ranges.scan(storedProperties(record));
+  return ranges;
 }
 
 /** The bytes of a topic's Resource as {@link encodeReceiveMessagePart} wants them. */
@@ -206,13 +188,10 @@ export function encodeReceiveMessagePart(
   delivery: Delivery,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  allocator = new ResponseAllocator(1),
 ): Buffer {
-  ranges.scan(storedProperties(delivery.record));
+  scanProperties(delivery.record);
   const writer = new WireWriter(
-    allocator.take(
-      delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
-    ),
+    delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
   );
   writeMessage(writer, 2, delivery, topicResource, null, digest);
   return writer.finish();
@@ -226,10 +205,9 @@ export function encodePullMessagePart(
   record: Buffer,
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
-  allocator = new ResponseAllocator(1),
 ): Buffer {
-  ranges.scan(storedProperties(record));
-  const writer = new WireWriter(allocator.take(record.length + 288 + ranges.userCount * 12));
+  scanProperties(record);
+  const writer = new WireWriter(record.length + 288 + ranges.userCount * 12);
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
   writeMessage(writer, 2, shown, topicResource, null, digest);
   return writer.finish();
@@ -247,7 +225,7 @@ export function encodeRecoverOrphanedTransaction(
   transactionId: string,
   recoveryMs: number | null,
 ): Buffer {
-  ranges.scan(storedProperties(record));
+  scanProperties(record);
   const writer = new WireWriter(record.length + 320 + ranges.userCount * 12);
   const mark = writer.size;
   writer.text(2, transactionId);
@@ -264,7 +242,7 @@ export function encodeRecoverOrphanedTransaction(
  * @param nonce is repeated in the consumer's response
  */
 export function encodeVerifyMessage(record: Buffer, nonce: string): Buffer {
-  ranges.scan(storedProperties(record));
+  scanProperties(record);
   const writer = new WireWriter(record.length + 320 + nonce.length + ranges.userCount * 12);
   const mark = writer.size;
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
@@ -346,8 +324,11 @@ function writeSenderFields(
   writer.int(6, deliveredType(flags));
   writer.int(5, (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
   const digestMark = writer.size;
-  if (digest === 'MD5') writer.text(2, hash('md5', body, 'hex').toUpperCase());
-  else writer.hexText(2, storedBodyCrc(record));
+  if (digest === 'MD5') writer.text(2, bodyMd5(record));
+  else {
+    const bodyAt = storedBodyStart(record);
+    writer.hexText(2, bodyCrcFor(digest, record, bodyAt, bodyAt + body.length));
+  }
   writer.int(1, digestType[digest]);
   writer.message(4, digestMark);
   writeSlot(writer, 3, slot.MESSAGE_ID, record);
@@ -357,8 +338,26 @@ function writeSenderFields(
   writeSlot(writer, 1, slot.TAG, record);
 }
 
-/** As in RocketMQ, a committed transactional message has the type it would have otherwise. */
-function deliveredType(flags: number): MessageType {
+/** The MD5 of a record's body, in upper-case hexadecimal. */
+export function bodyMd5(record: Buffer): string {
+  return hash('md5', storedBody(record), 'hex').toUpperCase();
+}
+
+/** The CRC of the body `record[from, end)`. The stored CRC lacks the top bit of the CRC32. */
+export function bodyCrcFor(
+  digest: Exclude<BodyDigestName, 'MD5'>,
+  record: Buffer,
+  from: number,
+  end: number,
+): number {
+  return digest === 'CRC32' ? crc32OfRange(record, from, end) : storedBodyCrc(record);
+}
+
+/**
+ * The type of the record that was scanned last. As in RocketMQ, a committed transactional message
+ * has the type it would have otherwise.
+ */
+export function deliveredType(flags: number): MessageType {
   if ((flags & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED)
     return messageType.TRANSACTION;
   if (ranges.has(slot.TIMER) || ranges.has(slot.DELAY)) return messageType.DELAY;

@@ -371,7 +371,7 @@ describe('ReceiveMessage', () => {
     expect(api.messaging.received[0]?.filter.sql?.expression).toBe('a > 5');
   });
 
-  it('sends the cheap digest to our own client only, and one that fits', async () => {
+  it('sends each client the cheapest digest that it can verify', async () => {
     const types: number[] = [];
     for (const language of ['JAVA', 'HTTP', 'RAFTMQ_NODE']) {
       api.messaging.nextDelivery = [delivered('m1')];
@@ -380,7 +380,7 @@ describe('ReceiveMessage', () => {
       expect(bodyMatchesDigest(body, bodyDigest!)).toBe(true);
       types.push(bodyDigest!.type);
     }
-    expect(types).toEqual([2, 2, 100]);
+    expect(types).toEqual([1, 2, 100]);
   });
 
   it('returns MESSAGE_NOT_FOUND and a timestamp when there is no message', async () => {

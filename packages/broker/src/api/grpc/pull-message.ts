@@ -1,9 +1,7 @@
 import { MqError } from '@raftmq/base';
 import {
-  ResponseAllocator,
   consumeLimits,
   decodePullMessageRequest,
-  encodePullMessagePart,
   encodePullNextOffset,
   encodeStatusResponse,
   encodeTopicResource,
@@ -23,6 +21,7 @@ import { requireTopic } from './consume-target.js';
 import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { groupOfQueue } from './offset-target.js';
 import { streamMethod } from './pipeline.js';
+import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readablePull } from '../common/readable-bodies.js';
 import { grpcReader } from '../../leader/common/body-converter.js';
@@ -110,19 +109,12 @@ async function pullHere(
   const result = await readablePull(services, found, grpcReader(call.language));
   const status = statusOfPull(request, result, call.language);
   writer.write(encodeStatusResponse(status));
-  const resource = encodeTopicResource(request.topic);
-  const digest = digestFor(call);
-  const allocator = new ResponseAllocator(result.records.length);
   let sizeBytes = 0;
   for (const record of result.records) sizeBytes += storedBodySizeBytes(record);
   quotas.consumed(call.caller, checked.topic, result.records.length, sizeBytes);
-  for (const record of result.records) {
-    if (writer.closed) return status.code;
-    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
-    // alone may reach.
-    if (!writer.write(encodePullMessagePart(record, resource, digest, allocator)))
-      await writer.drained();
-  }
+  const topic = encodeTopicResource(request.topic);
+  const written = await writeMessages(result.records, topic, digestFor(call), writer);
+  if (written < result.records.length) return status.code;
   writer.write(encodePullNextOffset(result.nextOffset));
   probe.received(checked.topic, checked.group, result.records.length, sizeBytes);
   return status.code;

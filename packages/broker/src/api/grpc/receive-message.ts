@@ -3,17 +3,13 @@ import {
   consumeLimits,
   decodeReceiveMessageRequest,
   encodeReceiveDeliveryTimestamp,
-  ResponseAllocator,
-  encodeReceiveMessagePart,
   encodeReceiveMessageRequest,
   encodeStatusResponse,
   encodeTopicResource,
   OK_STATUS,
   parseMessageFilter,
-  splitFullName,
   statusCode,
   storedBodySizeBytes,
-  type BodyDigestName,
   type MessageFilter,
   type ReceiveMessageRequest,
   type Status,
@@ -28,6 +24,7 @@ import { watchRenewals } from '../common/object-permissions.js';
 import { pollBrokerGroups } from './poll-broker-groups.js';
 import { streamMethod } from './pipeline.js';
 import { groupOfBrokerName } from './route-entries.js';
+import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
 import { grpcReader } from '../../leader/common/body-converter.js';
@@ -291,41 +288,15 @@ async function deliver(
     return NO_MESSAGE.code;
   }
   const handles = messages.map(({ receiptHandle }) => receiptHandle);
-  const written = await writeMessages(
-    messages,
-    encodeTopicResource(request.topic),
-    digestFor(call),
-    writer,
-    clock.wallMs(),
-  );
+  const nowMs = clock.wallMs();
+  writer.write(encodeStatusResponse(OK_STATUS));
+  const resource = encodeTopicResource(request.topic);
+  const written = await writeMessages(messages, resource, digestFor(call), writer);
+  if (written === messages.length) writer.write(encodeReceiveDeliveryTimestamp(nowMs));
   let sizeBytes = 0;
   for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);
   returns.settle(handles, written, writer);
   probe.received(topic, group, written, sizeBytes);
   quotas.consumed(call.caller, topic, written, sizeBytes);
   return statusCode.OK;
-}
-
-/** @returns how many messages were handed to a connection that was still open */
-async function writeMessages(
-  messages: readonly DeliveredMessage[],
-  topic: Buffer,
-  digest: BodyDigestName,
-  writer: StreamWriter<Buffer>,
-  nowMs: number,
-): Promise<number> {
-  writer.write(encodeStatusResponse(OK_STATUS));
-  const allocator = new ResponseAllocator(messages.length);
-  for (let i = 0; i < messages.length; i++) {
-    if (writer.closed) return i;
-    // One frame per message: clients of several languages refuse frames above 4 MiB, which a body
-    // alone may reach.
-    const message = messages[i]!;
-    const own =
-      message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
-    if (!writer.write(encodeReceiveMessagePart(message, own, digest, allocator)))
-      await writer.drained();
-  }
-  writer.write(encodeReceiveDeliveryTimestamp(nowMs));
-  return messages.length;
 }

@@ -132,7 +132,8 @@ export function isNodeSdk(call: Pick<ApiCall, 'language'>): boolean {
   return call.language === 'NODE_JS';
 }
 
-/** The cheapest body digest that the caller supports. */
+/** The cheapest body digest that the caller supports. The SDKs spell a CRC32 differently. */
 export function digestFor(call: Pick<ApiCall, 'language'>): BodyDigestName {
+  if (call.language === 'JAVA') return 'CRC32';
   return call.language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5';
 }

@@ -1,0 +1,63 @@
+import {
+  encodeFramedMessages,
+  encodePullMessagePart,
+  encodeReceiveMessagePart,
+  encodeTopicResource,
+  recordOfMessage,
+  splitFullName,
+  type BodyDigestName,
+} from '@raftmq/protocol';
+import { type StreamWriter } from '@raftmq/rpc';
+import { type DeliveredMessage } from '../../messaging.js';
+
+/** The records of one write. Far below the high-water mark of a stream, which thus still applies. */
+const WRITE_BYTES_MAX = 64 * 1024;
+
+/**
+ * Writes the messages of a ReceiveMessage or PullMessage response. Each is a response part of its
+ * own: clients of several languages refuse parts above 4 MiB, which a body alone may reach.
+ *
+ * @param messages deliveries, or the records of a pull
+ * @param topic from `encodeTopicResource`
+ * @returns how many messages were handed to a connection that was still open
+ */
+export async function writeMessages(
+  messages: readonly (DeliveredMessage | Buffer)[],
+  topic: Buffer,
+  digest: BodyDigestName,
+  writer: StreamWriter<Buffer>,
+): Promise<number> {
+  for (let from = 0; from < messages.length;) {
+    if (writer.closed) return from;
+    const end = writer.writeFramed === undefined ? from : endOfWrite(messages, from);
+    const hasCapacity =
+      end > from
+        ? writer.writeFramed!(encodeFramedMessages(messages.slice(from, end), topic, digest))
+        : writer.write(encodePart(messages[from]!, topic, digest));
+    from = Math.max(end, from + 1);
+    if (!hasCapacity) await writer.drained();
+  }
+  return messages.length;
+}
+
+/** The end of the messages that can share a Buffer; `from` if the first one needs its own. */
+function endOfWrite(messages: readonly (DeliveredMessage | Buffer)[], from: number): number {
+  let end = from;
+  for (let sizeBytes = 0; end < messages.length; end++) {
+    const message = messages[end]!;
+    sizeBytes += recordOfMessage(message).length;
+    if (sizeBytes > WRITE_BYTES_MAX || ('topic' in message && message.topic !== undefined)) break;
+  }
+  return end;
+}
+
+function encodePart(
+  message: DeliveredMessage | Buffer,
+  topic: Buffer,
+  digest: BodyDigestName,
+): Buffer {
+  if (!('record' in message)) return encodePullMessagePart(message, topic, digest);
+  const own =
+    message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
+  return encodeReceiveMessagePart(message, own, digest);
+}
