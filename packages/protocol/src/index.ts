@@ -16,6 +16,7 @@ export {
   encodeAckMessageResponse,
   type AckEntry,
 } from './grpc/ack.js';
+export { readPlainAck } from './grpc/plain-ack.js';
 export {
   clientType,
   decodeHeartbeatRequest,

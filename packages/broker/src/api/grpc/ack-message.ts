@@ -4,7 +4,9 @@ import {
   decodeAckMessageResponse,
   encodeAckMessageRequest,
   encodeAckMessageResponse,
+  namesBrokerGroup,
   OK_STATUS,
+  readPlainAck,
   statusOf,
   type AckEntry,
   type Status,
@@ -17,42 +19,50 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** AckMessage: acknowledges messages. The response has one status per entry, in request order. */
 export function ackMessage(services: ApiServices): RawMethod {
-  // Not `async`: the SDKs make one call for each message.
   return unaryMethod(services, 'AckMessage', (call, bytes) => {
-    const request = decodeAckMessageRequest(bytes);
-    const { entries } = request;
-    const topic = topicOf(request.topic, call);
-    const group = groupOf(request.group, call);
-    if (entries.length === 0)
-      throw new MqError('BAD_REQUEST', 'the request names no message to acknowledge');
-    const atLeader = (own = entries): Promise<Buffer> => {
+    const plain = readPlainAck(bytes);
+    if (plain === null || !namesBrokerGroup(plain.receiptHandle, services.ownGroup))
+      return ackEntries(services, call, bytes);
+    const topic = topicOf(plain.topic, call);
+    const group = groupOf(plain.group, call);
+    // Not `async`: the SDKs make one call for each message.
+    return services.forwarder.bundled(call, bytes, services.ownGroup, () => {
       requireTopic(services, topic);
-      return services.messaging.receipts.ack(group, topic, own).then((outcomes) =>
-        encodeAckMessageResponse(
-          own,
-          outcomes.map((error) => (error === null ? OK_STATUS : statusOf(error, call.language))),
-        ),
-      );
-    };
-    return nameOwnGroup(services, entries)
-      ? services.forwarder.bundled(call, bytes, services.ownGroup, atLeader)
-      : ackAtGroups(services, call, bytes, topic, atLeader);
+      return services.messaging.receipts
+        .ack(group, topic, [{ messageId: '', receiptHandle: plain.receiptHandle }])
+        .then((errors) =>
+          errors[0] === null
+            ? plain.success
+            : responseOf(call, decodeAckMessageRequest(bytes).entries, errors),
+        );
+    });
   });
 }
 
-/** Acknowledges messages whose handles do not all name this broker group. */
-async function ackAtGroups(
-  services: ApiServices,
-  call: ApiCall,
-  bytes: Buffer,
-  topicName: string,
-  atLeader: (own?: readonly AckEntry[]) => Promise<Buffer>,
-): Promise<Buffer> {
+function responseOf(
+  { language }: ApiCall,
+  entries: readonly AckEntry[],
+  errors: readonly (MqError | null)[],
+): Buffer {
+  const statuses = errors.map((error) => (error === null ? OK_STATUS : statusOf(error, language)));
+  return encodeAckMessageResponse(entries, statuses);
+}
+
+/** The general path: any number of entries, with handles of any broker group. */
+async function ackEntries(services: ApiServices, call: ApiCall, bytes: Buffer): Promise<Buffer> {
   const { topic, group, entries } = decodeAckMessageRequest(bytes);
+  const topicName = topicOf(topic, call);
+  const groupName = groupOf(group, call);
+  if (entries.length === 0)
+    throw new MqError('BAD_REQUEST', 'the request names no message to acknowledge');
+  const atLeader = async (own: readonly AckEntry[]): Promise<Buffer> => {
+    requireTopic(services, topicName);
+    return responseOf(call, own, await services.messaging.receipts.ack(groupName, topicName, own));
+  };
   const byBroker = await byGroup(services, entries, topicName);
   if (byBroker.size === 1) {
     const [brokerGroup] = byBroker.keys();
-    return services.forwarder.bundled(call, bytes, brokerGroup!, atLeader);
+    return services.forwarder.bundled(call, bytes, brokerGroup!, () => atLeader(entries));
   }
   // The handles belong to several broker groups: split the request, then merge the responses.
   const outcomes = new Map<AckEntry, Status>();
@@ -74,6 +84,8 @@ async function byGroup(
   entries: readonly AckEntry[],
   topic: string,
 ): Promise<Map<string, AckEntry[]>> {
+  // Fast path: every handle belongs to this broker group.
+  if (nameOwnGroup(services, entries)) return new Map([[services.ownGroup, [...entries]]]);
   const groups = new Map<string, AckEntry[]>();
   for (const entry of entries) {
     const group = await groupOfHandle(services, entry.receiptHandle, topic);
