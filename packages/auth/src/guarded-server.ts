@@ -179,6 +179,8 @@ export class GuardedServer {
         };
         const handler = (request: Buffer, context: CallContext): Buffer | Promise<Buffer> => {
           const caller = attach(context, request);
+          // Without enforcement nothing is held, so the clock need not be read.
+          if (!authorizer.isEnforced) return serve(caller);
           const held = authorizer.hold(caller, request.length, timeLeftMs(context));
           return held === null ? serve(caller) : held.then(() => serve(caller));
         };

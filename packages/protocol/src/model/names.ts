@@ -42,6 +42,8 @@ const systemGroups: ReadonlySet<string> = new Set([
 
 const NAME = /^[%|a-zA-Z0-9_-]+$/;
 const NAMESPACE = /^[a-zA-Z0-9_-]+$/;
+/** The names that passed their checks last, because consecutive calls usually repeat them. */
+const lastValid = { topic: 'topic', group: 'group' };
 
 /**
  * Checks a topic name: ASCII letters, digits, `%`, `|`, `_` and `-`, at most 127 of them, and no system topic.
@@ -50,6 +52,7 @@ const NAMESPACE = /^[a-zA-Z0-9_-]+$/;
  * @throws MqError ILLEGAL_TOPIC
  */
 export function checkTopicName(name: string): void {
+  if (name === lastValid.topic) return;
   checkName(name, 'topic', nameLimits.topicLengthMax, 'ILLEGAL_TOPIC');
   if (isSystemTopic(name))
     throw new MqError(
@@ -57,6 +60,7 @@ export function checkTopicName(name: string): void {
       `topic "${name}" is reserved for the system; choose another name`,
     );
   if (name.startsWith(LIGHT_QUEUE_PREFIX)) throw noLightQueues('ILLEGAL_TOPIC', `topic "${name}"`);
+  lastValid.topic = name;
 }
 
 /** The error for a use of RocketMQ's light message queues (LMQ), which its MQTT proxy needs. */
@@ -73,8 +77,10 @@ export function noLightQueues(code: ErrorCode, what: string): MqError {
  * @throws MqError ILLEGAL_CONSUMER_GROUP
  */
 export function checkGroupName(name: string): void {
+  if (name === lastValid.group) return;
   checkName(name, 'consumer group', nameLimits.groupLengthMax, 'ILLEGAL_CONSUMER_GROUP');
   if (systemGroups.has(name)) throw reservedGroup(name);
+  lastValid.group = name;
 }
 
 function reservedGroup(name: string): MqError {

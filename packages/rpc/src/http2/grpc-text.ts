@@ -10,23 +10,33 @@ export function isGrpcType(contentType: string): boolean {
   return next === '+' || next === ';';
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = {
+/** Milliseconds by the character code of a unit; NaN for other characters. */
+const UNIT_MS = new Float64Array(128).fill(NaN);
+for (const [unit, ms] of Object.entries({
   H: 3_600_000,
   M: 60_000,
   S: 1_000,
   m: 1,
-  u: 0.001,
-  n: 0.000_001,
-};
-const TIMEOUT = /^([0-9]{1,8})([HMSmun])$/;
+  u: 1e-3,
+  n: 1e-6,
+}))
+  UNIT_MS[unit.charCodeAt(0)] = ms;
+const TIMEOUT_DIGITS_MAX = 8;
+const ZERO = 0x30;
 /** A timeout longer than any timer means no limit. The Java client sets centuries for Telemetry. */
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 
 /** Parses a `grpc-timeout` to milliseconds: Infinity if practically unlimited, NaN if invalid. */
 export function parseTimeoutMs(value: string): number {
-  const match = TIMEOUT.exec(value);
-  if (match === null) return NaN;
-  const timeoutMs = Number(match[1]) * UNIT_MS[match[2]!]!;
+  const digits = value.length - 1;
+  if (digits < 1 || digits > TIMEOUT_DIGITS_MAX) return NaN;
+  let count = 0;
+  for (let i = 0; i < digits; i++) {
+    const digit = value.charCodeAt(i) - ZERO;
+    if (digit < 0 || digit > 9) return NaN;
+    count = 10 * count + digit;
+  }
+  const timeoutMs = count * (UNIT_MS[value.charCodeAt(digits)] ?? NaN);
   return timeoutMs > TIMEOUT_MAX_MS ? Infinity : timeoutMs;
 }
 

@@ -51,7 +51,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
   #started = false;
   #ending = false;
   #ended = false;
-  #waiting: (() => void)[] = [];
+  #waiting: (() => void)[] | null = null;
 
   constructor(connection: SenderOwner, id: number) {
     this.connection = connection;
@@ -88,7 +88,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
 
   drained(): Promise<void> {
     if (this.closed || this.#hasCapacity) return Promise.resolve();
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((resolve) => (this.#waiting ??= []).push(resolve));
   }
 
   /** Whether queued bytes have yet to be sent. */
@@ -158,7 +158,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
       this.#ended = true;
       this.writeEnd(batch);
     }
-    if (this.#waiting.length > 0 && this.#hasCapacity) this.wake();
+    if (this.#waiting !== null && this.#hasCapacity) this.wake();
   }
 
   #writeMessages(batch: FrameBatch): void {
@@ -244,9 +244,9 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
 
   /** Resolves the promises of `drained`. */
   protected wake(): void {
-    if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
-    this.#waiting = [];
+    if (waiting === null) return;
+    this.#waiting = null;
     for (const resolve of waiting) resolve();
   }
 }

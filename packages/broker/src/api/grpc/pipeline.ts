@@ -41,7 +41,7 @@ export function unaryMethod(
     path: methodPath(method),
     handler: async (request, context) => {
       const startedMs = clock.monotonicMs();
-      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs);
+      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs, startedMs);
       let response: Buffer;
       try {
         requireClientId(call);
@@ -75,7 +75,7 @@ export function streamMethod(
     path: methodPath(method),
     handler: async (request, writer, context) => {
       const startedMs = clock.monotonicMs();
-      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs);
+      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs, startedMs);
       let code: number;
       try {
         requireClientId(call);

@@ -39,8 +39,14 @@ export interface ApiCall {
  * Reads a call's headers. The forwarding headers are trusted, because the `Authorizer` accepts them
  * only from brokers.
  * @param timeoutMaxMs caps the timeout, and applies if the caller set no deadline
+ * @param nowMs the monotonic time, if the caller has just read it
  */
-export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number): ApiCall {
+export function apiCall(
+  context: CallContext,
+  clock: Clock,
+  timeoutMaxMs: number,
+  nowMs = clock.monotonicMs(),
+): ApiCall {
   const latestMs = clock.wallMs() + timeoutMaxMs;
   const hops = Number(context.header(FORWARDED_HEADER) ?? 0);
   const ageMs = hops > 0 ? Number(context.header(FORWARDED_AGE_HEADER) ?? 0) : 0;
@@ -50,7 +56,7 @@ export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number
     clientVersion: context.header('x-mq-client-version') ?? '',
     namespace: context.header('x-mq-namespace') ?? '',
     deadlineMs: context.deadlineMs === null ? latestMs : Math.min(context.deadlineMs, latestMs),
-    receivedAtMs: clock.monotonicMs() - (ageMs > 0 ? ageMs : 0),
+    receivedAtMs: nowMs - (ageMs > 0 ? ageMs : 0),
     hops: Number.isInteger(hops) && hops > 0 ? hops : 0,
     peer: (hops > 0 ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer,
     caller: callerOf(context),

@@ -128,9 +128,13 @@ export class HpackDecoder {
     if (!repeats) return decodeString(this.#block, from, end, huffman);
     const known = cache.get(this.#block, from, end, huffman);
     if (known !== null) return known;
-    const text = decodeString(this.#block, from, end, huffman);
-    cache.set(this.#block, from, end, huffman, text);
-    return text;
+    return cache.set(
+      this.#block,
+      from,
+      end,
+      huffman,
+      decodeString(this.#block, from, end, huffman),
+    );
   }
 
   /** A number whose first bits are in the current byte (RFC 7541, 5.1). */

@@ -1,4 +1,5 @@
 import { FIELD_OVERHEAD_BYTES, type HeaderField, kindOf } from './header-field.js';
+import { interned } from './interned.js';
 
 /** RFC 7541, appendix A: `name` or `name=value` for the indexes from 1. */
 const ENTRIES = [
@@ -69,7 +70,7 @@ const ENTRIES = [
 export const STATIC_TABLE: readonly HeaderField[] = ['', ...ENTRIES].map((entry) => {
   const [name = '', value = ''] = entry.split('=');
   return {
-    name,
+    name: interned(name),
     value,
     kind: kindOf(name),
     sizeBytes: name.length + value.length + FIELD_OVERHEAD_BYTES,

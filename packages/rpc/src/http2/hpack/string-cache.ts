@@ -1,3 +1,5 @@
+import { interned } from './interned.js';
+
 /** Strings longer than this are not worth a comparison. */
 const BYTES_MAX = 96;
 const SLOTS = 512;
@@ -31,10 +33,12 @@ export class StringCache {
     return known.text;
   }
 
-  /** Keeps the meaning that the last `get` did not know. */
-  set(block: Buffer, from: number, end: number, huffman: boolean, text: string): void {
-    if (end - from > BYTES_MAX) return;
+  /** Keeps the meaning that the last `get` did not know, and returns it. */
+  set(block: Buffer, from: number, end: number, huffman: boolean, decoded: string): string {
+    if (end - from > BYTES_MAX) return decoded;
+    const text = interned(decoded);
     const bytes = Buffer.from(block.subarray(from, end));
     this.#slots[this.#slot] = { bytes, huffman, text };
+    return text;
   }
 }
