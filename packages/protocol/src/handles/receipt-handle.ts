@@ -6,12 +6,12 @@
  */
 
 import { createHmac } from 'node:crypto';
-import { assert } from '@raftmq/base';
+import { assert, readInt32, readUInt32, writeInt32 } from '@raftmq/base';
 import { sipHash128Key, SipHash } from './sip-hash.js';
 
 /**
  * A receipt handle is the base64url text of these bytes (docs/internals/formats/receipt-handle.md). All
- * messages of one lease share the bytes up to the padding, which are encoded once per lease.
+ * messages of one lease share the bytes up to the padding.
  *
  *   size field
  *      1 format version (1)
@@ -57,7 +57,7 @@ const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678
 const DIGITS = Int8Array.from({ length: 128 }, (_, code) =>
   BASE64URL.indexOf(String.fromCharCode(code)),
 );
-/** Scratch space for the current handle. */
+/** Scratch space for the handle that is being verified. */
 const suffix = Buffer.alloc(SUFFIX_SIZE_BYTES);
 
 /** Identifies a lease. */
@@ -68,16 +68,40 @@ interface LeaseName {
   readonly leaseId: number;
 }
 
+/** The bytes of the handle that is being made. All leases of a broker group share them. */
+class HandleScratch {
+  /** The bytes up to the padding. */
+  readonly prefix: Buffer;
+  readonly #bytes: Buffer;
+  readonly #queueIdAt: number;
+
+  constructor(brokerGroup: Buffer) {
+    this.#queueIdAt = 2 + brokerGroup.length;
+    const prefixBytes = Math.ceil((this.#queueIdAt + 11) / 3) * 3;
+    this.#bytes = Buffer.alloc(prefixBytes + SUFFIX_SIZE_BYTES);
+    this.#bytes.set([VERSION, brokerGroup.length, ...brokerGroup]);
+    this.prefix = this.#bytes.subarray(0, prefixBytes);
+  }
+
+  /** Writes the prefix of a lease, and returns the bytes of the whole handle. */
+  begin({ queueId, leaseId }: LeaseName): Buffer {
+    writeUint56(this.#bytes, leaseId, writeInt32(this.#bytes, queueId, this.#queueIdAt));
+    return this.#bytes;
+  }
+}
+
 /** Makes and checks the handles of one lease. */
 class ReceiptLease {
   readonly #name: LeaseName;
   readonly #prefix: string;
+  readonly #scratch: HandleScratch;
   readonly #sip: SipHash;
 
   /** Use {@link ReceiptHandles.lease}. */
-  constructor(name: LeaseName, prefix: string, sip: SipHash) {
+  constructor(name: LeaseName, prefix: string, scratch: HandleScratch, sip: SipHash) {
     this.#name = name;
     this.#prefix = prefix;
+    this.#scratch = scratch;
     this.#sip = sip;
   }
 
@@ -103,11 +127,11 @@ class ReceiptLease {
     }
     const queueOffset = readUint56(suffix, 0);
     if (!Number.isSafeInteger(queueOffset)) return null;
-    const attempt = suffix.readUIntBE(7, 3);
+    const attempt = readInt32(suffix, 6) & ATTEMPT_MAX;
     const sip = this.#sip;
     sip.hash(queueOffset >>> 0, Math.floor(queueOffset / TWO_32), attempt, 0);
     // A constant-time comparison, so that timing does not reveal how much of the tag matched.
-    const wrong = (suffix.readInt32BE(10) ^ sip.high) | (suffix.readInt32BE(14) ^ sip.low);
+    const wrong = (readInt32(suffix, 10) ^ sip.high) | (readInt32(suffix, 14) ^ sip.low);
     const { queueId, leaseId } = this.#name;
     return wrong === 0 ? { queueId, queueOffset, leaseId, attempt } : null;
   }
@@ -122,12 +146,16 @@ class ReceiptLease {
     assert(Number.isSafeInteger(queueOffset), 'a queue offset is a safe integer');
     assert(queueOffset >= 0, 'a queue offset is not negative');
     assert(attempt >= 1 && attempt <= ATTEMPT_MAX, 'an attempt is counted from 1 and fits 24 bits');
-    writeUint56(suffix, queueOffset, 0);
-    suffix.writeUIntBE(attempt, 7, 3);
+    const bytes = this.#scratch.begin(this.#name);
+    const at = bytes.length - SUFFIX_SIZE_BYTES;
+    // The offset overwrites the first of these four bytes.
+    writeInt32(bytes, attempt, at + 6);
+    writeUint56(bytes, queueOffset, at);
     this.#sip.hash(queueOffset >>> 0, Math.floor(queueOffset / TWO_32), attempt, 0);
-    suffix.writeUInt32BE(this.#sip.high, 10);
-    suffix.writeUInt32BE(this.#sip.low, 14);
-    return this.#prefix + suffix.toString('base64url');
+    writeInt32(bytes, this.#sip.high, at + 10);
+    writeInt32(bytes, this.#sip.low, at + 14);
+    // Two joined strings would be copied again when the response is encoded.
+    return bytes.toString('base64url');
   }
 }
 
@@ -137,7 +165,7 @@ const LEASES_MAX = 1024;
 /** Creates and verifies the receipt handles of one broker group. */
 export class ReceiptHandles {
   readonly #secret: Buffer;
-  readonly #brokerGroup: Buffer;
+  readonly #scratch: HandleScratch;
   /** By the text that their handles begin with. */
   readonly #leases = new Map<string, ReceiptLease>();
   /** The handles of one lease come one after another. */
@@ -153,11 +181,9 @@ export class ReceiptHandles {
       'the secret of receipt handles has 32 bytes',
     );
     this.#secret = secret;
-    this.#brokerGroup = Buffer.from(brokerGroup);
-    assert(
-      this.#brokerGroup.length <= BROKER_GROUP_SIZE_BYTES_MAX,
-      'a broker group name has at most 255 bytes',
-    );
+    const name = Buffer.from(brokerGroup);
+    assert(name.length <= BROKER_GROUP_SIZE_BYTES_MAX, 'a broker group name has at most 255 bytes');
+    this.#scratch = new HandleScratch(name);
   }
 
   /**
@@ -169,24 +195,16 @@ export class ReceiptHandles {
    * @param leaseId a safe integer, not negative (asserted)
    */
   lease(group: string, topic: string, queueId: number, leaseId: number): ReceiptLease {
-    assert(Number.isInteger(queueId) && queueId >= 0, 'a queue id is not negative');
+    assert(queueId >>> 0 === queueId, 'a queue id is not negative, and fits 32 bits');
     assert(
       Number.isSafeInteger(leaseId) && leaseId >= 0,
       'a lease id is a safe integer, not negative',
     );
-    const used = 2 + this.#brokerGroup.length + 11;
-    const prefix = Buffer.alloc(Math.ceil(used / 3) * 3);
-    prefix[0] = VERSION;
-    prefix[1] = this.#brokerGroup.length;
-    this.#brokerGroup.copy(prefix, 2);
-    prefix.writeUInt32BE(queueId, used - 11);
-    writeUint56(prefix, leaseId, used - 7);
-    const text = prefix.toString('base64url');
-    const lease = new ReceiptLease(
-      { group, topic, queueId, leaseId },
-      text,
-      this.#derive(prefix, group, topic),
-    );
+    const name = { group, topic, queueId, leaseId };
+    const scratch = this.#scratch;
+    scratch.begin(name);
+    const text = scratch.prefix.toString('base64url');
+    const lease = new ReceiptLease(name, text, scratch, this.#derive(scratch.prefix, group, topic));
     if (this.#leases.size >= LEASES_MAX) this.#leases.clear();
     this.#leases.set(text, lease);
     return lease;
@@ -284,9 +302,9 @@ function writeUint56(bytes: Buffer, value: number, at: number): void {
   bytes[at] = high >>> 16;
   bytes[at + 1] = (high >>> 8) & 0xff;
   bytes[at + 2] = high & 0xff;
-  bytes.writeUInt32BE(value - high * TWO_32, at + 3);
+  writeInt32(bytes, value, at + 3);
 }
 
 function readUint56(bytes: Buffer, at: number): number {
-  return bytes.readUIntBE(at, 3) * TWO_32 + bytes.readUInt32BE(at + 3);
+  return (readInt32(bytes, at) >>> 8) * TWO_32 + readUInt32(bytes, at + 3);
 }

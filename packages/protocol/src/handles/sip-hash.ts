@@ -43,7 +43,7 @@ export class SipHash {
   /** Hashes the message of the four words, lower halves first; the result is in `high` and `low`. */
   hash(low0: number, high0: number, low1: number, high1: number): void {
     const v = this.#v;
-    v.set(this.#start);
+    for (let i = 0; i < v.length; i++) v[i] = this.#start[i]!;
     compress(v, low0, high0);
     compress(v, low1, high1);
     // The last block holds the length, 16, in its top byte.
