@@ -46,7 +46,8 @@ for (let i = 0; i < tables.length; i++) {
  * which would cost more than the computation.
  */
 export function crc32OfRange(bytes: Buffer, from: number, end: number, seed = 0): number {
-  if (end - from >= LIBRARY_BYTES_MIN) return crc32(bytes.subarray(from, end), seed);
+  if (end - from >= LIBRARY_BYTES_MIN)
+    return crc32(end - from === bytes.length ? bytes : bytes.subarray(from, end), seed);
   let crc = ~seed;
   let at = from;
   for (; at + 8 <= end; at += 8) {

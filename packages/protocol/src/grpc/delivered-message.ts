@@ -14,7 +14,6 @@ import { encodeResource } from './shared.js';
 import {
   storedBody,
   storedBodyCrc,
-  storedBodyStart,
   storedBornHost,
   storedBornTimestampMs,
   storedProperties,
@@ -123,7 +122,8 @@ export class PropertyRanges {
   userCount = 0;
 
   scan(cursor: PropertyCursor): void {
-    this.ends.fill(0);
+    // A loop is faster than `fill` for so few elements.
+    for (let i = 0; i < SLOT_COUNT; i++) this.ends[i] = 0;
     this.userCount = 0;
     while (cursor.next()) {
       const known = find(cursor);
@@ -324,11 +324,9 @@ function writeSenderFields(
   writer.int(6, deliveredType(flags));
   writer.int(5, (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
   const digestMark = writer.size;
-  if (digest === 'MD5') writer.text(2, bodyMd5(record));
-  else {
-    const bodyAt = storedBodyStart(record);
-    writer.hexText(2, bodyCrcFor(digest, record, bodyAt, bodyAt + body.length));
-  }
+  const checksum = bodyDigest(digest, record, body);
+  if (typeof checksum === 'string') writer.text(2, checksum);
+  else writer.hexText(2, checksum);
   writer.int(1, digestType[digest]);
   writer.message(4, digestMark);
   writeSlot(writer, 3, slot.MESSAGE_ID, record);
@@ -338,19 +336,11 @@ function writeSenderFields(
   writeSlot(writer, 1, slot.TAG, record);
 }
 
-/** The MD5 of a record's body, in upper-case hexadecimal. */
-export function bodyMd5(record: Buffer): string {
-  return hash('md5', storedBody(record), 'hex').toUpperCase();
-}
-
-/** The CRC of the body `record[from, end)`. The stored CRC lacks the top bit of the CRC32. */
-export function bodyCrcFor(
-  digest: Exclude<BodyDigestName, 'MD5'>,
-  record: Buffer,
-  from: number,
-  end: number,
-): number {
-  return digest === 'CRC32' ? crc32OfRange(record, from, end) : storedBodyCrc(record);
+/** The digest of a record's body: an MD5 in upper-case hexadecimal, or a CRC as a number. */
+export function bodyDigest(digest: BodyDigestName, record: Buffer, body: Buffer): string | number {
+  if (digest === 'MD5') return hash('md5', body, 'hex').toUpperCase();
+  // The stored CRC lacks the top bit of the CRC32.
+  return digest === 'CRC32' ? crc32OfRange(body, 0, body.length) : storedBodyCrc(record);
 }
 
 /**

@@ -1,6 +1,6 @@
 /*
  * The fast path from stored records to a ReceiveMessage or PullMessage response: many messages,
- * each with its gRPC prefix, in one Buffer and without a string or an object for each.
+ * each with its gRPC prefix, in one Buffer.
  *
  * Invariant: the bytes equal those of `delivered-message.ts`, which also encodes every unusual
  * message for this file. Like `WireWriter`, the functions write backward: they take the offset after
@@ -13,8 +13,7 @@ import { storedBodyStart } from '../stored/stored-fields.js';
 import { sysFlag } from '../stored/stored-message.js';
 import {
   type BodyDigestName,
-  bodyCrcFor,
-  bodyMd5,
+  bodyDigest,
   deliveredType,
   type Delivery,
   encodePullMessagePart,
@@ -54,7 +53,7 @@ const LENGTH = 2;
 
 /** The record of a message. */
 export function recordOfMessage(message: ResponseMessage): Buffer {
-  return 'record' in message ? message.record : message;
+  return ArrayBuffer.isView(message) ? message : message.record;
 }
 
 /**
@@ -72,7 +71,7 @@ export function encodeFramedMessages(
   let out: Buffer = Buffer.allocUnsafe(at);
   for (let i = messages.length - 1; i >= 0; i--) {
     const message = messages[i]!;
-    const delivery = 'record' in message ? message : null;
+    const delivery = ArrayBuffer.isView(message) ? null : message;
     const record = recordOfMessage(message);
     const ranges = scanProperties(record);
     let part: Buffer | null = null;
@@ -99,7 +98,7 @@ export function encodeFramedMessages(
 }
 
 function baseBytes(message: ResponseMessage, topicResource: Buffer): number {
-  const handleBytes = 'record' in message ? message.receiptHandle.length : 0;
+  const handleBytes = ArrayBuffer.isView(message) ? 0 : message.receiptHandle.length;
   return recordOfMessage(message).length + topicResource.length + handleBytes;
 }
 
@@ -136,8 +135,9 @@ function writePart(
   topicResource: Buffer,
   digest: BodyDigestName,
 ): number {
-  const bodyEnd = stored.BODY + readInt32(record, stored.BODY - 4);
-  const systemEnd = writeRange(out, end, 4, record, stored.BODY, bodyEnd);
+  const body = record.subarray(stored.BODY, stored.BODY + readInt32(record, stored.BODY - 4));
+  out.set(body, end - body.length);
+  const systemEnd = writeHead(out, end - body.length, 4, end);
   let at = writeSlot(out, systemEnd, 21, record, ranges, slot.LITE);
   at = writeSlot(out, at, 18, record, ranges, slot.TRACE);
   at = writeSlot(out, at, 17, record, ranges, slot.GROUP);
@@ -151,7 +151,7 @@ function writePart(
   if (delivery !== null) at = writeAscii(out, at, 12, delivery.receiptHandle);
   at = writeHost(out, at, 10, record, stored.STORE_HOST);
   at = writeTime(out, at, 9, readInt64(record, stored.STORE_TIMESTAMP));
-  at = writeSenderFields(out, at, record, ranges, digest, bodyEnd);
+  at = writeSenderFields(out, at, record, ranges, digest, body);
   at = writeHead(out, at, 3, systemEnd);
   const { user } = ranges;
   for (let i = (ranges.userCount - 1) * 4; i >= 0; i -= 4) {
@@ -169,7 +169,7 @@ function writeSenderFields(
   record: Buffer,
   ranges: PropertyRanges,
   digest: BodyDigestName,
-  bodyEnd: number,
+  body: Buffer,
 ): number {
   let at = ranges.has(slot.BORN_HOST)
     ? writeSlot(out, end, 8, record, ranges, slot.BORN_HOST)
@@ -179,11 +179,9 @@ function writeSenderFields(
   at = writeInt(out, at, 6, deliveredType(flags));
   const isPlain = (flags & sysFlag.COMPRESSED) === 0;
   const digestEnd = writeInt(out, at, 5, isPlain ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
-  if (digest === 'MD5') at = writeAscii(out, digestEnd, 2, bodyMd5(record));
-  else {
-    const crc = bodyCrcFor(digest, record, stored.BODY, bodyEnd);
-    at = writeHead(out, writeHex(out, digestEnd, crc), 2, digestEnd);
-  }
+  const checksum = bodyDigest(digest, record, body);
+  if (typeof checksum === 'string') at = writeAscii(out, digestEnd, 2, checksum);
+  else at = writeHead(out, writeHex(out, digestEnd, checksum), 2, digestEnd);
   at = writeHead(out, writeInt(out, at, 1, digestType[digest]), 4, digestEnd);
   at = writeSlot(out, at, 3, record, ranges, slot.MESSAGE_ID);
   if (ranges.has(slot.KEYS)) {
@@ -246,19 +244,23 @@ function writeTime(out: Buffer, end: number, field: number, timeMs: number): num
 }
 
 function writeInt(out: Buffer, end: number, field: number, value: number): number {
-  return writeNumber(out, writeNumber(out, end, value), 8 * field + VARINT);
+  return writeTagged(out, end, 8 * field + VARINT, value);
 }
 
 /** The tag and length of the field whose content is `out[at, end)`. */
 function writeHead(out: Buffer, at: number, field: number, end: number): number {
-  return writeNumber(out, writeNumber(out, at, end - at), 8 * field + LENGTH);
+  return writeTagged(out, at, 8 * field + LENGTH, end - at);
+}
+
+/** A tag, then a number. Most take one byte each. */
+function writeTagged(out: Buffer, end: number, tag: number, value: number): number {
+  if (tag >= 0x80 || value >= 0x80) return writeNumber(out, writeNumber(out, end, value), tag);
+  out[end - 1] = value;
+  out[end - 2] = tag;
+  return end - 2;
 }
 
 function writeNumber(out: Buffer, end: number, value: number): number {
-  if (value < 0x80) {
-    out[end - 1] = value;
-    return end - 1;
-  }
   const at = end - varintSizeBytes(value);
   writeVarint(out, value, at);
   return at;

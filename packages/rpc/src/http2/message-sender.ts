@@ -125,7 +125,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
   }
 
   #setHead(queued: Queued | null): void {
-    const isFramed = queued !== null && 'framed' in queued;
+    const isFramed = queued !== null && !ArrayBuffer.isView(queued);
     this.#head = isFramed ? queued.framed : queued;
     this.#headPrefixBytes = isFramed ? 0 : MESSAGE_PREFIX_BYTES;
   }

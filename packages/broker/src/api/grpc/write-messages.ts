@@ -46,7 +46,8 @@ function endOfWrite(messages: readonly (DeliveredMessage | Buffer)[], from: numb
   for (let sizeBytes = 0; end < messages.length; end++) {
     const message = messages[end]!;
     sizeBytes += recordOfMessage(message).length;
-    if (sizeBytes > WRITE_BYTES_MAX || ('topic' in message && message.topic !== undefined)) break;
+    const hasOwnTopic = !ArrayBuffer.isView(message) && message.topic !== undefined;
+    if (sizeBytes > WRITE_BYTES_MAX || hasOwnTopic) break;
   }
   return end;
 }
@@ -56,7 +57,7 @@ function encodePart(
   topic: Buffer,
   digest: BodyDigestName,
 ): Buffer {
-  if (!('record' in message)) return encodePullMessagePart(message, topic, digest);
+  if (ArrayBuffer.isView(message)) return encodePullMessagePart(message, topic, digest);
   const own =
     message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
   return encodeReceiveMessagePart(message, own, digest);
