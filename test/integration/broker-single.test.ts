@@ -8,12 +8,13 @@ import {
   type ClientReadableStream,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import { createHash, randomUUID } from 'node:crypto';
+import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { startBroker } from './local-group.js';
@@ -201,7 +202,7 @@ describe('sending and receiving', () => {
       keys: ['k1', 'k 2'],
       deliveryAttempt: 1,
       bodyEncoding: 1,
-      bodyDigest: { type: 2, checksum: createHash('md5').update(body).digest('hex').toUpperCase() },
+      bodyDigest: { type: 1, checksum: crc32(body).toString(16).toUpperCase() },
     });
 
     const entries = [{ messageId: 'ID-1', receiptHandle: got!.systemProperties.receiptHandle }];
