@@ -16,6 +16,7 @@ export {
   encodeAckMessageResponse,
   type AckEntry,
 } from './grpc/ack.js';
+export { readPlainAck } from './grpc/plain-ack.js';
 export {
   clientType,
   decodeHeartbeatRequest,
@@ -47,7 +48,6 @@ export {
   type LiteSubscriptionRequest,
 } from './grpc/lite-subscription.js';
 export {
-  ResponseAllocator,
   encodePullMessagePart,
   encodeReceiveMessagePart,
   encodeRecoverOrphanedTransaction,
@@ -55,6 +55,7 @@ export {
   encodeVerifyMessage,
   type BodyDigestName,
 } from './grpc/delivered-message.js';
+export { encodeFramedMessages, recordOfMessage } from './grpc/framed-messages.js';
 export {
   decodeEndTransactionRequest,
   encodeEndTransactionRequest,
@@ -171,6 +172,7 @@ export {
   storedTopic,
   type StoredMessage,
 } from './stored/stored-fields.js';
+export { areSealedMessages, sealStoredMessage } from './stored/record-checksum.js';
 export { StoredView } from './stored/stored-view.js';
 export {
   formatStoredHost,
@@ -261,7 +263,7 @@ export {
   TRACE_TOPIC,
 } from './model/names.js';
 export {
-  leaseOfHandle,
+  namesBrokerGroup,
   peekReceiptHandle,
   RECEIPT_SECRET_SIZE_BYTES,
   ReceiptHandles,
@@ -322,6 +324,8 @@ export {
   unsupportedResponse,
 } from './remoting/codes.js';
 export {
+  chosenQueueOf,
+  REGION,
   remotingMessage,
   decodeSendHeader,
   sentTopic,
@@ -381,3 +385,15 @@ export {
   positionOf,
   type MembershipReport,
 } from './nameserver/membership-report.js';
+export { readPlainSend, type PlainGrpcSend } from './grpc/plain-send.js';
+export { readPlainRemotingSend } from './remoting/plain-send.js';
+export { type PlainSend, type PlainTarget, type RangeSink } from './stored/plain-records.js';
+export {
+  BUNDLE_CALLS_MAX,
+  decodeBundledResults,
+  decodeCallBundle,
+  encodeBundledResults,
+  encodeCallBundle,
+  type BundledCall,
+  type BundledResult,
+} from './grpc/call-bundle.js';

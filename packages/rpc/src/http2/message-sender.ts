@@ -20,6 +20,9 @@ export interface SenderOwner {
   starve(stream: MessageSender): void;
 }
 
+/** A message, or several that already have their prefixes. */
+type Queued = Buffer | { readonly framed: Buffer };
+
 /**
  * The writing half of a gRPC call: messages wait, and are put into DATA as windows and fairness allow.
  *
@@ -39,14 +42,16 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
    */
   #head: Buffer | null = null;
   #headSentBytes = 0;
-  #behind: RingQueue<Buffer> | null = null;
+  #behind: RingQueue<Queued> | null = null;
+  /** The size of the prefix that `#head` still needs. */
+  #headPrefixBytes = 0;
   #unsentBytes = 0;
   #pending = 0;
   #pendingBytes = 0;
   #started = false;
   #ending = false;
   #ended = false;
-  #waiting: (() => void)[] = [];
+  #waiting: (() => void)[] | null = null;
 
   constructor(connection: SenderOwner, id: number) {
     this.connection = connection;
@@ -75,9 +80,15 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     return this.#hasCapacity;
   }
 
+  writeFramed(messages: Buffer): boolean {
+    if (this.closed) return false;
+    this.#enqueue({ framed: messages }, messages.length, 0);
+    return this.#hasCapacity;
+  }
+
   drained(): Promise<void> {
     if (this.closed || this.#hasCapacity) return Promise.resolve();
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((resolve) => (this.#waiting ??= []).push(resolve));
   }
 
   /** Whether queued bytes have yet to be sent. */
@@ -100,13 +111,23 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
   }
 
   protected enqueue(message: Buffer): void {
-    if (this.#head === null) this.#head = message;
-    else (this.#behind ??= new RingQueue()).push(message);
-    this.#unsentBytes += MESSAGE_PREFIX_BYTES + message.length;
+    this.#enqueue(message, message.length, MESSAGE_PREFIX_BYTES);
+  }
+
+  #enqueue(queued: Queued, sizeBytes: number, prefixBytes: number): void {
+    if (this.#head === null) this.#setHead(queued);
+    else (this.#behind ??= new RingQueue()).push(queued);
+    this.#unsentBytes += prefixBytes + sizeBytes;
     this.#pending++;
-    this.#pendingBytes += message.length;
-    this.connection.pendingChanged(message.length);
+    this.#pendingBytes += sizeBytes;
+    this.connection.pendingChanged(sizeBytes);
     this.connection.ready(this);
+  }
+
+  #setHead(queued: Queued | null): void {
+    const isFramed = queued !== null && !ArrayBuffer.isView(queued);
+    this.#head = isFramed ? queued.framed : queued;
+    this.#headPrefixBytes = isFramed ? 0 : MESSAGE_PREFIX_BYTES;
   }
 
   /** Nothing will be written any more. */
@@ -137,7 +158,7 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
       this.#ended = true;
       this.writeEnd(batch);
     }
-    if (this.#waiting.length > 0 && this.#hasCapacity) this.wake();
+    if (this.#waiting !== null && this.#hasCapacity) this.wake();
   }
 
   #writeMessages(batch: FrameBatch): void {
@@ -174,13 +195,14 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
     while (rest > 0) {
       const message = this.#head!;
       let sent = this.#headSentBytes;
-      if (sent < MESSAGE_PREFIX_BYTES) {
-        const part = Math.min(rest, MESSAGE_PREFIX_BYTES - sent);
+      const prefixBytes = this.#headPrefixBytes;
+      if (sent < prefixBytes) {
+        const part = Math.min(rest, prefixBytes - sent);
         batch.messagePrefix(message.length, sent, sent + part);
         sent += part;
         rest -= part;
       }
-      const from = sent - MESSAGE_PREFIX_BYTES;
+      const from = sent - prefixBytes;
       const part = Math.min(rest, message.length - from);
       if (part > 0) {
         batch.piece(message, from, from + part);
@@ -188,13 +210,13 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
         rest -= part;
       }
       this.#headSentBytes = sent;
-      if (sent === MESSAGE_PREFIX_BYTES + message.length) this.#next(message.length);
+      if (sent === prefixBytes + message.length) this.#next(message.length);
     }
     this.#unsentBytes -= size;
   }
 
   #next(sentBodyBytes: number): void {
-    this.#head = this.#behind?.shift() ?? null;
+    this.#setHead(this.#behind?.shift() ?? null);
     this.#headSentBytes = 0;
     this.#pending--;
     this.#pendingBytes -= sentBodyBytes;
@@ -222,9 +244,9 @@ export abstract class MessageSender implements StreamWriter<Buffer> {
 
   /** Resolves the promises of `drained`. */
   protected wake(): void {
-    if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
-    this.#waiting = [];
+    if (waiting === null) return;
+    this.#waiting = null;
     for (const resolve of waiting) resolve();
   }
 }

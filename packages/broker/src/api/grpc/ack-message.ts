@@ -4,7 +4,9 @@ import {
   decodeAckMessageResponse,
   encodeAckMessageRequest,
   encodeAckMessageResponse,
+  namesBrokerGroup,
   OK_STATUS,
+  readPlainAck,
   statusOf,
   type AckEntry,
   type Status,
@@ -17,39 +19,64 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** AckMessage: acknowledges messages. The response has one status per entry, in request order. */
 export function ackMessage(services: ApiServices): RawMethod {
-  return unaryMethod(services, 'AckMessage', async (call, bytes) => {
-    const { topic, group, entries } = decodeAckMessageRequest(bytes);
-    const topicName = topicOf(topic, call);
-    const groupName = groupOf(group, call);
-    if (entries.length === 0)
-      throw new MqError('BAD_REQUEST', 'the request names no message to acknowledge');
-    const atLeader = async (own: readonly AckEntry[]): Promise<Buffer> => {
-      requireTopic(services, topicName);
-      const outcomes = await services.messaging.receipts.ack(groupName, topicName, own);
-      return encodeAckMessageResponse(
-        own,
-        outcomes.map((error) => (error === null ? OK_STATUS : statusOf(error, call.language))),
-      );
-    };
-    const byBroker = await byGroup(services, entries, topicName);
-    if (byBroker.size === 1) {
-      const [brokerGroup] = byBroker.keys();
-      return services.forwarder.unary(call, bytes, brokerGroup!, () => atLeader(entries));
-    }
-    // The handles belong to several broker groups: split the request, then merge the responses.
-    const outcomes = new Map<AckEntry, Status>();
-    await Promise.all(
-      [...byBroker].map(async ([brokerGroup, own]) => {
-        const part = encodeAckMessageRequest({ topic, group, entries: own });
-        const statuses = await ackPart(services, call, part, brokerGroup, own, () => atLeader(own));
-        own.forEach((entry, i) => outcomes.set(entry, statuses[i]!));
-      }),
-    );
-    return encodeAckMessageResponse(
-      entries,
-      entries.map((entry) => outcomes.get(entry)!),
-    );
+  return unaryMethod(services, 'AckMessage', (call, bytes) => {
+    const plain = readPlainAck(bytes);
+    if (plain === null || !namesBrokerGroup(plain.receiptHandle, services.ownGroup))
+      return ackEntries(services, call, bytes);
+    const topic = topicOf(plain.topic, call);
+    const group = groupOf(plain.group, call);
+    // Not `async`: the SDKs make one call for each message.
+    return services.forwarder.bundled(call, bytes, services.ownGroup, () => {
+      requireTopic(services, topic);
+      return services.messaging.receipts
+        .ack(group, topic, [{ messageId: '', receiptHandle: plain.receiptHandle }])
+        .then((errors) =>
+          errors[0] === null
+            ? plain.success
+            : responseOf(call, decodeAckMessageRequest(bytes).entries, errors),
+        );
+    });
   });
+}
+
+function responseOf(
+  { language }: ApiCall,
+  entries: readonly AckEntry[],
+  errors: readonly (MqError | null)[],
+): Buffer {
+  const statuses = errors.map((error) => (error === null ? OK_STATUS : statusOf(error, language)));
+  return encodeAckMessageResponse(entries, statuses);
+}
+
+/** The general path: any number of entries, with handles of any broker group. */
+async function ackEntries(services: ApiServices, call: ApiCall, bytes: Buffer): Promise<Buffer> {
+  const { topic, group, entries } = decodeAckMessageRequest(bytes);
+  const topicName = topicOf(topic, call);
+  const groupName = groupOf(group, call);
+  if (entries.length === 0)
+    throw new MqError('BAD_REQUEST', 'the request names no message to acknowledge');
+  const atLeader = async (own: readonly AckEntry[]): Promise<Buffer> => {
+    requireTopic(services, topicName);
+    return responseOf(call, own, await services.messaging.receipts.ack(groupName, topicName, own));
+  };
+  const byBroker = await byGroup(services, entries, topicName);
+  if (byBroker.size === 1) {
+    const [brokerGroup] = byBroker.keys();
+    return services.forwarder.bundled(call, bytes, brokerGroup!, () => atLeader(entries));
+  }
+  // The handles belong to several broker groups: split the request, then merge the responses.
+  const outcomes = new Map<AckEntry, Status>();
+  await Promise.all(
+    [...byBroker].map(async ([brokerGroup, own]) => {
+      const part = encodeAckMessageRequest({ topic, group, entries: own });
+      const statuses = await ackPart(services, call, part, brokerGroup, own, () => atLeader(own));
+      own.forEach((entry, i) => outcomes.set(entry, statuses[i]!));
+    }),
+  );
+  return encodeAckMessageResponse(
+    entries,
+    entries.map((entry) => outcomes.get(entry)!),
+  );
 }
 
 async function byGroup(

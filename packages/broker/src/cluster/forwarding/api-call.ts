@@ -6,6 +6,7 @@ import {
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
+  FORWARDED_USER_HEADER,
 } from '@raftmq/auth';
 import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
@@ -38,8 +39,14 @@ export interface ApiCall {
  * Reads a call's headers. The forwarding headers are trusted, because the `Authorizer` accepts them
  * only from brokers.
  * @param timeoutMaxMs caps the timeout, and applies if the caller set no deadline
+ * @param nowMs the monotonic time, if the caller has just read it
  */
-export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number): ApiCall {
+export function apiCall(
+  context: CallContext,
+  clock: Clock,
+  timeoutMaxMs: number,
+  nowMs = clock.monotonicMs(),
+): ApiCall {
   const latestMs = clock.wallMs() + timeoutMaxMs;
   const hops = Number(context.header(FORWARDED_HEADER) ?? 0);
   const ageMs = hops > 0 ? Number(context.header(FORWARDED_AGE_HEADER) ?? 0) : 0;
@@ -49,11 +56,22 @@ export function apiCall(context: CallContext, clock: Clock, timeoutMaxMs: number
     clientVersion: context.header('x-mq-client-version') ?? '',
     namespace: context.header('x-mq-namespace') ?? '',
     deadlineMs: context.deadlineMs === null ? latestMs : Math.min(context.deadlineMs, latestMs),
-    receivedAtMs: clock.monotonicMs() - (ageMs > 0 ? ageMs : 0),
+    receivedAtMs: nowMs - (ageMs > 0 ? ageMs : 0),
     hops: Number.isInteger(hops) && hops > 0 ? hops : 0,
     peer: (hops > 0 ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer,
     caller: callerOf(context),
     context,
+  };
+}
+
+/** The headers that tell the leader of `group` who made a call that is forwarded to it. */
+export function identityHeaders(call: ApiCall, group: string): Record<string, string> {
+  const { userName } = call.caller;
+  return {
+    [FORWARDED_HEADER]: String(call.hops + 1),
+    [FORWARDED_GROUP_HEADER]: group,
+    [FORWARDED_PEER_HEADER]: call.peer,
+    ...(userName === null ? {} : { [FORWARDED_USER_HEADER]: userName }),
   };
 }
 
@@ -120,7 +138,8 @@ export function isNodeSdk(call: Pick<ApiCall, 'language'>): boolean {
   return call.language === 'NODE_JS';
 }
 
-/** The cheapest body digest that the caller supports. */
+/** The cheapest body digest that the caller supports. The SDKs spell a CRC32 differently. */
 export function digestFor(call: Pick<ApiCall, 'language'>): BodyDigestName {
+  if (call.language === 'JAVA') return 'CRC32';
   return call.language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5';
 }
