@@ -48,8 +48,10 @@ async function writeGolden(version: number): Promise<void> {
         consumeFrom: { kind: 'first' },
       });
     }
-    for (const body of ['consumed', 'plain 0', 'plain 1'])
-      await producer.send({ topic: 'plain', body, tag: 't', keys: ['k'] });
+    const plain = { topic: 'plain', tag: 't', keys: ['k'] };
+    await producer.sendBatch(
+      ['consumed', 'plain 0', 'plain 1'].map((body) => ({ ...plain, body })),
+    );
     await producer.send({ topic: 'ordered', body: 'ordered 0', messageGroup: 'm' });
     await producer.send({ topic: 'later', body: 'later 0', delayMs: DELAY_MS });
     await producer.send({ topic: 'open', body: 'open 0' }, producer.beginTransaction());

@@ -207,14 +207,14 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   await roll(old);
   await roll(RAFTMQ);
   expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: 1 });
-  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 1, to: 2 });
+  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 1, to: 3 });
 
   for (const machine of group) {
     await machine.end(machine.id === 1 ? 'SIGKILL' : 'SIGTERM');
     const before = filesOf(machine.directory);
     await restart(machine, old);
     expect(await machine.end()).toBe(1);
-    expect(machine.output).toMatch(/^raftmq broker: \S+ has format version 2, .*newer version\n$/);
+    expect(machine.output).toMatch(/^raftmq broker: \S+ has format version 3, .*newer version\n$/);
     expect(filesOf(machine.directory)).toEqual(before);
     await restart(machine, RAFTMQ);
     await isReady(machine);
@@ -266,8 +266,8 @@ test('several broker groups are finalized together, also after an interruption',
   }, 'broker-a has a leader');
   const caller = new GrpcCaller(leader.endpoint, null);
   closers.push(() => caller.close());
-  await caller.outcome('FinalizeUpgrade', { formatVersion: 2 }, ADMIN);
-  await expectVersions('22211');
+  await caller.outcome('FinalizeUpgrade', { formatVersion: 3 }, ADMIN);
+  await expectVersions('33311');
   const follower = a.find((machine) => machine !== leader)!;
   await follower.end('SIGKILL');
   const status = await upgrade('status');
@@ -276,7 +276,7 @@ test('several broker groups are finalized together, also after an interruption',
   expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
 
   await restartAll([follower, ...(await createGroup('broker-d', 1))], RAFTMQ);
-  await expectVersions('222222');
+  await expectVersions('333333');
   await restart(b[0]!, old);
   expect(await b[0]!.end()).toBe(1);
 });
