@@ -82,7 +82,7 @@ async function whileOpen<T>(
 async function sendP99Ms(cluster: DevCluster, seconds = values.seconds): Promise<number> {
   const { code, stdout, stderr } = await raftmq([
     ...['bench', 'produce', '--json', '--duration', `${seconds}s`, '--rate', values.rate],
-    ...['--endpoints', cluster.endpoints],
+    ...['--fields', 'none', '--headers', 'raftmq', '--endpoints', cluster.endpoints],
   ]);
   if (code !== 0) throw new Error(stderr);
   const result = JSON.parse(stdout.trim().split('\n').at(-1)!) as { latencyMs: { p99: number } };

@@ -135,7 +135,7 @@ const refused = new Set<string>();
 async function sends(cluster: DevCluster): Promise<{ perSecond: number; brokers: string }> {
   const { code, stdout, stderr } = await raftmq([
     ...['bench', 'produce', '--json', '--duration', `${values.seconds}s`],
-    ...['--endpoints', cluster.endpoints],
+    ...['--fields', 'none', '--headers', 'raftmq', '--endpoints', cluster.endpoints],
   ]);
   if (code !== 0) throw new Error(stderr);
   const result = JSON.parse(stdout.trim().split('\n').at(-1)!) as { messagesPerSecond: number };

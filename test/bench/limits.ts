@@ -12,13 +12,13 @@ import { waitFor } from '@raftmq/base/testing';
 import { DevCluster } from '@raftmq/simulator';
 import { Machines } from '../integration/machines.js';
 import { say } from '../say.js';
-import { bench } from '../soak/programs.js';
+import { bench, BODIES_ONLY } from '../soak/programs.js';
 import { bareLog } from './bare-log.js';
 import { brokerMemory } from './broker-memory.js';
 import { useOf } from './peers/loads.js';
 
 const SECONDS = 5;
-const LOAD = { topic: 'bench', duration: `${SECONDS}s` };
+const LOAD = { ...BODIES_ONLY, topic: 'bench', duration: `${SECONDS}s` };
 const BATCHES = { ...LOAD, size: 1024, batch: 100, concurrency: 16 };
 
 /** Describes the result of a load, with the CPU time of these processes. */

@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { DevCluster } from '@raftmq/simulator';
 import { useOf } from '../bench/peers/loads.js';
 import { say } from '../say.js';
-import { bench, verdict } from './programs.js';
+import { bench, BODIES_ONLY, verdict } from './programs.js';
 
 const MEMORY_MB_MAX = 300;
 const PARTS = 6;
@@ -22,7 +22,7 @@ async function run(cluster: DevCluster, minutes: number): Promise<void> {
   const { endpoints } = cluster;
   const pids = [...new Set([await cluster.leader(), ...cluster.brokers()].map(({ pid }) => pid))];
   const load = { endpoints, topic: 'bench', duration: `${(60 * minutes) / PARTS}s` };
-  await bench('produce', { ...load, duration: '1s' });
+  await bench('produce', { ...load, ...BODIES_ONLY, duration: '1s' });
   const peaks: number[] = [];
   for (let part = 1; part <= PARTS; part++) {
     let mostMb = pids.map(() => 0);
@@ -30,8 +30,8 @@ async function run(cluster: DevCluster, minutes: number): Promise<void> {
       mostMb = pids.map((pid, i) => Math.max(mostMb[i]!, useOf([String(pid)]).residentMb));
     }, 1_000);
     const [sent, consumed] = await Promise.all([
-      bench('produce', { ...load, batch: 100, concurrency: 16 }),
-      bench('consume', load),
+      bench('produce', { ...load, ...BODIES_ONLY, batch: 100, concurrency: 16 }),
+      bench('consume', { ...load, headers: 'raftmq', 'ack-batch': 32 }),
     ]).finally(() => clearInterval(watch));
     const rates = [sent, consumed].map(
       (one) => `${one.messagesPerSecond.toFixed(0)}/s (${one.failed} failed)`,

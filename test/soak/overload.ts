@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { Producer } from '@raftmq/client';
 import { buildImage, composeUp, docker, containerOf, inspect } from './docker/containers.js';
-import { bench, compareReplicas, secondsSince, verdict } from './programs.js';
+import { bench, BODIES_ONLY, compareReplicas, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
 
 const BROKERS = ['broker-a-0', 'broker-a-1', 'broker-a-2'];
@@ -122,6 +122,7 @@ async function main(): Promise<void> {
     endpoints: addresses.map((one, id) => `${one}:${8081 + id}`).join(';'),
     topic: TOPIC,
     size: values.size,
+    ...BODIES_ONLY,
   };
   await bench('produce', { ...load, duration: '10s' });
   const before = (await bench('produce', { ...load, duration: CALM })).messagesPerSecond;

@@ -40,6 +40,9 @@ export interface BenchResult {
   readonly latencyMs: { readonly p50: number; readonly p99: number };
 }
 
+/** Flags of `raftmq bench produce` for messages that have only a body. */
+export const BODIES_ONLY = { fields: 'none', headers: 'raftmq' };
+
 /** Runs `raftmq bench` with these flags, and returns its result. */
 export async function bench(
   command: 'produce' | 'consume' | 'pull',

@@ -2,6 +2,11 @@
  * The parts of the CLI that tests, benchmarks and the chaos test import. The `raftmq` command
  * itself starts in `main.ts`.
  */
+export { consumersOf, pullersOf, runReads, runSends, writeBacklog } from './bench/loads.js';
+export { LoadRecorder, type LoadResult } from './bench/recorder.js';
+export { MESSAGE_FIELDS, type MessageField } from './bench/send-template.js';
+export { BenchSender } from './bench/sender.js';
+export { openTarget, topicNames, type BenchTarget } from './bench/target.js';
 export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports.js';
 export { main } from './main.js';
 export { V8_THREADS } from './dev/node-process.js';

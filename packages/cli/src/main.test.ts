@@ -191,6 +191,8 @@ describe('usage', () => {
     ['topic create t --queues 0', '--queues is "0"'],
     ['topic create t --type FIVO', 'did you mean "FIFO"?'],
     ['bench produce --rte 5', 'did you mean --rate?'],
+    ['bench produce --fields tag,body', 'a list of tag, key, property'],
+    ['bench produce --topics 10000 --batch 100', 'exceeds 256 MiB'],
     ['bench produce --protocol amqp', 'did you mean "grpc"?'],
     ['dev --replicas 2', 'must be one of 1, 3, 5'],
   ])('%s', async (line, text) => {

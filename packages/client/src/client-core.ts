@@ -63,7 +63,7 @@ export class ClientCore {
     this.#role = role;
     this.#settings = defaults;
     this.#logger = this.options.logger.child({ clientId: this.clientId });
-    this.rpc = new MessagingRpc(this.options, this.clientId);
+    this.rpc = new MessagingRpc(this.options, this.clientId, role.callHeaders);
     this.routes = new RouteCache(this.rpc, this.endpoints, this.options.namespace, this.#logger);
     this.routes.onChange = (route) => this.#onRoute(route);
   }

@@ -4,17 +4,23 @@ import { type CompiledClientOptions } from './options.js';
 /** The SDK version that is reported to servers. */
 export const CLIENT_VERSION = '5.1.0';
 
+/** Header values by lowercase name. */
+export type Headers = Readonly<Record<string, string>>;
+
 /**
  * The headers of every call, including the authentication signature. They are rebuilt at most once
  * per second, when the date and its signature change.
  */
 export class CallHeaders {
   readonly #options: CompiledClientOptions;
-  readonly #fixed: Readonly<Record<string, string>>;
-  #current: Readonly<Record<string, string>> = {};
+  readonly #fixed: Headers;
+  readonly #perCall: (() => Headers) | undefined;
+  #current: Headers = {};
   #second = -1;
 
-  constructor(options: CompiledClientOptions, clientId: string) {
+  /** @param perCall returns headers that are added to one call, or that replace standard headers */
+  constructor(options: CompiledClientOptions, clientId: string, perCall?: () => Headers) {
+    this.#perCall = perCall;
     this.#options = options;
     this.#fixed = {
       'x-mq-client-id': clientId,
@@ -26,7 +32,12 @@ export class CallHeaders {
   }
 
   /** @returns an object that the caller must not change */
-  at(nowMs: number): Readonly<Record<string, string>> {
+  at(nowMs: number): Headers {
+    const standard = this.#standard(nowMs);
+    return this.#perCall === undefined ? standard : { ...standard, ...this.#perCall() };
+  }
+
+  #standard(nowMs: number): Headers {
     const second = Math.floor(nowMs / 1000);
     if (second === this.#second) return this.#current;
     this.#second = second;

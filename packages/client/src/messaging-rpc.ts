@@ -8,7 +8,7 @@ import {
 } from '@raftmq/protocol';
 import { type MessageCodec, loadMessage, type RpcStream } from '@raftmq/rpc';
 import { ChannelPool } from './channel-pool.js';
-import { CallHeaders } from './headers.js';
+import { CallHeaders, type Headers } from './headers.js';
 import { type CompiledClientOptions } from './options.js';
 import { callFailure, isTransportFailure } from './status-error.js';
 
@@ -66,9 +66,9 @@ export class MessagingRpc {
   readonly #options: CompiledClientOptions;
   readonly #headers: CallHeaders;
 
-  constructor(options: CompiledClientOptions, clientId: string) {
+  constructor(options: CompiledClientOptions, clientId: string, callHeaders?: () => Headers) {
     this.#options = options;
-    this.#headers = new CallHeaders(options, clientId);
+    this.#headers = new CallHeaders(options, clientId, callHeaders);
     this.pool = new ChannelPool(options);
   }
 
@@ -81,7 +81,7 @@ export class MessagingRpc {
     path: string,
     request: Buffer,
     timeoutMs?: number,
-    more?: Readonly<Record<string, string>>,
+    more?: Headers,
   ): Promise<Buffer> {
     const nowMs = Date.now();
     try {
@@ -108,7 +108,7 @@ export class MessagingRpc {
     addresses: readonly string[],
     path: string,
     request: Buffer,
-    headers?: Readonly<Record<string, string>>,
+    headers?: Headers,
   ): Promise<Buffer> {
     let failure: unknown = null;
     for (const address of this.pool.preferred(addresses)) {

@@ -9,7 +9,7 @@ import {
   settingsDefaults,
   type Status,
 } from '@raftmq/protocol';
-import { CLIENT_VERSION } from './headers.js';
+import { CLIENT_VERSION, type Headers } from './headers.js';
 import { type BrokerTarget } from './route-cache.js';
 
 /** The part of the generic Settings message that clients read. */
@@ -137,6 +137,8 @@ export interface Subscription {
 
 /** What a client declares to brokers, and its handlers for their commands. */
 export interface ClientRole {
+  /** Returns headers that are added to one call, or that replace standard headers. */
+  readonly callHeaders?: (() => Headers) | undefined;
   /** A number of the wire enum ClientType. */
   readonly clientType: number;
   /** '' for producers. */

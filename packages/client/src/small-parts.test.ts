@@ -82,6 +82,14 @@ describe('CallHeaders', () => {
     });
   });
 
+  test('include the headers of one call, which can replace standard headers', () => {
+    let calls = 0;
+    const perCall = () => ({ 'x-mq-language': 'JAVA', 'x-mq-request-id': String(++calls) });
+    const headers = new CallHeaders(compileClientOptions({ endpoints: 'a:1' }), 'client', perCall);
+    expect(headers.at(0)).toMatchObject({ 'x-mq-client-id': 'client', 'x-mq-language': 'JAVA' });
+    expect(headers.at(0)['x-mq-request-id']).toBe('2');
+  });
+
   test('are the same object within a second', () => {
     const headers = new CallHeaders(compileClientOptions({ endpoints: 'a:1' }), 'client');
     expect(headers.at(5_000)).toBe(headers.at(5_999));

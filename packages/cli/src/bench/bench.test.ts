@@ -1,9 +1,17 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { decodeSendMessageRequest } from '@raftmq/protocol';
+import {
+  decodeAckMessageRequest,
+  decodeSendMessageRequest,
+  encodeStatusResponse,
+  OK_STATUS,
+} from '@raftmq/protocol';
 import { MemoryOutput } from '../testing.js';
+import { consumersOf, runReads, runSends, writeBacklog } from './loads.js';
 import { runLoad } from './pacer.js';
 import { LoadRecorder, printResult } from './recorder.js';
-import { SendTemplate, STAMP_BYTES } from './send-template.js';
+import { MESSAGE_FIELDS, SendTemplate, STAMP_BYTES } from './send-template.js';
+import { BenchSender } from './sender.js';
+import { type BenchTarget } from './target.js';
 
 const context = { peer: '', nowMs: 0 };
 
@@ -163,5 +171,69 @@ describe('LoadRecorder', () => {
     recorder.succeeded(2_500, 4);
     expect(recorder.progress(1_000, 1_000)).toBe('   1 s       2,500 msg/s  p99 4.00 ms  failed 0');
     expect(recorder.progress(2_000, 1_000)).toBe('   2 s           0 msg/s  p99 0.00 ms  failed 0');
+  });
+});
+
+describe('loads', () => {
+  const end = { durationMs: 60_000, signal: new AbortController().signal };
+  const single = { sizeBytes: 32, batch: 1, fields: MESSAGE_FIELDS };
+
+  /** A broker that accepts every call, and responds to each poll with five messages. */
+  function targetOf(topics: readonly string[], requests: Buffer[]): BenchTarget {
+    const accept = (_to: unknown, _path: string, request: Buffer): Promise<Buffer> => {
+      requests.push(Buffer.from(request));
+      return Promise.resolve(encodeStatusResponse(OK_STATUS));
+    };
+    const message = { messageId: 'A', receiptHandle: 'a', liteTopic: null, body: Buffer.alloc(8) };
+    const rpc = {
+      pool: { preferred: (addresses: string[]) => addresses },
+      unary: accept,
+      unaryAt: accept,
+      receive: () => Promise.resolve({ status: OK_STATUS, messages: Array(5).fill(message) }),
+    };
+    const core = { rpc, resource: (name: string) => ({ namespace: '', name }) };
+    const brokers = () => [{ name: 'broker-a', addresses: ['a:1'], queueId: 0, queues: 8 }];
+    return { core, topics, brokers } as unknown as BenchTarget;
+  }
+
+  test('sends go to the topics in turn, each with a tag, a unique key and a property', async () => {
+    const requests: Buffer[] = [];
+    const sender = new BenchSender(targetOf(['a', 'b'], requests), { ...single, batch: 2 });
+    await runSends(sender, { ...end, count: 6, concurrency: 8, rate: 0 }, new LoadRecorder(0));
+    const sent = requests.map((request) => decodeSendMessageRequest(request, context));
+    expect(sent.map(({ topicName }) => topicName)).toEqual(['a', 'b', 'a']);
+    const messages = sent.flatMap((request) => request.messages);
+    expect(new Set(messages.map(({ messageId }) => messageId)).size).toBe(6);
+    for (const message of messages)
+      expect(message).toMatchObject({
+        tag: 'TagA',
+        keys: [`order-${message.messageId.slice(-8)}`],
+        userProperties: ['region', 'eu-west-1'],
+      });
+  });
+
+  test.each([
+    [1, [1, 1, 1, 1, 1]],
+    [2, [2, 2, 1]],
+    [32, [5]],
+  ])('a poll is acknowledged in requests of at most %i', async (ackBatch, sizes) => {
+    const requests: Buffer[] = [];
+    const reads = consumersOf(targetOf(['a'], requests), { group: 'g', batch: 32, ackBatch }, 1);
+    const recorder = new LoadRecorder(0);
+    await runReads(reads, { ...end, count: 5 }, recorder);
+    expect(requests.map((one) => decodeAckMessageRequest(one).entries.length)).toEqual(sizes);
+    expect(recorder).toMatchObject({ ok: 5, failed: 0, sizeBytes: 8 });
+  });
+
+  test.each([
+    [100, 'aaa'],
+    [25, 'abbbabbba'],
+  ])('a backlog with a share of %i percent is mixed evenly', async (sharePercent, order) => {
+    const requests: Buffer[] = [];
+    const senderOf = (topic: string) => new BenchSender(targetOf([topic], requests), single);
+    const options = { ...end, count: 3, sharePercent, concurrency: 2 };
+    await writeBacklog(senderOf('a'), senderOf('b'), options);
+    const topics = requests.map((one) => decodeSendMessageRequest(one, context).topicName);
+    expect(topics.join('')).toBe(order);
   });
 });

@@ -1,7 +1,7 @@
 /*
  * The load generator of `raftmq bench`: a closed loop, or an open loop at a fixed rate that avoids
  * coordinated omission. The other files in this folder send, receive and record latency
- * percentiles. `commands/bench.ts` is the caller.
+ * percentiles. `loads.ts` combines them for `commands/bench.ts`.
  */
 /**
  * Performs one request.
@@ -16,6 +16,8 @@ interface PacerOptions {
   /** Requests per second; 0 = the next one starts when one ends. */
   readonly requestsPerSecond: number;
   readonly durationMs: number;
+  /** The load ends early after this many requests. Default: no limit. */
+  readonly maxRequests?: number;
   readonly signal: AbortSignal;
 }
 
@@ -37,6 +39,7 @@ class LoadLoop {
   readonly #issue: IssueRequest;
   readonly #startMs = performance.now();
   readonly #endMs: number;
+  readonly #maxRequests: number;
   #issued = 0;
   #inFlight = 0;
   #timer: NodeJS.Timeout | null = null;
@@ -46,6 +49,7 @@ class LoadLoop {
     this.#options = options;
     this.#issue = issue;
     this.#endMs = this.#startMs + options.durationMs;
+    this.#maxRequests = options.maxRequests ?? Infinity;
   }
 
   run(): Promise<number> {
@@ -57,13 +61,14 @@ class LoadLoop {
 
   #pump(): void {
     const nowMs = performance.now();
-    const over = nowMs >= this.#endMs || this.#options.signal.aborted;
+    const over =
+      nowMs >= this.#endMs || this.#issued >= this.#maxRequests || this.#options.signal.aborted;
     if (over) {
       if (this.#inFlight === 0) this.#finish(this.#notStarted());
       return;
     }
     const { concurrency, requestsPerSecond } = this.#options;
-    while (this.#inFlight < concurrency) {
+    while (this.#inFlight < concurrency && this.#issued < this.#maxRequests) {
       const intendedMs =
         requestsPerSecond === 0 ? nowMs : this.#startMs + (this.#issued * 1000) / requestsPerSecond;
       if (intendedMs > nowMs) break;
@@ -86,6 +91,7 @@ class LoadLoop {
   #notStarted(): number {
     const { requestsPerSecond, durationMs, signal } = this.#options;
     if (requestsPerSecond === 0 || signal.aborted) return 0;
-    return Math.max(0, Math.floor((durationMs * requestsPerSecond) / 1000) - this.#issued);
+    const due = Math.min(this.#maxRequests, Math.floor((durationMs * requestsPerSecond) / 1000));
+    return Math.max(0, due - this.#issued);
   }
 }

@@ -13,12 +13,13 @@ type Pull = (signal: AbortSignal) => Promise<readonly ReceivedMessage[]>;
 /** Returns one pull function per queue of the topic, each starting at the first message. */
 export function pullsOf(
   target: BenchTarget,
+  topic: string,
   group: string,
   batchSize: number,
   pollMs: number,
 ): Pull[] {
-  const { core, topic } = target;
-  return target.brokers().flatMap(({ name: brokerName, addresses, queues }) =>
+  const { core } = target;
+  return target.brokers(topic).flatMap(({ name: brokerName, addresses, queues }) =>
     Array.from({ length: queues }, (_, queueId): Pull => {
       const queue = {
         group: core.resource(group),

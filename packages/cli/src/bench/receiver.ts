@@ -24,18 +24,27 @@ interface Received {
 
 const NOTHING: Received = { broker: null, messages: [] };
 
-/** Receives and acknowledges, one poll after another, until stopped. */
+/** How a consumer receives and acknowledges. */
+export interface ReceiveShape {
+  readonly group: string;
+  /** Messages per poll. */
+  readonly batch: number;
+  /** Messages per acknowledgment request. The official SDKs use 1. */
+  readonly ackBatch: number;
+}
+
+/** Receives and acknowledges the messages of one topic. */
 export class BenchReceiver {
   readonly #target: BenchTarget;
-  readonly #group: string;
-  readonly #batch: number;
+  readonly #topic: string;
+  readonly #shape: ReceiveShape;
   readonly #pollMs: number;
   #turn = 0;
 
-  constructor(target: BenchTarget, group: string, batch: number, pollMs: number) {
+  constructor(target: BenchTarget, topic: string, shape: ReceiveShape, pollMs: number) {
     this.#target = target;
-    this.#group = group;
-    this.#batch = batch;
+    this.#topic = topic;
+    this.#shape = shape;
     this.#pollMs = pollMs;
   }
 
@@ -45,21 +54,22 @@ export class BenchReceiver {
    * @throws MqError with the server's error code
    */
   async receive(signal: AbortSignal): Promise<Received> {
-    const brokers = this.#target.brokers();
+    const topic = this.#topic;
+    const brokers = this.#target.brokers(topic);
     const broker = brokers[this.#turn++ % Math.max(1, brokers.length)];
     if (broker === undefined) {
       await pause(FAILURE_PAUSE_MS);
       return NOTHING;
     }
-    const { core, topic } = this.#target;
+    const { core } = this.#target;
     const request = encodeReceiveMessageRequest({
-      group: core.resource(this.#group),
+      group: core.resource(this.#shape.group),
       topic: core.resource(topic),
       brokerName: broker.name,
       queueId: broker.queueId,
       filterType: filterType.TAG,
       filterExpression: '*',
-      batchSize: this.#batch,
+      batchSize: this.#shape.batch,
       invisibleMs: INVISIBLE_MS,
       autoRenew: false,
       longPollingMs: this.#pollMs,
@@ -78,13 +88,21 @@ export class BenchReceiver {
     }
   }
 
-  /** Acknowledges a batch in one request, and returns the number of accepted acknowledgments. */
+  /** Acknowledges the messages of a poll in concurrent requests, and returns how many succeeded. */
   async ack({ broker, messages }: Received): Promise<number> {
-    if (broker === null || messages.length === 0) return 0;
-    const { core, topic } = this.#target;
+    if (broker === null) return 0;
+    const { ackBatch } = this.#shape;
+    const requests: Promise<number>[] = [];
+    for (let from = 0; from < messages.length; from += ackBatch)
+      requests.push(this.#ack(broker, messages.slice(from, from + ackBatch)));
+    return (await Promise.all(requests)).reduce((total, accepted) => total + accepted, 0);
+  }
+
+  async #ack(broker: BrokerTarget, messages: readonly ReceivedMessage[]): Promise<number> {
+    const { core } = this.#target;
     const request = encodeAckMessageRequest({
-      group: core.resource(this.#group),
-      topic: core.resource(topic),
+      group: core.resource(this.#shape.group),
+      topic: core.resource(this.#topic),
       entries: messages,
     });
     const bytes = await core.rpc.unary(broker.addresses, messagingPath.ackMessage, request);

@@ -70,7 +70,7 @@ export class LoadRecorder {
 }
 
 /** The last line of `raftmq bench … --json`; its names and order are fixed. */
-interface LoadResult {
+export interface LoadResult {
   readonly ok: number;
   readonly failed: number;
   readonly messagesPerSecond: number;
@@ -96,28 +96,39 @@ function makeHistogram(): Histogram {
   });
 }
 
-/** Prints the result as JSON or as text, and returns the exit code. */
+/**
+ * Prints the result as JSON or as text, and returns the exit code.
+ *
+ * @param sends the sends that ran beside the measured load
+ */
 export function printResult(
   output: Output,
   recorder: LoadRecorder,
   elapsedMs: number,
   json: boolean,
+  sends?: LoadRecorder,
 ): number {
   const result = recorder.result(elapsedMs);
   if (recorder.failed > 0) output.note(`first failure: ${recorder.firstFailure}`);
+  if (sends !== undefined && sends.failed > 0)
+    output.note(`first failed send: ${sends.firstFailure}`);
+  const sent = sends?.result(elapsedMs);
   if (json) {
-    output.data(JSON.stringify(result));
+    output.data(JSON.stringify({ ...result, sends: sent }));
   } else {
-    const { p50, p99, p999, max } = result.latencyMs;
-    output.data(`${grouped(result.ok)} messages done, ${grouped(result.failed)} failed`);
-    output.data(
-      `${grouped(result.messagesPerSecond)} messages/s, ${(result.bytesPerSecond / 1e6).toFixed(1)} MB/s`,
-    );
-    output.data(
-      `latency p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms, p99.9 ${p999.toFixed(2)} ms, max ${max.toFixed(2)} ms`,
-    );
+    for (const line of linesOf(result)) output.data(line);
+    if (sent !== undefined) for (const line of linesOf(sent)) output.data(`sends: ${line}`);
   }
   return result.ok > 0 ? 0 : 1;
+}
+
+function linesOf(result: LoadResult): string[] {
+  const { p50, p99, p999, max } = result.latencyMs;
+  return [
+    `${grouped(result.ok)} messages done, ${grouped(result.failed)} failed`,
+    `${grouped(result.messagesPerSecond)} messages/s, ${(result.bytesPerSecond / 1e6).toFixed(1)} MB/s`,
+    `latency p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms, p99.9 ${p999.toFixed(2)} ms, max ${max.toFixed(2)} ms`,
+  ];
 }
 
 function grouped(value: number): string {

@@ -8,40 +8,67 @@ const SPARE_MAX = 256;
 /** The size of the stamp at the start of a body: run ID and send time. */
 export const STAMP_BYTES = 16;
 
+/** What a message can carry besides its body. */
+export const MESSAGE_FIELDS = ['tag', 'key', 'property'] as const;
+export type MessageField = (typeof MESSAGE_FIELDS)[number];
+
+/** Stands for the 8 digits that differ in every message. No topic name can contain it. */
+const DIGITS = '########';
+
+/** The last 8 digits of message IDs and keys. All templates share it, so that no ID repeats. */
+let counter = randomBytes(4).readUInt32BE();
+
+interface TemplateOptions {
+  /** Default: none. */
+  readonly fields?: readonly MessageField[];
+  /** The first 8 bytes of every stamp. Default: random. */
+  readonly runId?: Buffer;
+}
+
 /**
- * A SendMessageRequest that is encoded once and reused with new message IDs and stamps. This keeps
- * the client's CPU use low, which matters because it often shares a machine with the brokers.
+ * A SendMessageRequest that is encoded once and reused with new message IDs, keys and stamps. This
+ * keeps the client's CPU use low, which matters because it often shares a machine with the brokers.
  *
  *   body: 8 bytes run id | 8 bytes send time (double, big-endian, milliseconds) | random bytes
  *
  * Bodies shorter than the stamp carry none.
  */
 export class SendTemplate {
-  readonly runId = randomBytes(8);
+  readonly runId: Buffer;
   readonly messages: number;
   readonly #bytes: Buffer;
   /** The position of the last 8 digits of each message ID. */
   readonly #idAt: readonly number[];
+  /** The same for each key; empty if the messages have none. */
+  readonly #keyAt: readonly number[];
   readonly #bodyAt: readonly number[];
   readonly #stamped: boolean;
   /** Request buffers that are free for reuse. */
   readonly #spare: Buffer[] = [];
-  #counter = randomBytes(4).readUInt32BE();
 
-  constructor(topic: string, messages: number, sizeBytes: number, idPrefix: string) {
+  constructor(
+    topic: string,
+    messages: number,
+    sizeBytes: number,
+    idPrefix: string,
+    { fields = [], runId = randomBytes(8) }: TemplateOptions = {},
+  ) {
+    this.runId = runId;
     this.messages = messages;
     this.#stamped = sizeBytes >= STAMP_BYTES;
     const body = randomBytes(sizeBytes);
     if (this.#stamped) this.runId.copy(body);
-    const placeholder = (i: number): string =>
-      idPrefix + i.toString(16).toUpperCase().padStart(8, '0');
-    const outgoing = Array.from({ length: messages }, (_, i) => plainMessage(placeholder(i), body));
+    const outgoing = new Array<OutgoingMessage>(messages).fill(
+      messageOf(idPrefix + DIGITS, body, fields),
+    );
     this.#bytes = encodeSendMessageRequest({ namespace: '', name: topic }, outgoing);
     const idAt: number[] = [];
+    const keyAt: number[] = [];
     const bodyAt: number[] = [];
     let from = 0;
     for (let i = 0; i < messages; i++) {
-      const id = this.#bytes.indexOf(placeholder(i), from, 'latin1');
+      if (fields.includes('key')) keyAt.push(this.#bytes.indexOf(DIGITS, from, 'latin1'));
+      const id = this.#bytes.indexOf(idPrefix + DIGITS, from, 'latin1');
       const at = this.#bytes.indexOf(body, id);
       assert(id >= 0, 'the encoded request holds every message id');
       assert(at >= 0, 'the encoded request holds every body behind its id');
@@ -50,6 +77,7 @@ export class SendTemplate {
       from = at + body.length;
     }
     this.#idAt = idAt;
+    this.#keyAt = keyAt;
     this.#bodyAt = bodyAt;
   }
 
@@ -60,8 +88,9 @@ export class SendTemplate {
   next(sendTimeMs: number): Buffer {
     const request = this.#spare.pop() ?? Buffer.from(this.#bytes);
     for (let i = 0; i < this.messages; i++) {
-      this.#counter = (this.#counter + 1) >>> 0;
-      writeHex(request, this.#counter, this.#idAt[i]!);
+      counter = (counter + 1) >>> 0;
+      writeHex(request, counter, this.#idAt[i]!);
+      if (this.#keyAt.length > 0) writeHex(request, counter, this.#keyAt[i]!);
       if (this.#stamped) request.writeDoubleBE(sendTimeMs, this.#bodyAt[i]! + 8);
     }
     return request;
@@ -83,13 +112,17 @@ function writeHex(target: Buffer, value: number, at: number): void {
   }
 }
 
-function plainMessage(messageId: string, body: Buffer): OutgoingMessage {
+function messageOf(
+  messageId: string,
+  body: Buffer,
+  fields: readonly MessageField[],
+): OutgoingMessage {
   return {
     messageId,
     body,
-    tag: null,
-    keys: [],
-    userProperties: [],
+    tag: fields.includes('tag') ? 'TagA' : null,
+    keys: fields.includes('key') ? [`order-${DIGITS}`] : [],
+    userProperties: fields.includes('property') ? ['region', 'eu-west-1'] : [],
     messageGroup: null,
     traceContext: null,
     bornTimestampMs: Date.now(),

@@ -638,7 +638,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'bench produce',
       summary: 'Measure send throughput and latency',
-      example: 'raftmq bench produce --size 1024 --batch 32 --duration 30s',
+      example: 'raftmq bench produce --size 1024 --topics 125 --duration 30s',
       load: async () => (await import('./bench.js')).benchProduceCommand,
     },
     {
@@ -658,6 +658,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Measure end-to-end latency from send to receive',
       example: 'raftmq bench pipe --rate 5000 --duration 30s',
       load: async () => (await import('./bench.js')).benchPipeCommand,
+    },
+    {
+      name: 'bench backlog',
+      summary: 'Measure a consumer that catches up beside senders',
+      example: 'raftmq bench backlog --count 20000 --share 10',
+      load: async () => (await import('./bench.js')).benchBacklogCommand,
     },
     PROGRAMS.sim,
     PROGRAMS.chaos,
