@@ -7,11 +7,13 @@
  */
 import { parseArgs } from 'node:util';
 import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq/client';
-import { peekStatusCode, requestCode } from '@raftmq/protocol';
+import { peekStatusCode } from '@raftmq/protocol';
 import { loadService, RemotingClient, RpcChannel } from '@raftmq/rpc';
 import { DevCluster } from '@raftmq/simulator';
 import { MESSAGING, signedHeaders } from '../integration/grpc-caller.js';
 import { say } from '../say.js';
+import { remotingSend } from './remoting-send.js';
+import { median, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {
@@ -28,7 +30,6 @@ const BODY = Buffer.alloc(1_024, 'x');
 const APP: ClientCredentials = { accessKey: 'app', secretKey: 'dummy-password-of-app' };
 const LIMITS_PERCENT = { gRPC: 10, remoting: 20 };
 const WARM_UP_ROUNDS = 8;
-const TIMEOUT_MS = 30_000;
 
 type Protocol = keyof typeof LIMITS_PERCENT;
 type Senders = Record<Protocol, () => Promise<void>>;
@@ -77,17 +78,7 @@ async function sendersOf(cluster: DevCluster): Promise<Senders> {
       const response = await channel.unary(method.path, request, { deadlineMs: null, headers });
       if (peekStatusCode(response) !== 20000) throw new Error(`a send failed: ${String(response)}`);
     },
-    async remoting() {
-      // The fields of the Java client.
-      const fields = {
-        ...{ a: 'bench', b: TOPIC, c: 'TBW102', d: '4', e: String(sent % 8), f: '0' },
-        ...{ g: String(Date.now()), h: '0', i: `UNIQ_KEY\x01${nextId()}\x02WAIT\x01true\x02` },
-        ...{ j: '0', k: 'false', m: 'false', n: 'broker-a' },
-      };
-      const request = { code: requestCode.SEND_MESSAGE_V2, fields, body: BODY };
-      const { code, remark } = await remoting.invoke(address, request, TIMEOUT_MS);
-      if (code !== 0) throw new Error(`a send failed: ${remark}`);
-    },
+    remoting: () => remotingSend(remoting, address, { topic: TOPIC, sequence: sent++, body: BODY }),
   };
 }
 
@@ -112,10 +103,6 @@ async function turn(cluster: DevCluster, send: () => Promise<void>): Promise<num
   return (1e6 * ((await cpuSeconds(cluster)) - before)) / (sent - first);
 }
 
-function median(numbers: readonly number[]): number {
-  return numbers.toSorted((a, b) => a - b)[numbers.length >> 1]!;
-}
-
 async function main(): Promise<void> {
   const sides: { cluster: DevCluster; senders: Senders }[] = [];
   for (const secure of [false, true]) {
@@ -124,15 +111,10 @@ async function main(): Promise<void> {
     sides.push({ cluster, senders: await sendersOf(cluster) });
   }
   for (const protocol of Object.keys(LIMITS_PERCENT) as Protocol[]) {
-    const costs: [number[], number[]] = [[], []];
-    for (let round = -WARM_UP_ROUNDS; round < Number(values.rounds); round++) {
-      for (const side of round % 2 === 0 ? [0, 1] : [1, 0]) {
-        const { cluster, senders } = sides[side]!;
-        const cost = await turn(cluster, senders[protocol]);
-        if (round >= 0) costs[side]!.push(cost);
-      }
-    }
-    const [open, secured] = costs;
+    const costsOf = (rounds: number): Promise<number[][]> =>
+      takeTurns(sides, rounds, ({ cluster, senders }) => turn(cluster, senders[protocol]));
+    await costsOf(WARM_UP_ROUNDS);
+    const [open = [], secured = []] = await costsOf(Number(values.rounds));
     const percents = secured.map((cost, i) => 100 * (cost / open[i]! - 1));
     say(
       `${protocol}: ${median(open).toFixed(1)} µs open, ${median(secured).toFixed(1)} µs secured; ` +

@@ -9,7 +9,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
-import { useOf } from './peers/loads.js';
+import { useOf } from './peers/processes.js';
 
 const HOST = '127.0.0.1';
 

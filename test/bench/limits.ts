@@ -15,7 +15,7 @@ import { say } from '../say.js';
 import { bench, BODIES_ONLY } from '../soak/programs.js';
 import { bareLog } from './bare-log.js';
 import { brokerMemory } from './broker-memory.js';
-import { useOf } from './peers/loads.js';
+import { useOf } from './peers/processes.js';
 
 const SECONDS = 5;
 const LOAD = { ...BODIES_ONLY, topic: 'bench', duration: `${SECONDS}s` };

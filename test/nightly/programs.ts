@@ -124,6 +124,7 @@ const BENCH: Readonly<Record<string, Program>> = {
   peers: {
     source: 'bench/peers/main.ts',
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
+    nightlyArgs: '--warm-up-seconds 2 --rounds 1',
     tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
   },
   'peers-remoting': {
@@ -139,6 +140,10 @@ const BENCH: Readonly<Record<string, Program>> = {
   redelivery: {
     source: 'bench/redelivery.ts',
     summary: 'accuracy of redelivery and of long-poll timeouts',
+  },
+  regression: {
+    source: 'bench/regression.ts',
+    summary: 'CPU time per message of eight loads, compared with the last release',
   },
   timers: {
     source: 'bench/timers.ts',

@@ -7,7 +7,7 @@
  */
 import { parseArgs } from 'node:util';
 import { DevCluster } from '@raftmq/simulator';
-import { useOf } from '../bench/peers/loads.js';
+import { useOf } from '../bench/peers/processes.js';
 import { say } from '../say.js';
 import { bench, BODIES_ONLY, verdict } from './programs.js';
 

@@ -6,13 +6,15 @@ import { runTool } from '../../tools.js';
 
 /** Where the other brokers are kept between runs. */
 export const PEERS_DIR = join(CHECKOUT, '.build', 'peers');
-const SOURCES = join(CHECKOUT, 'test', 'bench', 'peers', 'java');
+export const NATS_CLIENT = join(PEERS_DIR, 'nats-load');
+const SOURCES = join(CHECKOUT, 'test', 'bench', 'peers');
 
-/** The classes in `java/`, and their jar versions. Kafka's and RocketMQ's include the server. */
+/** The Maven profiles in `java/`, and their versions. `Kafka` and `Remoting` include the server. */
 export const JARS = {
   Kafka: '4.4.0',
   Remoting: '5.5.0',
-  Nats: '2.21.1',
+  Proxy: '5.5.0',
+  Grpc: '5.2.2',
   Rabbit: '5.38.0',
 } as const;
 export const NATS_VERSION = '2.15.3';
@@ -20,32 +22,42 @@ export const RABBIT_VERSION = '4.2.5';
 
 export type JavaClient = keyof typeof JARS;
 
+const CLASSES: Readonly<Record<JavaClient, readonly string[]>> = {
+  Kafka: ['Load', 'Kafka'],
+  Remoting: ['Load', 'Remoting', 'Pulls'],
+  Proxy: [],
+  Grpc: ['Load', 'Grpc'],
+  Rabbit: ['Load', 'Rabbit'],
+};
+
 /** Builds the load program of a client unless it is up to date, and returns its class path. */
 export const classPath = (client: JavaClient): string =>
   buildJava({
-    directory: SOURCES,
+    directory: join(SOURCES, 'java'),
     mavenArgs: [`-P${client}`, `-Dpeer.version=${JARS[client]}`],
-    classes: ['Load', client, ...(client === 'Remoting' ? ['Pulls'] : [])],
+    classes: CLASSES[client],
   });
-
-function run(command: string, ...args: string[]): void {
-  runTool(command, args, { env: { GOBIN: PEERS_DIR } });
-}
 
 /** Downloads a client and its server if they are missing, and compiles the load program. */
 export function install(client: JavaClient): void {
   classPath(client);
-  if (client === 'Nats' && !existsSync(join(PEERS_DIR, 'nats-server')))
-    run('go', 'install', `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`);
-  if (client === 'Rabbit' && !existsSync(join(PEERS_DIR, 'rabbitmq')))
-    run(
-      'micromamba',
-      'create',
-      '-qy',
-      '-p',
-      join(PEERS_DIR, 'rabbitmq'),
-      '-c',
-      'conda-forge',
-      `rabbitmq-server=${RABBIT_VERSION}`,
-    );
+  const prefix = join(PEERS_DIR, 'rabbitmq');
+  if (client !== 'Rabbit' || existsSync(prefix)) return;
+  const server = `rabbitmq-server=${RABBIT_VERSION}`;
+  runTool('micromamba', ['create', '-qy', '-p', prefix, '-c', 'conda-forge', server]);
+}
+
+/** The same for the v5 Java SDK and RocketMQ's proxy. */
+export function installGrpc(): void {
+  classPath('Grpc');
+  classPath('Proxy');
+}
+
+/** The same for NATS and its Go client. */
+export function installNats(): void {
+  const server = `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`;
+  if (!existsSync(join(PEERS_DIR, 'nats-server')))
+    runTool('go', ['install', server], { env: { GOBIN: PEERS_DIR } });
+  const cwd = join(SOURCES, 'nats-load');
+  runTool('go', ['build', '-mod=readonly', '-o', NATS_CLIENT, '.'], { cwd });
 }

@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -14,46 +14,46 @@ export const NAMESPACES = [
   '--kill-child',
 ];
 
-/**
- * Restarts this program with further arguments, in new Linux namespaces and a temporary directory.
- * Its ports are not reachable from the host, and none of its processes outlives it.
- *
- * @returns the result of its {@link workIsolated}
- */
-export function runIsolated<T>(...words: string[]): T {
-  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
-  try {
-    execFileSync('unshare', [...NAMESPACES, ...process.argv, ...words], { cwd, stdio: 'inherit' });
-    return JSON.parse(readFileSync(join(cwd, RESULT_FILE), 'utf8')) as T;
-  } finally {
-    rmSync(cwd, { recursive: true });
-  }
+/** A child that {@link startIsolated} has started. */
+interface Isolated<Question, Response> {
+  /** Sends one request at a time. */
+  readonly request: (question: Question) => Promise<Response>;
+  /** Ends all its processes, and deletes its directory. */
+  readonly stop: () => Promise<void>;
 }
 
 /**
- * Like {@link runIsolated}, but the child calls {@link respondIsolated} and runs until this process
- * exits.
- *
- * @returns a function that sends the child one request at a time
+ * Restarts this program with further arguments, in new Linux namespaces and a temporary directory.
+ * Its ports are not reachable from the host, and none of its processes outlives this process. The
+ * child calls {@link respondIsolated}. If it ends by itself, this process exits with code 1.
  */
 export async function startIsolated<Question extends object, Response>(
   ...words: string[]
-): Promise<(question: Question) => Promise<Response>> {
+): Promise<Isolated<Question, Response>> {
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
   const child = spawn('unshare', [...NAMESPACES, ...process.argv, ...words], {
     cwd,
     stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
   });
-  process.on('SIGINT', () => process.exit(1));
-  process.on('exit', () => {
+  const fail = (): never => process.exit(1);
+  const cleanUp = (): void => {
     child.kill('SIGKILL');
     rmSync(cwd, { recursive: true, maxRetries: 10 });
-  });
-  child.on('exit', () => process.exit(1));
+  };
+  process.on('SIGINT', fail).on('SIGTERM', fail).on('exit', cleanUp);
+  child.on('exit', fail);
   await once(child, 'message');
-  return async (question) => {
-    child.send(question);
-    return ((await once(child, 'message')) as [Response])[0];
+  return {
+    request: async (question) => {
+      child.send(question);
+      return ((await once(child, 'message')) as [Response])[0];
+    },
+    stop: async () => {
+      child.off('exit', fail).kill('SIGKILL');
+      await once(child, 'exit');
+      process.off('SIGINT', fail).off('SIGTERM', fail).off('exit', cleanUp);
+      cleanUp();
+    },
   };
 }
 
@@ -67,7 +67,7 @@ export async function respondIsolated<Question>(
   }
 }
 
-/** The child's side of {@link runIsolated}. */
+/** Sets up the network in new {@link NAMESPACES}, and writes the result of `work` to a file. */
 export function workIsolated(work: () => Promise<unknown>): void {
   process.on('SIGINT', () => process.exit(1));
   execFileSync('sh', ['-ec', 'ip link set lo up; hostname localhost']);

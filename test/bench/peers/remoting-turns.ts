@@ -1,13 +1,13 @@
 /* One system that `remoting.ts` compares, with its own client. Both run in short time slices. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { RemotingBroker } from '@raftmq/cli';
 import { RemotingClient } from '@raftmq/rpc';
-import { javaClient, useOf } from './loads.js';
 import { BACKLOG, QUEUES } from './bare-server.js';
+import { startClient } from './clients.js';
+import { signalAll, useOf } from './processes.js';
 import { java } from './systems.js';
 
 const NAMESRV = '127.0.0.1:9876';
@@ -86,8 +86,9 @@ export class Contender {
 
   /** Makes the topics and the backlog. */
   async prepare(): Promise<void> {
-    const client = javaClient('Remoting', NAMESRV, 0);
-    for (const { topic } of Object.values(LOADS)) await client.create(topic ?? BACKLOG.topic);
+    const client = startClient('Remoting');
+    for (const { topic } of Object.values(LOADS)) await client.create(topic ?? BACKLOG.topic, 1);
+    client.stop();
     await this.begin(batches(BACKLOG.topic));
     const endMs = performance.now() + BACKLOG_MS_MAX;
     for (let stored; (stored = await this.#stored(BACKLOG.topic)) < BACKLOG.messages;) {
@@ -152,7 +153,6 @@ export class Contender {
   }
 
   #signalServers(name: 'SIGSTOP' | 'SIGCONT'): void {
-    for (const pid of this.#isPaused ? this.#servers : [])
-      if (existsSync(`/proc/${pid}`)) process.kill(Number(pid), name);
+    if (this.#isPaused) signalAll(this.#servers, name);
   }
 }

@@ -18,26 +18,21 @@ import { serveBare } from './bare-server.js';
 import { BEGINNING_MS, Contender, LOADS, TURN_MS, type Tally } from './remoting-turns.js';
 import { install } from './install.js';
 import { respondIsolated, startIsolated, workIsolated } from './isolated.js';
-import { started } from './loads.js';
-import { putInto, rounded } from './report.js';
-import { RELEASED_HEAP, rocketMq, SYNC_GROUP, SYSTEMS } from './systems.js';
+import { started } from './processes.js';
+import { markdownTable, putInto, rounded } from './report.js';
+import { raftMq, RELEASED_HEAP, rocketMq, SYNC_GROUP, SYSTEMS } from './systems.js';
 
 /** How long each system runs in a round. */
 const ROUND_MS = 10_000;
 /** Not counted: the JIT compilers warm up, which takes Java half a minute on two busy cores. */
 const WARM_UP_ROUNDS = 3;
 
-const THEIRS = SYSTEMS['rocketmq']!;
 /** In the order of their turns. */
 const COMPARED = [
-  {
-    ...THEIRS,
-    title: 'RocketMQ, 8 GiB heaps',
-    start: () => rocketMq(SYNC_GROUP, RELEASED_HEAP),
-  },
-  { ...SYSTEMS['raftmq-remoting']!, title: 'RaftMQ' },
-  { ...THEIRS, title: 'RocketMQ, 1 GiB heaps' },
-  { ...THEIRS, title: 'Minimal server', start: serveBare },
+  { title: 'RocketMQ, 8 GiB heaps', start: () => rocketMq(SYNC_GROUP, RELEASED_HEAP) },
+  { title: 'RaftMQ', start: () => raftMq() },
+  { title: 'RocketMQ, 1 GiB heaps', start: () => rocketMq(SYNC_GROUP) },
+  { title: 'Minimal server', start: serveBare },
 ];
 const [RELEASED, OURS, SMALL, CEILING] = [0, 1, 2, 3];
 
@@ -56,7 +51,7 @@ interface Rate extends Pick<Tally, 'memoryMb' | 'residentMb'> {
 type Rates = ReadonlyMap<string, readonly Rate[][]>;
 
 async function serve(place: number): Promise<never> {
-  const servers = await started(COMPARED[place]!);
+  const servers = await started(COMPARED[place]!.start);
   if (place === CEILING) servers.push(String(process.pid));
   // Idle, RocketMQ uses a quarter of a core and RaftMQ a thirtieth. RaftMQ is not paused,
   // because its replicas would elect a leader in each turn.
@@ -81,7 +76,7 @@ async function measure(loads: readonly string[], rounds: number): Promise<Rates>
   const asks = [];
   for (const [place, { title }] of COMPARED.entries()) {
     say(`starting ${title}`);
-    asks.push(await startIsolated<Question, Tally>('--isolated', String(place)));
+    asks.push((await startIsolated<Question, Tally>('--isolated', String(place))).request);
   }
   const rates = new Map(loads.map((load) => [load, COMPARED.map((): Rate[] => [])]));
   for (const [load, byPlace] of rates) {
@@ -132,9 +127,7 @@ function table(rates: Rates): string {
   };
   const places = [OURS, SMALL, RELEASED, CEILING];
   const head = ['Load', ...places.map((place) => COMPARED[place]!.title), 'Ratio'];
-  return [
-    head,
-    head.map((_, i) => (i === 0 ? '---' : '--:')),
+  return markdownTable(head, [
     ...[...rates].map(([load, of]) => [
       load,
       ...places.map((place) => cell(of[place]!)),
@@ -142,9 +135,7 @@ function table(rates: Rates): string {
     ]),
     memory('peak memory of all servers', 'memoryMb'),
     memory('the same with mapped files', 'residentMb'),
-  ]
-    .map((cells) => `| ${cells.join(' | ')} |`)
-    .join('\n');
+  ]);
 }
 
 const { values } = parseArgs({
@@ -164,7 +155,7 @@ if (values.write === true && values.only !== '') {
   install('Remoting');
   const loads = Object.keys(LOADS).filter((load) => load.includes(values.only));
   void measure(loads, rounds).then((rates) => {
-    const text = `${table(rates)}\n\n${rounds} rounds on ${new Date().toISOString().slice(0, 10)}, with ${THEIRS.title}: ${availableParallelism()} cores for servers and client together.`;
+    const text = `${table(rates)}\n\n${rounds} rounds on ${new Date().toISOString().slice(0, 10)}, with ${SYSTEMS.rocketmq.title}: ${availableParallelism()} cores for servers and client together.`;
     say(text);
     if (values.write === true) putInto('docs/concepts/benchmarks.md', 'remoting', text);
     process.exit();

@@ -1,18 +1,19 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
-import { type LoadName, type Measured, type Measurements } from './loads.js';
+import { median, medianRatio } from '../turns.js';
+import { type Turn } from './row-turns.js';
+import { type Row } from './rows.js';
+import { SYSTEMS, type SystemName } from './systems.js';
 
-/** By the title of the system. */
-type Results = readonly (readonly [title: string, found: Measurements])[];
+export interface RowResult {
+  readonly row: Row;
+  /** The measured turns of each system, by round. */
+  readonly turns: ReadonlyMap<SystemName, readonly Turn[]>;
+}
 
-const RATES: readonly (readonly [LoadName, string])[] = [
-  ['batches', 'send 1 KiB, 16 batches of 100 in flight'],
-  ['small', 'send 128 B, 16 batches of 500 in flight'],
-  ['single', 'send 1 KiB, 256 single ones in flight'],
-  ['consume', 'consume 1 KiB, each acknowledged'],
-  ['pull', 'read 1 KiB by offset'],
-];
+/** A system whose later rounds are this much faster than its earlier rounds was not warm. */
+const MAX_SPEEDUP = 1.15;
 
 export const rounded = (value: number): string =>
   value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
@@ -24,35 +25,55 @@ export function putInto(page: string, mark: string, text: string): void {
   writeFileSync(path, readFileSync(path, 'utf8').replace(between, `\n\n${text}\n\n`));
 }
 
-/** In Markdown; the best of each row is bold. */
-export function table(results: Results): string {
-  const row = (
-    label: string,
-    name: LoadName,
-    valueOf: (one: Measured) => number,
-    best = Math.min,
-  ): string[] => {
-    const all = results.map(([, found]) => found[name]);
-    const bestValue = best(...all.flatMap((one) => (one === undefined ? [] : valueOf(one))));
-    const cell = (one: Measured | undefined): string => {
-      if (one === undefined) return '';
-      const mark = valueOf(one) === bestValue ? '**' : '';
-      return `${mark}${rounded(valueOf(one))}${mark}${one.failed > 0 ? ` (${one.failed} failed)` : ''}`;
-    };
-    return [label, ...all.map(cell)];
-  };
-  return [
-    ['', ...results.map(([title]) => title)],
-    ['---', ...results.map(() => '--:')],
-    ...RATES.map(([name, label]) =>
-      row(`${label}: messages/s`, name, (one) => one.messagesPerSecond, Math.max),
-    ),
-    row('500 sends/s: p50, ms', 'light', (one) => one.latencyMs.p50),
-    row('500 sends/s: p99, ms', 'light', (one) => one.latencyMs.p99),
-    row('500 sends/s: CPU of all servers, µs a message', 'light', (one) => one.cpuUs),
-    row('batches of 1 KiB: CPU of all servers, µs a message', 'batches', (one) => one.cpuUs),
-    row('then memory of all servers, without files, MB', 'batches', (one) => one.memoryMb),
-  ]
+/** A Markdown table whose columns are right-aligned, except for the first. */
+export function markdownTable(head: readonly string[], rows: readonly string[][]): string {
+  return [head, head.map((_, i) => (i === 0 ? '---' : '--:')), ...rows]
     .map((cells) => `| ${cells.join(' | ')} |`)
     .join('\n');
+}
+
+const ratesOf = (turns: readonly Turn[]): number[] => turns.map((turn) => turn.messagesPerSecond);
+
+function cell({ row, turns: bySystem }: RowResult, system: SystemName): string {
+  const turns = bySystem.get(system);
+  if (turns === undefined) return '';
+  const of = (value: (turn: Turn) => number): string => rounded(median(turns.map(value)));
+  const isPaced = (row.sends?.rate ?? 0) > 0;
+  const hasRate = !isPaced || row.reads !== undefined;
+  const ratio = medianRatio(ratesOf(bySystem.get('raftmq')!), ratesOf(turns));
+  const failed = turns.reduce((total, turn) => total + turn.failed, 0);
+  return [
+    hasRate && `${of((turn) => turn.messagesPerSecond)}/s`,
+    isPaced && `p50 ${of((turn) => turn.latencyMs.p50)} ms`,
+    isPaced && `p99 ${of((turn) => turn.latencyMs.p99)} ms`,
+    `${of((turn) => turn.cpuUs)} µs, ${of((turn) => turn.memoryMb)} MB`,
+    hasRate && system !== 'raftmq' && `RaftMQ: ${ratio.toFixed(2)} ×`,
+    failed > 0 && `${failed} failed`,
+  ]
+    .filter((line) => line !== false)
+    .join('<br>');
+}
+
+/** The medians of the rounds, with one column per system. */
+export function table(results: readonly RowResult[]): string {
+  const systems = (Object.keys(SYSTEMS) as SystemName[]).filter((system) =>
+    results.some(({ turns }) => turns.has(system)),
+  );
+  return markdownTable(
+    ['Load', ...systems.map((system) => SYSTEMS[system].title)],
+    results.map((result) => [result.row.title, ...systems.map((system) => cell(result, system))]),
+  );
+}
+
+/** One sentence for each system that was still getting faster while it was measured. */
+export function warnings({ row, turns }: RowResult): string[] {
+  return [...turns].flatMap(([system, all]) => {
+    const half = all.length >> 1;
+    const speedup = median(ratesOf(all.slice(-half))) / median(ratesOf(all.slice(0, half)));
+    if (half === 0 || speedup <= MAX_SPEEDUP) return [];
+    return (
+      `In "${row.title}", ${SYSTEMS[system].title} was ${speedup.toFixed(2)} times as fast in ` +
+      'its later rounds as in its earlier rounds, so it may need a longer warm-up.'
+    );
+  });
 }

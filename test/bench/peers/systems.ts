@@ -4,6 +4,8 @@ import { once } from 'node:events';
 import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { requestCode } from '@raftmq/protocol';
+import { RemotingClient } from '@raftmq/rpc';
 import { RAFTMQ } from '../../soak/programs.js';
 import {
   classPath,
@@ -16,18 +18,21 @@ import {
 
 export interface System {
   readonly title: string;
-  /** null = `raftmq bench`. */
-  readonly client: JavaClient | null;
-  /** The client's bootstrap address. */
-  readonly address: string;
-  /** `consume` acknowledges each message, `pull` none. */
-  readonly reads: readonly ('consume' | 'pull')[];
-  start(): Promise<unknown>;
+  /** Its idle servers use so much CPU that they are stopped between its turns. */
+  readonly isPaused?: true;
+  /** Its backlog has to be written again after a turn of reads. */
+  readonly deletesWhenRead?: true;
+  /** Present if the v5 SDK cannot consume as a group that does not exist. */
+  readonly createGroup?: (name: string) => Promise<void>;
+  /** @param servesGrpc the client is the v5 SDK */
+  start(servesGrpc: boolean): Promise<unknown>;
 }
 
 const IDS = [0, 1, 2];
 const HOST = '127.0.0.1';
 const START_MS_MAX = 180_000;
+/** Per replica. Without a limit, the two fastest systems would fill the disk while they warm up. */
+const RETENTION_BYTES = 2 ** 30;
 
 /**
  * Starts a program that logs to `NAME.log`. Waits for `ready`, or for exit code 0 if it is null.
@@ -76,8 +81,10 @@ async function kafka(id: number): Promise<void> {
     'controller.listener.names': 'CONTROLLER',
     listeners: `PLAINTEXT://${HOST}:${9090 + id},CONTROLLER://${HOST}:${9190 + id}`,
     'log.dirs': resolve(name),
-    'offsets.topic.num.partitions': 1,
-    'group.initial.rebalance.delay.ms': 0,
+    'log.retention.bytes': RETENTION_BYTES,
+    'log.segment.bytes': RETENTION_BYTES / 8,
+    'log.retention.check.interval.ms': 5_000,
+    'log.segment.delete.delay.ms': 1_000,
   });
   const format = ['format', '-t', 'cmFmdG1xLWJlbmNoLXBlZQ', '-c', file];
   await launch(name, java('Kafka', 'kafka.tools.StorageTool', ...format), null);
@@ -135,10 +142,15 @@ export const RELEASED_HEAP = [
   ...['-XX:InitiatingHeapOccupancyPercent=30', '-XX:SoftRefLRUPolicyMSPerMB=0'],
 ];
 
-/** A NameServer at port 9876, and a broker for each of these settings. */
+/**
+ * A NameServer at port 9876, and a broker for each of these settings.
+ *
+ * @param hasProxy the first broker runs inside a proxy at port 8081, which saves a network hop
+ */
 export async function rocketMq(
   brokers: readonly object[],
   jvmFlags: readonly string[] = [],
+  hasProxy = false,
 ): Promise<void> {
   await launch(
     'namesrv',
@@ -156,61 +168,52 @@ export async function rocketMq(
       storePathRootDir: resolve(name),
       ...settings,
     });
-    await launch(
-      name,
-      java('Remoting', ...jvmFlags, 'org.apache.rocketmq.broker.BrokerStartup', '-c', file),
-      /boot success/,
-    );
+    const broker = ['org.apache.rocketmq.broker.BrokerStartup', '-c', file];
+    if (hasProxy && id === 0) await proxy(name, file, jvmFlags);
+    else await launch(name, java('Remoting', ...jvmFlags, ...broker), /boot success/);
   }
 }
 
-/** The same limit on a pull as in {@link SYNC_GROUP}. */
-const RAFTMQ_DEV = ['dev', '--no-console', '--set', 'maxRemotingPullMessages=512'];
+function proxy(name: string, brokerFile: string, jvmFlags: readonly string[]): Promise<void> {
+  writeFileSync('proxy.json', JSON.stringify({ rocketMQClusterName: 'DefaultCluster' }));
+  const words = [
+    ...['org.apache.rocketmq.proxy.ProxyStartup', '-pm', 'local', '-n', `${HOST}:9876`],
+    ...['-pc', resolve('proxy.json'), '-bc', brokerFile],
+  ];
+  return launch(name, java('Proxy', ...jvmFlags, ...words), /startup successfully/);
+}
 
-const raftMq = (): Promise<void> =>
-  launch('raftmq', [process.execPath, RAFTMQ, ...RAFTMQ_DEV], /Ctrl-C stops/);
+/** Three replicas, with the same limit on a pull as in {@link SYNC_GROUP}, and these settings. */
+export function raftMq(...settings: string[]): Promise<void> {
+  const flags = ['maxRemotingPullMessages=512', ...settings].flatMap((one) => ['--set', one]);
+  const words = [process.execPath, RAFTMQ, 'dev', '--no-console', ...flags];
+  return launch('raftmq', words, /Ctrl-C stops/);
+}
 
-export const SYSTEMS: Readonly<Record<string, System>> = {
-  raftmq: {
-    title: 'RaftMQ',
-    client: null,
-    address: `${HOST}:8081`,
-    reads: ['consume', 'pull'],
-    start: raftMq,
-  },
-  'raftmq-remoting': {
-    title: 'RaftMQ, remoting client',
-    client: 'Remoting',
-    address: `${HOST}:9876`,
-    reads: ['pull'],
-    start: raftMq,
-  },
+async function createRocketMqGroup(groupName: string): Promise<void> {
+  const client = new RemotingClient();
+  const body = Buffer.from(JSON.stringify({ groupName }));
+  const request = { code: requestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, fields: {}, body };
+  const { code, remark } = await client
+    .invoke(`${HOST}:10911`, request, START_MS_MAX)
+    .finally(() => client.close());
+  if (code !== 0) throw new Error(`the group ${groupName} was not created: ${remark}`);
+}
+
+/** A master and its slaves stay connected while they are paused for the other systems' turns. */
+const PAUSED_GROUP = SYNC_GROUP.map((broker) => ({ ...broker, haHousekeepingInterval: 600_000 }));
+
+export const SYSTEMS = {
+  raftmq: { title: 'RaftMQ', start: () => raftMq(`retentionBytes=${RETENTION_BYTES}`) },
   rocketmq: {
     title: `Apache RocketMQ ${JARS.Remoting}`,
-    client: 'Remoting',
-    address: `${HOST}:9876`,
-    reads: ['pull'],
-    start: () => rocketMq(SYNC_GROUP),
+    isPaused: true,
+    createGroup: createRocketMqGroup,
+    start: (servesGrpc) => rocketMq(PAUSED_GROUP, [], servesGrpc),
   },
-  kafka: {
-    title: `Kafka ${JARS.Kafka}`,
-    client: 'Kafka',
-    address: `${HOST}:9090`,
-    reads: ['pull'],
-    start: () => Promise.all(IDS.map(kafka)),
-  },
-  nats: {
-    title: `NATS JetStream ${NATS_VERSION}`,
-    client: 'Nats',
-    address: `${HOST}:4222`,
-    reads: ['consume'],
-    start: () => Promise.all(IDS.map(nats)),
-  },
-  rabbitmq: {
-    title: `RabbitMQ ${RABBIT_VERSION}`,
-    client: 'Rabbit',
-    address: `${HOST}:5672`,
-    reads: ['consume'],
-    start: rabbit,
-  },
-};
+  kafka: { title: `Kafka ${JARS.Kafka}`, start: () => Promise.all(IDS.map(kafka)) },
+  nats: { title: `NATS JetStream ${NATS_VERSION}`, start: () => Promise.all(IDS.map(nats)) },
+  rabbitmq: { title: `RabbitMQ ${RABBIT_VERSION}`, deletesWhenRead: true, start: rabbit },
+} satisfies Record<string, System>;
+
+export type SystemName = keyof typeof SYSTEMS;

@@ -9,7 +9,7 @@ import { errorText } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { TEMPLATE_QUEUES, type RequestName } from '@raftmq/protocol';
 import { workIsolated } from '../../bench/peers/isolated.js';
-import { SYSTEMS } from '../../bench/peers/systems.js';
+import { raftMq } from '../../bench/peers/systems.js';
 import { TestRemotingClient, type Fields } from '../../integration/remoting-client.js';
 import { say } from '../../say.js';
 import { STEPS, STREAMS_JOB, type Step } from './example-steps.js';
@@ -68,7 +68,7 @@ async function check(
 }
 
 async function runAll(): Promise<boolean> {
-  await SYSTEMS['raftmq-remoting']!.start();
+  await raftMq();
   // Broadcasting consumers keep their offsets in files, so each run has its own directory.
   const examples = examplesJava('examples', process.cwd());
   const streams = examplesJava('streams', process.cwd());

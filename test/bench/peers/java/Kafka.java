@@ -2,42 +2,46 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.IntConsumer;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Uses one partition: Kafka syncs a log per partition, the others one log for all queues. */
+/** A topic has one partition: Kafka syncs a log per partition, the others one log for all queues. */
 public class Kafka extends Load {
+  private static final int SETUP_TIMEOUT_MS = 600_000;
   private final String address;
-  private final KafkaProducer<byte[], byte[]> producer;
+  private KafkaProducer<byte[], byte[]> producer;
 
   Kafka(String address) {
     this.address = address;
-    producer = new KafkaProducer<>(
-        Map.of("bootstrap.servers", address, "acks", "all", "linger.ms", 0, "batch.size", 1000 * 1000,
-            // Requests are synced sequentially, so more requests in flight would only make each
-            // one smaller.
-            "max.in.flight.requests.per.connection", 1),
-        new ByteArraySerializer(), new ByteArraySerializer());
   }
 
   public static void main(String[] args) throws Exception {
     new Kafka(args[0]).serve();
   }
 
-  void createTopic(String topic) throws Exception {
-    try (Admin admin = Admin.create(Map.of("bootstrap.servers", address))) {
+  void createTopics() throws Exception {
+    try (Admin admin = Admin.create(Map.of("bootstrap.servers", address, "default.api.timeout.ms", SETUP_TIMEOUT_MS))) {
       while (admin.describeCluster().nodes().get().size() < 3) Thread.sleep(500);
       Map<String, String> durable = Map.of("min.insync.replicas", "2", "flush.messages", "1");
-      admin.createTopics(List.of(new NewTopic(topic, 1, (short) 3).configs(durable))).all().get();
+      admin.createTopics(topics.stream().map(topic -> new NewTopic(topic, 1, (short) 3).configs(durable)).toList()).all().get();
     }
-    send(topic, new byte[1], 1).get();
+    // The producer allocates a whole batch per partition, so many partitions need the default size.
+    int batchBytes = topics.size() == 1 ? 1000 * 1000 : 16 * 1024;
+    producer = new KafkaProducer<>(
+        Map.of("bootstrap.servers", address, "acks", "all", "linger.ms", 0, "batch.size", batchBytes,
+            "max.block.ms", SETUP_TIMEOUT_MS, "delivery.timeout.ms", SETUP_TIMEOUT_MS,
+            // Requests are synced sequentially, so more requests in flight would only make each
+            // one smaller.
+            "max.in.flight.requests.per.connection", 1),
+        new ByteArraySerializer(), new ByteArraySerializer());
+    for (var first : topics.stream().map(topic -> send(topic, new byte[1], 1)).toList()) first.get();
   }
 
   CompletableFuture<?> send(String topic, byte[] body, int count) {
@@ -52,15 +56,15 @@ public class Kafka extends Load {
     return done;
   }
 
-  AutoCloseable read(String topic, IntConsumer got) {
-    AtomicBoolean over = new AtomicBoolean();
-    Map<String, Object> settings = Map.of("bootstrap.servers", address, "group.id", topic, "auto.offset.reset", "earliest");
-    new Thread(() -> {
-      try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
-        consumer.subscribe(List.of(topic));
-        while (!over.get()) got.accept(consumer.poll(Duration.ofMillis(100)).count());
-      }
-    }).start();
-    return () -> over.set(true);
+  /** Assigns the partition and commits no offsets, as the other systems' readers do. */
+  AutoCloseable read(String topic, String group, IntConsumer got) {
+    Map<String, Object> settings = Map.of("bootstrap.servers", address, "auto.offset.reset", "earliest");
+    var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    consumer.assign(List.of(new TopicPartition(topic, 0)));
+    AutoCloseable polls = repeat(List.of(() -> got.accept(consumer.poll(Duration.ofMillis(100)).count())));
+    return () -> {
+      polls.close();
+      consumer.close();
+    };
   }
 }

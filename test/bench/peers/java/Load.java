@@ -1,87 +1,140 @@
 import java.util.Arrays;
+import java.util.List;
 import java.util.Random;
 import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.IntConsumer;
+import java.util.stream.IntStream;
 import java.util.stream.LongStream;
 
 /**
- * The loads of `raftmq bench`, with the official Java client of another broker. One process runs
- * all loads, to stay JIT-compiled. It reads one command per input line, and responds with one JSON
- * line.
+ * A load generator with an official Java client; ../clients.ts describes its commands. One process
+ * runs all turns, to stay JIT-compiled.
  */
 abstract class Load {
   static final int QUEUES = 8;
+  private static final int TIMEOUT_SECONDS = 60;
 
-  abstract void createTopic(String topic) throws Exception;
+  /** Those of the last `create` command. */
+  List<String> topics;
+  private int nextTopic = 0;
+  private int groups = 0;
+
+  abstract void createTopics() throws Exception;
 
   /** Done when the broker has acknowledged all of them. */
   abstract CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception;
 
   /** Reads from the beginning and reports message counts, until it is closed. */
-  abstract AutoCloseable read(String topic, IntConsumer got) throws Exception;
+  abstract AutoCloseable read(String topic, String group, IntConsumer got) throws Exception;
 
   void serve() throws Exception {
     for (Scanner in = new Scanner(System.in); in.hasNext(); ) {
-      String order = in.next();
-      String topic = in.next();
-      if (order.equals("create")) {
-        createTopic(topic);
+      String command = in.next();
+      if (command.equals("create")) {
+        String name = in.next();
+        int count = in.nextInt();
+        topics = count == 1 ? List.of(name) : IntStream.range(0, count).mapToObj(i -> name + "-" + i).toList();
+        createTopics();
         System.out.println("{}");
-      } else if (order.equals("send")) {
-        timeSends(topic, in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt());
+      } else if (command.equals("send")) {
+        timeSends(in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt());
       } else {
-        timeReads(topic, in.nextInt(), in.nextInt());
+        timeReads(in.nextInt(), in.nextInt());
+        // Each Java client has only one read mode.
+        in.next();
       }
     }
   }
 
-  private void timeSends(String topic, int seconds, int size, int batch, int concurrency, int rate) throws Exception {
+  /** The results of the sends of one turn. Any thread may record. */
+  static final class Sends {
+    final long startNs = System.nanoTime();
+    private final LongStream.Builder latenciesNs = LongStream.builder();
+    private long failedRequests = 0;
+
+    synchronized void record(long dueNs, Throwable error) {
+      if (error == null) latenciesNs.add(System.nanoTime() - dueNs);
+      else if (failedRequests++ == 0) System.err.println(error);
+    }
+
+    synchronized void print(int batch) {
+      long elapsedNs = System.nanoTime() - startNs;
+      long[] all = latenciesNs.build().toArray();
+      System.out.println(result((long) all.length * batch, failedRequests * batch, elapsedNs, all));
+    }
+  }
+
+  static byte[] randomBody(int size) {
     byte[] body = new byte[size];
     new Random().nextBytes(body);
+    return body;
+  }
+
+  void timeSends(int durationMs, int count, int size, int batch, int concurrency, int rate) throws Exception {
+    byte[] body = randomBody(size);
     Semaphore places = new Semaphore(concurrency);
-    LongStream.Builder latenciesNs = LongStream.builder();
-    AtomicLong failed = new AtomicLong();
-    long startNs = System.nanoTime();
-    for (long sent = 0; System.nanoTime() - startNs < seconds * 1e9; sent += batch) {
+    Sends sends = new Sends();
+    for (long sent = 0; (count == 0 || sent < count) && System.nanoTime() - sends.startNs < durationMs * 1e6; sent += batch) {
       places.acquire();
-      long dueNs = rate == 0 ? System.nanoTime() : startNs + sent * 1_000_000_000 / rate;
+      long dueNs = rate == 0 ? System.nanoTime() : sends.startNs + sent * 1_000_000_000 / rate;
       while (System.nanoTime() < dueNs) LockSupport.parkNanos(dueNs - System.nanoTime());
-      send(topic, body, batch).whenComplete((ignored, error) -> {
-        synchronized (latenciesNs) {
-          if (error == null) latenciesNs.add(System.nanoTime() - dueNs);
-          else if (failed.getAndAdd(batch) == 0) System.err.println(error);
-        }
+      nextTopic = (nextTopic + 1) % topics.size();
+      send(topics.get(nextTopic), body, batch).whenComplete((ignored, error) -> {
+        sends.record(dueNs, error);
         places.release();
       });
     }
-    if (!places.tryAcquire(concurrency, 60, TimeUnit.SECONDS)) throw new IllegalStateException("sends timed out");
-    long[] all = latenciesNs.build().toArray();
-    print((long) all.length * batch, failed.get(), startNs, all);
+    if (!places.tryAcquire(concurrency, TIMEOUT_SECONDS, TimeUnit.SECONDS)) throw new IllegalStateException("sends timed out");
+    sends.print(batch);
   }
 
   /** From the first message on: joining a group is not what is compared. */
-  private void timeReads(String topic, int seconds, int count) throws Exception {
+  private void timeReads(int durationMs, int count) throws Exception {
     AtomicLong got = new AtomicLong();
-    try (AutoCloseable reader = read(topic, got::addAndGet)) {
-      for (int waitedMs = 0; got.get() == 0 && waitedMs < 60_000; waitedMs++) Thread.sleep(1);
+    String result;
+    try (AutoCloseable reader = read(topics.get(0), "readers-" + groups++, got::addAndGet)) {
+      for (int waitedMs = 0; got.get() == 0 && waitedMs < TIMEOUT_SECONDS * 1_000; waitedMs++) Thread.sleep(1);
       long startNs = System.nanoTime();
-      while (got.get() < count && System.nanoTime() - startNs < seconds * 1e9) Thread.sleep(2);
-      print(got.get(), 0, startNs, new long[] {0});
+      while (got.get() < count && System.nanoTime() - startNs < durationMs * 1e6) Thread.sleep(2);
+      result = result(got.get(), 0, System.nanoTime() - startNs, new long[0]);
     }
+    System.out.println(result);
   }
 
-  private static void print(long ok, long failed, long startNs, long[] latenciesNs) {
-    double perSecond = ok * 1e9 / (System.nanoTime() - startNs);
-    if (ok == 0) throw new IllegalStateException("no message got through");
-    Arrays.sort(latenciesNs);
-    System.out.printf(
-        "{\"ok\":%s,\"failed\":%s,\"messagesPerSecond\":%s,\"latencyMs\":{\"p50\":%s,\"p99\":%s}}%n",
-        ok, failed, perSecond, latenciesNs[latenciesNs.length / 2] / 1e6, latenciesNs[(int) (latenciesNs.length * 0.99)] / 1e6);
+  private static String result(long ok, long failed, long elapsedNs, long[] latenciesNs) {
+    long[] sorted = latenciesNs.length == 0 ? new long[1] : latenciesNs;
+    Arrays.sort(sorted);
+    return String.format(
+        "{\"ok\":%s,\"failed\":%s,\"messagesPerSecond\":%s,\"latencyMs\":{\"p50\":%s,\"p99\":%s}}",
+        ok, failed, ok * 1e9 / elapsedNs, sorted[sorted.length / 2] / 1e6, sorted[(int) (sorted.length * 0.99)] / 1e6);
+  }
+
+  /** A step of a reader. */
+  interface Step {
+    void run() throws Exception;
+  }
+
+  /** Repeats each step in a thread of its own. Closing the result waits for the threads. */
+  static AutoCloseable repeat(List<Step> steps) {
+    AtomicBoolean over = new AtomicBoolean();
+    List<Thread> threads = steps.stream().map(step -> new Thread(() -> {
+      try {
+        while (!over.get()) step.run();
+      } catch (Exception error) {
+        throw new IllegalStateException(error);
+      }
+    })).toList();
+    threads.forEach(Thread::start);
+    return () -> {
+      over.set(true);
+      for (Thread thread : threads) thread.join();
+    };
   }
 
   /** A failure in any thread ends the program: the clients' own threads would keep it alive. */

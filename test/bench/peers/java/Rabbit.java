@@ -1,4 +1,5 @@
 import com.rabbitmq.client.Address;
+import com.rabbitmq.client.AlreadyClosedException;
 import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
@@ -31,8 +32,9 @@ public class Rabbit extends Load {
     new Rabbit(args[0]).serve();
   }
 
-  void createTopic(String topic) throws Exception {
-    sending.queueDeclare(topic, true, false, false, Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3));
+  void createTopics() throws Exception {
+    for (String topic : topics)
+      sending.queueDeclare(topic, true, false, false, Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3));
   }
 
   CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception {
@@ -42,14 +44,20 @@ public class Rabbit extends Load {
     return done;
   }
 
-  AutoCloseable read(String topic, IntConsumer got) throws Exception {
+  AutoCloseable read(String topic, String group, IntConsumer got) throws Exception {
     Channel channel = connection.createChannel();
     channel.basicQos(1024);
-    String consumer = channel.basicConsume(topic, false, (tag, message) -> {
+    channel.basicConsume(topic, false, (tag, message) -> {
       long number = message.getEnvelope().getDeliveryTag();
-      if (number % ACK_BATCH == 0) channel.basicAck(number, true);
-      got.accept(1);
+      if (number % ACK_BATCH != 0) return;
+      try {
+        channel.basicAck(number, true);
+        got.accept(ACK_BATCH);
+      } catch (AlreadyClosedException ended) {
+        // The turn is over.
+      }
     }, tag -> {});
-    return () -> channel.basicCancel(consumer);
+    // The unacknowledged messages return to the queue.
+    return channel;
   }
 }

@@ -1,6 +1,7 @@
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.IntConsumer;
 import java.util.stream.Stream;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
@@ -10,36 +11,73 @@ import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
 
-/** RocketMQ's remoting client, for Apache RocketMQ and for RaftMQ. */
+/**
+ * RocketMQ's remoting client, for Apache RocketMQ and for RaftMQ. Arguments: the NameServer, and
+ * `callbacks` for asynchronous sends or `threads` for synchronous sends.
+ */
 @SuppressWarnings("deprecation")
 public class Remoting extends Load {
   private final DefaultMQProducer producer = new DefaultMQProducer("load");
   private final DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("readers");
+  private boolean usesThreads;
 
   public static void main(String[] args) throws Exception {
     System.setProperty("rocketmq.namesrv.addr", args[0]);
+    // As RocketMQ's own benchmark programs do.
+    System.setProperty("rocketmq.serialize.type", "ROCKETMQ");
     Remoting load = new Remoting();
-    load.producer.setDefaultTopicQueueNums(QUEUES);
+    load.usesThreads = args[1].equals("threads");
     load.producer.setSendMsgTimeout(10_000);
     load.producer.start();
     load.consumer.start();
     load.serve();
   }
 
-  /** Creates the topic with a first send, which is rejected until the replicas are connected. */
-  void createTopic(String topic) throws Exception {
-    for (int second = 0; send(topic, new byte[1], 1).handle((ok, error) -> error != null).get(); second++) {
-      if (second == 90) throw new IllegalStateException("the broker takes no message");
-      Thread.sleep(1_000);
+  /** Creates each topic with a first send, which is rejected until the replicas are connected. */
+  void createTopics() throws Exception {
+    producer.setDefaultTopicQueueNums(topics.size() == 1 ? QUEUES : 1);
+    for (String topic : topics) {
+      for (int second = 0; send(topic, new byte[1], 1).handle((ok, error) -> error != null).get(); second++) {
+        if (second == 90) throw new IllegalStateException("the broker takes no message");
+        Thread.sleep(1_000);
+      }
     }
+  }
+
+  /** With threads, each sends one message after another, as in RocketMQ's `Producer` benchmark. */
+  void timeSends(int durationMs, int count, int size, int batch, int concurrency, int rate) throws Exception {
+    if (!usesThreads) {
+      super.timeSends(durationMs, count, size, batch, concurrency, rate);
+      return;
+    }
+    if (count != 0 || batch != 1 || rate != 0) throw new IllegalArgumentException("threads send single messages without a limit");
+    byte[] body = randomBody(size);
+    Sends sends = new Sends();
+    Step send = () -> {
+      long startNs = System.nanoTime();
+      try {
+        sends.record(startNs, failureOf(producer.send(new Message(topics.get(0), body))));
+      } catch (Exception error) {
+        sends.record(startNs, error);
+      }
+    };
+    try (AutoCloseable threads = repeat(Collections.nCopies(concurrency, send))) {
+      Thread.sleep(durationMs);
+    }
+    sends.print(1);
+  }
+
+  private static Throwable failureOf(SendResult result) {
+    return result.getSendStatus() == SendStatus.SEND_OK ? null : new IllegalStateException(result.getSendStatus().name());
   }
 
   CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception {
     CompletableFuture<?> done = new CompletableFuture<>();
     SendCallback callback = new SendCallback() {
       public void onSuccess(SendResult result) {
-        if (result.getSendStatus() == SendStatus.SEND_OK) done.complete(null);
-        else onException(new IllegalStateException(result.getSendStatus().name()));
+        Throwable failure = failureOf(result);
+        if (failure == null) done.complete(null);
+        else onException(failure);
       }
 
       public void onException(Throwable error) {
@@ -52,24 +90,18 @@ public class Remoting extends Load {
     return done;
   }
 
-  AutoCloseable read(String topic, IntConsumer got) throws Exception {
-    AtomicBoolean over = new AtomicBoolean();
+  AutoCloseable read(String topic, String group, IntConsumer got) throws Exception {
+    List<Step> pulls = new ArrayList<>();
     for (var queue : consumer.fetchSubscribeMessageQueues(topic)) {
-      new Thread(() -> {
-        try {
-          for (long offset = 0; !over.get(); ) {
-            long next = consumer.pull(queue, "*", offset, 512).getNextBeginOffset();
-            // Apache RocketMQ builds its ConsumeQueues asynchronously, after it has responded to
-            // the sends.
-            if (next == offset) Thread.sleep(20);
-            got.accept((int) (next - offset));
-            offset = next;
-          }
-        } catch (Exception error) {
-          throw new IllegalStateException(error);
-        }
-      }).start();
+      long[] offset = {0};
+      pulls.add(() -> {
+        long next = consumer.pull(queue, "*", offset[0], 512).getNextBeginOffset();
+        // Apache RocketMQ builds its ConsumeQueues asynchronously, after it has responded to the sends.
+        if (next == offset[0]) Thread.sleep(20);
+        got.accept((int) (next - offset[0]));
+        offset[0] = next;
+      });
     }
-    return () -> over.set(true);
+    return repeat(pulls);
   }
 }

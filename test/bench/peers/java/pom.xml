@@ -17,11 +17,21 @@
       </dependencies>
     </profile>
     <profile>
-      <id>Nats</id>
+      <id>Grpc</id>
       <dependencies>
         <dependency>
-          <groupId>io.nats</groupId>
-          <artifactId>jnats</artifactId>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-client-java</artifactId>
+          <version>${peer.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>Proxy</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-proxy</artifactId>
           <version>${peer.version}</version>
         </dependency>
       </dependencies>

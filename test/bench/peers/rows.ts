@@ -1,0 +1,104 @@
+/* The rows of the comparison with other brokers. */
+import { sendsOf, type ReadMode, type Sends } from '../load-client.js';
+import { type ClientName } from './clients.js';
+import { type SystemName } from './systems.js';
+
+export interface Row {
+  readonly title: string;
+  /** The systems that have this load, and the client of each. */
+  readonly clients: Readonly<Partial<Record<SystemName, ClientName>>>;
+  /** With `reads`, they go to another topic from another process. */
+  readonly sends?: Sends;
+  readonly reads?: { readonly mode: ReadMode; readonly backlog: number; readonly writtenBy: Sends };
+  /** Default: 1. */
+  readonly topics?: number;
+  /** The length of a turn as a multiple of the usual length. Default: 1. */
+  readonly turnScale?: number;
+}
+
+const OWN_CLIENTS = {
+  raftmq: 'bench',
+  rocketmq: 'Remoting',
+  kafka: 'Kafka',
+  nats: 'Nats',
+  rabbitmq: 'Rabbit',
+} as const;
+
+const ownClients = (...systems: SystemName[]): Row['clients'] =>
+  Object.fromEntries(systems.map((system) => [system, OWN_CLIENTS[system]]));
+const sameClient = (client: ClientName): Row['clients'] => ({ raftmq: client, rocketmq: client });
+
+const SINGLES = sendsOf(1024, 1, 256);
+const BATCHES = sendsOf(1024, 100, 16);
+const backlog = (mode: ReadMode): NonNullable<Row['reads']> => ({
+  mode,
+  backlog: 200_000,
+  writtenBy: BATCHES,
+});
+
+export const ROWS = {
+  'batch-128': {
+    title: '16 batches of 500 × 128 B in flight',
+    clients: OWN_CLIENTS,
+    sends: sendsOf(128, 500, 16),
+  },
+  'batch-1k': {
+    title: '16 batches of 100 × 1 KiB in flight',
+    clients: OWN_CLIENTS,
+    sends: BATCHES,
+  },
+  send: { title: '256 single sends in flight', clients: OWN_CLIENTS, sends: SINGLES },
+  'send-500': {
+    title: '500 single sends per second',
+    clients: OWN_CLIENTS,
+    sends: sendsOf(1024, 1, 64, 500),
+    turnScale: 2,
+  },
+  'queues-1000': {
+    title: '256 single sends in flight, to 1,000 queues',
+    clients: OWN_CLIENTS,
+    sends: SINGLES,
+    topics: 1_000,
+    // RaftMQ writes its queues in a checkpoint every 5 s, and each turn has to include that cost.
+    turnScale: 5,
+  },
+  consume: {
+    title: 'consume and acknowledge',
+    clients: ownClients('raftmq', 'nats', 'rabbitmq'),
+    reads: backlog('ack'),
+  },
+  'consume-confirmed': {
+    title: 'consume, with one confirmed acknowledgment per message',
+    clients: ownClients('raftmq', 'nats'),
+    reads: backlog('confirm'),
+  },
+  pull: {
+    title: 'read without acknowledgments',
+    clients: ownClients('raftmq', 'rocketmq', 'kafka', 'nats'),
+    reads: backlog('pull'),
+  },
+  backlog: {
+    title: 'read a backlog beside 1,000 single sends per second',
+    clients: ownClients('raftmq', 'rocketmq', 'kafka', 'nats'),
+    reads: backlog('pull'),
+    sends: sendsOf(1024, 1, 256, 1_000),
+    turnScale: 2,
+  },
+  'sdk-send': {
+    title: 'v5 Java SDK: 256 single sends in flight',
+    clients: sameClient('Grpc'),
+    sends: SINGLES,
+  },
+  'sdk-consume': {
+    title: 'v5 Java SDK: receive, and acknowledge each message',
+    clients: sameClient('Grpc'),
+    reads: { mode: 'confirm', backlog: 50_000, writtenBy: SINGLES },
+  },
+  'remoting-send': {
+    title: 'Java remoting client: single sends from 128 threads',
+    clients: sameClient('RemotingThreads'),
+    sends: sendsOf(1024, 1, 128),
+  },
+} satisfies Record<string, Row>;
+
+export type RowName = keyof typeof ROWS;

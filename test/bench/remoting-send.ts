@@ -1,0 +1,35 @@
+import { requestCode } from '@raftmq/protocol';
+import { type RemotingClient } from '@raftmq/rpc';
+
+const QUEUES = 8;
+const TIMEOUT_MS = 30_000;
+
+interface RemotingMessage {
+  readonly topic: string;
+  /** Unique; it selects the message ID and the queue. */
+  readonly sequence: number;
+  readonly body: Buffer;
+  /** In wire format, in addition to those that the client sets. */
+  readonly properties?: string;
+}
+
+/**
+ * Sends one message with the fields of the Java remoting client.
+ *
+ * @throws if the broker does not accept it
+ */
+export async function remotingSend(
+  client: RemotingClient,
+  address: string,
+  { topic, sequence, body, properties = '' }: RemotingMessage,
+): Promise<void> {
+  const id = sequence.toString(16).padStart(32, '0');
+  const fields = {
+    ...{ a: 'bench', b: topic, c: 'TBW102', d: '4', e: String(sequence % QUEUES), f: '0' },
+    ...{ g: String(Date.now()), h: '0', i: `${properties}UNIQ_KEY\x01${id}\x02WAIT\x01true\x02` },
+    ...{ j: '0', k: 'false', m: 'false', n: 'broker-a' },
+  };
+  const request = { code: requestCode.SEND_MESSAGE_V2, fields, body };
+  const { code, remark } = await client.invoke(address, request, TIMEOUT_MS);
+  if (code !== 0) throw new Error(`a send failed: ${remark}`);
+}
