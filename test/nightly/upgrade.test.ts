@@ -4,16 +4,15 @@
  * the test builds the commit from the Git history.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
-import { CHECKOUT } from '../checkout.js';
 import { Machines, RAFTMQ, type Machine } from '../integration/machines.js';
 import { say } from '../say.js';
-import { runTool } from '../tools.js';
+import { buildCommit, launcherOf } from './old-build.js';
 
 const OLD_COMMIT = 'bc61999';
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
@@ -35,20 +34,6 @@ afterAll(async () => {
   await machines.close();
 });
 
-function oldLauncher(): string {
-  const given = process.env['RAFTMQ_TEST_OLD_BUILD'];
-  const cwd = given ?? join(CHECKOUT, '.build', 'nightly', OLD_COMMIT);
-  if (given === undefined) {
-    rmSync(cwd, { recursive: true, force: true });
-    mkdirSync(cwd, { recursive: true });
-    runTool('git', ['archive', '-o', join(cwd, 'old.tar'), OLD_COMMIT], { cwd: CHECKOUT });
-    runTool('tar', ['xf', 'old.tar'], { cwd });
-    runTool('npm', ['ci', '--ignore-scripts'], { cwd });
-    runTool(process.execPath, ['scripts/bundle.mjs'], { cwd });
-  }
-  return join(cwd, 'packages/cli/bin/raftmq.js');
-}
-
 /** The name and the SHA-256 digest of every file. */
 function filesOf(directory: string): string[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -63,7 +48,7 @@ function filesOf(directory: string): string[] {
 }
 
 test('upgrade, go back, upgrade again and finalize: everything pending is delivered', async () => {
-  const old = oldLauncher();
+  const old = launcherOf(process.env['RAFTMQ_TEST_OLD_BUILD'] ?? buildCommit(OLD_COMMIT));
   const group = [await machines.broker(0), await machines.broker(1), await machines.broker(2)];
   const flags = [`--peers=${group.map(({ line }) => line).join(';')}`, '--segment-size-bytes=1MiB'];
   const restart = async (machine: Machine, launcher: string): Promise<void> => {
