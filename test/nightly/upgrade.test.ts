@@ -12,11 +12,10 @@ import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { main } from '@raftmq/cli';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
-import { CHECKOUT } from '../checkout.js';
 import { ADMIN, GrpcCaller } from '../integration/grpc-caller.js';
 import { Machines, RAFTMQ, type Machine } from '../integration/machines.js';
 import { say } from '../say.js';
-import { runTool } from '../tools.js';
+import { buildCommit, launcherOf } from './old-build.js';
 
 const OLD_COMMIT = 'bc61999';
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
@@ -47,20 +46,6 @@ afterEach(async () => {
   await Promise.allSettled(closers.splice(0).map(async (close) => await close()));
   await machines.close();
 });
-
-function oldLauncher(): string {
-  const given = process.env['RAFTMQ_TEST_OLD_BUILD'];
-  const cwd = given ?? join(CHECKOUT, '.build', 'nightly', OLD_COMMIT);
-  if (given === undefined) {
-    rmSync(cwd, { recursive: true, force: true });
-    mkdirSync(cwd, { recursive: true });
-    runTool('git', ['archive', '-o', join(cwd, 'old.tar'), OLD_COMMIT], { cwd: CHECKOUT });
-    runTool('tar', ['xf', 'old.tar'], { cwd });
-    runTool('npm', ['ci', '--ignore-scripts'], { cwd });
-    runTool(process.execPath, ['scripts/bundle.mjs'], { cwd });
-  }
-  return join(cwd, 'packages/cli/bin/raftmq.js');
-}
 
 /** The name and the SHA-256 digest of every file. */
 function filesOf(directory: string): string[] {
