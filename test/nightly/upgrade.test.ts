@@ -4,7 +4,7 @@
  * commit from the Git history.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -29,7 +29,7 @@ let isLoaded = true;
 let isConsuming = true;
 
 beforeAll(() => {
-  old = oldLauncher();
+  old = launcherOf(process.env['RAFTMQ_TEST_OLD_BUILD'] ?? buildCommit(OLD_COMMIT));
 });
 beforeEach(() => {
   isLoaded = isConsuming = true;

@@ -46,7 +46,7 @@ const KEYS = 2;
 const WAIT = 'WAIT';
 
 /** A valid send of one normal, uncompressed message. */
-export class PlainRemotingSend extends PlainSend {
+class PlainRemotingSend extends PlainSend {
   readonly messageId: string;
   readonly chosenQueueId: number | undefined;
   protected readonly bornHost: StoredHost;

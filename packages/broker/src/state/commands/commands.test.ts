@@ -8,6 +8,7 @@ import { decodeCommand, encodeCommand, isCommandMagic, type Command } from './in
 const name = { group: 'group-ä', topic: 'ns%topic', queueId: 3 };
 
 const commands: readonly Command[] = [
+  { kind: 'message-run', rows: Buffer.alloc(24, 1) },
   {
     kind: 'put-topic',
     ifMissing: false,

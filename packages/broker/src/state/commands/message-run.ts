@@ -44,7 +44,8 @@ export const messageRunKind: CommandKind<MessageRunHead> = {
   needs: () => formatFeature.MESSAGE_RUNS,
   write: (writer, { rows }) => rows.forEach((byte) => writer.byte(byte)),
   read: (reader) => {
-    if (reader.remainingBytes % RUN_ROW_SIZE_BYTES !== 0) reader.fail('has an incomplete row');
+    const count = reader.remainingBytes / RUN_ROW_SIZE_BYTES;
+    if (count < 1 || !Number.isInteger(count)) reader.fail('has an incomplete row');
     return { kind: 'message-run', rows: reader.rest() };
   },
   // The messages that follow change the tables.
