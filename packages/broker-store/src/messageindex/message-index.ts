@@ -196,7 +196,8 @@ export class MessageIndex implements TermSink {
   #pushFull(): void {
     const { buffer } = this.#collector;
     if (this.#end === buffer.from) return;
-    this.#collector.begin(new PairBuffer(this.#end));
+    const expectedCount = Math.min(buffer.count, this.#limits.runPairs);
+    this.#collector.begin(new PairBuffer(this.#end, expectedCount));
     this.#store.push(buffer, this.#end);
   }
 }

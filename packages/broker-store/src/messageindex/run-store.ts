@@ -256,15 +256,11 @@ export class RunStore {
 
   async #write(buffer: PairBuffer, end: number): Promise<RunFile> {
     const { disk, directory } = this.#options;
-    const order = await runYielding(buffer.order(), nextTurn);
+    const pairs = await runYielding(buffer.sorted(), nextTurn);
     await disk.makeDirectory(directory);
     const writer = await RunWriter.open(disk, directory, buffer.from, end, buffer.count);
     try {
-      for (let at = 0; at < order.length; at++) {
-        const i = order[at]!;
-        if (writer.add(buffer.highAt(i), buffer.lowAt(i), buffer.relativeAt(i)))
-          await writer.flush();
-      }
+      await writer.addAll(pairs);
       const path = await writer.finish(false);
       this.counters.runsWritten++;
       return await this.#opened(path);

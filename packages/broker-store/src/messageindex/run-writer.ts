@@ -1,4 +1,5 @@
-import { assert, crc32, writeInt32, type Disk, type DiskFile } from '@raftmq/base';
+import { assert, crc32, type Disk, type DiskFile } from '@raftmq/base';
+import { PAIR_WORDS } from './pair-sort.js';
 import {
   blockCountOf,
   blocksStart,
@@ -10,7 +11,7 @@ import {
 } from './run-layout.js';
 
 /** Number of blocks per write. */
-const CHUNK_BLOCKS = 16;
+const CHUNK_BLOCKS = 64;
 
 /** Writes one run from sorted pairs, under a temporary name until it is complete. */
 export class RunWriter {
@@ -22,6 +23,7 @@ export class RunWriter {
   readonly #file: DiskFile;
   readonly #fence: Buffer;
   readonly #chunk: Buffer;
+  readonly #chunkView: DataView;
   /** Bytes of the chunk that are filled. */
   #filled = 0;
   #chunkAt: number;
@@ -55,6 +57,7 @@ export class RunWriter {
     this.#fence = Buffer.alloc(blockCountOf(pairCount) * FENCE_SIZE_BYTES);
     const blocks = Math.min(CHUNK_BLOCKS, blockCountOf(pairCount));
     this.#chunk = Buffer.allocUnsafe(blocks * BLOCK_SIZE_BYTES);
+    this.#chunkView = new DataView(this.#chunk.buffer, this.#chunk.byteOffset, this.#chunk.length);
     this.#chunkAt = blocksStart(pairCount);
   }
 
@@ -63,14 +66,27 @@ export class RunWriter {
    * @returns whether {@link flush} must be called before the next pair
    */
   add(high: number, low: number, relative: number): boolean {
-    const chunk = this.#chunk;
+    const view = this.#chunkView;
     const at = this.#filled;
-    writeInt32(chunk, high, at);
-    writeInt32(chunk, low, at + 4);
-    writeInt32(chunk, relative, at + 8);
+    view.setUint32(at, high);
+    view.setUint32(at + 4, low);
+    view.setUint32(at + 8, relative);
     this.#filled = at + PAIR_SIZE_BYTES;
-    return this.#filled === chunk.length;
-  }
+    return this.#filled === this.#chunk.length;
+    }
+    
+    /** Adds sorted pairs of {@link PAIR_WORDS} words each. */
+    async addAll(pairs: Uint32Array): Promise<void> {
+    for (let at = 0; at < pairs.length; await this.flush()) at = this.#fillChunk(pairs, at);
+    }
+    
+    /** Adds pairs from word `from` on, until the chunk is full. @returns the next word */
+    #fillChunk(pairs: Uint32Array, from: number): number {
+    let at = from;
+    for (let isFull = false; !isFull && at < pairs.length; at += PAIR_WORDS)
+    isFull = this.add(pairs[at]!, pairs[at + 1]!, pairs[at + 2]!);
+    return at;
+    }
 
   /** Writes what was added; called when {@link add} asks for it. */
   async flush(): Promise<void> {
