@@ -8,6 +8,7 @@ let totalMib: number;
 let busyMs: number;
 let growth: number[];
 let collections: number;
+let youngCollections: number;
 let tuner: GcTuner;
 
 beforeEach(() => {
@@ -16,14 +17,17 @@ beforeEach(() => {
   busyMs = 0;
   growth = [];
   collections = 0;
+  youngCollections = 0;
   tuner = new GcTuner({
     statistics: () => ({ usedBytes: usedMib * MIB, totalBytes: totalMib * MIB }),
     busyMs: () => busyMs,
     setGrowthPercent: (percent) => growth.push(percent),
-    collect: () => {
+    collectYoung: () => youngCollections++,
+    collect: (done) => {
       collections++;
       usedMib = 15;
       totalMib = 20;
+      done();
     },
   });
 });
@@ -47,11 +51,11 @@ describe('what a burst took is given back', () => {
     check(60);
     totalMib = 80;
     check(61);
-    expect(collections).toBe(0);
+    expect([youngCollections, collections]).toEqual([1, 0]);
     check(62);
     expect(collections).toBe(1);
     for (let i = 1; i < 20; i++) check(15 + i / 10);
-    expect(collections).toBe(1);
+    expect([youngCollections, collections]).toEqual([1, 1]);
   });
 
   test('and again after the next burst', () => {

@@ -1,5 +1,5 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { measureMemory, runInNewContext } from 'node:vm';
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 5_000;
@@ -42,7 +42,11 @@ export interface Heap {
 }
 
 /** The part of the heap that `GcTuner` uses. */
-interface TunedHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
+interface TunedHeap extends Pick<Heap, 'setGrowthPercent'> {
+  /** Collects the young generation. */
+  collectYoung(): void;
+  /** Collects all garbage but keeps the optimized code, and then calls `done`. */
+  collect(done: () => void): void;
   statistics(): Pick<ReturnType<Heap['statistics']>, 'usedBytes' | 'totalBytes'>;
   /** How long the event loop has worked so far. */
   busyMs(): number;
@@ -56,7 +60,8 @@ interface TunedHeap extends Pick<Heap, 'setGrowthPercent' | 'collect'> {
  * So a small heap may grow to a multiple of its size between collections, and a large one (a
  * million timers, say) by a fixed amount.
  *
- * An idle process never triggers a collection, so the tuner forces one after two idle checks.
+ * An idle process never triggers a collection, so the tuner starts one after two idle checks
+ * (ADR 0054).
  */
 export class GcTuner {
   readonly #heap: TunedHeap;
@@ -76,8 +81,11 @@ export class GcTuner {
     // V8 pretenures objects from allocation sites whose objects lived long. Long polls make it
     // pretenure all calls; short calls then keep their messages alive through minor collections.
     setFlagsFromString('--no-allocation-site-pretenuring');
+    const gc = exposedGc();
     const tuner = new GcTuner({
       ...v8Heap(),
+      collectYoung: () => gc({ type: 'minor' }),
+      collect: (done) => void collectKeepingCode().then(done),
       busyMs: () => performance.eventLoopUtilization().active,
     });
     tuner.check();
@@ -96,13 +104,20 @@ export class GcTuner {
       busyMs <= QUIET_BUSY_MS && grownBytes >= 0 && grownBytes <= QUIET_BYTES
         ? this.#idleChecks + 1
         : 0;
-    if (this.#idleChecks < IDLE_CHECKS || usedBytes > COLLECTED_BYTES_MAX) return;
+    if (this.#idleChecks === 0 || usedBytes > COLLECTED_BYTES_MAX) return;
     if (totalBytes - this.#keptBytes <= SPARE_BYTES) return;
-    this.#heap.collect();
-    const after = this.#heap.statistics();
-    this.#usedBytes = after.usedBytes;
-    this.#keptBytes = after.totalBytes;
+    if (this.#idleChecks < IDLE_CHECKS) {
+      // V8 shrinks the young generation only if little was allocated since the previous collection.
+      this.#heap.collectYoung();
+      this.#usedBytes = this.#heap.statistics().usedBytes;
+      return;
+    }
     this.#idleChecks = 0;
+    this.#heap.collect(() => {
+      const after = this.#heap.statistics();
+      this.#usedBytes = after.usedBytes;
+      this.#keptBytes = after.totalBytes;
+    });
   }
 
   #setGrowth(usedBytes: number): void {
@@ -114,10 +129,34 @@ export class GcTuner {
   }
 }
 
+/**
+ * Runs a major collection that keeps the optimized code.
+ *
+ * While no call is in flight, the hidden classes of a call's objects have no instances. `gc()` frees
+ * them, and with them all code that was optimized for them. An incremental collection retains them,
+ * and `measureMemory` is the only API that starts one.
+ */
+export async function collectKeepingCode(): Promise<void> {
+  // The first call warns that the API is experimental, in a line that is not a log record.
+  const emitWarning = process.emitWarning.bind(process);
+  process.emitWarning = () => undefined;
+  let measured: Promise<unknown>;
+  try {
+    measured = measureMemory({ execution: 'eager' });
+  } finally {
+    process.emitWarning = emitWarning;
+  }
+  await measured;
+}
+
+function exposedGc(): (options?: { readonly type: 'minor' }) => void {
+  setFlagsFromString('--expose-gc');
+  return runInNewContext('gc') as () => void;
+}
+
 /** The heap of this process. */
 export function v8Heap(): Heap {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as () => void;
+  const collect = exposedGc();
   return {
     statistics: () => {
       const heap = getHeapStatistics();
