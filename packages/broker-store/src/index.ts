@@ -30,7 +30,11 @@ export { expireGenerations } from './backup/retention.js';
 export { takeBackup } from './backup/take-backup.js';
 export { CommitLog, type CommitLogOptions } from './commitlog/commit-log.js';
 export { commitLogSettings } from './commitlog/settings.js';
-export { FileConsumeQueueStore } from './consumequeue/consume-queue-store.js';
+export {
+  FileConsumeQueueStore,
+  type FileConsumeQueueStoreOptions,
+  type JournalLimits,
+} from './consumequeue/consume-queue-store.js';
 export { lockDataDirectory } from './directory-lock.js';
 export {
   sharedBackupIndex,

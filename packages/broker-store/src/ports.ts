@@ -139,6 +139,8 @@ export interface ConsumeQueueStore {
   deleteTopic(topic: string): Promise<void>;
   /** Lists the topic and queue ID of every queue. */
   queues(): Iterable<readonly [topic: string, queueId: number]>;
+  /** Whether the startup found that a file before the queue's first file may have been lost. */
+  mayLackFirstFile(topic: string, queueId: number): boolean;
   close(): Promise<void>;
 }
 

@@ -1,17 +1,23 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { atOnce, createPrng, nodeDisk } from '@raftmq/base';
 import {
   appendFileSync,
+  cpSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FileConsumeQueueStore, topicDirectory } from './consume-queue-store.js';
+import {
+  FileConsumeQueueStore,
+  topicDirectory,
+  type FileConsumeQueueStoreOptions,
+} from './consume-queue-store.js';
 
 let directory = '';
 beforeEach(() => {
@@ -275,5 +281,152 @@ describe('FileConsumeQueueStore', () => {
     await index.close();
     index = await open(random.integer(1, 9), 1);
     await index.close();
+  });
+});
+
+describe('the journal', () => {
+  const journalPath = (): string => join(directory, 'journal');
+  const filePath = (topic: string, start: number): string =>
+    join(directory, topicDirectory(topic), '0', String(start).padStart(20, '0'));
+
+  async function openJournaled(
+    options: Partial<FileConsumeQueueStoreOptions> = {},
+  ): Promise<FileConsumeQueueStore> {
+    const store = await FileConsumeQueueStore.open({
+      disk: nodeDisk,
+      directory,
+      entriesPerFile: 8,
+      journalLimits: { queueEntries: 10 },
+      ...options,
+    });
+    store.useJournal();
+    return store;
+  }
+
+  /** Topic `long` has three files and two entries in the journal; topic `short` has no file. */
+  async function writeTwoTopics(): Promise<void> {
+    const store = await openJournaled();
+    fill(store, 'long', 0, 0, 20);
+    fill(store, 'short', 0, 0, 3);
+    await store.flush();
+    fill(store, 'long', 0, 20, 22);
+    await store.flush();
+    await store.close();
+  }
+
+  test('is not written before it is switched on', async () => {
+    const store = await open();
+    fill(store, 'T', 0, 0, 3);
+    await store.flush();
+    expect(readdirSync(directory)).toEqual([topicDirectory('T')]);
+    store.useJournal();
+    fill(store, 'T', 0, 3, 5);
+    await store.flush();
+    await store.close();
+    const reopened = await open();
+    expectEntries(reopened, 'T', 0, 0, 5);
+    expect(statSync(filePath('T', 0)).size).toBe(32 + 3 * 20);
+    await reopened.close();
+  });
+
+  test('is the only file that a flush of many queues writes', async () => {
+    const store = await openJournaled();
+    for (let queueId = 0; queueId < 5000; queueId++) fill(store, 'T', queueId, 0, 2);
+    await store.flush();
+    await store.close();
+    expect(readdirSync(directory)).toEqual(['journal']);
+    const reopened = await openJournaled();
+    expect([...reopened.queues()]).toHaveLength(5000);
+    expectEntries(reopened, 'T', 4999, 0, 2);
+    await reopened.close();
+  });
+
+  test('lets a start skip the files of the queues', async () => {
+    await writeTwoTopics();
+    const openSync = jest.fn((path: string) => nodeDisk.openSync(path));
+    const store = await openJournaled({ disk: { ...nodeDisk, openSync } });
+    expect([store.maxOffset('long', 0), store.mayLackFirstFile('long', 0)]).toEqual([22, false]);
+    expect(openSync).not.toHaveBeenCalled();
+    expectEntries(store, 'long', 0, 0, 22);
+    await store.close();
+  });
+
+  test('stays within its limits, as does the memory', async () => {
+    const journalLimits = { queueEntries: 1000, totalEntries: 40, slackBytes: 500 };
+    const store = await openJournaled({ entriesPerFile: 1000, journalLimits });
+    const baseBytesMax = 32 + 4 * 39 + 40 * 20;
+    const checkpointBytes = 8 + 4 * (39 + 3 * 20);
+    for (let offset = 0; offset < 90; offset += 3) {
+      for (let queueId = 0; queueId < 4; queueId++) fill(store, 'T', queueId, offset, offset + 3);
+      await store.flush();
+      expect(statSync(journalPath()).size).toBe(store.journalSizeBytes);
+      expect(store.journalSizeBytes).toBeLessThan(2 * baseBytesMax + 500 + checkpointBytes);
+      expect(store.tailSizeBytes()).toBeLessThan(2 * (40 + 4 * 8) * 20);
+    }
+    expect(store.counters.journalRewrites).toBeLessThan(10);
+    expect(store.counters.queueWrites).toBeLessThan(30);
+    await store.close();
+  });
+
+  test('yields shorter queues, never wrong entries, whichever byte is damaged', async () => {
+    await writeTwoTopics();
+    const good = readFileSync(journalPath());
+    const copy = mkdtempSync(join(tmpdir(), 'raftmq-queues-'));
+    try {
+      for (let at = 0; at < good.length; at += 7) {
+        cpSync(directory, copy, { recursive: true });
+        writeFileSync(join(copy, 'journal'), Buffer.from(good).fill(good[at]! ^ 4, at, at + 1));
+        const store = await openJournaled({ directory: copy });
+        expect(store.maxOffset('long', 0)).toBeLessThan(22);
+        for (const topic of ['long', 'short'])
+          expectEntries(store, topic, 0, 0, store.maxOffset(topic, 0));
+        await store.close();
+      }
+    } finally {
+      rmSync(copy, { recursive: true });
+    }
+  });
+
+  test.each([
+    [0, { minOffset: 8, maxOffset: 22, mayLackFirstFile: true }],
+    [8, { minOffset: 0, maxOffset: 8, mayLackFirstFile: false }],
+    [16, { minOffset: 0, maxOffset: 16, mayLackFirstFile: false }],
+  ])('lets a start notice that the file from offset %i is missing', async (start, expected) => {
+    await writeTwoTopics();
+    rmSync(filePath('long', start));
+    const store = await openJournaled();
+    expect({
+      minOffset: store.minOffset('long', 0),
+      maxOffset: store.maxOffset('long', 0),
+      mayLackFirstFile: store.mayLackFirstFile('long', 0),
+    }).toEqual(expected);
+    await store.close();
+  });
+
+  test('a file that is too short is reported by a read, and not written again', async () => {
+    await writeTwoTopics();
+    truncateSync(filePath('long', 16), 32 + 20);
+    const store = await openJournaled({ onDamage: (path) => rmSync(path) });
+    expect(() => store.read('long', 0, 0, 22)).toThrow('offset 17 is damaged');
+    fill(store, 'long', 0, 22, 40);
+    await store.flush();
+    await store.close();
+    const reopened = await openJournaled();
+    expect([reopened.maxOffset('long', 0), reopened.maxOffset('short', 0)]).toEqual([16, 3]);
+    await reopened.close();
+  });
+
+  test('keeps the offset of a queue whose messages have all expired', async () => {
+    const store = await openJournaled();
+    store.startAt('T', 0, 21);
+    await store.flush();
+    await store.close();
+    const reopened = await openJournaled();
+    expect([reopened.minOffset('T', 0), reopened.maxOffset('T', 0)]).toEqual([21, 21]);
+    fill(reopened, 'T', 0, 21, 40);
+    await reopened.flush();
+    await reopened.flush();
+    expectEntries(reopened, 'T', 0, 21, 19);
+    await reopened.close();
   });
 });

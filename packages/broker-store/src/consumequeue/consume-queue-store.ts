@@ -4,7 +4,8 @@
  *
  * Invariants: queue offsets are dense, and every entry read from disk is verified against its
  * checksum. The files are derived from the CommitLog and are fsynced only by `flush`; crash
- * recovery truncates them to the checkpoint and replays the log.
+ * recovery truncates them to the checkpoint and replays the log. With a journal, `flush` syncs only
+ * the journal and the files of the queues with many new entries.
  *
  * The broker's state machine appends an entry for each applied message, consumers read them, and
  * retention advances `minOffset`.
@@ -12,7 +13,8 @@
 
 import { assert, crc32, type Disk, type DiskFile, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore, type QueueSlice } from '../ports.js';
-import { Queue, scanQueueDirectory, type QueueFiles } from './queue.js';
+import { QueueJournal, type QueueRecord } from './queue-journal.js';
+import { Queue, type QueueFiles } from './queue.js';
 import { ReadAhead } from './read-ahead.js';
 
 export interface FileConsumeQueueStoreOptions {
@@ -23,11 +25,29 @@ export interface FileConsumeQueueStoreOptions {
   readonly entriesPerFile?: number;
   /** Files kept open at a time. */
   readonly openFilesMax?: number;
+  readonly journalLimits?: Partial<JournalLimits>;
   /**
-   * Called before a read throws LOG_CORRUPTED. If it empties the file, the next start ignores it.
+   * Called before a read throws LOG_CORRUPTED. If it deletes the file at `path`, the next start
+   * rebuilds the queue. The process must then stop.
    */
   readonly onDamage?: QueueFiles['onDamage'];
 }
+
+/** Limits on what only the journal and the memory hold. Tests use smaller values. */
+export interface JournalLimits {
+  /** A flush writes the files of a queue once they lack this many entries. */
+  readonly queueEntries: number;
+  /** While all files together lack more entries, a flush writes those that lack the most. */
+  readonly totalEntries: number;
+  /** The journal is rewritten when it exceeds twice the size of its base by this much. */
+  readonly slackBytes: number;
+}
+
+const JOURNAL_LIMITS: JournalLimits = {
+  queueEntries: 1024,
+  totalEntries: 1024 * 1024,
+  slackBytes: 1024 * 1024,
+};
 
 const EMPTY_SLICE: QueueSlice = {
   fromOffset: 0,
@@ -39,43 +59,71 @@ const EMPTY_SLICE: QueueSlice = {
 
 /** {@link ConsumeQueueStore} in files, see `docs/internals/formats/consume-queue.md`. */
 export class FileConsumeQueueStore implements ConsumeQueueStore {
+  /** Plain counters for metrics. */
+  readonly counters = { queueWrites: 0, journalRewrites: 0 };
   readonly #files: OpenFiles;
   readonly #directory: string;
-  readonly #entriesPerFile: number;
+  readonly #limits: JournalLimits;
+  readonly #journal: QueueJournal;
+  #usesJournal = false;
   readonly #topics = new Map<string, Map<number, Queue>>();
-  #last: { readonly topic: string; readonly queueId: number; readonly queue: Queue } | null = null;
+  #last: Queue | null = null;
   /** The queues with a tail in memory; only these need a flush. */
   readonly #withTail = new Set<Queue>();
   #flushing: Promise<void> = Promise.resolve();
 
   private constructor(options: FileConsumeQueueStoreOptions) {
-    this.#files = new OpenFiles(options.disk, options.openFilesMax ?? 128, options.onDamage);
-    this.#directory = options.directory;
-    this.#entriesPerFile = options.entriesPerFile ?? 300_000;
+    const { disk, directory, entriesPerFile = 300_000, openFilesMax = 128, onDamage } = options;
+    this.#directory = directory;
+    this.#limits = { ...JOURNAL_LIMITS, ...options.journalLimits };
+    const { slackBytes } = this.#limits;
+    this.#journal = new QueueJournal({ disk, directory, entriesPerFile, slackBytes });
+    this.#files = new OpenFiles({ disk, directory, entriesPerFile, openFilesMax, onDamage });
   }
 
-  /** Loads the queues on disk. Ignores a corrupted file and all later files of its queue. */
+  /**
+   * Loads the queues from the journal, or from their directories if there is none. What is damaged
+   * or missing is left out, so the queues may be shorter than at the last flush.
+   */
   static async open(options: FileConsumeQueueStoreOptions): Promise<FileConsumeQueueStore> {
-    const index = new FileConsumeQueueStore(options);
+    const store = new FileConsumeQueueStore(options);
     await options.disk.makeDirectory(options.directory);
-    for (const topicName of await options.disk.list(options.directory)) {
-      const topic = topicOfDirectory(topicName);
-      if (topic === null) continue;
-      for (const queueName of await options.disk.list(`${options.directory}/${topicName}`)) {
-        if (!/^\d+$/.test(queueName)) continue;
-        const directory = `${options.directory}/${topicName}/${queueName}`;
-        const found = await scanQueueDirectory(directory, index.#files, index.#entriesPerFile);
-        const queue = new Queue(
-          directory,
-          index.#files,
-          index.#entriesPerFile,
-          found.starts,
-          found.endOffset,
-        );
-        index.#queuesOf(topic).set(Number(queueName), queue);
-      }
+    if (await options.disk.exists(store.#journal.path)) await store.#loadJournal();
+    else await store.#scanDirectories();
+    return store;
+  }
+
+  async #loadJournal(): Promise<void> {
+    this.#usesJournal = true;
+    const isIntact = await this.#journal.replay((record) =>
+      this.#queueOf(record.topic, record.queueId).restore(record),
+    );
+    if (!isIntact) this.#topics.clear();
+    this.#last = null;
+    const topicsWithFiles = new Set<string>();
+    for (const queue of this.#allQueues()) {
+      if (queue.hasFiles) await queue.dropMissingFiles();
+      if (queue.hasFiles) topicsWithFiles.add(queue.topic);
+      if (queue.tailSizeBytes > 0) this.#withTail.add(queue);
     }
-    return index;
+    // A crash can leave the files of a deleted topic behind.
+    for (const topic of await this.#topicsWithDirectory())
+      if (!topicsWithFiles.has(topic)) await this.#removeDirectory(topic);
+  }
+
+  async #scanDirectories(): Promise<void> {
+    for (const topic of await this.#topicsWithDirectory()) {
+      for (const name of await this.#files.disk.list(`${this.#directory}/${topicDirectory(topic)}`))
+        if (/^\d+$/.test(name)) await this.#queueOf(topic, Number(name)).scanFiles();
+    }
+  }
+
+  /**
+   * Uses the journal from the next flush on, and after restarts. Builds that do not know the
+   * journal must not open the directory afterward.
+   */
+  useJournal(): void {
+    this.#usesJournal = true;
   }
 
   minOffset(topic: string, queueId: number): number {
@@ -136,7 +184,10 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
   }
 
   async truncate(topic: string, queueId: number, endOffset: number): Promise<void> {
-    await this.#topics.get(topic)?.get(queueId)?.truncate(endOffset);
+    const queue = this.#topics.get(topic)?.get(queueId);
+    if (queue === undefined || queue.maxOffset <= endOffset) return;
+    this.#journal.markOutdated();
+    await queue.truncate(endOffset);
   }
 
   *dropBelow(firstPosition: number): Steps<void> {
@@ -144,7 +195,8 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
       for (const queue of queues.values()) {
         if (this.#topics.get(topic) !== queues) break;
         const dropped = queue.dropBelow(firstPosition);
-        if (dropped.length > 0) this.#flushing = this.#flushing.then(() => queue.remove(dropped));
+        if (dropped.length > 0)
+          this.#flushing = this.#flushing.then(() => queue.removeExpired(dropped));
         yield;
       }
     }
@@ -155,17 +207,26 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     if (queues === undefined) return;
     this.#topics.delete(topic);
     this.#last = null;
+    this.#journal.markOutdated();
     for (const queue of queues.values()) this.#withTail.delete(queue);
     this.#flushing = this.#flushing.then(async () => {
       for (const queue of queues.values()) await queue.remove();
-      await this.#files.disk.removeDirectory(`${this.#directory}/${topicDirectory(topic)}`);
+      await this.#removeDirectory(topic);
     });
     await this.#flushing;
   }
 
   *queues(): Iterable<readonly [topic: string, queueId: number]> {
-    for (const [topic, queues] of this.#topics)
-      for (const queueId of queues.keys()) yield [topic, queueId];
+    for (const { topic, queueId } of this.#allQueues()) yield [topic, queueId];
+  }
+
+  mayLackFirstFile(topic: string, queueId: number): boolean {
+    return this.#topics.get(topic)?.get(queueId)?.mayLackFirstFile ?? false;
+  }
+
+  /** The size of the journal, once this process has written it: a gauge. */
+  get journalSizeBytes(): number {
+    return this.#journal.sizeBytes;
   }
 
   /** Memory held by tails, in bytes: a gauge. */
@@ -177,29 +238,58 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
 
   async close(): Promise<void> {
     await this.#flushing;
+    await this.#journal.close();
     await this.#files.closeAll();
   }
 
   async #flushAll(queues: readonly Queue[]): Promise<void> {
+    const journal = this.#usesJournal ? this.#journal : null;
+    // First, so that the journal never describes a deleted queue whose successor has files.
+    if (journal?.needsRewrite === true) {
+      await journal.rewrite(this.#baseRecords());
+      this.counters.journalRewrites++;
+    }
     for (const queue of queues) {
-      if (!this.#withTail.has(queue)) continue;
-      await queue.flush();
+      queue.releaseWritten();
       if (queue.tailSizeBytes === 0) this.#withTail.delete(queue);
     }
+    for (const queue of journal === null ? queues : queuesToWrite(queues, this.#limits)) {
+      if (!this.#withTail.has(queue) || queue.waitingEntries === 0) continue;
+      await queue.writeFiles();
+      this.counters.queueWrites++;
+    }
+    await journal?.append(this.#newRecords(queues));
+  }
+
+  *#baseRecords(): Iterable<QueueRecord> {
+    for (const queue of [...this.#allQueues()]) {
+      const record = queue.baseRecord();
+      if (record !== null) yield record;
+    }
+  }
+
+  *#newRecords(queues: readonly Queue[]): Iterable<QueueRecord> {
+    for (const queue of queues) {
+      const record = this.#withTail.has(queue) ? queue.takeRecord() : null;
+      if (record !== null) yield record;
+    }
+  }
+
+  *#allQueues(): Iterable<Queue> {
+    for (const queues of this.#topics.values()) yield* queues.values();
   }
 
   /** Caches the last lookup, because messages of one queue arrive in batches. */
   #queueOf(topic: string, queueId: number): Queue {
     const last = this.#last;
-    if (last !== null && last.queueId === queueId && last.topic === topic) return last.queue;
+    if (last !== null && last.queueId === queueId && last.topic === topic) return last;
     const queues = this.#queuesOf(topic);
     let queue = queues.get(queueId);
     if (queue === undefined) {
-      const directory = this.#queueDirectory(topic, queueId);
-      queue = new Queue(directory, this.#files, this.#entriesPerFile, [], 0);
+      queue = new Queue(topic, queueId, this.#files);
       queues.set(queueId, queue);
     }
-    this.#last = { topic, queueId, queue };
+    this.#last = queue;
     return queue;
   }
 
@@ -211,9 +301,35 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     return queues;
   }
 
-  #queueDirectory(topic: string, queueId: number): string {
-    return `${this.#directory}/${topicDirectory(topic)}/${queueId}`;
+  async #topicsWithDirectory(): Promise<string[]> {
+    const names = await this.#files.disk.list(this.#directory);
+    return names.flatMap((name) => topicOfDirectory(name) ?? []);
   }
+
+  #removeDirectory(topic: string): Promise<void> {
+    return this.#files.disk.removeDirectory(`${this.#directory}/${topicDirectory(topic)}`);
+  }
+}
+
+/** Chooses the queues whose files a flush writes; the journal gets the entries of the others. */
+function queuesToWrite(queues: readonly Queue[], limits: JournalLimits): Queue[] {
+  const chosen: Queue[] = [];
+  const others: Queue[] = [];
+  let excess = -limits.totalEntries;
+  for (const queue of queues) {
+    if (queue.waitingEntries >= limits.queueEntries) chosen.push(queue);
+    else {
+      others.push(queue);
+      excess += queue.waitingEntries;
+    }
+  }
+  if (excess > 0) others.sort((a, b) => a.waitingEntries - b.waitingEntries);
+  while (excess > 0) {
+    const longest = others.pop()!;
+    chosen.push(longest);
+    excess -= longest.waitingEntries;
+  }
+  return chosen;
 }
 
 /**
@@ -230,18 +346,31 @@ function topicOfDirectory(name: string): string | null {
   return /^[A-Za-z0-9%|_-]+$/.test(topic) && topicDirectory(topic) === name ? topic : null;
 }
 
+interface OpenFilesOptions extends Pick<QueueFiles, 'disk' | 'entriesPerFile' | 'onDamage'> {
+  readonly directory: string;
+  readonly openFilesMax: number;
+}
+
 /** Keeps the most recently used files open. */
 class OpenFiles implements QueueFiles {
   readonly disk: Disk;
+  readonly entriesPerFile: number;
   readonly readAhead = new ReadAhead();
   readonly onDamage: QueueFiles['onDamage'];
+  readonly #directory: string;
   readonly #max: number;
   readonly #open = new Map<string, DiskFile>();
 
-  constructor(disk: Disk, max: number, onDamage: QueueFiles['onDamage']) {
-    this.onDamage = onDamage;
-    this.disk = disk;
-    this.#max = max;
+  constructor(options: OpenFilesOptions) {
+    this.disk = options.disk;
+    this.entriesPerFile = options.entriesPerFile;
+    this.onDamage = options.onDamage;
+    this.#directory = options.directory;
+    this.#max = options.openFilesMax;
+  }
+
+  directoryOf(topic: string, queueId: number): string {
+    return `${this.#directory}/${topicDirectory(topic)}/${queueId}`;
   }
 
   openSync(path: string): DiskFile {

@@ -11,64 +11,70 @@ import {
   unwrittenEntries,
   writeQueueEntry,
 } from './entry-layout.js';
+import { type QueueRecord } from './queue-journal.js';
 import { type ReadAhead } from './read-ahead.js';
 
 /** Files of the queues, opened for reading on demand; bounds how many stay open. */
 export interface QueueFiles {
   readonly disk: Disk;
+  readonly entriesPerFile: number;
   readonly readAhead: ReadAhead;
   readonly onDamage: ((path: string, error: MqError) => void) | undefined;
+  directoryOf(topic: string, queueId: number): string;
   /** Returns the open file, which is valid only until the next call. */
   openSync(path: string): DiskFile;
   forget(path: string): Promise<void>;
 }
 
-const TAIL_ENTRIES_MIN = 64;
+const TAIL_ENTRIES_MIN = 8;
+const NO_TAIL = Buffer.alloc(0);
 /** Smaller reads from a file are extended to this many entries (read-ahead). */
 const READ_AHEAD_ENTRIES = 256;
 
 /**
  * The ConsumeQueue of one message queue.
  *
- *   offsets:  min ........ first file | next file | last file ][ tail in memory ) max
- *                                      on disk ---------------'
+ *   offsets:  min ...... first file | next file | last file ) journal ) not durable ) max
+ *                                                     [ tail in memory .............. )
  *
- * Appends go to the tail, and `flush` writes the tail to the files. Flushed entries stay in the
+ * Appends go to the tail, and `writeFiles` moves the tail to the files. Written entries stay in the
  * tail until the next flush, so that recent entries are read from memory.
  */
 export class Queue {
-  minOffset: number;
-  maxOffset: number;
-  readonly #directory: string;
+  readonly topic: string;
+  readonly queueId: number;
+  minOffset = 0;
+  maxOffset = 0;
+  /** Whether the files may have started before the first one that was found at startup. */
+  mayLackFirstFile = false;
   readonly #files: QueueFiles;
-  readonly #entriesPerFile: number;
+  #knownDirectory: string | null = null;
   /** First offsets of the files, ascending. */
-  readonly #starts: number[];
-  #tail: Buffer;
-  #tailFrom: number;
+  #starts: number[] = [];
+  #tail = NO_TAIL;
+  #tailFrom = 0;
   /** All offsets below this value are in the files. */
-  #flushedEnd: number;
-
-  constructor(
-    directory: string,
-    files: QueueFiles,
-    entriesPerFile: number,
-    starts: number[],
-    endOffset: number,
-  ) {
-    this.#directory = directory;
+  #filesEnd = 0;
+  /** The end of the queue according to its last journal record. */
+  #recordedEnd = 0;
+  /** Whether the files have grown since the last journal record. */
+  #filesGrew = false;
+  /** Stops writes, which would recreate the file that `onDamage` has deleted. */
+  #isDamaged = false;
+  
+  constructor(topic: string, queueId: number, files: QueueFiles) {
+    this.topic = topic;
+    this.queueId = queueId;
     this.#files = files;
-    this.#entriesPerFile = entriesPerFile;
-    this.#starts = starts;
-    this.minOffset = starts[0] ?? 0;
-    this.maxOffset = endOffset;
-    this.#flushedEnd = endOffset;
-    this.#tailFrom = endOffset;
-    this.#tail = Buffer.alloc(0);
   }
 
-  get dirty(): boolean {
-    return this.#flushedEnd < this.maxOffset;
+  /** The number of entries that the files lack. */
+  get waitingEntries(): number {
+    return this.maxOffset - this.#filesEnd;
+  }
+
+  get hasFiles(): boolean {
+    return this.#starts.length > 0;
   }
 
   /** Bytes of memory that the tail holds. */
@@ -85,18 +91,13 @@ export class Queue {
     assert(this.empty, 'only an empty queue can choose where it begins');
     this.#files.readAhead.forget(this);
     this.minOffset = offset;
-    this.maxOffset = offset;
-    this.#flushedEnd = offset;
-    this.#tailFrom = offset;
+    this.#starts = [];
+    this.#endAt(offset);
   }
 
   append(position: number, sizeBytes: number, tagHash: number): void {
     const at = (this.maxOffset - this.#tailFrom) * ENTRY;
-    if (at + ENTRY > this.#tail.length) {
-      const grown = Buffer.alloc(Math.max(TAIL_ENTRIES_MIN * ENTRY, this.#tail.length * 2));
-      this.#tail.copy(grown, 0, 0, at);
-      this.#tail = grown;
-    }
+    if (at + ENTRY > this.#tail.length) this.#growTail(at + TAIL_ENTRIES_MIN * ENTRY);
     writeQueueEntry(this.#tail, at, this.maxOffset, position, sizeBytes, tagHash);
     this.maxOffset++;
   }
@@ -130,16 +131,13 @@ export class Queue {
 
   /** Returns up to `countMax` entries from `offset`, as far as they are stored contiguously. */
   #entries(offset: number, countMax: number): Buffer {
-    if (offset >= this.#tailFrom) {
-      const at = (offset - this.#tailFrom) * ENTRY;
-      return this.#tail.subarray(at, at + countMax * ENTRY);
-    }
+    if (offset >= this.#tailFrom) return this.#tailBetween(offset, offset + countMax);
     const fileFrom = this.#starts[this.#fileIndexOf(offset)]!;
-    const fileEnd = Math.min(fileFrom + this.#entriesPerFile, this.#tailFrom);
+    const fileEnd = Math.min(fileFrom + this.#files.entriesPerFile, this.#tailFrom);
     const sizeBytes = Math.min(countMax, fileEnd - offset) * ENTRY;
     const { readAhead } = this.#files;
     const read = (at: number, lengthBytes: number): Buffer =>
-      this.#files.openSync(this.#path(fileFrom)).readSync(at, lengthBytes);
+      this.#open(fileFrom).readSync(at, lengthBytes);
     let bytes = readAhead.find(this, offset * ENTRY, sizeBytes);
     if (bytes === null) {
       const aheadBytes = Math.min(READ_AHEAD_ENTRIES, fileEnd - offset) * ENTRY;
@@ -147,40 +145,52 @@ export class Queue {
       if (sizeBytes < aheadBytes) readAhead.keep(this, offset * ENTRY, bytes);
       bytes = bytes.subarray(0, sizeBytes);
     }
-    assert(bytes.length === sizeBytes, 'the queue file holds the entries it should');
-    const damaged = firstDamaged(bytes, offset, () => fileFrom + unwrittenEntries(read(0, HEADER)));
+    const damaged =
+      bytes.length < sizeBytes
+        ? offset + Math.floor(bytes.length / ENTRY)
+        : firstDamaged(bytes, offset, () => fileFrom + unwrittenEntries(read(0, HEADER)));
     if (damaged < 0) return bytes;
-    const path = this.#path(fileFrom);
-    const error = new MqError(
-      'LOG_CORRUPTED',
-      `${path}: the entry of offset ${damaged} is damaged. Restart the broker to rebuild ` +
-        'the file from the log.',
-    );
-    this.#files.onDamage?.(path, error);
-    throw error;
+    throw this.#damaged(fileFrom, `the entry of offset ${damaged} is damaged`);
   }
 
-  /** Moves the tail as of this call into the files and syncs them. One at a time per queue. */
-  async flush(): Promise<void> {
-    if (this.dirty) await this.#files.disk.makeDirectory(this.#directory);
-    const end = this.maxOffset;
-    let offset = this.#flushedEnd;
-    if (offset === end) {
-      // Nothing was appended since the last flush, so release the tail's memory.
-      this.#tail = Buffer.alloc(0);
-      this.#tailFrom = end;
-      return;
+  #open(start: number): DiskFile {
+    try {
+      return this.#files.openSync(this.#path(start));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+      throw this.#damaged(start, 'the file is missing');
     }
-    while (offset < end) {
-      const fileFrom = Math.floor(offset / this.#entriesPerFile) * this.#entriesPerFile;
+  }
+
+  #damaged(start: number, problem: string): MqError {
+    const path = this.#path(start);
+    const error = new MqError(
+      'LOG_CORRUPTED',
+      `${path}: ${problem}. Restart the broker to rebuild the file from the log.`,
+    );
+    this.#isDamaged = true;
+    this.#files.onDamage?.(path, error);
+    return error;
+  }
+
+  /** Writes the waiting entries to the files and syncs them. One call at a time per queue. */
+  async writeFiles(): Promise<void> {
+    if (this.#isDamaged) return;
+    const { disk, entriesPerFile } = this.#files;
+    const end = this.maxOffset;
+    for (let offset = this.#filesEnd; offset < end;) {
+      const fileFrom = Math.floor(offset / entriesPerFile) * entriesPerFile;
       const known = this.#starts.includes(fileFrom);
-      const run = Math.min(end, fileFrom + this.#entriesPerFile) - offset;
-      const at = (offset - this.#tailFrom) * ENTRY;
-      const file = await this.#files.disk.open(this.#path(fileFrom), { create: true });
+      const run = Math.min(end, fileFrom + entriesPerFile) - offset;
+      if (!known) await disk.makeDirectory(this.#directory);
+      const file = await disk.open(this.#path(fileFrom), { create: true });
       try {
-        if (!known) await file.write([queueFileHeader(fileFrom, offset - fileFrom)], 0);
+        if (!known) {
+          if (file.sizeBytes() > 0) await file.truncate(0);
+          await file.write([queueFileHeader(fileFrom, offset - fileFrom)], 0);
+        }
         await file.write(
-          [this.#tail.subarray(at, at + run * ENTRY)],
+          [this.#tailBetween(offset, offset + run)],
           HEADER + (offset - fileFrom) * ENTRY,
         );
         await file.sync();
@@ -188,26 +198,120 @@ export class Queue {
         await file.close();
       }
       if (!known) {
-        await this.#files.disk.syncDirectory(this.#directory);
+        await disk.syncDirectory(this.#directory);
         this.#starts.push(fileFrom);
       }
       offset += run;
     }
-    this.#dropTailBelow(this.#flushedEnd);
-    this.#flushedEnd = end;
+    this.#dropTailBelow(this.#recordedEnd);
+    this.#filesEnd = end;
+    this.#recordedEnd = end;
+    this.#filesGrew = true;
   }
 
-  async truncate(endOffset: number): Promise<void> {
-    assert(!this.dirty, 'a queue is truncated only before any append');
-    while (this.#starts.length > 0 && this.#starts[this.#starts.length - 1]! >= endOffset) {
-      await this.#remove(this.#starts.pop()!);
+  /** Frees the memory of the entries that are in the files. */
+  releaseWritten(): void {
+    this.#dropTailBelow(this.#filesEnd);
+  }
+
+  /** Returns the record of what has changed since the last record; null if nothing has. */
+  takeRecord(): QueueRecord | null {
+    const fromOffset = this.#recordedEnd;
+    if (fromOffset === this.maxOffset && !this.#filesGrew) return null;
+    this.#recordedEnd = this.maxOffset;
+    this.#filesGrew = false;
+    return this.#recordFrom(fromOffset);
+  }
+
+  /** Returns one record that replaces all records taken so far; null if there is nothing yet. */
+  baseRecord(): QueueRecord | null {
+    return this.#recordedEnd === 0 ? null : this.#recordFrom(this.#filesEnd);
+  }
+
+  #recordFrom(fromOffset: number): QueueRecord {
+    return {
+      topic: this.topic,
+      queueId: this.queueId,
+      minOffset: Math.min(this.minOffset, this.#recordedEnd),
+      filesEnd: this.#filesEnd,
+      fileCount: this.#starts.length,
+      fromOffset,
+      entries: this.#tailBetween(fromOffset, this.#recordedEnd),
+    };
+  }
+
+  /** Applies a journal record at startup. @returns false if it does not continue this queue */
+  restore({ minOffset, filesEnd, fileCount, fromOffset, entries }: QueueRecord): boolean {
+    if (fromOffset === filesEnd) this.#endAt(filesEnd);
+    else if (fromOffset !== this.maxOffset || filesEnd !== this.#filesEnd) return false;
+    const { entriesPerFile } = this.#files;
+    const filesThrough = Math.ceil(filesEnd / entriesPerFile);
+    this.#starts = [];
+    for (let file = filesThrough - fileCount; file < filesThrough; file++)
+      this.#starts.push(file * entriesPerFile);
+    const at = (this.maxOffset - this.#tailFrom) * ENTRY;
+    if (at + entries.length > this.#tail.length) this.#growTail(at + entries.length);
+    this.#tail.set(entries, at);
+    this.minOffset = minOffset;
+    this.maxOffset += entries.length / ENTRY;
+    this.#recordedEnd = this.maxOffset;
+    return true;
+  }
+
+  /**
+   * After {@link restore}, shortens the queue to the files that exist, without opening them.
+   * Retention and truncation delete files before the journal records that.
+   */
+  async dropMissingFiles(): Promise<void> {
+    const found: number[] = [];
+    for (const start of this.#starts) {
+      if (await this.#files.disk.exists(this.#path(start))) found.push(start);
+      else if (found.length > 0) break;
     }
+    if (found.length === this.#starts.length) return;
+    const last = found.at(-1);
+    if (last !== this.#starts.at(-1))
+      this.#endAt(last === undefined ? 0 : last + this.#files.entriesPerFile);
+    this.#starts = found;
+    const first = found[0] ?? 0;
+    this.mayLackFirstFile = first > this.minOffset;
+    this.minOffset = Math.min(Math.max(this.minOffset, first), this.maxOffset);
+  }
+
+  /**
+   * At a start without a journal, finds the usable files: valid names and headers, and no gaps.
+   * Files after an invalid file are ignored.
+   */
+  async scanFiles(): Promise<void> {
+    const { disk, entriesPerFile } = this.#files;
+    for (const name of await disk.list(this.#directory)) {
+      const start = Number(name);
+      if (!/^\d{20}$/.test(name) || start % entriesPerFile !== 0) continue;
+      if (this.hasFiles && start !== this.maxOffset) break;
+      const file = this.#open(start);
+      if (!isQueueFileHeader(file.readSync(0, HEADER), start)) {
+        // Close the cached handle, because a new file may reuse the name.
+        await this.#files.forget(file.path);
+        break;
+      }
+      this.#starts.push(start);
+      const count = Math.floor((file.sizeBytes() - HEADER) / ENTRY);
+      this.#endAt(start + Math.min(entriesPerFile, count));
+    }
+    this.minOffset = this.#starts[0] ?? 0;
+    this.mayLackFirstFile = this.minOffset > 0;
+  }
+
+  /** Discards the offsets from `endOffset` on, which must be below `maxOffset`. */
+  async truncate(endOffset: number): Promise<void> {
+    assert(this.#recordedEnd === this.maxOffset, 'a queue is truncated only before any append');
+    while (this.hasFiles && this.#starts.at(-1)! >= endOffset)
+      await this.#remove(this.#starts.pop()!);
     this.#files.readAhead.forget(this);
-    this.maxOffset = Math.min(this.maxOffset, endOffset);
-    this.#flushedEnd = this.maxOffset;
-    this.#tail = Buffer.alloc(0);
-    this.#tailFrom = this.maxOffset;
-    this.minOffset = Math.min(this.minOffset, this.maxOffset);
+    if (endOffset <= this.#filesEnd) this.#endAt(endOffset);
+    this.maxOffset = endOffset;
+    this.#recordedEnd = endOffset;
+    this.minOffset = Math.min(this.minOffset, endOffset);
   }
 
   /**
@@ -229,8 +333,14 @@ export class Queue {
     return dropped;
   }
 
-  async remove(starts: readonly number[] = this.#starts.splice(0)): Promise<void> {
+  /** Durably deletes files: a start from the journal would not notice files that came back. */
+  async removeExpired(starts: readonly number[]): Promise<void> {
     for (const start of starts) await this.#remove(start);
+    await this.#files.disk.syncDirectory(this.#directory);
+  }
+  
+  async remove(): Promise<void> {
+    for (const start of this.#starts.splice(0)) await this.#remove(start);
   }
 
   async #remove(start: number): Promise<void> {
@@ -238,11 +348,31 @@ export class Queue {
     await this.#files.disk.unlink(this.#path(start));
   }
 
+  /** Ends the queue at `offset`, with an empty tail. */
+  #endAt(offset: number): void {
+    this.maxOffset = offset;
+    this.#filesEnd = offset;
+    this.#recordedEnd = offset;
+    this.#tailFrom = offset;
+    this.#tail = NO_TAIL;
+  }
+
+  #tailBetween(fromOffset: number, endOffset: number): Buffer {
+    const from = this.#tailFrom;
+    return this.#tail.subarray((fromOffset - from) * ENTRY, (endOffset - from) * ENTRY);
+  }
+
+  #growTail(minBytes: number): void {
+    const grown = Buffer.alloc(Math.max(minBytes, this.#tail.length * 2));
+    grown.set(this.#tail);
+    this.#tail = grown;
+  }
+
   #dropTailBelow(offset: number): void {
-    const keepFrom = (offset - this.#tailFrom) * ENTRY;
-    if (keepFrom === 0) return;
-    const usedEnd = (this.maxOffset - this.#tailFrom) * ENTRY;
-    this.#tail = Buffer.from(this.#tail.subarray(keepFrom, usedEnd));
+    if (offset === this.#tailFrom && offset < this.maxOffset) return;
+    const kept = this.#tailBetween(offset, this.maxOffset);
+    // Not `Buffer.from`: a small tail would keep a whole block of Node's buffer pool alive.
+    this.#tail = kept.length === 0 ? NO_TAIL : Buffer.alloc(kept.length, kept);
     this.#tailFrom = offset;
   }
 
@@ -252,40 +382,11 @@ export class Queue {
     return index;
   }
 
+  get #directory(): string {
+    return (this.#knownDirectory ??= this.#files.directoryOf(this.topic, this.queueId));
+  }
+
   #path(start: number): string {
-    return `${this.#directory}/${queueFileName(start)}`;
+    return `${this.#directory}/${String(start).padStart(20, '0')}`;
   }
-}
-
-function queueFileName(start: number): string {
-  return String(start).padStart(20, '0');
-}
-
-/**
- * Finds the usable files of a queue: valid names and headers, and no gaps. Files after an invalid
- * file are ignored.
- * @returns the first offset of each usable file, and the offset after the last complete entry
- */
-export async function scanQueueDirectory(
-  directory: string,
-  files: QueueFiles,
-  entriesPerFile: number,
-): Promise<{ readonly starts: number[]; readonly endOffset: number }> {
-  const starts: number[] = [];
-  let endOffset = 0;
-  for (const name of await files.disk.list(directory)) {
-    const start = Number(name);
-    if (!/^\d{20}$/.test(name) || start % entriesPerFile !== 0) continue;
-    if (starts.length > 0 && start !== endOffset) break;
-    const path = `${directory}/${name}`;
-    const file = files.openSync(path);
-    if (!isQueueFileHeader(file.readSync(0, HEADER), start)) {
-      // Close the cached handle, because a new file may reuse the name.
-      await files.forget(path);
-      break;
-    }
-    starts.push(start);
-    endOffset = start + Math.min(entriesPerFile, Math.floor((file.sizeBytes() - HEADER) / ENTRY));
-  }
-  return { starts, endOffset };
 }

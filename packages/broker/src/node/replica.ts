@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { truncateSync, writeFileSync } from 'node:fs';
+import { rmSync,  writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import {
   createPrng,
@@ -30,7 +30,7 @@ import {
   SavedStateSource,
   setAsideSuperseded,
   type Identity,
-  type ConsumeQueueStore,
+  
 } from '@raftmq/broker-store';
 import { type Authorizer } from '@raftmq/auth';
 import { type NodeTls } from '@raftmq/rpc';
@@ -48,6 +48,7 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { Checkpoints } from '../state/checkpoints.js';
+import { formatFeature, hasFormat } from '../state/common/format.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
@@ -87,7 +88,7 @@ export interface Replica {
   readonly identity: Identity;
   readonly dataFormat: DataFormat;
   readonly log: CommitLog;
-  readonly consumeQueues: ConsumeQueueStore;
+  readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
@@ -168,7 +169,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     disk: nodeDisk,
     directory: `${dataDir}/queues`,
     onDamage: (path, error) => {
-      truncateSync(path);
+      rmSync(path, { force: true });
       onFatal(error);
     },
   });
@@ -191,8 +192,13 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   });
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
-  await dataFormat.raise(state.tables.shared.formatVersion);
-  state.setFormatWatch((version) => void dataFormat.raise(version).catch(onFatal));
+  const raiseFormat = async (formatVersion: number): Promise<void> => {
+    await dataFormat.raise(formatVersion);
+    // Only now do older builds refuse the directory.
+    if (hasFormat({ formatVersion }, formatFeature.QUEUE_JOURNAL)) consumeQueues.useJournal();
+  };
+  await raiseFormat(state.tables.shared.formatVersion);
+  state.setFormatWatch((version) => void raiseFormat(version).catch(onFatal));
   const messageIndex = await MessageIndex.open({
     disk: nodeDisk,
     directory: `${dataDir}/index`,

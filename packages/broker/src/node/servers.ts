@@ -334,7 +334,7 @@ export class Servers {
     progress: ConsumerProgress,
     ready: () => boolean,
   ): MetricsSource {
-    const { driver, state, log, messageIndex } = this.#parts.replica;
+    const { driver, state, log, consumeQueues, messageIndex } = this.#parts.replica;
     return {
       cluster: this.#parts.settings.cluster,
       group: this.#parts.settings.brokerGroup,
@@ -372,6 +372,7 @@ export class Servers {
       metadataProbe: this.#parts.metadataSync.probe,
       rememberedSends: () => this.#parts.messaging.rememberedSends,
       log,
+      consumeQueues,
       messageIndex,
       ready,
     };

@@ -159,7 +159,7 @@ function* headlessQueues(
   log: RecoveryOptions['log'],
 ): Iterable<string> {
   for (const [name, queueId] of consumeQueues.queues()) {
-    if (consumeQueues.minOffset(name, queueId) === 0) continue;
+    if (!consumeQueues.mayLackFirstFile(name, queueId)) continue;
     const [position = -1] = consumeQueues.read(name, queueId, 0, 1).positions;
     if (position >= log.firstPosition) yield tables.topics.get(name)!.queues[queueId]!.key;
   }

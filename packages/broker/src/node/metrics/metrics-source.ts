@@ -1,4 +1,4 @@
-import { type MessageIndex } from '@raftmq/broker-store';
+import { type FileConsumeQueueStore, type MessageIndex } from '@raftmq/broker-store';
 import { type GroupClock, type RaftProbe, type RaftStatus } from '@raftmq/raft';
 import { type ConnectionProbe, type ListenerProbe, type RpcServerProbe } from '@raftmq/rpc';
 import { type MessagingProbe } from '../../leader/common/probe.js';
@@ -71,6 +71,7 @@ export interface MetricsSource {
       readonly pendingBytes: number;
     };
   };
+  readonly consumeQueues: Pick<FileConsumeQueueStore, 'counters' | 'journalSizeBytes' | 'tailSizeBytes'>;
   readonly messageIndex: Pick<MessageIndex, 'counters' | 'missingBytes' | 'runCount'>;
   readonly ready: () => boolean;
 }

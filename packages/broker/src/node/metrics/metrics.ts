@@ -9,6 +9,7 @@
 import { type ProbedMetric } from '@raftmq/base';
 import { clockMetrics } from './clock-metrics.js';
 import { compatibilityMetrics, apiMetrics } from './api-metrics.js';
+import { consumeQueueMetrics } from './consume-queue-metrics.js';
 import { messageIndexMetrics } from './message-index-metrics.js';
 import { metadataMetrics } from './metadata-metrics.js';
 import { type MetricsSource } from './metrics-source.js';
@@ -23,6 +24,7 @@ export function brokerMetrics(source: MetricsSource): readonly ProbedMetric[] {
     ...raftMetrics(source),
     ...clockMetrics(source),
     ...storeMetrics(source),
+    ...consumeQueueMetrics(source),
     ...messageIndexMetrics(source),
     ...deliveryMetrics(source),
     ...transactionMetrics(source),

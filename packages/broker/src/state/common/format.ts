@@ -22,6 +22,7 @@ export const formatFeature = {
   PAIRS: { version: 2, action: 'attach a slave' },
   READ_QUEUES: { version: 2, action: 'set readQueueNums above writeQueueNums' },
   RETAINED_OFFSETS: { version: 2, action: 'delete a group without its offsets (cleanOffset)' },
+  QUEUE_JOURNAL: { version: 3, action: 'keep ConsumeQueue entries in a journal' },
   RECORD_CHECKSUMS: { version: 3, action: 'store checksums in message records' },
   MESSAGE_RUNS: { version: 3, action: 'store runs of messages' },
   FORWARDED_BUNDLES: { version: 3, action: 'forward several calls at once' },

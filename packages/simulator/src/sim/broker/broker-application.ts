@@ -2,6 +2,7 @@ import { assert, type Clock, type Prng } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,
+  type JournalLimits,
   type PortableState,
   type StateStore,
 } from '@raftmq/broker-store';
@@ -37,6 +38,11 @@ export interface BrokerSetup {
   readonly timers: Partial<TimerSettings>;
   readonly queueFileEntries: number;
   readonly openQueueFilesMax: number;
+  readonly queueJournal: {
+    /** A machine uses the journal from this start on (the first is 1), as after an upgrade. */
+    readonly fromStart: number;
+    readonly limits: JournalLimits;
+  };
 }
 
 /** Connects a broker group to the other broker groups of its cluster. */
@@ -74,6 +80,8 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly neighbors: Neighbors | null;
   /** Null if all clients use gRPC. */
   openRemoting: ((parts: RemotingParts) => RemotingServer) | null = null;
+  /** The number of processes that have opened the ConsumeQueues. */
+  starts = 0;
   readonly #random: Prng;
   #kv: SimKv | null = null;
 
@@ -182,7 +190,9 @@ export class BrokerApplication implements Application {
       directory: `${directory}/queues`,
       entriesPerFile: setup.queueFileEntries,
       openFilesMax: setup.openQueueFilesMax,
+      journalLimits: setup.queueJournal.limits,
     });
+    if (++host.starts >= setup.queueJournal.fromStart) consumeQueues.useJournal();
     const portableState = new KvStateStore(kv.attach(simProcess));
     await inbox.install(log, portableState);
     const stateStore = mutateStore(host.mutation, portableState);

@@ -170,6 +170,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
       timers: { maxLoadedTimers: random.pick([2, 64, 20_000]) },
       queueFileEntries: random.pick([4, 16, 1000]),
       openQueueFilesMax: random.pick([2, 128]),
+      queueJournal: queueJournalOf(random.fork('queue journal')),
     },
     topics,
     groups: [
@@ -259,5 +260,16 @@ function clusterOf(base: Scenario, unitMs: number, random: Prng): Scenario {
     wallJumpsMs: random.withProbability(0.7)
       ? [-unitMs, unitMs, unitMs * 3]
       : [-HOUR_MS, -unitMs, unitMs, HOUR_MS],
+  };
+}
+
+function queueJournalOf(random: Prng): BrokerSetup['queueJournal'] {
+  return {
+    fromStart: random.pick([1, 1, 2, Infinity]),
+    limits: {
+      queueEntries: random.pick([3, 20, 1024]),
+      totalEntries: random.pick([10, 1_000_000]),
+      slackBytes: random.pick([0, 1_000_000]),
+    },
   };
 }
