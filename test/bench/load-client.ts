@@ -117,9 +117,12 @@ export class BenchClient implements LoadClient {
     const shape = { group, batch: RECEIVE_BATCH, ackBatch: mode === 'ack' ? RECEIVE_BATCH : 1 };
     const reads =
       mode === 'pull' ? pullersOf(target, group, pullBatch) : consumersOf(target, shape, polls);
-    return recorded((recorder) => runReads(reads, { ...end, signal: NEVER }, recorder)).finally(
-      () => target.core.stop(),
-    );
+    const measure = async (): Promise<BenchResult> => {
+      // From the first message on, as with the other brokers: a new group is not what is compared.
+      await reads[0]!(NEVER);
+      return recorded((recorder) => runReads(reads, { ...end, signal: NEVER }, recorder));
+    };
+    return measure().finally(() => target.core.stop());
   }
 
   async close(): Promise<void> {

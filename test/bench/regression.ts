@@ -66,7 +66,7 @@ const LOADS = {
   'sdk-consume': reads(16_000, 'confirm', SINGLES),
   'batch-128': sends(100_000, sendsOf(128, 500, 16)),
   'batch-1k': sends(40_000, BATCHES),
-  pull: reads(BACKLOG, 'pull', BATCHES),
+  pull: reads(56_000, 'pull', BATCHES),
   'sdk-send-500': sends(600, sendsOf(1024, 1, 16, 500)),
   'remoting-send': { turn: (context) => remotingSends(context, 10_000) },
 } satisfies Record<string, Load>;

@@ -2,7 +2,7 @@
  * The parts of the CLI that tests, benchmarks and the chaos test import. The `raftmq` command
  * itself starts in `main.ts`.
  */
-export { consumersOf, pullersOf, runReads, runSends, writeBacklog } from './bench/loads.js';
+export { consumersOf, pullersOf, runReads, runSends } from './bench/loads.js';
 export { LoadRecorder, type LoadResult } from './bench/recorder.js';
 export { MESSAGE_FIELDS, type MessageField } from './bench/send-template.js';
 export { BenchSender } from './bench/sender.js';

@@ -11,8 +11,8 @@ import { SYSTEMS, type System, type SystemName } from './systems.js';
 const SETTLING_MS = 100;
 /** A reader stops at this share of the backlog, because some queues are empty near its end. */
 const READ_SHARE = 0.9;
-/** No further pass over the backlog starts in this last share of a turn. */
-const MIN_PASS_SHARE = 0.2;
+/** The backlog is not read again in this last share of a turn. */
+const MIN_READ_SHARE = 0.2;
 const MAX_BACKLOG_WRITE_MS = 600_000;
 
 /** The result of one turn. In a row with reads and sends, only the latency is that of the sends. */
@@ -53,7 +53,7 @@ async function readFor(
   const endMs = performance.now() + durationMs;
   const count = Math.floor(READ_SHARE * backlog);
   let [ok, failed, seconds] = [0, 0, 0];
-  for (let leftMs = durationMs; leftMs > MIN_PASS_SHARE * durationMs;) {
+  for (let leftMs = durationMs; leftMs > MIN_READ_SHARE * durationMs;) {
     const pass = await reader.read({ mode, count, durationMs: Math.ceil(leftMs) });
     ok += pass.ok;
     failed += pass.failed;
@@ -104,6 +104,6 @@ export async function prepareTurns(
     if (reads !== undefined && system.deletesWhenRead === true && result.ok > 0)
       await writeBacklog(result.ok);
     signalAll(paused, 'SIGSTOP');
-    return { ...result, cpuUs: (cpuUs - before.cpuUs) / result.ok, memoryMb };
+    return { ...result, cpuUs: (cpuUs - before.cpuUs) / Math.max(1, result.ok), memoryMb };
   };
 }
