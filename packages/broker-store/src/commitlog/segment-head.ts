@@ -1,4 +1,4 @@
-import { assert, crc32, readInt64, writeInt64 } from '@raftmq/base';
+import { assert, crc32, crc32OfRange, readInt64, writeInt64 } from '@raftmq/base';
 import {
   decodeMembership,
   encodeMembership,
@@ -144,7 +144,7 @@ export function encodeMark(target: Buffer, mark: DurableMark): void {
   writeInt64(target, mark.sequence, 8);
   writeInt64(target, mark.durableEnd, 16);
   writeInt64(target, mark.batchEnd, 24);
-  target.writeUInt32BE(crc32(target.subarray(0, 32)), 32);
+  target.writeUInt32BE(crc32OfRange(target, 0, 32), 32);
 }
 
 function decodeMark(page: Buffer): DurableMark | null {

@@ -1,4 +1,4 @@
-import { assert, crc32, MqError, readInt64, writeInt64 } from '@raftmq/base';
+import { assert, crc32, crc32OfRange, MqError, readInt64, writeInt64 } from '@raftmq/base';
 
 /**
  * One entry of the replicated log: a batch of records, in the frame that every replica stores.
@@ -75,7 +75,7 @@ export function sealEntry(frame: Buffer, meta: EntryMeta): Entry {
   writeInt64(frame, meta.position, 32);
   writeInt64(frame, meta.storeTimestampMs, 40);
   frame.writeUInt32BE(meta.recordCount, 48);
-  frame.writeUInt32BE(crc32(frame.subarray(0, 52)), 52);
+  frame.writeUInt32BE(crc32OfRange(frame, 0, 52), 52);
   return entryOf(meta, frame);
 }
 
@@ -99,7 +99,7 @@ export interface EntryHeader extends EntryMeta {
 export function readEntryHeader(bytes: Buffer, at = 0): EntryHeader | null {
   if (bytes.length - at < ENTRY_HEADER_SIZE_BYTES || bytes.readUInt32BE(at) !== ENTRY_MAGIC)
     return null;
-  if (bytes.readUInt32BE(at + 52) !== crc32(bytes.subarray(at, at + 52))) return null;
+  if (bytes.readUInt32BE(at + 52) !== crc32OfRange(bytes, at, at + 52)) return null;
   const type = bytes[at + 5]!;
   const sizeBytes = bytes.readUInt32BE(at + 8);
   if (bytes[at + 4] !== ENTRY_FORMAT_VERSION || !isEntryType(type)) {

@@ -1,4 +1,4 @@
-import { crc32, MqError, readInt64 } from '@raftmq/base';
+import { crc32OfRange, MqError, readInt64 } from '@raftmq/base';
 
 /**
  * The wire format between replicas. A frame has a head and, for entries and snapshot data, a body.
@@ -64,7 +64,7 @@ export function sealFrame(frame: Buffer): Buffer {
 
 /** Computes the checksum of a head of `sizeBytes`, excluding the checksum field. */
 export function headChecksum(head: Buffer, sizeBytes: number): number {
-  return crc32(head.subarray(FRAME_PREFIX_SIZE_BYTES, sizeBytes), crc32(head.subarray(0, 12)));
+  return crc32OfRange(head, FRAME_PREFIX_SIZE_BYTES, sizeBytes, crc32OfRange(head, 0, 12));
 }
 
 /**
