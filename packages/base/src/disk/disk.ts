@@ -53,8 +53,12 @@ export interface DiskFile {
   readonly path: string;
   /** The file size, including all writes that have resolved. */
   sizeBytes(): number;
-  /** Writes the buffers back to back from `position`. They must not change until it resolves. */
-  write(buffers: readonly Buffer[], position: number): Promise<void>;
+  /**
+   * Writes the buffers back to back from `position`. They must not change until it resolves.
+   * @param mayBlock lets the write run on the calling thread. For a few pages, that takes less CPU
+   *   time than the thread pool, but a stalled file system then blocks the event loop.
+   */
+  write(buffers: readonly Buffer[], position: number, mayBlock?: boolean): Promise<void>;
   /**
    * Reads up to `lengthBytes` bytes, fewer only at the end of the file. The caller owns the result.
    */

@@ -22,24 +22,28 @@ describe('nodeDisk', () => {
     await nodeDisk.makeDirectory(join(directory, 'a/b/c'));
   });
 
-  it('writes more buffers than one system call accepts, including empty ones', async () => {
-    const file = await nodeDisk.open(join(directory, 'f'), { create: true });
-    const buffers = Array.from({ length: 5000 }, (_, i) => Buffer.alloc(i % 7, i % 251));
-    await file.write(buffers, 3);
-    const whole = Buffer.concat(buffers);
-    expect(file.sizeBytes()).toBe(3 + whole.length);
-    expect(file.readSync(3, whole.length).equals(whole)).toBe(true);
-    await file.write([], 0);
-    await file.write([Buffer.alloc(0)], 1);
-    expect(file.sizeBytes()).toBe(3 + whole.length);
-    await file.close();
-  });
+  it.each([false, true])(
+    'writes more buffers than one system call accepts, including empty ones (mayBlock %s)',
+    async (mayBlock) => {
+      const file = await nodeDisk.open(join(directory, 'f'), { create: true });
+      const buffers = Array.from({ length: 5000 }, (_, i) => Buffer.alloc(i % 7, i % 251));
+      await file.write(buffers, 3, mayBlock);
+      const whole = Buffer.concat(buffers);
+      expect(file.sizeBytes()).toBe(3 + whole.length);
+      expect(file.readSync(3, whole.length).equals(whole)).toBe(true);
+      await file.write([], 0, mayBlock);
+      await file.write([Buffer.alloc(0)], 1, mayBlock);
+      expect(file.sizeBytes()).toBe(3 + whole.length);
+      await file.close();
+    },
+  );
 
   it('touches nothing after close, although the descriptor may name another file by then', async () => {
     const file = await nodeDisk.open(join(directory, 'f'), { create: true });
     await file.close();
     const other = await nodeDisk.open(join(directory, 'g'), { create: true });
     await expect(file.write([Buffer.from('x')], 0)).rejects.toThrow('is closed');
+    await expect(file.write([Buffer.from('x')], 0, true)).rejects.toThrow('is closed');
     await expect(file.truncate(0)).rejects.toThrow('is closed');
     await expect(file.sync()).rejects.toThrow('is closed');
     await expect(file.read(0, 1)).rejects.toThrow('is closed');

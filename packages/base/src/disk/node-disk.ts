@@ -81,22 +81,26 @@ class NodeDiskFile implements DiskFile {
     return this.#sizeBytes;
   }
 
-  write(buffers: readonly Buffer[], position: number): Promise<void> {
+  async write(buffers: readonly Buffer[], position: number, mayBlock = false): Promise<void> {
+    let at = position;
+    let pending = buffers;
+    do {
+      const writtenBytes = mayBlock
+        ? fs.writevSync(this.#open(), pending, at)
+        : await this.#writeInPool(pending, at);
+      pending = without(pending, writtenBytes);
+      if (pending.length > 0 && writtenBytes === 0)
+        throw new Error(`write at offset ${at} made no progress`);
+      at += writtenBytes;
+    } while (pending.length > 0);
+    this.#sizeBytes = Math.max(this.#sizeBytes, at);
+  }
+
+  #writeInPool(buffers: readonly Buffer[], position: number): Promise<number> {
     return new Promise((resolve, reject) => {
-      const writeFrom = (pending: readonly Buffer[], at: number): void => {
-        fs.writev(this.#open(), pending, at, (error, writtenBytes) => {
-          if (error !== null) return reject(error);
-          const rest = without(pending, writtenBytes);
-          if (rest.length > 0) {
-            if (writtenBytes === 0)
-              return reject(new Error(`write at offset ${at} made no progress`));
-            return writeFrom(rest, at + writtenBytes);
-          }
-          this.#sizeBytes = Math.max(this.#sizeBytes, at + writtenBytes);
-          resolve();
-        });
-      };
-      writeFrom(buffers, position);
+      fs.writev(this.#open(), buffers, position, (error, writtenBytes) =>
+        error === null ? resolve(writtenBytes) : reject(error),
+      );
     });
   }
 

@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
+import { type Entry } from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
+import { type CommitLog } from './commit-log.js';
 import { frames, LogFixture, readAll } from './testing/log-fixture.js';
 import { RecordingDisk } from './testing/recording-disk.js';
 
@@ -24,8 +26,8 @@ describe('cutting a tail', () => {
       'sync 0',
       'truncate 0',
       'sync 0',
-      'write 0',
       'mark 0',
+      'write 0',
       'sync 0',
     ]);
     await log.close();
@@ -56,8 +58,8 @@ describe('cutting a tail', () => {
       'syncdir commitlog',
       'truncate 0',
       'sync 0',
-      'write 0',
       'mark 0',
+      'write 0',
       'sync 0',
     ]);
     expect(frames(readAll(again)).slice(0, 2)).toEqual(frames(old.slice(0, 2)));
@@ -188,5 +190,40 @@ describe('the durable mark', () => {
     expect(fixture.clock.timerCount).toBe(1);
     await log.close();
     expect(fixture.clock.timerCount).toBe(0);
+  });
+});
+
+describe('writes on the event loop', () => {
+  async function blockingWritesOf(log: CommitLog, entry: Entry, syncMs = 0): Promise<string[]> {
+    disk.blockingWrites.length = disk.notes.length = 0;
+    disk.holdSyncs();
+    const appended = log.append([entry]);
+    await waitFor(() => disk.notes.includes('sync 0'));
+    fixture.clock.nowMs += syncMs;
+    disk.releaseSyncs();
+    await appended;
+    return [...disk.blockingWrites];
+  }
+
+  it('are limited to marks and small batches, and pause after a slow batch', async () => {
+    const log = await fixture.open({ segmentSizeBytes: '1048576' }, disk);
+    const small = makeEntries({ count: 3 });
+    const [large] = makeEntriesBehind(small[2]!, { count: 1, payloadBytes: 70_000 });
+    expect(await blockingWritesOf(log, small[0]!, 20)).toEqual(['mark', 'write']);
+    expect(await blockingWritesOf(log, small[1]!)).toEqual([]);
+    expect(await blockingWritesOf(log, small[2]!)).toEqual(['mark', 'write']);
+    expect(await blockingWritesOf(log, large!)).toEqual(['mark']);
+    await log.close();
+    const again = await fixture.open();
+    expect(frames(readAll(again))).toEqual(frames([...small, large!]));
+    await again.close();
+  });
+
+  it('are not used with ASYNC_FLUSH, whose fdatasync can run at the same time', async () => {
+    const log = await fixture.open({ flushDiskType: 'ASYNC_FLUSH' }, disk);
+    await log.append(makeEntries({ count: 1 }));
+    await log.close();
+    expect(disk.notes).toContain('write 0');
+    expect(disk.blockingWrites).toEqual([]);
   });
 });

@@ -24,6 +24,13 @@ import { type TermRanges } from './term-ranges.js';
 
 /** Maximum bytes per write and fdatasync. A single larger operation is written alone. */
 const BATCH_SIZE_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * With SYNC_FLUSH, a batch up to this size is copied to the page cache on the event loop, so that
+ * only its fdatasync uses the thread pool (`docs/internals/adr/0055-small-log-writes.md`).
+ */
+const BLOCKING_WRITE_BYTES_MAX = 64 * 1024;
+/** After a batch that took this long, the disk may stall, so the next one uses the thread pool. */
+const SLOW_BATCH_MS = 20;
 
 /** What the writer needs from the log. */
 export interface LogWriterOptions {
@@ -82,6 +89,8 @@ export class LogWriter {
   #durableEnd: number;
   /** The lowest position of a pending truncation; Infinity if there is none. */
   #truncateFrom = Infinity;
+  /** How long the writes and the fdatasync of the last SYNC_FLUSH batch took. */
+  #lastBatchMs = 0;
   #busy = false;
   #run: Promise<void> = Promise.resolve();
   /** Set during a roll, truncation or explicit sync, to block background flushes. */
@@ -212,22 +221,25 @@ export class LogWriter {
     const { file } = segment;
     assert(file !== null, 'the active segment has an open file');
     const end = position + sizeBytes;
-    const entriesWritten = file.write(frames, segment.offsetOf(position));
+    const offset = segment.offsetOf(position);
     if (!this.#strict) {
-      await entriesWritten;
+      await file.write(frames, offset);
       this.#writtenEnd = end;
       return;
     }
-    const markWritten = writeMark(segment, {
-      durableEnd: this.#durableEnd,
-      batchEnd: end,
-      strict: true,
-      followed: false,
-    });
-    await Promise.all([entriesWritten, markWritten]);
+    const { clock } = this.#options;
+    const startedMs = clock.monotonicMs();
+    const mayBlock = this.#lastBatchMs < SLOW_BATCH_MS;
+    // Start with the mark: a blocking write would wait for the file lock of a write in the pool.
+    const mark = { durableEnd: this.#durableEnd, batchEnd: end, strict: true, followed: false };
+    await Promise.all([
+      writeMark(segment, mark, mayBlock),
+      file.write(frames, offset, mayBlock && sizeBytes <= BLOCKING_WRITE_BYTES_MAX),
+    ]);
     this.#writtenEnd = end;
     await this.#sync(segment);
     this.#durableEnd = end;
+    this.#lastBatchMs = clock.monotonicMs() - startedMs;
   }
 
   async #sync(segment: Segment): Promise<void> {

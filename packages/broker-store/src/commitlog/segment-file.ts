@@ -32,11 +32,18 @@ export async function createSegmentFile(
   await disk.syncDirectory(directory);
 }
 
-/** Writes the next durable mark of a segment; durable with the next sync of its file. */
-export function writeMark(segment: Segment, mark: Omit<DurableMark, 'sequence'>): Promise<void> {
+/**
+ * Writes the next durable mark of a segment; durable with the next sync of its file.
+ * @param mayBlock see `DiskFile.write`
+ */
+export function writeMark(
+  segment: Segment,
+  mark: Omit<DurableMark, 'sequence'>,
+  mayBlock = false,
+): Promise<void> {
   const sequence = segment.mark.sequence + 1;
   segment.mark = { sequence, ...mark };
   const bytes = Buffer.allocUnsafe(MARK_SIZE_BYTES);
   encodeMark(bytes, segment.mark);
-  return segment.file!.write([bytes], markOffset(sequence));
+  return segment.file!.write([bytes], markOffset(sequence), mayBlock);
 }

@@ -7,6 +7,8 @@ import { nodeDisk, type Disk, type DiskFile } from '@raftmq/base';
  */
 export class RecordingDisk implements Disk {
   readonly notes: string[] = [];
+  /** `mark` or `write` for each write that was allowed to block the event loop. */
+  readonly blockingWrites: string[] = [];
   failAt: (note: string) => boolean = () => false;
   /** Error code of the failures. */
   failCode = 'EIO';
@@ -76,9 +78,11 @@ export class RecordingDisk implements Disk {
         return file.readSync(position, lengthBytes);
       },
       close: () => file.close(),
-      write: async (buffers, position) => {
-        this.#note(position < 12_288 ? 'mark' : 'write', path);
-        await file.write(buffers, position);
+      write: async (buffers, position, mayBlock) => {
+        const what = position < 12_288 ? 'mark' : 'write';
+        this.#note(what, path);
+        if (mayBlock === true) this.blockingWrites.push(what);
+        await file.write(buffers, position, mayBlock);
       },
       truncate: async (sizeBytes) => {
         this.#note('truncate', path);
