@@ -145,6 +145,10 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/regression.ts',
     summary: 'CPU time per message of eight loads, compared with the last release',
   },
+  'stalled-follower': {
+    source: 'bench/stalled-follower.ts',
+    summary: 'send latency while the followers are paused alternately',
+  },
   timers: {
     source: 'bench/timers.ts',
     summary: 'accuracy and memory of delayed messages',

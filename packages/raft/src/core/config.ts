@@ -120,6 +120,14 @@ export const raftCoreSettings = {
     max: 64 * MiB,
     doc: 'Maximum entry bytes in one append request. A larger entry is sent alone.',
   }),
+  maxReplicationDelayMs: ms({
+    default: 20,
+    min: 0,
+    max: 100,
+    doc:
+      'How long the leader may collect entries for a follower that the majority does not ' +
+      'need, which saves CPU time. 0 sends every entry to all followers at once.',
+  }),
   maxUncommittedBytes: bytes({
     default: 64 * MiB,
     min: 1,

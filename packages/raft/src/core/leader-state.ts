@@ -26,6 +26,11 @@ export class LeaderState {
   transferTarget: NodeId | null = null;
   transferDeadlineMs = 0;
   transferSent = false;
+  /** The entry whose commit is being timed, or Infinity; see `deferral.ts`. */
+  timedIndex = Infinity;
+  timedSinceMs = 0;
+  /** Whether the last timed commit was too slow for deferred replication. */
+  commitsLate = false;
   /** End positions of this term's uncommitted entries, oldest first. */
   readonly #uncommittedEnds = new RingQueue<number>();
   #committedIndex: number;

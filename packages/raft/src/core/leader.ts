@@ -1,11 +1,17 @@
 import { assert } from '@raftmq/base';
+import { chooseSpares, deferralEndMs } from './deferral.js';
 import { type Entry } from './entry.js';
 import { LeaderState } from './leader-state.js';
 import { majority, quorumValue } from './quorum.js';
 import { continueAdmission } from './recovery.js';
 import { changeMembers, maybePromoteLearner, refusalOf } from './changes.js';
 import { appendNoop, appendOwn } from './own-entries.js';
-import { nextIndexAfterRejection, replicateTo, sendHeartbeat } from './replication.js';
+import {
+  nextIndexAfterRejection,
+  replicateTo,
+  sendDeferred,
+  sendHeartbeat,
+} from './replication.js';
 import { type Replica } from './replica.js';
 import { abortTransfer, continueTransfer } from './transfer.js';
 import { type AppendResponse, type MemberChange, type NodeId } from './types.js';
@@ -45,18 +51,23 @@ export function onPropose(replica: Replica, leader: LeaderState, entry: Entry): 
   appendOwn(replica, leader, entry);
 }
 
-/** Sends heartbeats and checks the transfer deadline. The step has already checked the lease. */
+/**
+ * Sends heartbeats and deferred entries, and checks the transfer deadline. The step has already
+ * checked the lease.
+ */
 export function tickLeader(replica: Replica, leader: LeaderState): void {
   if (leader.transferTarget !== null && replica.nowMs >= leader.transferDeadlineMs) {
     abortTransfer(leader);
   }
+  sendDeferred(replica, leader, replica.nowMs);
   if (replica.nowMs >= leader.heartbeatDueMs) heartbeatAll(replica, leader);
 }
 
-/** Returns the earliest of the next heartbeat, the transfer deadline and the end of the lease. */
+/** Returns the next heartbeat, or the end of a deferral, a transfer or the lease if earlier. */
 export function leaderDeadlineMs(replica: Replica, leader: LeaderState): number {
   const leaseEndMs = quorumContactMs(replica, leader, replica.nowMs) + replica.config.leaseMs;
-  const dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs);
+  let dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs);
+  for (const progress of leader.progress) dueMs = Math.min(dueMs, deferralEndMs(replica, progress));
   return leader.transferTarget === null ? dueMs : Math.min(dueMs, leader.transferDeadlineMs);
 }
 
@@ -103,7 +114,7 @@ export function onAppendResponse(
   } else if (!progress.isStaleRejection(response.matchIndex)) {
     progress.rejected(response.matchIndex, nextIndexAfterRejection(replica, response));
   }
-  replicateTo(replica, leader, progress);
+  if (!progress.isSpare || progress.deferredBytes === 0) replicateTo(replica, leader, progress);
   continueAdmission(replica, leader, progress);
   maybePromoteLearner(replica, leader, progress);
   continueTransfer(replica, leader);
@@ -143,8 +154,9 @@ export function onChange(
  * Handles a broken connection to a follower: in-flight requests may be lost, and a leadership
  * transfer to that follower is aborted.
  */
-export function onFollowerLost(leader: LeaderState, peer: NodeId): void {
+export function onFollowerLost(replica: Replica, leader: LeaderState, peer: NodeId): void {
   leader.progressOf(peer)?.connectionLost();
+  sendDeferred(replica, leader);
   if (leader.transferTarget === peer) abortTransfer(leader);
 }
 
@@ -185,6 +197,7 @@ function advanceCommitIndex(replica: Replica, leader: LeaderState): void {
   }
   replica.commitThrough(index);
   leader.committed(index);
+  chooseSpares(replica, leader);
 }
 
 /** Completes the ReadIndex round in flight once a majority has responded, and starts the next. */

@@ -67,6 +67,11 @@ export class Progress {
   readonly link: LinkWindow;
   /** The entry at `nextIndex` while it is being sent in parts; otherwise null. */
   splitEntry: SplitEntry | null = null;
+  /** Whether the last commit did not need this follower; see `deferral.ts`. */
+  isSpare = false;
+  /** When each deferred entry was appended, from `nextIndex` on, and their total size. */
+  readonly deferredAtMs: number[] = [];
+  deferredBytes = 0;
   readonly #limits: WindowLimits;
   readonly #throughIndexes: Float64Array;
   readonly #sizes: Float64Array;
@@ -238,7 +243,15 @@ export class Progress {
     this.#enter('needs-install');
   }
 
+  /** Makes the deferred entries ordinary unsent entries. */
+  endDeferral(): void {
+    if (this.deferredBytes === 0) return;
+    this.deferredAtMs.length = 0;
+    this.deferredBytes = 0;
+  }
+
   #enter(state: ProgressState): void {
+    this.endDeferral();
     this.#state = state;
     this.#probeSent = false;
     this.splitEntry = null;

@@ -4,6 +4,7 @@
  *   candidate.ts, vote.ts        leader election (RequestVote) and pre-vote
  *   leader.ts                    commit index, check quorum, leader lease, heartbeats
  *   replication.ts, progress.ts  log replication (AppendEntries), pipelining, flow control
+ *   deferral.ts                  batches entries for the followers that a commit does not need
  *   follower.ts                  consistency check and log truncation on conflict
  *   read-index.ts                linearizable reads (ReadIndex)
  *   transfer.ts                  leadership transfer (TimeoutNow)
@@ -317,7 +318,7 @@ export class RaftCore {
       case 'peer-lost':
         return leader === null
           ? onLeaderLost(replica, input.peer)
-          : onFollowerLost(leader, input.peer);
+          : onFollowerLost(replica, leader, input.peer);
       case 'peer-connected':
         if (leader === null) return;
         return onFollowerConnected(replica, leader, input.peer);

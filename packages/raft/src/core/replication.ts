@@ -1,4 +1,5 @@
 import { assert } from '@raftmq/base';
+import { defer, deferralEndMs, isDeferrable, timeCommit } from './deferral.js';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
 import { type SplitEntry, type Progress } from './progress.js';
@@ -19,6 +20,7 @@ const CATCH_UP_FACTOR = 4;
 /** Sends AppendEntries requests while there are new entries and the follower's window allows. */
 export function replicateTo(replica: Replica, leader: LeaderState, progress: Progress): void {
   const { log } = replica;
+  progress.endDeferral();
   noticeCompaction(replica, progress);
   if (progress.state === 'probe') return probe(replica, leader, progress);
   if (isCatchUpThrottled(progress, log.lastIndex)) return;
@@ -58,7 +60,10 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
   if (entry.index > replica.sendableIndex) return;
   const entries: readonly Entry[] = [entry];
   const sizeBytes = entry.frame.length;
+  timeCommit(replica, leader, entry);
+  const mayDefer = isDeferrable(replica, leader, entry);
   for (const progress of leader.progress) {
+    if (mayDefer && defer(replica, progress, entry)) continue;
     const isNext = progress.nextIndex === entry.index && progress.splitEntry === null;
     const fits = sizeBytes <= progress.link.requestBytesMax;
     if (isNext && fits && progress.state === 'replicate' && progress.hasCapacity) {
@@ -66,6 +71,17 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
     } else {
       replicateTo(replica, leader, progress);
     }
+  }
+}
+
+/**
+ * Sends the deferred entries that are due by `dueMs`.
+ * @param dueMs by default, all deferred entries are sent
+ */
+export function sendDeferred(replica: Replica, leader: LeaderState, dueMs = Infinity): void {
+  for (const progress of leader.progress) {
+    if (progress.deferredBytes > 0 && deferralEndMs(replica, progress) <= dueMs)
+      replicateTo(replica, leader, progress);
   }
 }
 
@@ -125,7 +141,13 @@ function probe(replica: Replica, leader: LeaderState, progress: Progress): void 
 function readFrom(replica: Replica, { nextIndex, link }: Progress): readonly Entry[] {
   const { log, config, sendableIndex } = replica;
   const throughIndex = Math.min(sendableIndex, nextIndex + STEP_ENTRIES_MAX - 1);
-  return log.read(nextIndex, throughIndex, Math.min(config.maxAppendBytes, link.requestBytesMax));
+  const bytesMax = Math.min(config.maxAppendBytes, link.requestBytesMax);
+  const entries = log.read(nextIndex, throughIndex, bytesMax);
+  // A read stops before this step's entry. A request of its own would cost the follower an fsync.
+  const appended = replica.effects.appends[0];
+  if (appended?.index !== nextIndex + entries.length || appended.index > throughIndex)
+    return entries;
+  return sizeBytesOf(entries) + appended.frame.length > bytesMax ? entries : [...entries, appended];
 }
 
 /** Sends the next part of an entry. The entry counts as sent with its last part. */

@@ -1,6 +1,7 @@
 import { type LeaderState } from './leader-state.js';
 import { type Progress } from './progress.js';
 import { type Replica } from './replica.js';
+import { sendDeferred } from './replication.js';
 import { type NodeId } from './types.js';
 
 /**
@@ -15,6 +16,7 @@ export function startTransfer(replica: Replica, leader: LeaderState, target: Nod
   leader.transferTarget = progress.id;
   leader.transferDeadlineMs = replica.nowMs + replica.config.minElectionTimeoutMs;
   leader.transferSent = false;
+  sendDeferred(replica, leader);
   continueTransfer(replica, leader);
 }
 

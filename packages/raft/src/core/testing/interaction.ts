@@ -82,8 +82,12 @@ class Interaction {
       });
     }
     const seed = Number(options.get('seed') ?? 1);
-    // The scripts count in heartbeats of 100 ms.
-    const config = raftCoreConfig({ heartbeatIntervalMs: 100, ...changes });
+    // The scripts count in heartbeats of 100 ms, and deliver messages while no time passes.
+    const config = raftCoreConfig({
+      heartbeatIntervalMs: 100,
+      maxReplicationDelayMs: 0,
+      ...changes,
+    });
     this.#cluster = new Cluster(config, setups, seed, (line, detail) => {
       if (detail === 'event' || this.#messages) this.#lines.push(line);
     });

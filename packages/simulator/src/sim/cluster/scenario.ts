@@ -191,6 +191,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
   const copies = random.fork('old copies');
   const clocks = random.fork('clocks');
   const links = random.fork('links');
+  const deferral = random.fork('deferral');
   // A fifth of the other seeds. No regression seed ends with these digits.
   const ownRetention = !isContested && (seed % 10 === 2 || seed % 10 === 9);
   const flushDiskType = more.withProbability(0.15) ? 'ASYNC_FLUSH' : 'SYNC_FLUSH';
@@ -231,6 +232,7 @@ export function drawScenario(seed: number, random: Prng): Scenario {
       maxInflightAppends: network.reorders ? random.pick([1, 2, 4]) : random.pick([1, 2, 4, 256]),
       maxAppendBytes,
       maxInflightBytes: random.pick([65_536, 131_072]),
+      maxReplicationDelayMs: deferral.pick([0, 20, 20, 100]),
       maxUncommittedBytes: maxAppendBytes === 1 ? 8192 : random.pick([8192, 1_048_576]),
     },
     driver: {
