@@ -58,7 +58,9 @@ async function send({ producer }: Subject): Promise<number[]> {
   for (let nowMs = startMs; nowMs < startMs + TURN_MS; nowMs = performance.now()) {
     const sentMs = nowMs;
     while (sends.length < ((nowMs - startMs) * Number(values.rate)) / 1_000)
-      sends.push(producer.send({ topic: TOPIC, body: BODY }).then(() => performance.now() - sentMs));
+      sends.push(
+        producer.send({ topic: TOPIC, body: BODY }).then(() => performance.now() - sentMs),
+      );
     await sleep(1);
   }
   return Promise.all(sends);
@@ -80,7 +82,10 @@ function quantile(numbers: readonly number[], share: number): number {
 
 /** The median over the turns of one quantile. */
 function typicalMs(turns: readonly number[][], share: number): number {
-  return quantile(turns.map((latenciesMs) => quantile(latenciesMs, share)), 0.5);
+  return quantile(
+    turns.map((latenciesMs) => quantile(latenciesMs, share)),
+    0.5,
+  );
 }
 
 async function main(): Promise<void> {
@@ -106,7 +111,9 @@ async function main(): Promise<void> {
     }
     const { healthy, stalled } = subjects.default.turns;
     const riseMs = typicalMs(stalled, 0.99) - typicalMs(healthy, 0.99);
-    process.stdout.write(`stalls raise the p99 by ${riseMs.toFixed(1)} ms (at most ${RISE_MS_MAX})\n`);
+    process.stdout.write(
+      `stalls raise the p99 by ${riseMs.toFixed(1)} ms (at most ${RISE_MS_MAX})\n`,
+    );
     if (!(riseMs <= RISE_MS_MAX)) process.exitCode = 1;
   } finally {
     for (const close of closers.reverse()) await close();
