@@ -56,6 +56,7 @@ export {
   type BodyDigestName,
 } from './grpc/delivered-message.js';
 export { encodeFramedMessages, recordOfMessage } from './grpc/framed-messages.js';
+export { STAGED_RECORD_BYTES_MAX } from './grpc/staged-record.js';
 export {
   decodeEndTransactionRequest,
   encodeEndTransactionRequest,

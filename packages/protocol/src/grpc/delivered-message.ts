@@ -63,7 +63,8 @@ export const slot = {
 } as const;
 const SLOT_COUNT = 14;
 
-interface KnownName {
+/** A property that is not simply a user property. */
+export interface KnownName {
   readonly name: Buffer;
   readonly hash: number;
   readonly slot: number;
@@ -90,62 +91,67 @@ const slotByName: ReadonlyMap<string, number> = new Map<string, number>([
   [propertyName.TIMER_DELAY_SEC, slot.DELAY],
 ]);
 
-/** Known names by hash; colliding names share a list. */
-const knownNames: ReadonlyMap<number, readonly KnownName[]> = buildKnownNames();
+/** Every reserved name, and every name with a slot. */
+export const knownNames: readonly KnownName[] = Array.from(
+  new Set([...reservedPropertyNames, ...slotByName.keys()]),
+  (text) => ({
+    name: Buffer.from(text),
+    hash: propertyNameHash(text),
+    slot: slotByName.get(text) ?? slot.HIDDEN,
+    visible: !reservedPropertyNames.has(text),
+  }),
+);
 
-function buildKnownNames(): Map<number, KnownName[]> {
-  const result = new Map<number, KnownName[]>();
-  for (const text of new Set([...reservedPropertyNames, ...slotByName.keys()])) {
-    const known: KnownName = {
-      name: Buffer.from(text),
-      hash: propertyNameHash(text),
-      slot: slotByName.get(text) ?? slot.HIDDEN,
-      visible: !reservedPropertyNames.has(text),
-    };
-    const same = result.get(known.hash);
-    if (same === undefined) result.set(known.hash, [known]);
-    else same.push(known);
-  }
-  return result;
-}
+/** Colliding names share a list. */
+const knownByHash = new Map<number, KnownName[]>();
+for (const known of knownNames)
+  knownByHash.set(known.hash, [...(knownByHash.get(known.hash) ?? []), known]);
 
 /**
  * The properties of the current record, as byte ranges. Encoding is synchronous, so all records
  * share one instance and no garbage is created.
  */
-export class PropertyRanges {
+class PropertyRanges {
+  /** Has the bit `1 << slot` for each property that is not empty. */
+  present = 0;
   readonly starts = new Int32Array(SLOT_COUNT);
-  /** Exclusive; 0 = the record has no such property. */
+  /** Exclusive. */
   readonly ends = new Int32Array(SLOT_COUNT);
   /** nameStart, nameEnd, valueStart, valueEnd of each user property. */
   user: number[] = [];
   userCount = 0;
 
   scan(cursor: PropertyCursor): void {
-    // A loop is faster than `fill` for so few elements.
-    for (let i = 0; i < SLOT_COUNT; i++) this.ends[i] = 0;
-    this.userCount = 0;
-    while (cursor.next()) {
-      const known = find(cursor);
-      if (known !== null) {
-        this.starts[known.slot] = cursor.valueStart;
-        this.ends[known.slot] = cursor.valueEnd;
-        if (!known.visible) continue;
-      }
-      const at = this.userCount * 4;
-      this.user[at] = cursor.nameStart;
-      this.user[at + 1] = cursor.nameEnd;
-      this.user[at + 2] = cursor.valueStart;
-      this.user[at + 3] = cursor.valueEnd;
-      this.userCount++;
-    }
+    this.clear();
+    while (cursor.next()) this.add(find(cursor), cursor.nameStart, cursor.nameEnd, cursor.valueEnd);
+  }
+
+  clear(): void {
+    this.present = 0;
     // One message with thousands of properties must not retain memory forever.
-    if (this.user.length > 4096 && this.userCount < 1024)
-      this.user = this.user.slice(0, this.userCount * 4);
+    if (this.user.length > 4096 && this.userCount < 1024) this.user = [];
+    this.userCount = 0;
+  }
+
+  /** @param nameEnd the offset of the separator before the value */
+  add(known: KnownName | null, nameStart: number, nameEnd: number, valueEnd: number): void {
+    const valueStart = nameEnd + 1;
+    if (known !== null) {
+      const bit = 1 << known.slot;
+      this.present = valueEnd > valueStart ? this.present | bit : this.present & ~bit;
+      this.starts[known.slot] = valueStart;
+      this.ends[known.slot] = valueEnd;
+      if (!known.visible) return;
+    }
+    const at = this.userCount++ * 4;
+    this.user[at] = nameStart;
+    this.user[at + 1] = nameEnd;
+    this.user[at + 2] = valueStart;
+    this.user[at + 3] = valueEnd;
   }
 
   has(index: number): boolean {
-    return this.ends[index]! > this.starts[index]!;
+    return (this.present & (1 << index)) !== 0;
   }
 
   text(index: number, record: Buffer): string {
@@ -154,7 +160,7 @@ export class PropertyRanges {
 }
 
 function find(cursor: PropertyCursor): KnownName | null {
-  const candidates = knownNames.get(cursor.nameHash);
+  const candidates = knownByHash.get(cursor.nameHash);
   if (candidates === undefined) return null;
   for (let i = 0; i < candidates.length; i++) {
     const known = candidates[i]!;
@@ -163,13 +169,8 @@ function find(cursor: PropertyCursor): KnownName | null {
   return null;
 }
 
-const ranges = new PropertyRanges();
-
-/** Finds the properties of a record. The result is valid until the next call. */
-export function scanProperties(record: Buffer): PropertyRanges {
-  ranges.scan(storedProperties(record));
-  return ranges;
-}
+/** The properties of the record that was scanned last. */
+export const ranges = new PropertyRanges();
 
 /** The bytes of a topic's Resource as {@link encodeReceiveMessagePart} wants them. */
 export function encodeTopicResource(topic: Resource): Buffer {
@@ -189,7 +190,7 @@ export function encodeReceiveMessagePart(
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
 ): Buffer {
-  scanProperties(delivery.record);
+  ranges.scan(storedProperties(delivery.record));
   const writer = new WireWriter(
     delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
   );
@@ -206,7 +207,7 @@ export function encodePullMessagePart(
   topicResource: Buffer | null,
   digest: BodyDigestName = 'MD5',
 ): Buffer {
-  scanProperties(record);
+  ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 288 + ranges.userCount * 12);
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
   writeMessage(writer, 2, shown, topicResource, null, digest);
@@ -225,7 +226,7 @@ export function encodeRecoverOrphanedTransaction(
   transactionId: string,
   recoveryMs: number | null,
 ): Buffer {
-  scanProperties(record);
+  ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 320 + ranges.userCount * 12);
   const mark = writer.size;
   writer.text(2, transactionId);
@@ -242,7 +243,7 @@ export function encodeRecoverOrphanedTransaction(
  * @param nonce is repeated in the consumer's response
  */
 export function encodeVerifyMessage(record: Buffer, nonce: string): Buffer {
-  scanProperties(record);
+  ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 320 + nonce.length + ranges.userCount * 12);
   const mark = writer.size;
   const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };

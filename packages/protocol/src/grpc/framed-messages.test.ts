@@ -21,7 +21,7 @@ function randomMessage(random: Prng, isLeased: boolean): ResponseMessage {
   const prepared = prepareStoredMessage(
     {
       messageId: text(),
-      body: Buffer.alloc(random.pick([0, 1, 64, 65, 600, 20_000]), text()),
+      body: Buffer.alloc(random.pick([0, 1, 64, 65, 600, 15_000, 20_000]), text()),
       tag: random.pick([null, text()]),
       keys: rarely(['a b'], rarely([text()], [...many(() => 'k')])),
       userProperties: many(() => random.pick(['', 'p', 'region']), 2),
@@ -35,7 +35,9 @@ function randomMessage(random: Prng, isLeased: boolean): ResponseMessage {
     },
     'T',
     {
-      storeHost: parseStoredHost(rarely('[fe80::1]:1', '192.168.100.200:10911')),
+      storeHost: parseStoredHost(
+        rarely('[fe80::1]:1', random.pick(['192.168.100.200:10911', '0.0.0.0:0', '0.0.0.0:1'])),
+      ),
       brokerProperties: rarely([random.pick(RARE_NAMES), random.pick(['', ' 1  2 ', '12'])], []),
       sysFlag: rarely(random.pick([4, 8]), 0),
     },
@@ -47,10 +49,24 @@ function randomMessage(random: Prng, isLeased: boolean): ResponseMessage {
     physicalOffset: 0,
     storeTimestampMs: random.pick(NUMBERS),
   });
+  // Properties as other writers may leave them: separators anywhere, and names that are almost known.
+  const changes = random.pick([0, 0, 1, 5]);
+  for (let i = 0; i < changes; i++)
+    record[record.length - random.integer(1, prepared.propertiesSizeBytes)] = random.pick([
+      0, 1, 2, 3, 0x20, 0x82,
+    ]);
   if (!isLeased) return record;
   const receiptHandle = rarely('', 'h'.repeat(random.pick([56, 392])));
   const deliveryAttempt = random.pick([1, 200]);
   return { record, receiptHandle, deliveryAttempt, invisibleMs: random.pick(NUMBERS) };
+}
+
+function recordWith(body: string): Buffer {
+  const base = { messageId: 'ID', tag: null, keys: [], userProperties: [], gzip: false };
+  const rest = { messageGroup: null, traceContext: null, bornTimestampMs: 1, bornHost: '' };
+  return encodeStoredMessage(
+    prepareStoredMessage({ ...base, ...rest, body: Buffer.from(body) }, 'T'),
+  );
 }
 
 test('framed messages have the bytes of the general encoder, each with its prefix', () => {
@@ -58,7 +74,7 @@ test('framed messages have the bytes of the general encoder, each with its prefi
     const random = createPrng(seed);
     const topic = encodeTopicResource({ namespace: '', name: 'T'.repeat(random.pick([1, 127])) });
     const digest = random.pick(['MD5', 'CRC32', 'STORED_CRC32'] as const);
-    const messages = Array.from({ length: random.integer(1, 12) }, () =>
+    const messages = Array.from({ length: seed % 100 === 0 ? 300 : random.integer(1, 12) }, () =>
       randomMessage(random, seed % 2 === 0),
     );
     const expected = messages.flatMap((message) => {
@@ -74,12 +90,17 @@ test('framed messages have the bytes of the general encoder, each with its prefi
   }
 });
 
+test('small messages whose parts exceed the memory of the encoder are all encoded', () => {
+  const record = recordWith('a');
+  const topic = encodeTopicResource({ namespace: '', name: 'T'.repeat(127) });
+  const one = encodeFramedMessages([record], topic, 'MD5');
+  const all = encodeFramedMessages(new Array<Buffer>(1_000).fill(record), topic, 'MD5');
+  expect(all.equals(Buffer.alloc(1_000 * one.length, one))).toBe(true);
+});
+
 test('a CRC32 has all 32 bits, in upper-case hexadecimal without leading zeros', () => {
-  const base = { messageId: 'ID', tag: null, keys: [], userProperties: [], gzip: false };
-  const rest = { messageGroup: null, traceContext: null, bornTimestampMs: 1, bornHost: '' };
   for (const [body, crc] of Object.entries({ Hello: 'F7D18982', c: '6B9DF6F' })) {
-    const prepared = prepareStoredMessage({ ...base, ...rest, body: Buffer.from(body) }, 'T');
-    const bytes = encodeFramedMessages([encodeStoredMessage(prepared)], Buffer.alloc(0), 'CRC32');
+    const bytes = encodeFramedMessages([recordWith(body)], Buffer.alloc(0), 'CRC32');
     expect(bytes.toString('latin1')).toContain(
       `\x08\x01\x12${String.fromCharCode(crc.length)}${crc}`,
     );

@@ -4,12 +4,12 @@
  *
  * Invariant: the bytes equal those of `delivered-message.ts`, which also encodes every unusual
  * message for this file. Like `WireWriter`, the functions write backward: they take the offset after
- * their field, and return the offset of its first byte.
+ * their field, and return the offset of its first byte. All offsets are in `staged-record.ts`'s
+ * memory.
  */
 
-import { readInt32, readInt64, readUInt32, varintSizeBytes, writeVarint } from '@raftmq/base';
+import { varintSizeBytes, writeVarint } from '@raftmq/base';
 import { bodyEncoding, digestType } from '../model/message.js';
-import { storedBodyStart } from '../stored/stored-fields.js';
 import { sysFlag } from '../stored/stored-message.js';
 import {
   type BodyDigestName,
@@ -18,22 +18,25 @@ import {
   type Delivery,
   encodePullMessagePart,
   encodeReceiveMessagePart,
-  type PropertyRanges,
-  scanProperties,
+  ranges,
   slot,
 } from './delivered-message.js';
+import { memory, stageRecord, STAGED_RECORD_BYTES_MAX, view, WORD_BYTES } from './staged-record.js';
 
 /** A leased message, or the record of a pulled one. */
 export type ResponseMessage = Delivery | Buffer;
 
 const PREFIX_BYTES = 5;
-/** What a message usually needs beyond its record, topic and handle, and what it needs at most. */
-const USUAL_EXTRA_BYTES = 80;
-const EXTRA_BYTES_MAX = 288;
+/** What a message needs at most beyond its record, topic, handle and user properties. */
+const EXTRA_BYTES_MAX = 320;
 const USER_PROPERTY_EXTRA_BYTES_MAX = 12;
 /** Up to this size, a loop copies faster than a native call. */
-const LOOP_BYTES_MAX = 64;
+const LOOP_BYTES_MAX = 128;
 const SPACE = 0x20;
+
+/** Behind the record and what a search may read beyond it: the last store host, then the topic. */
+const HOST_END = STAGED_RECORD_BYTES_MAX + 128;
+const TOPIC_AT = HOST_END;
 
 /** Offsets in a record with two IPv4 hosts; see `stored-message.ts`. */
 const stored = {
@@ -51,6 +54,14 @@ const stored = {
 const VARINT = 0;
 const LENGTH = 2;
 
+/** The properties that need to be converted, as bits of `PropertyRanges.present`. */
+const UNUSUAL_SLOTS =
+  (1 << slot.TIMER) | (1 << slot.PRIORITY) | (1 << slot.DLQ_TOPIC) | (1 << slot.EXACT_KEYS);
+const IPV6_FLAGS = sysFlag.BORN_HOST_IPV6 | sysFlag.STORE_HOST_IPV6;
+
+/** The store host whose encoded field is in `[at, HOST_END)`. */
+const lastHost = { address: 0, port: 0, at: HOST_END };
+
 /** The record of a message. */
 export function recordOfMessage(message: ResponseMessage): Buffer {
   return ArrayBuffer.isView(message) ? message : message.record;
@@ -66,228 +77,214 @@ export function encodeFramedMessages(
   topicResource: Buffer,
   digest: BodyDigestName,
 ): Buffer {
-  let at = 2 * EXTRA_BYTES_MAX;
-  for (const message of messages) at += baseBytes(message, topicResource) + USUAL_EXTRA_BYTES;
-  let out: Buffer = Buffer.allocUnsafe(at);
+  memory.set(topicResource, TOPIC_AT);
+  const topicEnd = TOPIC_AT + topicResource.length;
+  /** What is no longer in the memory, last part first. */
+  const finished: Buffer[] = [];
+  let at = memory.length;
   for (let i = messages.length - 1; i >= 0; i--) {
     const message = messages[i]!;
     const delivery = ArrayBuffer.isView(message) ? null : message;
     const record = recordOfMessage(message);
-    const ranges = scanProperties(record);
-    let part: Buffer | null = null;
-    if (!isUsual(record, ranges, delivery))
-      part =
-        delivery === null
-          ? encodePullMessagePart(record, topicResource, digest)
-          : encodeReceiveMessagePart(delivery, topicResource, digest);
-    const neededBytes =
-      PREFIX_BYTES + (part?.length ?? baseBytes(message, topicResource) + extraBytesMax(ranges));
-    if (neededBytes > at) {
-      const moreBytes = Math.max(neededBytes, out.length);
-      out = Buffer.concat([Buffer.allocUnsafe(moreBytes), out]);
-      at += moreBytes;
+    const neededBytes = stageUsual(record, delivery) + topicResource.length;
+    if (neededBytes <= at - topicEnd) {
+      const end = at;
+      at = writePart(end, record, delivery, topicEnd, digest) - PREFIX_BYTES;
+      memory[at] = 0;
+      view.setUint32(at + 1, end - at - PREFIX_BYTES);
+      continue;
     }
-    const end = at;
-    at =
-      part === null
-        ? writePart(out, at, record, ranges, delivery, topicResource, digest)
-        : copy(out, at, part, 0, part.length);
-    for (let size = end - at, left = PREFIX_BYTES; left > 0; left--, size >>>= 8) out[--at] = size;
+    // An unusual message, or the memory is full.
+    const part =
+      delivery === null
+        ? encodePullMessagePart(record, topicResource, digest)
+        : encodeReceiveMessagePart(delivery, topicResource, digest);
+    const prefix = Buffer.alloc(PREFIX_BYTES);
+    prefix.writeUInt32BE(part.length, 1);
+    finished.push(Buffer.from(memory.subarray(at)), part, prefix);
+    at = memory.length;
   }
-  return out.subarray(at);
+  finished.push(memory.subarray(at));
+  return Buffer.concat(finished.reverse());
 }
 
-function baseBytes(message: ResponseMessage, topicResource: Buffer): number {
-  const handleBytes = ArrayBuffer.isView(message) ? 0 : message.receiptHandle.length;
-  return recordOfMessage(message).length + topicResource.length + handleBytes;
-}
-
-/** The tag and length of a key are never longer than the key and its separator. */
-function extraBytesMax(ranges: PropertyRanges): number {
-  const keysBytes = ranges.has(slot.KEYS) ? ranges.ends[slot.KEYS]! - ranges.starts[slot.KEYS]! : 0;
-  return EXTRA_BYTES_MAX + ranges.userCount * USER_PROPERTY_EXTRA_BYTES_MAX + keysBytes;
-}
-
-/** IPv4 hosts, no negative number, and no property that needs to be converted. */
-function isUsual(record: Buffer, ranges: PropertyRanges, delivery: Delivery | null): boolean {
+/**
+ * Stages a usual message: one with IPv4 hosts, no negative number, and no property to convert.
+ * @returns the size that its part may reach without the topic; Infinity for an unusual message
+ */
+function stageUsual(record: Buffer, delivery: Delivery | null): number {
+  if (record.length > STAGED_RECORD_BYTES_MAX) return Infinity;
+  stageRecord(record);
   const signs =
-    record[stored.QUEUE_ID]! |
-    record[stored.QUEUE_OFFSET]! |
-    record[stored.BORN_TIMESTAMP]! |
-    record[stored.STORE_TIMESTAMP]!;
-  return (
-    storedBodyStart(record) === stored.BODY &&
-    signs < 0x80 &&
-    !ranges.has(slot.TIMER) &&
-    !ranges.has(slot.PRIORITY) &&
-    !ranges.has(slot.DLQ_TOPIC) &&
-    !ranges.has(slot.EXACT_KEYS) &&
-    (delivery === null || (delivery.receiptHandle !== '' && delivery.invisibleMs >= 0))
-  );
+    view.getInt8(stored.QUEUE_ID) |
+    view.getInt8(stored.QUEUE_OFFSET) |
+    view.getInt8(stored.BORN_TIMESTAMP) |
+    view.getInt8(stored.STORE_TIMESTAMP);
+  const isUsual =
+    signs >= 0 &&
+    (view.getInt32(stored.SYS_FLAG) & IPV6_FLAGS) === 0 &&
+    (ranges.present & UNUSUAL_SLOTS) === 0 &&
+    (delivery === null || (delivery.receiptHandle !== '' && delivery.invisibleMs >= 0));
+  if (!isUsual) return Infinity;
+  const handleBytes = delivery === null ? 0 : delivery.receiptHandle.length;
+  const userBytes = ranges.userCount * USER_PROPERTY_EXTRA_BYTES_MAX;
+  // The record counts twice: a key needs a tag and a length, and some properties have two fields.
+  return 2 * record.length + handleBytes + userBytes + EXTRA_BYTES_MAX;
 }
 
 function writePart(
-  out: Buffer,
   end: number,
   record: Buffer,
-  ranges: PropertyRanges,
   delivery: Delivery | null,
-  topicResource: Buffer,
+  topicEnd: number,
   digest: BodyDigestName,
 ): number {
-  const body = record.subarray(stored.BODY, stored.BODY + readInt32(record, stored.BODY - 4));
-  out.set(body, end - body.length);
-  const systemEnd = writeHead(out, end - body.length, 4, end);
-  let at = writeSlot(out, systemEnd, 21, record, ranges, slot.LITE);
-  at = writeSlot(out, at, 18, record, ranges, slot.TRACE);
-  at = writeSlot(out, at, 17, record, ranges, slot.GROUP);
-  if (delivery !== null) {
-    at = writeInt(out, at, 16, delivery.deliveryAttempt);
-    at = writeTime(out, at, 15, delivery.invisibleMs);
-  }
-  at = writeInt(out, at, 14, readInt64(record, stored.QUEUE_OFFSET));
-  const queueId = readInt32(record, stored.QUEUE_ID);
-  if (queueId !== 0) at = writeInt(out, at, 13, queueId);
-  if (delivery !== null) at = writeAscii(out, at, 12, delivery.receiptHandle);
-  at = writeHost(out, at, 10, record, stored.STORE_HOST);
-  at = writeTime(out, at, 9, readInt64(record, stored.STORE_TIMESTAMP));
-  at = writeSenderFields(out, at, record, ranges, digest, body);
-  at = writeHead(out, at, 3, systemEnd);
+  const body = record.subarray(stored.BODY, stored.BODY + view.getInt32(stored.BODY - WORD_BYTES));
+  memory.set(body, end - body.length);
+  const systemEnd = writeHead(end - body.length, 4, end);
+  let at = systemEnd;
+  if (ranges.has(slot.LITE)) at = writeSlot(at, 21, slot.LITE);
+  if (ranges.has(slot.TRACE)) at = writeSlot(at, 18, slot.TRACE);
+  if (ranges.has(slot.GROUP)) at = writeSlot(at, 17, slot.GROUP);
+  if (delivery !== null)
+    at = writeTime(writeInt(at, 16, delivery.deliveryAttempt), 15, delivery.invisibleMs);
+  at = writeInt(at, 14, storedNumber(stored.QUEUE_OFFSET));
+  const queueId = view.getInt32(stored.QUEUE_ID);
+  if (queueId !== 0) at = writeInt(at, 13, queueId);
+  if (delivery !== null) at = writeAscii(at, 12, delivery.receiptHandle);
+  at = writeTime(writeStoreHost(at), 9, storedNumber(stored.STORE_TIMESTAMP));
+  at = writeSenderFields(at, digest, bodyDigest(digest, record, body));
+  at = writeHead(at, 3, systemEnd);
   const { user } = ranges;
   for (let i = (ranges.userCount - 1) * 4; i >= 0; i -= 4) {
-    const valueAt = writeRange(out, at, 2, record, user[i + 2]!, user[i + 3]!);
-    at = writeHead(out, writeRange(out, valueAt, 1, record, user[i]!, user[i + 1]!), 2, at);
+    const valueAt = writeRange(at, 2, user[i + 2]!, user[i + 3]!);
+    at = writeHead(writeRange(valueAt, 1, user[i]!, user[i + 1]!), 2, at);
   }
-  at = writeRange(out, at, 1, topicResource, 0, topicResource.length);
-  return writeHead(out, at, 2, end);
+  return writeHead(writeRange(at, 1, TOPIC_AT, topicEnd), 2, end);
 }
 
 /** The system properties 8 down to 1. */
-function writeSenderFields(
-  out: Buffer,
-  end: number,
-  record: Buffer,
-  ranges: PropertyRanges,
-  digest: BodyDigestName,
-  body: Buffer,
-): number {
+function writeSenderFields(end: number, digest: BodyDigestName, checksum: string | number): number {
   let at = ranges.has(slot.BORN_HOST)
-    ? writeSlot(out, end, 8, record, ranges, slot.BORN_HOST)
-    : writeHost(out, end, 8, record, stored.BORN_HOST);
-  at = writeTime(out, at, 7, readInt64(record, stored.BORN_TIMESTAMP));
-  const flags = readInt32(record, stored.SYS_FLAG);
-  at = writeInt(out, at, 6, deliveredType(flags));
+    ? writeSlot(end, 8, slot.BORN_HOST)
+    : writeHost(end, 8, stored.BORN_HOST);
+  at = writeTime(at, 7, storedNumber(stored.BORN_TIMESTAMP));
+  const flags = view.getInt32(stored.SYS_FLAG);
+  at = writeInt(at, 6, deliveredType(flags));
   const isPlain = (flags & sysFlag.COMPRESSED) === 0;
-  const digestEnd = writeInt(out, at, 5, isPlain ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
-  const checksum = bodyDigest(digest, record, body);
-  if (typeof checksum === 'string') at = writeAscii(out, digestEnd, 2, checksum);
-  else at = writeHead(out, writeHex(out, digestEnd, checksum), 2, digestEnd);
-  at = writeHead(out, writeInt(out, at, 1, digestType[digest]), 4, digestEnd);
-  at = writeSlot(out, at, 3, record, ranges, slot.MESSAGE_ID);
-  if (ranges.has(slot.KEYS)) {
-    const start = ranges.starts[slot.KEYS]!;
-    for (let keyEnd = ranges.ends[slot.KEYS]!, i = keyEnd - 1; i >= start - 1; i--) {
-      if (i >= start && record[i] !== SPACE) continue;
-      if (keyEnd > i + 1) at = writeRange(out, at, 2, record, i + 1, keyEnd);
-      keyEnd = i;
-    }
+  const digestEnd = writeInt(at, 5, isPlain ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
+  if (typeof checksum === 'string') at = writeAscii(digestEnd, 2, checksum);
+  else at = writeHead(writeHex(digestEnd, checksum | 0), 2, digestEnd);
+  at = writeHead(writeInt(at, 1, digestType[digest]), 4, digestEnd);
+  if (ranges.has(slot.MESSAGE_ID)) at = writeSlot(at, 3, slot.MESSAGE_ID);
+  if (ranges.has(slot.KEYS)) at = writeKeys(at);
+  return ranges.has(slot.TAG) ? writeSlot(at, 1, slot.TAG) : at;
+}
+
+function writeKeys(at: number): number {
+  const start = ranges.starts[slot.KEYS]!;
+  for (let keyEnd = ranges.ends[slot.KEYS]!; keyEnd > start;) {
+    let keyAt = keyEnd;
+    while (keyAt > start && memory[keyAt - 1] !== SPACE) keyAt--;
+    if (keyAt < keyEnd) at = writeRange(at, 2, keyAt, keyEnd);
+    keyEnd = keyAt - 1;
   }
-  return writeSlot(out, at, 1, record, ranges, slot.TAG);
-}
-
-function writeSlot(
-  out: Buffer,
-  end: number,
-  field: number,
-  record: Buffer,
-  ranges: PropertyRanges,
-  index: number,
-): number {
-  if (!ranges.has(index)) return end;
-  return writeRange(out, end, field, record, ranges.starts[index]!, ranges.ends[index]!);
-}
-
-function writeRange(
-  out: Buffer,
-  end: number,
-  field: number,
-  from: Buffer,
-  fromAt: number,
-  fromEnd: number,
-): number {
-  return writeHead(out, copy(out, end, from, fromAt, fromEnd), field, end);
-}
-
-function writeAscii(out: Buffer, end: number, field: number, text: string): number {
-  const at = end - text.length;
-  for (let i = 0; i < text.length; i++) out[at + i] = text.charCodeAt(i);
-  return writeHead(out, at, field, end);
-}
-
-/** An IPv4 host as `1.2.3.4:10911`. */
-function writeHost(out: Buffer, end: number, field: number, record: Buffer, from: number): number {
-  let at = writeDecimal(out, end, readUInt32(record, from + 4));
-  for (let i = 3; i >= 0; i--) {
-    out[--at] = i === 3 ? 0x3a : 0x2e;
-    at = writeDecimal(out, at, record[from + i]!);
-  }
-  return writeHead(out, at, field, end);
-}
-
-/** A Timestamp or Duration. */
-function writeTime(out: Buffer, end: number, field: number, timeMs: number): number {
-  const seconds = Math.floor(timeMs / 1000);
-  const nanos = (timeMs - seconds * 1000) * 1_000_000;
-  let at = nanos === 0 ? end : writeInt(out, end, 2, nanos);
-  if (seconds !== 0) at = writeInt(out, at, 1, seconds);
-  return writeHead(out, at, field, end);
-}
-
-function writeInt(out: Buffer, end: number, field: number, value: number): number {
-  return writeTagged(out, end, 8 * field + VARINT, value);
-}
-
-/** The tag and length of the field whose content is `out[at, end)`. */
-function writeHead(out: Buffer, at: number, field: number, end: number): number {
-  return writeTagged(out, at, 8 * field + LENGTH, end - at);
-}
-
-/** A tag, then a number. Most take one byte each. */
-function writeTagged(out: Buffer, end: number, tag: number, value: number): number {
-  if (tag >= 0x80 || value >= 0x80) return writeNumber(out, writeNumber(out, end, value), tag);
-  out[end - 1] = value;
-  out[end - 2] = tag;
-  return end - 2;
-}
-
-function writeNumber(out: Buffer, end: number, value: number): number {
-  const at = end - varintSizeBytes(value);
-  writeVarint(out, value, at);
   return at;
 }
 
-function writeDecimal(out: Buffer, at: number, value: number): number {
+function storedNumber(at: number): number {
+  return view.getInt32(at) * 0x1_0000_0000 + view.getUint32(at + WORD_BYTES);
+}
+
+function writeSlot(end: number, field: number, index: number): number {
+  return writeRange(end, field, ranges.starts[index]!, ranges.ends[index]!);
+}
+
+function writeRange(end: number, field: number, fromAt: number, fromEnd: number): number {
+  return writeHead(copy(end, fromAt, fromEnd), field, end);
+}
+
+function writeAscii(end: number, field: number, text: string): number {
+  const at = end - text.length;
+  for (let i = 0; i < text.length; i++) memory[at + i] = text.charCodeAt(i);
+  return writeHead(at, field, end);
+}
+
+/** Nearly all records have the same store host. */
+function writeStoreHost(end: number): number {
+  const address = view.getInt32(stored.STORE_HOST);
+  const port = view.getInt32(stored.STORE_HOST + WORD_BYTES);
+  if (address !== lastHost.address || port !== lastHost.port || lastHost.at === HOST_END)
+    Object.assign(lastHost, { address, port, at: writeHost(HOST_END, 10, stored.STORE_HOST) });
+  return copy(end, lastHost.at, HOST_END);
+}
+
+/** An IPv4 host as `1.2.3.4:10911`. */
+function writeHost(end: number, field: number, from: number): number {
+  let at = writeDecimal(end, view.getUint32(from + WORD_BYTES));
+  for (let i = 3; i >= 0; i--) {
+    memory[--at] = i === 3 ? 0x3a : 0x2e;
+    at = writeDecimal(at, memory[from + i]!);
+  }
+  return writeHead(at, field, end);
+}
+
+/** A Timestamp or Duration. */
+function writeTime(end: number, field: number, timeMs: number): number {
+  const seconds = Math.floor(timeMs / 1000);
+  const nanos = ((timeMs - seconds * 1000) * 1_000_000) | 0;
+  let at = nanos === 0 ? end : writeInt(end, 2, nanos);
+  if (seconds !== 0) at = writeInt(at, 1, seconds);
+  return writeHead(at, field, end);
+}
+
+function writeInt(end: number, field: number, value: number): number {
+  return writeTagged(end, 8 * field + VARINT, value);
+}
+
+/** The tag and length of the field whose content is `[at, end)`. */
+function writeHead(at: number, field: number, end: number): number {
+  return writeTagged(at, 8 * field + LENGTH, end - at);
+}
+
+/** A tag, then a number. Most take one byte each. */
+function writeTagged(end: number, tag: number, value: number): number {
+  if (tag >= 0x80 || value >= 0x80) return writeLongTagged(end, tag, value);
+  view.setUint16(end - 2, (tag << 8) | value);
+  return end - 2;
+}
+
+function writeLongTagged(end: number, tag: number, value: number): number {
+  const at = end - varintSizeBytes(value) - (tag < 0x80 ? 1 : 2);
+  writeVarint(memory, value, writeVarint(memory, tag, at));
+  return at;
+}
+
+function writeDecimal(at: number, value: number): number {
   do {
     const rest = (value / 10) | 0;
-    out[--at] = 0x30 + value - 10 * rest;
+    memory[--at] = 0x30 + value - 10 * rest;
     value = rest;
   } while (value !== 0);
   return at;
 }
 
 /** Upper case, without leading zeros. */
-function writeHex(out: Buffer, at: number, value: number): number {
+function writeHex(at: number, value: number): number {
   do {
     const digit = value & 15;
-    out[--at] = digit + (digit < 10 ? 0x30 : 0x37);
+    memory[--at] = digit + (digit < 10 ? 0x30 : 0x37);
     value >>>= 4;
   } while (value !== 0);
   return at;
 }
 
-function copy(out: Buffer, end: number, from: Buffer, fromAt: number, fromEnd: number): number {
+/** May also change the three bytes before the result, which are not written yet. */
+function copy(end: number, fromAt: number, fromEnd: number): number {
   const at = end - (fromEnd - fromAt);
-  if (fromEnd - fromAt > LOOP_BYTES_MAX) from.copy(out, at, fromAt, fromEnd);
-  else for (let i = fromAt, to = at; i < fromEnd; i++, to++) out[to] = from[i]!;
+  if (fromEnd - fromAt > LOOP_BYTES_MAX) memory.copyWithin(at, fromAt, fromEnd);
+  else
+    while (end > at)
+      view.setInt32((end -= WORD_BYTES), view.getInt32((fromEnd -= WORD_BYTES), true), true);
   return at;
 }

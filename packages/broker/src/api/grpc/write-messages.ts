@@ -5,6 +5,7 @@ import {
   encodeTopicResource,
   recordOfMessage,
   splitFullName,
+  STAGED_RECORD_BYTES_MAX,
   type BodyDigestName,
 } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
@@ -45,9 +46,10 @@ function endOfWrite(messages: readonly (DeliveredMessage | Buffer)[], from: numb
   let end = from;
   for (let sizeBytes = 0; end < messages.length; end++) {
     const message = messages[end]!;
-    sizeBytes += recordOfMessage(message).length;
+    const recordBytes = recordOfMessage(message).length;
+    sizeBytes += recordBytes;
     const hasOwnTopic = !ArrayBuffer.isView(message) && message.topic !== undefined;
-    if (sizeBytes > WRITE_BYTES_MAX || hasOwnTopic) break;
+    if (sizeBytes > WRITE_BYTES_MAX || recordBytes > STAGED_RECORD_BYTES_MAX || hasOwnTopic) break;
   }
   return end;
 }
