@@ -159,15 +159,16 @@ class ReceiptLease {
   }
 }
 
-/** The number of leases cached for verifying acknowledgments. */
-const LEASES_MAX = 1024;
+/** The number of leases in each of two generations that are cached to verify acknowledgments. */
+const LEASES_MAX = 512;
 
 /** Creates and verifies the receipt handles of one broker group. */
 export class ReceiptHandles {
   readonly #secret: Buffer;
   readonly #scratch: HandleScratch;
   /** By the text that their handles begin with. */
-  readonly #leases = new Map<string, ReceiptLease>();
+  #leases = new Map<string, ReceiptLease>();
+  #olderLeases = new Map<string, ReceiptLease>();
   /** The handles of one lease come one after another. */
   #last: ReceiptLease | undefined;
 
@@ -205,7 +206,10 @@ export class ReceiptHandles {
     scratch.begin(name);
     const text = scratch.prefix.toString('base64url');
     const lease = new ReceiptLease(name, text, scratch, this.#derive(scratch.prefix, group, topic));
-    if (this.#leases.size >= LEASES_MAX) this.#leases.clear();
+    if (this.#leases.size >= LEASES_MAX) {
+      this.#olderLeases = this.#leases;
+      this.#leases = new Map();
+    }
     this.#leases.set(text, lease);
     return lease;
   }
@@ -222,7 +226,8 @@ export class ReceiptHandles {
   }
 
   #leaseOf(text: string, group: string, topic: string): ReceiptLease | undefined {
-    const known = this.#leases.get(leaseOfHandle(text));
+    const prefix = leaseOfHandle(text);
+    const known = this.#leases.get(prefix) ?? this.#olderLeases.get(prefix);
     if (known?.isClaimed(text, group, topic) === true) return known;
     const claimed = peekReceiptHandle(text);
     if (claimed === null) return undefined;
