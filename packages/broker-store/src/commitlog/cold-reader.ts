@@ -33,8 +33,8 @@ const SYNC_READ_BURST_MS = 10;
  *
  * Messages with a record checksum are read and verified alone, until their entry is in demand (see
  * {@link EntryDemand}). Anything else is verified by the checksum of its entry. Concurrent reads of
- * one entry then share one disk read. An entry holds batches for many queues, whose consumers arrive
- * at different times: the first reads the whole entry, the others only their part.
+ * one entry then share one disk read. An entry holds batches for many queues, whose consumers
+ * arrive at different times: the first reads the whole entry, the others only their part.
  */
 export class ColdReader {
   readonly #segments: SegmentList;

@@ -31,7 +31,7 @@ import { WireWriter } from './wire.js';
 export interface Delivery {
   /** The record in the stored layout, with a body that the client can decompress; read only. */
   readonly record: Buffer;
-  /** ASCII. Empty if the message is only shown, not delivered; the delivery fields are then omitted. */
+  /** ASCII. Empty if the message is only shown; the delivery fields are then omitted. */
   readonly receiptHandle: string;
   /** From 1. */
   readonly deliveryAttempt: number;

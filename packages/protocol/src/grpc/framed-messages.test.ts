@@ -49,7 +49,7 @@ function randomMessage(random: Prng, isLeased: boolean): ResponseMessage {
     physicalOffset: 0,
     storeTimestampMs: random.pick(NUMBERS),
   });
-  // Properties as other writers may leave them: separators anywhere, and names that are almost known.
+  // Other writers may leave separators anywhere, and names that are almost known.
   const changes = random.pick([0, 0, 1, 5]);
   for (let i = 0; i < changes; i++)
     record[record.length - random.integer(1, prepared.propertiesSizeBytes)] = random.pick([

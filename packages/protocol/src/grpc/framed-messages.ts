@@ -3,9 +3,9 @@
  * each with its gRPC prefix, in one Buffer.
  *
  * Invariant: the bytes equal those of `delivered-message.ts`, which also encodes every unusual
- * message for this file. Like `WireWriter`, the functions write backward: they take the offset after
- * their field, and return the offset of its first byte. All offsets are in `staged-record.ts`'s
- * memory.
+ * message for this file. Like `WireWriter`, the functions write backward: they take the offset
+ * after their field, and return the offset of its first byte. All offsets are in the memory of
+ * `staged-record.ts`.
  */
 
 import { varintSizeBytes, writeVarint } from '@raftmq/base';

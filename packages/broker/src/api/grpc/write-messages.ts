@@ -11,7 +11,7 @@ import {
 import { type StreamWriter } from '@raftmq/rpc';
 import { type DeliveredMessage } from '../../messaging.js';
 
-/** The records of one write. Far below the high-water mark of a stream, which thus still applies. */
+/** The records of one write. Far below a stream's high-water mark, which thus still applies. */
 const WRITE_BYTES_MAX = 64 * 1024;
 
 /**

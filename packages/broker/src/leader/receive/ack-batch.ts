@@ -2,8 +2,8 @@
  * Group commit for acknowledgments. The official SDKs acknowledge one message in each call; all
  * calls that arrive before the next entry is sealed share one proposal, with one command per queue.
  *
- * Invariants: a call is in exactly one proposal, so it takes effect entirely or not at all. Within a
- * queue, acknowledgments apply in the order of their calls. A proposal never changes after it was
+ * Invariants: a call is in exactly one proposal, so it takes effect entirely or not at all. Within
+ * a queue, acknowledgments apply in the order of their calls. A proposal never changes after it was
  * sealed or rejected.
  */
 
