@@ -8,19 +8,22 @@ import {
   common,
   Copy,
   Count,
+  CreateAction,
+  DeleteAction,
+  EditAction,
   Facts,
   format,
-  links,
+  isCount,
+  isName,
   Mono,
   Notice,
-  PartialResult,
+  parseDuration,
   preview,
-  useGo,
+  printDuration,
   type CommandArgs,
   type Response,
 } from '../ui/index.js';
 import type { GroupDetail } from './diagnosis.js';
-import { isCount, isName, parseDuration, printDuration } from './input.js';
 import { t } from './texts.js';
 
 type Config = GroupDetail['config'];
@@ -39,9 +42,8 @@ export function startText({ consumeFrom: start }: Config): string {
   return start?.kind === 'timestamp' ? format.time(start.timestampMs) : t(start?.kind ?? 'first');
 }
 
-function formOf({ name, fifo, maxAttempts, retryPolicy, consumeFrom }: Config) {
+function formOf({ fifo, maxAttempts, retryPolicy, consumeFrom }: Config) {
   return {
-    name,
     fifo,
     maxAttempts: maxAttempts as string | number,
     waits: retryPolicy?.kind === 'list' ? retryPolicy.waitsMs.map(printDuration).join(',') : '',
@@ -109,55 +111,34 @@ function useSettings(config: Config) {
     </>
   );
   const valid = areWaitsValid && isCount(form.maxAttempts, ATTEMPTS_MAX);
-  return { form, set, changes, flags, fields, valid, clear: () => set(old) };
+  return { form, changes, flags, fields, valid, clear: () => set(old) };
 }
 
 export function CreateGroup(): ReactNode {
-  const go = useGo();
-  const { form, set, changes, flags, fields, valid, clear } = useSettings(DEFAULTS);
-  const { name } = form;
+  const { form, changes, flags, ...settings } = useSettings(DEFAULTS);
   return (
-    <Action
+    <CreateAction
+      kind="group"
       label={t('create')}
-      icon="plus"
-      variant="primary"
-      onOpen={clear}
-      valid={valid && isName(name)}
-      command={['group', 'create', name || 'NAME', form.fifo && '--fifo', ...flags, '--if-new']}
-      run={() => call('POST /groups', { body: { name, ...changes } })}
-      done={() => t('created', { name })}
-      onDone={() => go(links.group(name))}
-    >
-      <TextInput
-        data-autofocus
-        label={common('name')}
-        error={name !== '' && !isName(name) && t('nameInvalid')}
-        value={name}
-        onChange={({ target }) => set({ name: target.value.trim() })}
-      />
-      {fields}
-    </Action>
+      settings={settings}
+      flags={[form.fifo && '--fifo', ...flags]}
+      run={(name) => call('POST /groups', { body: { name, ...changes } })}
+      done={(name) => t('created', { name })}
+    />
   );
 }
 
 export function EditGroup({ config }: { config: Config }): ReactNode {
   const { name } = config;
-  const { form, changes, flags, fields, valid, clear } = useSettings(config);
+  const { form, changes, flags, valid, ...settings } = useSettings(config);
   const order = 'fifo' in changes ? ['--fifo', String(form.fifo)] : [];
   return (
-    <Action
-      label={common('edit')}
-      title={t('editTitle', { name })}
-      confirmLabel={common('save')}
-      icon="edit"
-      onOpen={clear}
-      valid={valid && Object.keys(changes).length > 0}
+    <EditAction
+      name={name}
+      settings={{ ...settings, valid: valid && Object.keys(changes).length > 0 }}
       command={['group', 'update', name, ...order, ...flags]}
       run={() => call('PATCH /groups/:group', { params: { group: name }, body: changes })}
-      done={() => t('saved', { name })}
-    >
-      {fields}
-    </Action>
+    />
   );
 }
 
@@ -180,21 +161,15 @@ export function PauseGroup(props: { name: string; paused: boolean; primary?: boo
 }
 
 export function DeleteGroup({ name }: { name: string }): ReactNode {
-  const go = useGo();
   const input = { params: { group: name } };
   return (
-    <Action
-      label={common('delete')}
-      title={t('deleteTitle', { name })}
+    <DeleteAction
+      kind="group"
+      name={name}
       description={t('deleteHelp')}
-      icon="trash"
-      danger
-      confirmName={name}
-      command={['group', 'delete', name]}
       preview={() => preview('DELETE /groups/:group', input)}
-      renderPreview={({ group, missing }) => (
-        <Stack gap="xs">
-          <PartialResult unavailable={missing} />
+      renderPreview={({ group }) => (
+        <>
           {group.members > 0 && (
             <Notice tone="warn">{t('deleteMembers', { count: group.members })}</Notice>
           )}
@@ -205,11 +180,10 @@ export function DeleteGroup({ name }: { name: string }): ReactNode {
               [t('deadLetters'), <Count value={group.deadLetters} />],
             ]}
           />
-        </Stack>
+        </>
       )}
       run={() => call('DELETE /groups/:group', input)}
       done={() => t('deleted', { name })}
-      onDone={() => go(links.groups())}
     />
   );
 }

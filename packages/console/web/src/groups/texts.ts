@@ -90,14 +90,8 @@ export const t = defineTexts('groups', {
   consumeFrom: ['Start in a new topic', '新主题的起始位置'],
   first: ['At the first message', '从第一条消息开始'],
   last: ['After the last message', '从最新位置开始'],
-  nameInvalid: [
-    'Use letters, digits, "_", "-", "|" and "%".',
-    '只能使用字母、数字、“_”、“-”、“|”和“%”。',
-  ],
   create: ['Create group', '创建分组'],
   created: ['Created consumer group {{name}}.', '已创建消费者分组 {{name}}。'],
-  editTitle: ['Edit {{name}}', '编辑 {{name}}'],
-  saved: ['Saved the settings of {{name}}.', '已保存 {{name}} 的配置。'],
   pause: ['Pause', '暂停'],
   pauseHelp: [
     'The members stay connected but receive no messages until you resume the group.',
@@ -107,7 +101,6 @@ export const t = defineTexts('groups', {
   resume: ['Resume', '恢复'],
   resumeHelp: ['The members continue where they stopped.', '成员将从暂停的位置继续消费。'],
   resumed: ['Resumed {{name}}.', '已恢复 {{name}}。'],
-  deleteTitle: ['Delete {{name}}', '删除 {{name}}'],
   deleteHelp: [
     "This deletes the group's offsets, retries and dead letters. You cannot undo it.",
     '这将删除该分组的消费位点、重试消息和死信，且无法撤销。',

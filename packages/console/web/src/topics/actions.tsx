@@ -3,26 +3,23 @@ import { NativeSelect, NumberInput, Stack, TextInput } from '@mantine/core';
 import { useSetState } from '@mantine/hooks';
 import { useState, type ReactNode } from 'react';
 import {
-  isCount,
-  isName,
-  parseDuration,
-  parseSize,
-  printDuration,
-  printSize,
-} from '../groups/input.js';
-import {
   Action,
   Bytes,
   call,
   common,
   Count,
+  CreateAction,
+  DeleteAction,
+  EditAction,
   Facts,
-  links,
+  isCount,
   Notice,
-  PartialResult,
+  parseDuration,
+  parseSize,
   preview,
+  printDuration,
+  printSize,
   Rate,
-  useGo,
   type Response,
 } from '../ui/index.js';
 import { permissionText, t } from './texts.js';
@@ -63,8 +60,6 @@ function useSettings(config: Config) {
     </>
   );
   return {
-    name: form.name,
-    set,
     fields,
     body: { type, queues: Number(queues), permission: permission as 6 | 4 | 2 | 0 },
     flags: ['--type', type, '--queues', queues, '--perm', permission],
@@ -74,49 +69,29 @@ function useSettings(config: Config) {
 }
 
 export function CreateTopic(): ReactNode {
-  const go = useGo();
-  const { name, set, fields, body, flags, valid, clear } = useSettings(DEFAULTS);
+  const { body, flags, ...settings } = useSettings(DEFAULTS);
   return (
-    <Action
+    <CreateAction
+      kind="topic"
       label={t('create')}
-      icon="plus"
-      variant="primary"
-      onOpen={clear}
-      valid={valid && isName(name)}
-      command={['topic', 'create', name || 'NAME', ...flags, '--if-new']}
-      run={() => call('POST /topics', { body: { name, ...body } })}
-      done={() => t('created', { name })}
-      onDone={() => go(links.topic(name))}
-    >
-      <TextInput
-        data-autofocus
-        label={common('name')}
-        error={name !== '' && !isName(name) && t('nameInvalid')}
-        value={name}
-        onChange={({ target }) => set({ name: target.value.trim() })}
-      />
-      {fields}
-    </Action>
+      settings={settings}
+      flags={flags}
+      run={(name) => call('POST /topics', { body: { name, ...body } })}
+      done={(name) => t('created', { name })}
+    />
   );
 }
 
 export function EditTopic({ config }: { config: Config }): ReactNode {
   const { name } = config;
-  const { fields, body, flags, valid, clear } = useSettings(config);
+  const { body, flags, ...settings } = useSettings(config);
   return (
-    <Action
-      label={common('edit')}
-      title={t('editTitle', { name })}
-      confirmLabel={common('save')}
-      icon="edit"
-      onOpen={clear}
-      valid={valid}
+    <EditAction
+      name={name}
+      settings={settings}
       command={['topic', 'create', name, ...flags]}
       run={() => call('PATCH /topics/:topic', { params: { topic: name }, body })}
-      done={() => t('saved', { name })}
-    >
-      {fields}
-    </Action>
+    />
   );
 }
 
@@ -153,7 +128,7 @@ export function ChangeRetention({ config: { name }, retention }: TopicDetail): R
         />
       )}
       run={() => call('PUT /topics/:topic/retention', input)}
-      done={() => t('saved', { name })}
+      done={() => common('saved', { name })}
     >
       <TextInput
         label={t('maxAge')}
@@ -214,34 +189,25 @@ export function PurgeTopic({ name }: { name: string }): ReactNode {
 }
 
 export function DeleteTopic({ name }: { name: string }): ReactNode {
-  const go = useGo();
   const input = { params: { topic: name } };
   return (
-    <Action
-      label={common('delete')}
-      title={t('deleteTitle', { name })}
+    <DeleteAction
+      kind="topic"
+      name={name}
       description={t('deleteHelp')}
-      icon="trash"
-      danger
-      confirmName={name}
-      command={['topic', 'delete', name]}
       preview={() => preview('DELETE /topics/:topic', input)}
-      renderPreview={({ topic, missing }) => (
-        <Stack gap="xs">
-          <PartialResult unavailable={missing} />
-          <Facts
-            items={[
-              [t('messages'), <Count value={topic.messages} />],
-              [common('sent'), <Rate value={topic.inRate} />],
-              [t('groups'), <Count value={topic.consumerGroups} />],
-              [t('maxLag'), <Count value={topic.maxLag} />],
-            ]}
-          />
-        </Stack>
+      renderPreview={({ topic }) => (
+        <Facts
+          items={[
+            [t('messages'), <Count value={topic.messages} />],
+            [common('sent'), <Rate value={topic.inRate} />],
+            [t('groups'), <Count value={topic.consumerGroups} />],
+            [t('maxLag'), <Count value={topic.maxLag} />],
+          ]}
+        />
       )}
       run={() => call('DELETE /topics/:topic', input)}
       done={() => t('deleted', { name })}
-      onDone={() => go(links.topics())}
     />
   );
 }

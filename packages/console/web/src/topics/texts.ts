@@ -49,14 +49,8 @@ export const t = defineTexts('topics', {
   permission4: ['Read only', '只读'],
   permission2: ['Write only', '只写'],
   permission0: ['No access', '禁止读写'],
-  nameInvalid: [
-    'Use letters, digits, "_", "-", "|" and "%".',
-    '只能使用字母、数字、“_”、“-”、“|”和“%”。',
-  ],
   create: ['Create topic', '创建主题'],
   created: ['Created topic {{name}}.', '已创建主题 {{name}}。'],
-  editTitle: ['Edit {{name}}', '编辑 {{name}}'],
-  saved: ['Saved the settings of {{name}}.', '已保存 {{name}} 的配置。'],
   retention: ['Retention', '消息保存时长'],
   changeRetention: ['Change retention', '修改保存时长'],
   retentionHelp: [
@@ -102,7 +96,6 @@ export const t = defineTexts('topics', {
     '{{names}} is down and keeps its messages: purge again later.',
     '{{names}} 不可用，其消息未被删除，请稍后再次清空。',
   ],
-  deleteTitle: ['Delete {{name}}', '删除 {{name}}'],
   deleteHelp: [
     "This deletes the topic, its messages and all groups' offsets in it. You cannot undo it.",
     '这将删除该主题、其中的消息以及所有分组在其中的消费位点，且无法撤销。',

@@ -20,6 +20,13 @@ export const common = defineTexts('common', {
   edit: ['Edit', '编辑'],
   save: ['Save', '保存'],
   delete: ['Delete', '删除'],
+  editTitle: ['Edit {{name}}', '编辑 {{name}}'],
+  saved: ['Saved the settings of {{name}}.', '已保存 {{name}} 的配置。'],
+  deleteTitle: ['Delete {{name}}', '删除 {{name}}'],
+  nameInvalid: [
+    'Use letters, digits, "_", "-", "|" and "%".',
+    '只能使用字母、数字、“_”、“-”、“|”和“%”。',
+  ],
   cancel: ['Cancel', '取消'],
   close: ['Close', '关闭'],
   all: ['All', '全部'],
