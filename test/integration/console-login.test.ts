@@ -109,13 +109,17 @@ test.each([{ enabled: false }, { password: 'another-dummy-password' }])(
   async (update) => {
     const name = Object.keys(update)[0]!;
     const { secretKey } = await cluster.addUser({ name, type: 'Super' });
-    const session = await cookieOf(name);
+    const [session, idle] = [await cookieOf(name), await cookieOf(name)];
     expect((await api(basic('admin'), `PATCH /access/users/${name}`, update)).outcome).toBe('200');
     expect((await api(session, 'PUT /settings/logLevel', { value: 'info' })).outcome).toBe(
       '401 LOGIN_REQUIRED',
     );
-    await cluster.admin.access.updateUser(name, { enabled: true, password: secretKey });
+    const undo = 'enabled' in update ? { enabled: true } : { password: secretKey };
+    await cluster.admin.access.updateUser(name, undo);
     expect((await api(session, 'GET /settings')).outcome).toBe('401 LOGIN_REQUIRED');
+    const renewed = await cookieOf(name);
+    expect((await api(idle, 'GET /settings')).outcome).toBe('401 LOGIN_REQUIRED');
+    expect((await api(renewed, 'GET /settings')).outcome).toBe('200');
   },
 );
 

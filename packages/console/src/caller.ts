@@ -56,7 +56,7 @@ export class Caller {
       this.#known = await this.admin.access.whoAmI();
     } catch (error) {
       if ((error as MqError).code !== 'UNAUTHORIZED') throw error;
-      const anonymous = { user: null, readOnly: false, restricted: false };
+      const anonymous = { user: null, readOnly: false, restricted: false, revision: 0 };
       this.#known = { mode: 'enforce', hasUsers: true, ...anonymous };
     } finally {
       this.#checkedAtMs = performance.now();

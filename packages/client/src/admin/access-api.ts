@@ -48,9 +48,9 @@ export class AccessApi {
   async whoAmI(): Promise<Identity> {
     const addresses = (await this.#calls.entryPoints()).flat();
     const response = await this.#calls.unary(addresses, 'WhoAmI', {});
-    const { mode, hasUsers, name, type, readOnly, restricted } = response;
+    const { mode, hasUsers, name, type, readOnly, restricted, revision } = response;
     const user = name === '' ? null : { name, type: type as UserType };
-    return { mode: mode as Identity['mode'], hasUsers, user, readOnly, restricted };
+    return { mode: mode as Identity['mode'], hasUsers, user, readOnly, restricted, revision };
   }
 
   /**

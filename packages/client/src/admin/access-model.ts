@@ -83,6 +83,8 @@ export interface Identity {
   readonly readOnly: boolean;
   /** Whether the mode is `enforce` and the user lacks `Get` on the cluster. */
   readonly restricted: boolean;
+  /** Increases when the user's status, type or password is set; 0 without a user. */
+  readonly revision: number;
 }
 
 /** The decision for one action on one resource. */

@@ -58,11 +58,14 @@ export class Authenticator {
     const basic = basicCredentials(request);
     if (basic !== null) return (await this.#isOff()) ? null : this.#verify(request, basic);
     const token = this.#token(request);
-    const credentials = this.sessions.find(token);
-    if (credentials === null) return null;
-    const visit = await this.#accepted(credentials);
-    if (visit === null) this.sessions.end(token);
-    return visit;
+    const login = this.sessions.find(token);
+    if (login === null) return null;
+    const visit = await this.#accepted(login.credentials);
+    // The user may have been disabled and enabled again while the session was idle.
+    if (visit !== null && visit.identity.revision <= login.revision) return visit;
+    visit?.release();
+    this.sessions.end(token);
+    return null;
   }
 
   /** Such a cluster ignores credentials, as it does those of any other client. */
@@ -142,9 +145,10 @@ export class Authenticator {
           throw new MqError('PRECONDITION_FAILED', 'accessControl is off, so no login is needed');
         const credentials = { accessKey: user, secretKey: password };
         const verified = await this.#verify(request, credentials);
-        verified.release();
-        identity = verified.identity;
-        replaceCookie(this.sessions.create(credentials), SESSION_MS);
+        // With an outdated revision, the new session would end at once.
+        identity = await verified.caller.identify(0).finally(verified.release);
+        const { revision } = identity;
+        replaceCookie(this.sessions.create({ credentials, revision }), SESSION_MS);
         this.#logger.info({ user, address: request.ip }, 'user logged in');
       },
       logOut: () => {

@@ -10,10 +10,11 @@ const user = (accessKey: string) => ({ accessKey, secretKey: 'dummy' });
 test("sessions expire, and one user cannot end another user's by logging in often", () => {
   let nowMs = 0;
   const sessions = new Sessions(() => nowMs);
-  const token = sessions.create(user('a'));
-  for (let i = 0; i < 3_000; i++) sessions.create(user('b'));
-  expect([sessions.size, sessions.find(token)]).toEqual([21, user('a')]);
-  for (let i = 0; i < 2_000; i++) sessions.create(user(`user-${i}`));
+  const login = (name: string) => ({ credentials: user(name), revision: 0 });
+  const token = sessions.create(login('a'));
+  for (let i = 0; i < 3_000; i++) sessions.create(login('b'));
+  expect([sessions.size, sessions.find(token)]).toEqual([21, login('a')]);
+  for (let i = 0; i < 2_000; i++) sessions.create(login(`user-${i}`));
   expect(sessions.size).toBe(2_000);
   nowMs = SESSION_MS;
   sessions.sweep();

@@ -5,13 +5,20 @@ export const SESSION_MS = 12 * 3_600_000;
 const MAX_SESSIONS = 2_000;
 const MAX_SESSIONS_PER_USER = 20;
 
+/** The login of one browser. */
+interface Login {
+  readonly credentials: ClientCredentials;
+  /** `Identity.revision` at the login. */
+  readonly revision: number;
+}
+
 /**
  * The logins of browsers. Every request to the cluster is signed with the user's password, so a
  * session holds it, in memory only. At a limit, the oldest session ends.
  */
 export class Sessions {
   readonly #now: () => number;
-  readonly #byToken = new Map<string, { credentials: ClientCredentials; endsAtMs: number }>();
+  readonly #byToken = new Map<string, { login: Login; endsAtMs: number }>();
 
   constructor(now: () => number = Date.now) {
     this.#now = now;
@@ -22,19 +29,20 @@ export class Sessions {
   }
 
   /** @returns the token for the cookie */
-  create(credentials: ClientCredentials): string {
+  create(login: Login): string {
+    const { accessKey } = login.credentials;
     const all = [...this.#byToken];
-    const own = all.filter(([, one]) => one.credentials.accessKey === credentials.accessKey);
+    const own = all.filter(([, one]) => one.login.credentials.accessKey === accessKey);
     if (own.length >= MAX_SESSIONS_PER_USER) this.end(own[0]![0]);
     else if (all.length >= MAX_SESSIONS) this.end(all[0]![0]);
     const token = randomBytes(32).toString('base64url');
-    this.#byToken.set(token, { credentials, endsAtMs: this.#now() + SESSION_MS });
+    this.#byToken.set(token, { login, endsAtMs: this.#now() + SESSION_MS });
     return token;
   }
 
-  find(token: string): ClientCredentials | null {
+  find(token: string): Login | null {
     const session = this.#byToken.get(token);
-    return session !== undefined && session.endsAtMs > this.#now() ? session.credentials : null;
+    return session !== undefined && session.endsAtMs > this.#now() ? session.login : null;
   }
 
   end(token: string): void {

@@ -1166,6 +1166,7 @@ export declare namespace adminProto {
     readonly type: string;
     readonly readOnly: boolean;
     readonly restricted: boolean;
+    readonly revision: number;
   }
   type BlockerKind = 0 | 1 | 2 | 3;
   type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;

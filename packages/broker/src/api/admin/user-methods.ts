@@ -97,6 +97,7 @@ export function userMethods(
       type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
       readOnly: mode === 'enforce' && userName !== null && !mayChange(store.find(userName)),
       restricted: mode === 'enforce' && userName !== null && !mayReadCluster(userName, address),
+      revision: userName === null ? 0 : store.revisionOf(userName),
     })),
     atLeader(context, 'ListUsers', inResult, async ({ name, filter, cursor }) => {
       const users = from(name, filter, cursor);

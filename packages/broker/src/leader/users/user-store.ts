@@ -126,6 +126,16 @@ export class UserStore implements UserDirectory {
     return [...(this.#keys.get(name) ?? [])];
   }
 
+  /**
+   * A number that increases when the status, type or password of a user is set; 0 without the user.
+   * The version of the password record is not part of it, because re-encryption changes that too.
+   */
+  revisionOf(name: string): number {
+    const user = this.get(name);
+    if (user === null) return 0;
+    return this.#table.row(accountKey(user))!.record.version.counter + user.password.changedAtMs;
+  }
+
   /** The number of ACL entries of all users. */
   get entryCount(): number {
     return this.#entryKeys.size;
