@@ -12,6 +12,8 @@ import { everyView } from '../console/views.js';
 import { describeWith } from '../with-tools.js';
 
 const PASSWORD = 'dummy-viewer-secret';
+const EXCESS_WIDTH_PX = `Math.max(...[...document.querySelectorAll('html, .table-scroll')]
+  .map((one) => one.scrollWidth - one.clientWidth))`;
 /** The buttons that open the dialog of a change. */
 const ACTIONS = '[data-changes]';
 
@@ -97,15 +99,17 @@ describeWith('chromium')('the console on a secured cluster', () => {
   });
 
   test.each(['en', 'zh'] as const)(
-    'every view passes axe-core in both themes: %s',
+    'every view fits into 1280 px, and passes axe-core in both themes: %s',
     async (language) => {
-      const tab = await ConsoleTab.create(app.browser, app.url, { language });
+      const tab = await ConsoleTab.create(app.browser, app.url, { language, widthPx: 1280 });
       await tab.open('/');
       const found = await violations(tab);
       const page = await logIn('admin', '/', tab);
       let actions = 0;
       for await (const view of everyView(tab)) {
         found.push(...(await violations(tab)).map((one) => `${view} ${one}`));
+        const excessPx = await page.evaluate<number>(EXCESS_WIDTH_PX);
+        if (excessPx > 0) found.push(`${view} scrolls sideways by ${excessPx} px`);
         actions += await page.locator(ACTIONS).count();
       }
       expect(await page.getAttribute('html', 'lang')).toContain(language);

@@ -11,6 +11,7 @@ const PAGES: Readonly<Record<string, readonly [path: string, follow?: string]>> 
   group: ['/groups?q=shop-analytics', '/groups/'],
   clients: ['/clients'],
   search: ['/messages'],
+  found: ['/messages?q=order-1006'],
   messages: ['/messages?topic=shop-orders'],
   message: ['/messages?q=order-1006&topic=shop-orders', '/messages/'],
   'dead-letters': ['/dead-letters'],

@@ -42,24 +42,23 @@ export function MessageTable(props: {
             <ShortMessageLink id={one.messageId || one.offsetMessageId} topic={one.topic} />
           ),
         },
-        props.withTopic === true && {
-          id: 'topic',
-          header: common('topic'),
-          cell: (one) => (
-            <span className="whole">
-              <TopicLink name={one.topic} />
-            </span>
-          ),
-        },
         {
           id: 'queue',
-          header: t('location'),
-          cell: (one) =>
-            one.state === 'VISIBLE' ? (
-              <span className="description whole">{`${one.brokerGroup} / ${one.queueId} / ${one.queueOffset}`}</span>
-            ) : (
-              <MessageState state={one.state} />
-            ),
+          header: props.withTopic === true ? common('topic') : t('location'),
+          cell: (one) => (
+            <>
+              {props.withTopic === true && (
+                <div>
+                  <TopicLink name={one.topic} />
+                </div>
+              )}
+              {one.state === 'VISIBLE' ? (
+                <span className="description whole">{`${one.brokerGroup} / ${one.queueId} / ${one.queueOffset}`}</span>
+              ) : (
+                <MessageState state={one.state} />
+              )}
+            </>
+          ),
         },
         {
           id: 'tag',
