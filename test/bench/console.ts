@@ -9,6 +9,9 @@
  *
  * The second form only keeps five consoles open, and reports the memory of the console's process.
  */
+import { once } from 'node:events';
+import { get as httpGet, type IncomingMessage } from 'node:http';
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
@@ -58,10 +61,12 @@ async function timeMs(work: () => Promise<unknown>): Promise<number> {
   return performance.now() - startedMs;
 }
 
+/** Browsers run on other machines, so this avoids `fetch`, which takes several times the CPU. */
 async function get(cluster: DevCluster, path: string): Promise<void> {
-  const response = await fetch(`${cluster.ready().console.replace(/\/$/, '')}/api/v1/${path}`);
-  const text = await response.text();
-  if (!response.ok) throw new Error(text);
+  const url = `${cluster.ready().console.replace(/\/$/, '')}/api/v1/${path}`;
+  const [response] = (await once(httpGet(url), 'response')) as [IncomingMessage];
+  if (response.statusCode !== 200) throw new Error(await text(response));
+  await once(response.resume(), 'end');
 }
 
 /** Polls like open pages until `work` has finished. */
@@ -158,6 +163,8 @@ async function main(): Promise<void> {
       );
     }
     const rise = median(p99s.open) / median(p99s.closed) - 1;
+    const [least, most] = [Math.min(...p99s.closed), Math.max(...p99s.closed)];
+    say(`noise: without consoles, the p99 of a round is ${least} to ${most} ms`);
     say(`the list takes ${((100 * listMs) / singlyMs).toFixed(1)} % of the time of single calls`);
     say(`five consoles change the median p99 of sends by ${(100 * rise).toFixed(1)} %`);
     process.exitCode = listMs <= LIST_SHARE_MAX * singlyMs && rise <= P99_RISE_MAX ? 0 : 1;
