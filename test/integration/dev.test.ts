@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
+import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { type DevCluster, raftmq } from '@raftmq/simulator';
@@ -93,6 +93,7 @@ test('the console avoids a busy port, and shows the demo', async () => {
     const { stats } = (await call(url, 'GET /api/v1/overview')).json;
     return stats.deadLetters > 0 && stats.lag > 0;
   }, 'the demo has lag and dead letters');
+  expect(getPriority(ready().consolePid)).toBe(Math.max(10, getPriority()));
   child!.kill('SIGTERM');
   await nothingIsLeft(pids);
   busy.close();

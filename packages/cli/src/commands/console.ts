@@ -5,6 +5,7 @@ import { createLogger } from '@raftmq/base';
 import type * as Console from '@raftmq/console';
 import { aborted, type Command, type CommandContext, UsageError } from '../command.js';
 import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
+import { lowerPriority } from '../lower-priority.js';
 
 /** The server is a bundle of its own, so that the other commands do not load it. */
 const BUNDLES = resolve(__dirname, '../bundle');
@@ -60,6 +61,7 @@ export const consoleCommand: Command = {
   notes: [
     'If the cluster enforces authentication, you log in as one of its users and have the permissions of that user. Otherwise the console serves only this machine.',
     'The HTTP API is below /api/v1. /healthz and /metrics need no login.',
+    'The console lowers its CPU priority (nice 10), so that brokers on the same machine run first.',
     'In an environment variable, separate several hosts or proxies with semicolons.',
   ],
   endsBySignal: true,
@@ -76,6 +78,8 @@ async function runConsole({ options, output, signal }: CommandContext): Promise<
   // By default, V8 lets the heap grow to four times its live size before it collects.
   setFlagsFromString('--heap-growing-percent=30');
   setFlagsFromString('--semi-space-growth-factor=1');
+  // A minor collection would otherwise take a second core, which a broker may need.
+  setFlagsFromString('--no-parallel-scavenge');
   const { startConsole } = createRequire(__filename)(`${BUNDLES}/console.js`) as typeof Console;
   const running = await startConsole({
     cluster: { ...addressesOf(options), tls: tlsOf(options) },
@@ -96,6 +100,7 @@ async function runConsole({ options, output, signal }: CommandContext): Promise<
       fields: { role: 'console' },
     }),
   });
+  lowerPriority();
   output.data(`The console is at ${running.url}`);
   await aborted(signal);
   await running.stop();
