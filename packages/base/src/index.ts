@@ -68,6 +68,7 @@ export { measureProcess, type ProcessUse } from './observability/process-use.js'
 export { TLS_HANDSHAKE, type PortTls } from './port-tls.js';
 export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
+export { Pacer } from './pacer.js';
 export { atOnce, runYielding, pauseOn, type Steps } from './steps.js';
 export { stopSignal } from './stop-signal.js';
 export { checkFormatVersion, FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, VERSION } from './version.js';

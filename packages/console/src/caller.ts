@@ -6,6 +6,7 @@ import {
   type ClientOptions,
   type Identity,
 } from '@raftmq/client';
+import { type ListBudget } from './list-budget.js';
 import { SharedLists } from './shared-lists.js';
 
 /** Where the cluster is. The console has no credentials of its own. */
@@ -28,12 +29,17 @@ export class Caller {
   #uses = 0;
   #closing = false;
 
-  constructor(cluster: ClusterAddress, key: string, credentials: ClientCredentials | null) {
+  constructor(
+    cluster: ClusterAddress,
+    key: string,
+    credentials: ClientCredentials | null,
+    budget: ListBudget,
+  ) {
     this.#cluster = cluster;
     this.key = key;
     this.credentials = credentials;
-    this.admin = new AdminClient({ ...cluster, credentials });
-    this.lists = new SharedLists(this.admin);
+    this.admin = new AdminClient({ ...cluster, credentials, polling: true });
+    this.lists = new SharedLists(this.admin, budget);
   }
 
   /** The latest result of {@link identify}; null before the first. */

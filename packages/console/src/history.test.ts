@@ -3,6 +3,7 @@ import { MqError } from '@raftmq/base';
 import { type AdminClient, type Identity } from '@raftmq/client';
 import { type Caller } from './caller.js';
 import { History, MAX_POINTS, MAX_SERIES } from './history.js';
+import { ListBudget } from './list-budget.js';
 import { SAMPLE_INTERVAL_MS, Sampler } from './sampler.js';
 import { SharedLists } from './shared-lists.js';
 
@@ -34,7 +35,7 @@ function fakeAdmin() {
     consumerGroups: { summarize: async () => ({ items: [], total: 0, missing: [] }) },
   };
   const client = admin as unknown as AdminClient;
-  return Object.assign(state, { admin: client, lists: new SharedLists(client) });
+  return Object.assign(state, { admin: client, lists: new SharedLists(client, new ListBudget()) });
 }
 
 function fakeCaller(key: string, type: 'Super' | 'Normal' | null) {

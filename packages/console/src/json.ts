@@ -28,6 +28,8 @@ function plain(value: unknown): unknown {
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64');
   if (value instanceof Date) return value;
   if (isMqError(value) && 'stack' in value) return { code: value.code, message: value.message };
-  const entries = value instanceof Map ? [...value] : Object.entries(value);
-  return Object.fromEntries(entries.map(([key, one]) => [key, plain(one)]));
+  const copy: Record<string, unknown> =
+    value instanceof Map ? Object.fromEntries(value as Map<string, unknown>) : { ...value };
+  for (const key in copy) copy[key] = plain(copy[key]);
+  return copy;
 }

@@ -30,6 +30,7 @@ export {
   type MessageCodec,
   type ProtoMethod,
 } from './load.js';
+export { splitMessage } from './wire-check.js';
 export { protoMethods } from './proto-method.js';
 export { RpcServer, type RpcServerOptions } from './server/server.js';
 export { AddressRanges } from './server/address-ranges.js';

@@ -75,11 +75,15 @@ function fileOf(fullName: string): string {
   return `${parts.join('/')}/${file}.proto`;
 }
 
+const services = new Map<string, ReadonlyMap<string, ProtoMethod>>();
+
 /**
  * All methods of a service by full name, such as `raftmq.namesrv.v1.NameServer`.
  * @throws MqError CONFIG_INVALID when `proto/` has no such service
  */
 export function loadService(fullName: string): ReadonlyMap<string, ProtoMethod> {
+  const known = services.get(fullName);
+  if (known !== undefined) return known;
   const definition = loadProto(fileOf(fullName))[fullName];
   if (definition === undefined || 'format' in definition) {
     throw new MqError('CONFIG_INVALID', `proto/ has no service ${fullName}`);
@@ -95,6 +99,7 @@ export function loadService(fullName: string): ReadonlyMap<string, ProtoMethod> 
       response: codecOf(method.responseType),
     });
   }
+  services.set(fullName, methods);
   return methods;
 }
 

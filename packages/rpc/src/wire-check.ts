@@ -54,6 +54,37 @@ export function wireCheckOf(descriptor: object): WireCheck {
   };
 }
 
+/**
+ * Splits an encoded message into shorter messages of the same type, without decoding it.
+ * @returns the field `headField`, and all other fields in their order, `fieldsPerPart` at a time
+ * @throws a plain Error if a field is incomplete
+ */
+export function splitMessage(
+  bytes: Buffer,
+  headField: number,
+  fieldsPerPart: number,
+): { readonly head: Buffer; readonly parts: readonly Buffer[] } {
+  const heads: Buffer[] = [];
+  const parts: Buffer[] = [];
+  let [from, count] = [0, 0];
+  for (let at = 0; at < bytes.length;) {
+    const tag = readVarint(bytes, at);
+    const field = Math.floor(tag.value / 8);
+    const end = skip(bytes, tag.end, tag.value % 8);
+    if (end > bytes.length) throw new Error(`field ${field} runs past the end of the message`);
+    if (field === headField) {
+      heads.push(bytes.subarray(at, end));
+      if (at > from) parts.push(bytes.subarray(from, at));
+      [from, count] = [end, 0];
+    } else if (++count === fieldsPerPart || end === bytes.length) {
+      parts.push(bytes.subarray(from, end));
+      [from, count] = [end, 0];
+    }
+    at = end;
+  }
+  return { head: Buffer.concat(heads), parts };
+}
+
 function skip(bytes: Buffer, at: number, wireType: number): number {
   switch (wireType) {
     case VARINT:

@@ -1,4 +1,5 @@
-import { formatHostPort, MqError, parseHostPort } from '@raftmq/base';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { formatHostPort, MqError, type Pacer, parseHostPort } from '@raftmq/base';
 import { adminPortIn, NameserverClient, statusCode } from '@raftmq/protocol';
 import { type adminProto, type CallSigner, type MethodOf, type ProtoInput } from '@raftmq/rpc';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
@@ -12,6 +13,7 @@ import {
 } from '../options.js';
 import { callFailure, isTransportFailure, statusToError } from '../status-error.js';
 import { GrpcTransport } from './grpc-transport.js';
+import { type AdminResponses, listPacer } from './long-lists.js';
 import { type BrokerGroupInfo, type MissingBrokerGroup } from './model.js';
 import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 
@@ -25,6 +27,13 @@ export interface AdminClientOptions extends Omit<ClientOptions, 'endpoints'> {
   /** Broker gRPC addresses, as `host:port;host:port`. Include a replica of every broker group. */
   readonly endpoints?: string;
   /**
+   * Set it if you poll summaries, as a dashboard does. Summaries and `cluster.stats` then notice a
+   * new broker group up to 5 seconds late, which saves two calls each. Long lists and
+   * `cluster.diagnose` take longer, because the client leaves most of the core to other processes.
+   * Default: false.
+   */
+  readonly polling?: boolean;
+  /**
    * Signs calls with the cluster secret, instead of as a user.
    * @internal
    */
@@ -36,7 +45,7 @@ export type AdminMethod = MethodOf<adminProto.Admin>;
 export type AdminRequest<M extends keyof adminProto.Admin> = ProtoInput<
   adminProto.Admin[M]['request']
 >;
-export type AdminResponse<M extends keyof adminProto.Admin> = adminProto.Admin[M]['response'];
+export type AdminResponse<M extends keyof adminProto.Admin> = AdminResponses[M];
 
 type MethodReturning<T> = {
   [M in AdminMethod]: AdminResponse<M> extends T ? M : never;
@@ -54,6 +63,11 @@ export interface BroadcastOptions {
   readonly timeoutMs?: number;
 }
 
+interface GatherOptions extends BroadcastOptions {
+  /** Whether a polling client may use the broker groups that it found recently. */
+  readonly isPolled?: boolean;
+}
+
 export interface BrokerGroupResponse<M extends AdminMethod> {
   readonly brokerGroup: string;
   readonly response: AdminResponse<M>;
@@ -65,6 +79,11 @@ type RequestOf<M extends AdminMethod> = (brokerGroup: string) => AdminRequest<M>
 export const CHANGE_TIMEOUT_MS = 10_000;
 /** A busy leader computes a summary slowly, because it serves its clients first. */
 export const SUMMARY_TIMEOUT_MS = 10_000;
+/** The options of a call for a summary. */
+export const SUMMARY_CALL: GatherOptions = { timeoutMs: SUMMARY_TIMEOUT_MS, isPolled: true };
+/** See {@link AdminClientOptions.polling}. */
+const RECENT_MS = 5_000;
+const REST_MS = 10;
 
 /** A broker group is down, has no leader, or runs a version that lacks the method. */
 const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<MqError['code']>([
@@ -83,6 +102,9 @@ export class AdminCalls {
   readonly #failed = new FailedAddresses();
   /** The addresses of the admin API of brokers that have the setting `adminPort`. */
   readonly #adminAddresses = new Map<string, string>();
+  readonly #isPolling: boolean;
+  /** The last result of `allBrokerGroups` of a polling client, until a replica does not respond. */
+  #recent: { readonly groups: readonly BrokerGroupInfo[]; readonly atMs: number } | null = null;
 
   /** @throws MqError CONFIG_INVALID if no address is given, or an address is malformed */
   constructor(options: AdminClientOptions) {
@@ -94,6 +116,7 @@ export class AdminCalls {
       throw new MqError('CONFIG_INVALID', 'no address is configured: set namesrv or endpoints');
     }
     this.#options = compileClientOptions({ ...options, endpoints: options.endpoints ?? '' });
+    this.#isPolling = options.polling ?? false;
     this.#namesrv =
       namesrv.length === 0
         ? null
@@ -109,6 +132,16 @@ export class AdminCalls {
   close(): void {
     this.#namesrv?.close();
     this.#transport.close();
+  }
+
+  /** Lets a polling client wait between calls, so that it causes no burst of work. */
+  async rest(turns: number): Promise<void> {
+    if (this.#isPolling) await sleep(turns * REST_MS);
+  }
+
+  /** Paces the work on one long list. */
+  pacer(): Pacer {
+    return listPacer(this.#isPolling);
   }
 
   /**
@@ -134,12 +167,27 @@ export class AdminCalls {
    * Unlike {@link brokerGroups}, this needs no permission at a broker.
    */
   async entryPoints(): Promise<readonly (readonly string[])[]> {
-    if (this.#namesrv !== null) return (await this.brokerGroups()).map(leaderFirst);
+    if (this.#namesrv !== null)
+      return (this.#recentGroups() ?? (await this.brokerGroups())).map(leaderFirst);
     return this.#failed.preferred(this.#brokers).map((address) => [address]);
   }
 
   /** As {@link brokerGroups}, plus the broker groups that are only in the cluster's metadata. */
   async allBrokerGroups(): Promise<readonly BrokerGroupInfo[]> {
+    const atMs = performance.now();
+    const groups = await this.#findAllBrokerGroups();
+    // A broker group that is down may return at any time.
+    const isReusable = this.#isPolling && !groups.some(({ isDown }) => isDown);
+    this.#recent = isReusable ? { groups, atMs } : null;
+    return groups;
+  }
+
+  #recentGroups(): readonly BrokerGroupInfo[] | null {
+    const recent = this.#recent;
+    return recent !== null && performance.now() < recent.atMs + RECENT_MS ? recent.groups : null;
+  }
+
+  async #findAllBrokerGroups(): Promise<readonly BrokerGroupInfo[]> {
     let groups = await this.brokerGroups();
     let names = new Set(groups.map(({ name }) => name));
     for (const group of groups) {
@@ -234,12 +282,15 @@ export class AdminCalls {
   async gather<M extends ResultMethod>(
     method: M,
     request: AdminRequest<M> | RequestOf<M>,
-    { brokerGroup: only, notFound, timeoutMs }: BroadcastOptions = {},
+    { brokerGroup: only, notFound, timeoutMs, isPolled }: GatherOptions = {},
   ): Promise<{
     readonly responses: readonly BrokerGroupResponse<M>[];
     readonly missing: readonly MissingBrokerGroup[];
   }> {
-    const groups = await (only === undefined ? this.allBrokerGroups() : this.select(only));
+    const recent = isPolled === true ? this.#recentGroups() : null;
+    const groups = await (only === undefined
+      ? (recent ?? this.allBrokerGroups())
+      : this.select(only));
     const outcomes = await Promise.all(
       groups.map(async (group) => {
         const brokerGroup = group.name;
@@ -294,7 +345,9 @@ export class AdminCalls {
     request: AdminRequest<M>,
     timeoutMs?: number,
   ): Promise<AdminResponse<M>> {
-    let failure: unknown = new MqError('HA_NOT_AVAILABLE', 'the broker group has no address');
+    if (addresses.length === 0)
+      throw new MqError('HA_NOT_AVAILABLE', 'the broker group has no address');
+    let failure: unknown;
     for (const address of this.#failed.preferred(addresses)) {
       try {
         return await this.unaryAt(address, method, request, timeoutMs);
@@ -302,6 +355,7 @@ export class AdminCalls {
         failure = error;
         if (!isTransportFailure(error)) break;
         this.#failed.isolate(address);
+        this.#recent = null;
       }
     }
     throw callFailure(failure);

@@ -57,6 +57,7 @@ class FakeCluster {
       PutTopic: record('PutTopic', () => this.result),
       DeleteTopic: record('DeleteTopic', () => this.result),
       PutGroup: record('PutGroup', () => this.result),
+      GetStats: record('GetStats', () => ({ result: this.result })),
       ListGroups: record('ListGroups', () => ({
         result: this.result,
         groups: [{ group: { name: 'g', fifo: true, maxAttempts: 3 } }],
@@ -130,6 +131,24 @@ afterEach(async () => {
 const topic = { name: 't', type: 'NORMAL', queues: 8, permission: 6 } as const;
 
 describe('AdminClient', () => {
+  test('a polling client reuses the broker groups for summaries, unless one is down', async () => {
+    const polling = new AdminClient({ namesrv: cluster.address(0), polling: true });
+    const lookupsOfTwoCalls = async (client: AdminClient): Promise<number> => {
+      cluster.requests.length = 0;
+      await client.cluster.stats();
+      await client.cluster.stats();
+      return cluster.requests.filter(({ method }) => method === 'ListBrokerGroups').length;
+    };
+    try {
+      expect([await lookupsOfTwoCalls(admin), await lookupsOfTwoCalls(polling)]).toEqual([2, 1]);
+      cluster.remembered = ['broker-a', 'broker-b'];
+      expect(await polling.cluster.raftStatus()).toHaveLength(2);
+      expect(await lookupsOfTwoCalls(polling)).toBe(2);
+    } finally {
+      polling.close();
+    }
+  });
+
   test('asks the leader to change something', async () => {
     await admin.topics.create(topic);
     expect(cluster.requests).toEqual([

@@ -58,7 +58,7 @@ export class ClusterApi {
    * and the election history. Without `consumers`, the call is cheap enough to poll.
    */
   async diagnose({ consumers = false }: DiagnoseOptions = {}): Promise<Diagnosis> {
-    const groups = await callEveryReplica(this.#calls, 'GetHealth', {});
+    const groups = await callEveryReplica(this.#calls, 'GetHealth', {}, true);
     const isLed = groups.every((replicas) =>
       replicas.some(({ nodeId, status }) => status?.leaderId === nodeId),
     );
@@ -124,7 +124,11 @@ export class ClusterApi {
 
   /** Returns the rates and totals of the cluster, with one call per broker group. */
   async stats({ maxAgeMs }: FreshnessOptions = {}): Promise<ClusterStats> {
-    const { responses, missing } = await this.#calls.gather('GetStats', { maxAgeMs });
+    const { responses, missing } = await this.#calls.gather(
+      'GetStats',
+      { maxAgeMs },
+      { isPolled: true },
+    );
     const rows = responses.map(({ response }) => response);
     const add = (shares: readonly TrafficStats[]): TrafficStats => ({
       inRate: totalOf(shares, 'inRate'),

@@ -7,7 +7,7 @@ import {
   CHANGE_TIMEOUT_MS,
   notFoundOr,
   resultError,
-  SUMMARY_TIMEOUT_MS,
+  SUMMARY_CALL,
 } from './admin-calls.js';
 import {
   type ConsumerGroupInfo,
@@ -17,7 +17,7 @@ import {
 } from './model.js';
 import { STALLED_AFTER_MS } from './group-diagnosis.js';
 import { leaderFirst } from './replica-view.js';
-import { known, mergeGroup, openMessageOf, pageOfGroups, sharesByName } from './summaries.js';
+import { known, mergeGroup, openMessageOf, pageOfGroups, mergeByName } from './summaries.js';
 import {
   type ConsumerGroupDetail,
   type ConsumerGroupSummary,
@@ -70,19 +70,26 @@ export class ConsumerGroupsApi {
     const { responses, missing } = await this.#calls.gather(
       'SummarizeGroups',
       { topic, filter, maxAgeMs },
-      { timeoutMs: SUMMARY_TIMEOUT_MS },
+      SUMMARY_CALL,
     );
     const context = {
       missing: missing.map(({ brokerGroup }) => brokerGroup),
       stalledAfterMs: STALLED_AFTER_MS,
       tags: [],
     };
-    const rows = sharesByName(
-      responses,
-      ({ groups }) => groups,
-      ({ group }) => group!.name,
-    ).map((shares) => mergeGroup(shares, context));
-    return { ...pageOfGroups(rows, options), missing };
+    const pacer = this.#calls.pacer();
+    const lists = responses.map(({ brokerGroup, response }) => ({
+      brokerGroup,
+      row: response.groups,
+    }));
+    const rows = await pacer.run(
+      mergeByName(
+        lists,
+        ({ group }) => group!.name,
+        (shares) => mergeGroup(shares, context),
+      ),
+    );
+    return { ...(await pacer.run(pageOfGroups(rows, options))), missing };
   }
 
   /**
@@ -95,7 +102,7 @@ export class ConsumerGroupsApi {
     const { responses, missing } = await this.#calls.gather(
       'InspectGroup',
       { group: name, countMax: limit, stalledAfterMs },
-      { ...NOT_FOUND, timeoutMs: SUMMARY_TIMEOUT_MS },
+      { ...NOT_FOUND, ...SUMMARY_CALL },
     );
     if (responses.length === 0) throw notFoundOr(noGroup(name), missing);
     const shares = responses.map(({ brokerGroup, response }) => ({

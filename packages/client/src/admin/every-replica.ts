@@ -27,6 +27,7 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 
 /**
  * Calls every replica of every broker group, including replicas that no NameServer lists.
+ * @param isPolled whether a polling client spreads the calls to one broker group over time
  * @returns the responses by broker group, and then by node ID
  * @throws MqError UNAUTHORIZED if a replica refuses the caller, and no other one responds
  */
@@ -34,6 +35,7 @@ export async function callEveryReplica<M extends AdminMethod>(
   calls: AdminCalls,
   method: M,
   request: AdminRequest<M>,
+  isPolled = false,
 ): Promise<readonly (readonly ReplicaResponse<AdminResponse<M>>[])[]> {
   type T = AdminResponse<M>;
   const callReplica = async (
@@ -52,6 +54,7 @@ export async function callEveryReplica<M extends AdminMethod>(
           ...replica,
           failure: `the address belongs to replica ${status.nodeId} of ${status.group}`,
         };
+      if (isPolled) await calls.rest(1);
       return {
         ...replica,
         status,
@@ -64,7 +67,10 @@ export async function callEveryReplica<M extends AdminMethod>(
   };
   const callGroup = async ({ name, replicas }: BrokerGroupInfo): Promise<ReplicaResponse<T>[]> => {
     const listed = await Promise.all(
-      replicas.map((one) => callReplica(name, one.nodeId, one.grpcAddress)),
+      replicas.map(async (one, i) => {
+        if (isPolled) await calls.rest(2 * i + 1);
+        return callReplica(name, one.nodeId, one.grpcAddress);
+      }),
     );
     const [newest] = listed
       .flatMap(({ status }) => status ?? [])

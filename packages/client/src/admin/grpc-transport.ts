@@ -17,6 +17,7 @@ import {
   rpcStatusName,
 } from '@raftmq/rpc';
 import { type CallHeaders } from '../headers.js';
+import { decodeResponse } from './long-lists.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';
 
@@ -130,7 +131,7 @@ export class GrpcTransport {
     return [
       method.path,
       (message: object) => method.request.encode(message),
-      (bytes: Buffer) => method.response.decode(bytes),
+      (bytes: Buffer) => decodeResponse(name, method.response, bytes),
       request,
       metadata,
       { deadline: nowMs + timeoutMs },

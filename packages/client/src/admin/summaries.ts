@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { atOnce, MqError, type Steps } from '@raftmq/base';
 import { isGroupTopic, isSystemTopic, parseTopicType, retryTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import {
@@ -25,6 +25,11 @@ export interface Share<Row> {
   readonly row: Row;
 }
 
+/** A page of a list, and the number of rows that match its filters. */
+export type Page<Row> = Omit<SummaryPage<Row>, 'missing'>;
+
+const ROWS_PER_STEP = 16;
+
 /** The values by which rows are sorted, most significant first; null = unknown. */
 type SortKeys<Sort extends string, Row> = Readonly<
   Record<Sort, (row: Row) => readonly (number | null)[]>
@@ -37,6 +42,8 @@ const topicSortKeys: SortKeys<(typeof TOPIC_SORTS)[number], TopicSummary> = {
   rate: ({ inRate, outRate }) => [inRate, outRate],
   lag: ({ maxLag }) => [maxLag],
 };
+
+let collator: Intl.Collator | undefined;
 
 const SEVERITIES = ['ok', 'warning', 'error'];
 
@@ -54,31 +61,40 @@ const groupSortKeys: SortKeys<(typeof GROUP_SORTS)[number], ConsumerGroupSummary
 export function pageOfTopics(
   rows: readonly TopicSummary[],
   options: SummarizeTopicsOptions,
-): Omit<SummaryPage<TopicSummary>, 'missing'> {
+): Steps<Page<TopicSummary>> {
   const { system = true } = options;
-  const shown = rows.filter(({ name }) => system || !(isGroupTopic(name) || isSystemTopic(name)));
-  return pageOf(shown, topicSortKeys, options);
+  return pageOf(
+    rows,
+    topicSortKeys,
+    options,
+    ({ name }) => system || !(isGroupTopic(name) || isSystemTopic(name)),
+  );
 }
 
 /** Filters and sorts consumer groups, and returns one page. See {@link pageOf}. */
 export function pageOfGroups(
   rows: readonly ConsumerGroupSummary[],
   options: Omit<SummarizeGroupsOptions, 'topic'>,
-): Omit<SummaryPage<ConsumerGroupSummary>, 'missing'> {
+): Steps<Page<ConsumerGroupSummary>> {
   const { unhealthy = false } = options;
-  const shown = rows.filter(({ diagnosis }) => !unhealthy || diagnosis.severity !== 'ok');
-  return pageOf(shown, groupSortKeys, options);
+  return pageOf(
+    rows,
+    groupSortKeys,
+    options,
+    ({ diagnosis }) => !unhealthy || diagnosis.severity !== 'ok',
+  );
 }
 
 /**
  * Filters the rows by name, sorts them, and returns one page. Unknown values come last in both directions.
  * @throws MqError BAD_REQUEST for an unknown order, or a negative offset or limit
  */
-function pageOf<Sort extends string, Row extends { readonly name: string }>(
+function* pageOf<Sort extends string, Row extends { readonly name: string }>(
   rows: readonly Row[],
   keys: SortKeys<Sort | 'name', Row>,
   options: SummaryOptions<Sort | 'name'>,
-): { readonly items: readonly Row[]; readonly total: number } {
+  isShown: (row: Row) => boolean,
+): Steps<Page<Row>> {
   const { sort = 'name', descending = sort !== 'name', offset = 0, limit = Infinity } = options;
   if (!Object.hasOwn(keys, sort))
     throw new MqError(
@@ -89,40 +105,72 @@ function pageOf<Sort extends string, Row extends { readonly name: string }>(
     throw new MqError('BAD_REQUEST', `offset ${offset} and limit ${limit} must not be negative`);
   const sign = descending ? -1 : 1;
   const nameSign = sort === 'name' ? sign : 1;
-  const { compare } = new Intl.Collator('en', { numeric: true });
+  const { compare } = (collator ??= new Intl.Collator('en', { numeric: true }));
   const part = options.filter?.toLowerCase() ?? '';
-  const sorted = rows
-    .filter(({ name }) => name.toLowerCase().includes(part))
-    .map((row) => ({ row, values: keys[sort](row) }))
-    .sort((a, b) => {
-      for (const [i, value] of a.values.entries()) {
-        const other = b.values[i] ?? null;
-        if (value === other) continue;
-        return value === null ? 1 : other === null ? -1 : sign * (value - other);
-      }
-      return nameSign * compare(a.row.name, b.row.name);
-    });
-  return {
-    items: sorted.slice(offset, offset + limit).map(({ row }) => row),
-    total: sorted.length,
+  type Entry = { readonly row: Row; readonly values: readonly (number | null)[] };
+  const order = (a: Entry, b: Entry): number => {
+    for (let i = 0; i < a.values.length; i++) {
+      const value = a.values[i] ?? null;
+      const other = b.values[i] ?? null;
+      if (value === other) continue;
+      return value === null ? 1 : other === null ? -1 : sign * (value - other);
+    }
+    return nameSign * compare(a.row.name, b.row.name);
   };
+  const end = offset + limit;
+  const unsorted: Row[] = [];
+  let best: Entry[] = [];
+  /** A row that comes after this one is not on the page, so only a few rows are sorted. */
+  let last: Entry | undefined;
+  let total = 0;
+  for (let i = 0; i < rows.length; i++) {
+    if (i % ROWS_PER_STEP === 0) yield;
+    const row = rows[i]!;
+    if (!isShown(row) || (part !== '' && !row.name.toLowerCase().includes(part))) continue;
+    total++;
+    if (options.unsorted === true) {
+      unsorted.push(row);
+      continue;
+    }
+    const entry = { row, values: keys[sort](row) };
+    if (last !== undefined && order(entry, last) >= 0) continue;
+    if (best.push(entry) < 2 * end) continue;
+    best = best.sort(order).slice(0, end);
+    last = best.at(-1);
+  }
+  const ordered = options.unsorted === true ? unsorted : best.sort(order).map(({ row }) => row);
+  return { items: ordered.slice(offset, end), total };
 }
 
-/** Collects the rows of all broker groups by name. */
-export function sharesByName<Response, Row>(
-  responses: readonly { readonly brokerGroup: string; readonly response: Response }[],
-  rowsOf: (response: Response) => readonly Row[],
+/**
+ * Merges the rows of all broker groups by name. The rows of the last broker group are merged as
+ * they are read, so they are never all in memory.
+ * @param lists the rows of each broker group, with distinct names
+ */
+export function* mergeByName<Row, Merged>(
+  lists: readonly Share<Iterable<Row>>[],
   nameOf: (row: Row) => string,
-): (readonly Share<Row>[])[] {
-  const byName = new Map<string, Share<Row>[]>();
-  for (const { brokerGroup, response } of responses) {
-    for (const row of rowsOf(response)) {
-      const shares = byName.get(nameOf(row));
-      if (shares === undefined) byName.set(nameOf(row), [{ brokerGroup, row }]);
-      else shares.push({ brokerGroup, row });
+  merge: (shares: readonly Share<Row>[]) => Merged,
+): Steps<Merged[]> {
+  const waiting = new Map<string, Share<Row>[]>();
+  const merged: Merged[] = [];
+  let count = 0;
+  for (const list of lists) {
+    for (const row of list.row) {
+      const share = { brokerGroup: list.brokerGroup, row };
+      const shares = waiting.get(nameOf(row))?.concat(share) ?? [share];
+      if (list !== lists.at(-1)) waiting.set(nameOf(row), shares);
+      else {
+        waiting.delete(nameOf(row));
+        merged.push(merge(shares));
+      }
+      if (++count % ROWS_PER_STEP === 0) yield;
     }
   }
-  return [...byName.values()];
+  for (const shares of waiting.values()) {
+    if (merged.push(merge(shares)) % ROWS_PER_STEP === 0) yield;
+  }
+  return merged;
 }
 
 /** Adds up the shares of one topic. */
@@ -159,12 +207,21 @@ export function mergeGroup(
   const paused = rows.some(({ group }) => group!.paused);
   const members = new Set(rows.flatMap(({ clientIds }) => clientIds)).size;
   const conflictTopic = rows.find((row) => row.conflictTopic !== '')?.conflictTopic ?? '';
-  const subscriptions = sharesByName(
-    shares.map(({ brokerGroup, row }) => ({ brokerGroup, response: row })),
-    ({ topics }) => topics,
-    ({ topic }) => topic,
-  ).map(mergeSubscription);
-  const facts = { ...context, name, paused, maxAttempts, members, conflictTopic, subscriptions };
+  const lists = shares.map(({ brokerGroup, row }) => ({ brokerGroup, row: row.topics }));
+  const subscriptions = atOnce(mergeByName(lists, ({ topic }) => topic, mergeSubscription));
+  // In Node.js 20, a spread followed by more properties takes several microseconds.
+  const { missing, stalledAfterMs, tags } = context;
+  const facts = {
+    name,
+    paused,
+    maxAttempts,
+    members,
+    conflictTopic,
+    subscriptions,
+    missing,
+    stalledAfterMs,
+    tags,
+  };
   return {
     name,
     fifo,

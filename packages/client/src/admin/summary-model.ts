@@ -40,6 +40,8 @@ export interface SummaryOptions<Sort extends string> extends FreshnessOptions {
   readonly sort?: Sort | undefined;
   /** Whether the largest value comes first. Default: true, except when sorting by name. */
   readonly descending?: boolean | undefined;
+  /** Returns the rows in any order, which is faster for a long list. Default: false. */
+  readonly unsorted?: boolean | undefined;
   /** The number of rows to skip. Default: 0. */
   readonly offset?: number | undefined;
   /** Maximum number of rows. Default: all. */

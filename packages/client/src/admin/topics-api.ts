@@ -4,13 +4,13 @@ import {
   type AdminRequest,
   type AdminResponse,
   CHANGE_TIMEOUT_MS,
-  SUMMARY_TIMEOUT_MS,
+  SUMMARY_CALL,
   notFoundOr,
   resultError,
 } from './admin-calls.js';
 import { type TopicInfo, type TopicStatus } from './model.js';
 import { leaderFirst } from './replica-view.js';
-import { mergeTopic, pageOfTopics, sharesByName } from './summaries.js';
+import { mergeTopic, pageOfTopics, mergeByName } from './summaries.js';
 import {
   type SummarizeTopicsOptions,
   type SummaryPage,
@@ -86,14 +86,15 @@ export class TopicsApi {
     const { responses, missing } = await this.#calls.gather(
       'SummarizeTopics',
       { filter, maxAgeMs },
-      { timeoutMs: SUMMARY_TIMEOUT_MS },
+      SUMMARY_CALL,
     );
-    const rows = sharesByName(
-      responses,
-      ({ topics }) => topics,
-      ({ topic }) => topic!.name,
-    ).map(mergeTopic);
-    return { ...pageOfTopics(rows, options), missing };
+    const pacer = this.#calls.pacer();
+    const lists = responses.map(({ brokerGroup, response }) => ({
+      brokerGroup,
+      row: response.topics,
+    }));
+    const rows = await pacer.run(mergeByName(lists, ({ topic }) => topic!.name, mergeTopic));
+    return { ...(await pacer.run(pageOfTopics(rows, options))), missing };
   }
 
   /**
@@ -102,10 +103,10 @@ export class TopicsApi {
    * @throws MqError `TOPIC_NOT_FOUND`
    */
   async inspect(name: string): Promise<TopicDetail> {
-    const options = { ...NOT_FOUND, timeoutMs: SUMMARY_TIMEOUT_MS };
+    const options = { ...NOT_FOUND, ...SUMMARY_CALL };
     const { responses, missing } = await this.#calls.gather('SummarizeTopics', { name }, options);
     const shares = responses.flatMap(({ brokerGroup, response }) =>
-      response.topics
+      [...response.topics]
         .filter(({ topic }) => topic!.name === name)
         .map((row) => ({ brokerGroup, row })),
     );

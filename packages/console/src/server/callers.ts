@@ -1,6 +1,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { type ClientCredentials } from '@raftmq/client';
 import { Caller, type ClusterAddress } from '../caller.js';
+import { ListBudget } from '../list-budget.js';
 
 const MAX_CALLERS = 50;
 const IDLE_MS = 15 * 60_000;
@@ -11,13 +12,14 @@ const IDLE_MS = 15 * 60_000;
  */
 export class Callers {
   readonly anonymous: Caller;
+  readonly listBudget = new ListBudget();
   readonly #cluster: ClusterAddress;
   readonly #secret = randomBytes(32);
   readonly #byKey = new Map<string, { readonly caller: Caller; readonly usedAtMs: number }>();
 
   constructor(cluster: ClusterAddress) {
     this.#cluster = cluster;
-    this.anonymous = new Caller(cluster, '', null);
+    this.anonymous = new Caller(cluster, '', null, this.listBudget);
   }
 
   get size(): number {
@@ -31,7 +33,8 @@ export class Callers {
 
   of(credentials: ClientCredentials): Caller {
     const key = this.#keyOf(credentials);
-    const caller = this.#byKey.get(key)?.caller ?? new Caller(this.#cluster, key, credentials);
+    const caller =
+      this.#byKey.get(key)?.caller ?? new Caller(this.#cluster, key, credentials, this.listBudget);
     this.#byKey.delete(key);
     this.#byKey.set(key, { caller, usedAtMs: performance.now() });
     if (this.#byKey.size > MAX_CALLERS) this.drop(this.#byKey.values().next().value!.caller);

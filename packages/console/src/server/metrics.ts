@@ -53,6 +53,12 @@ export class ConsoleMetrics {
       },
       {
         kind: 'gauge',
+        name: 'raftmq_console_list_rows',
+        help: 'Topics and consumer groups in the lists that the console keeps for all users. Beyond 40000, the oldest list is dropped.',
+        read: () => authenticator.callers.listBudget.rows,
+      },
+      {
+        kind: 'gauge',
         name: 'raftmq_console_history_series',
         help: 'Series of rates and lag that the console keeps for charts, at most 1200.',
         read: () => authenticator.sampler.seriesCount,

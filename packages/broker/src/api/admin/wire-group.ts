@@ -20,7 +20,9 @@ export function groupFromWire(group: adminProto.Group, maxAttempts: number): Gro
   };
 }
 
-export function groupToWire(group: GroupConfig): ProtoComplete<adminProto.Group> {
+export function groupToWire(
+  group: GroupConfig,
+): ProtoComplete<adminProto.Group> & { readonly name: string } {
   const { name, fifo, maxAttempts, retryPolicy, consumeFrom } = group;
   return {
     name,

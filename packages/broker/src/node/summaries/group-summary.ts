@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { type Clock, type Pacer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   deadLetterTopic,
@@ -23,7 +23,6 @@ import { type DeliveryRow, type GroupRow } from '../../state/tables/tables.js';
 import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../metrics/filtered-backlog.js';
 import { groupProgress, type ProgressSource } from '../metrics/replica-stats.js';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
-import { type Pacer } from './pacing.js';
 import { type QueueMessages } from './queue-messages.js';
 
 /** A remoting consumer that works may take 10 s to commit an offset. */
@@ -143,7 +142,7 @@ export class GroupSummaries {
       const row = source.tables.delivery(name, progress.topic, progress.queueId) ?? undefined;
       const retrying = row?.state.retryingCount(groupClock.wallMs()) ?? 0;
       queues.push({ progress, row, head: this.#head(group, progress, row, pass), retrying });
-      await pass.pacer.pause();
+      if (pass.pacer.isDue) await pass.pacer.pause();
     }
     return queues;
   }
@@ -243,16 +242,14 @@ export class GroupSummaries {
       .sort((a, b) => b.blockerKind - a.blockerKind || b.blocker.openMs - a.blocker.openMs);
     const topics: adminProto.SubscriptionSummary[] = [];
     for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
-      topics.push({
-        ...(await this.#subscription(group, topic, own, pass)),
-        ...(blockers.find(({ blocker }) => blocker.topic === topic) ?? NO_BLOCKER),
-      });
+      const worst = blockers.find(({ blocker }) => blocker.topic === topic) ?? NO_BLOCKER;
+      topics.push(await this.#subscription(group, topic, own, worst, pass));
     }
     const letters = progress.tables.topics.get(deadLetterTopic(name));
     const from = letters && progress.consumeQueues.minOffset(letters.config.name, 0);
     const end = letters?.queues[0]?.endOffset ?? from;
     return {
-      group: { ...groupToWire(group.config), name },
+      group: groupToWire(group.config),
       clientIds: [...new Set(pass.members.get(name)?.map(({ clientId }) => clientId))],
       deadLetters: letters === undefined ? 0 : end! - from! - letters.resent.countFrom(from!),
       conflictTopic: subscriptions.conflicts(name)[0]?.topic ?? '',
@@ -264,8 +261,9 @@ export class GroupSummaries {
     group: GroupRow,
     topic: string,
     queues: readonly Queue[],
+    worst: Pick<adminProto.SubscriptionSummary, keyof typeof NO_BLOCKER>,
     pass: Pass,
-  ): Promise<Omit<adminProto.SubscriptionSummary, keyof typeof NO_BLOCKER>> {
+  ): Promise<adminProto.SubscriptionSummary> {
     const { progress: source, traffic, clock } = this.#source;
     const { name } = group.config;
     const filters = this.#filters(name, topic);
@@ -285,6 +283,8 @@ export class GroupSummaries {
         ((source.tables.topics.get(topic)?.config.permission ?? READABLE) & READABLE) === 0,
       filter: filters[0]?.key.slice(0, FILTER_LENGTH_MAX) ?? '',
       unmatched: await this.#unmatched(topic, queues, filters, pass),
+      blocker: worst.blocker,
+      blockerKind: worst.blockerKind,
     };
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
-import { SharedResult } from './pacing.js';
+import { SharedResult } from './shared-result.js';
 
 const { NONE, FAILING, HELD, ORDERED } = blockerKind;
 const STALLED_AFTER_MS = 15_000;

@@ -9,7 +9,7 @@
  * Callers: api/admin/summary-methods.ts, on the leader. `AdminClient` adds up the broker groups.
  */
 
-import { type Clock, type Steps } from '@raftmq/base';
+import { type Clock, Pacer, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
@@ -31,10 +31,12 @@ import {
   type GroupSummary,
   type Pass,
 } from './group-summary.js';
-import { Pacer, SharedResult } from './pacing.js';
 import { QueueMessages } from './queue-messages.js';
+import { SharedResult } from './shared-result.js';
 import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
 
+/** A send passes through the event loop several times, and may wait for one slice each time. */
+const SLICE_MS = 0.2;
 const NAMES_PER_STEP = 64;
 const OPEN_MESSAGES_MAX = 1_000;
 const LIST_MEMBERS_TIMEOUT_MS = 1_000;
@@ -44,6 +46,17 @@ const BUSY_CALLS_RATE = 50;
 type TopicSummary = ProtoComplete<adminProto.TopicSummary> & {
   readonly topic: { readonly name: string };
 };
+
+/** The fields in which two rows of one topic can differ. */
+const TOPIC_FIGURES = [
+  'topic',
+  'messages',
+  'sizeBytes',
+  'sizeEstimated',
+  'inRate',
+  'inBytesRate',
+  'outRate',
+] as const;
 
 interface SummariesOptions {
   readonly replica: {
@@ -68,6 +81,8 @@ export class Summaries implements SummarySource {
   readonly #allGroups: SharedResult<readonly GroupSummary[]>;
   readonly #allTopics: SharedResult<readonly TopicSummary[]>;
   readonly #topicCount: SharedResult<number>;
+  /** An unchanged row is reused, because each new one lengthens a pause of the garbage collector. */
+  readonly #topicRows = new WeakMap<TopicRow, TopicSummary>();
 
   constructor(options: SummariesOptions) {
     const { replica, messaging, services, clock, groupClock } = options;
@@ -116,7 +131,7 @@ export class Summaries implements SummarySource {
     const readers = new Map<string, adminProto.GroupLag[]>();
     const pacer = this.#pacer();
     for (const { group, topics: read } of groups) {
-      await pacer.pause();
+      if (pacer.isDue) await pacer.pause();
       if (!visible.group(group.name)) continue;
       for (const { topic, lag } of read as readonly adminProto.SubscriptionSummary[]) {
         if (!readers.has(topic)) readers.set(topic, []);
@@ -130,8 +145,11 @@ export class Summaries implements SummarySource {
     const matches = nameFilter(filter, one === undefined ? visible.topic : () => true);
     const shown = await pacer.run(selected(topics, ({ topic }) => matches(topic.name)));
     function* rows(): Iterable<TopicSummary> {
-      for (const row of shown)
-        yield { ...row, ...details, readers: readers.get(row.topic.name) ?? [] };
+      for (const row of shown) {
+        const own = readers.get(row.topic.name);
+        const isComplete = own === undefined && details === undefined;
+        yield isComplete ? row : { ...row, ...details, readers: own ?? [] };
+      }
     }
     return { topics: rows() };
   }
@@ -144,10 +162,11 @@ export class Summaries implements SummarySource {
     const groups = await this.#readers(topic, maxAgeMs);
     const matches = nameFilter(filter, visible.group);
     const shown = await this.#pacer().run(selected(groups, ({ group }) => matches(group.name)));
+    if (topic === '') return { groups: shown };
     function* rows(): Iterable<ProtoComplete<adminProto.GroupSummary>> {
       for (const row of shown) {
-        const topics = row.topics.filter((one) => topic === '' || one.topic === topic);
-        if (topic === '' || topics.length > 0) yield { ...row, topics };
+        const topics = row.topics.filter((one) => one.topic === topic);
+        if (topics.length > 0) yield { ...row, topics };
       }
     }
     return { groups: rows() };
@@ -205,7 +224,7 @@ export class Summaries implements SummarySource {
       const traffic = services.probe.traffic.topic(topic.config.name);
       const nowMs = clock.wallMs();
       const readers = traffic?.readers.values() ?? [];
-      rows.push({
+      const row: TopicSummary = {
         topic: topic.config,
         messages,
         sizeBytes,
@@ -217,8 +236,13 @@ export class Summaries implements SummarySource {
         queues: [],
         retentionMs: undefined,
         retentionBytes: undefined,
-      });
-      await pacer.pause();
+      };
+      const last = this.#topicRows.get(topic);
+      const isUnchanged =
+        last !== undefined && TOPIC_FIGURES.every((key) => last[key] === row[key]);
+      if (!isUnchanged) this.#topicRows.set(topic, row);
+      rows.push(isUnchanged ? last : row);
+      if (pacer.isDue) await pacer.pause();
     }
     return rows;
   }
@@ -228,7 +252,7 @@ export class Summaries implements SummarySource {
     const { sent, received } = services.probe.traffic;
     const nowMs = clock.wallMs();
     const rate = total([sent, received], (meter) => rateOf(meter, BROKER_RECENT, nowMs, 'calls'));
-    return new Pacer(rate >= BUSY_CALLS_RATE);
+    return new Pacer(SLICE_MS, rate >= BUSY_CALLS_RATE);
   }
 
   /** A replica that does not respond is skipped: its clients reconnect to the others. */
