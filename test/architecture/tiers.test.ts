@@ -34,7 +34,7 @@ test.each([
   ['test/nightly/programs.test.ts', 'test/soak/fifo-order.ts'],
   ['test/nightly/rust-sdk.test.ts', 'test/conformance/rust-sdk/src/main.rs'],
   ['test/compat/python-sdk.test.ts', 'test/conformance/python-sdk/conform.py'],
-  ['test/compat/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],
+  ['test/nightly/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],
   ['test/compat/spring.test.ts', 'test/conformance/java-spring/Shop.java'],
   ['test/compat/examples.test.ts', 'examples/python/order_service.py'],
   ['test/examples/nodejs.slow.test.ts', 'examples/nodejs/order-service.js'],
