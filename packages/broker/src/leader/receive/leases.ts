@@ -185,29 +185,16 @@ function leasesOf(plans: readonly LoadedPlan[], grants: readonly DeliveryGrant[]
 }
 
 function deliverRecord(call: ReceiveCall, plan: LoadedPlan): ProposedRecord {
-  const { selection, lock, epoch, records, dropped } = plan;
-  const again = dropped.map((offset) => ({ offset, dropped: true }));
-  for (const { offset } of selection.retries) {
-    if (records.has(offset)) again.push({ offset, dropped: false });
-  }
-  const fresh = selection.fresh.filter(({ offset }) => records.has(offset));
-  // New offsets without a record are below endOffset, so they need no run.
-  const freshOffsets = new Set(
-    again.length === 0 ? [] : selection.fresh.map(({ offset }) => offset),
-  );
   const { clientId, autoRenew, invisibleMs, attemptId } = call.request;
   return {
     command: {
       kind: 'deliver',
       group: call.group,
       topic: call.topic,
-      queueId: lock.queueId,
-      epoch,
-      runs: runsOf(
-        again.filter(({ offset }) => !freshOffsets.has(offset) || records.has(offset)),
-        fresh.map(({ offset }) => offset),
-      ),
-      endOffset: selection.endOffset,
+      queueId: plan.lock.queueId,
+      epoch: plan.epoch,
+      runs: runsOf(plan),
+      endOffset: plan.selection.endOffset,
       clientId,
       autoRenew,
       invisibleMs,
@@ -217,19 +204,31 @@ function deliverRecord(call: ReceiveCall, plan: LoadedPlan): ProposedRecord {
 }
 
 /** Builds the runs of a delivery command: redeliveries first, then new offsets, each ascending. */
-function runsOf(
-  again: readonly { readonly offset: number; readonly dropped: boolean }[],
-  fresh: readonly number[],
-): DeliveryRun[] {
+function runsOf(plan: LoadedPlan): DeliveryRun[] {
+  const { selection, records } = plan;
   const runs: { fromOffset: number; count: number; dropped: boolean }[] = [];
   const add = (offset: number, dropped: boolean): void => {
-    const last = runs[runs.length - 1];
-    if (last !== undefined && last.dropped === dropped && last.fromOffset + last.count === offset)
+    const last = runs.length === 0 ? null : runs[runs.length - 1]!;
+    if (last !== null && last.dropped === dropped && last.fromOffset + last.count === offset)
       last.count++;
     else runs.push({ fromOffset: offset, count: 1, dropped });
   };
-  for (const { offset, dropped } of [...again].sort((a, b) => a.offset - b.offset))
-    add(offset, dropped);
-  for (const offset of fresh) add(offset, false);
+  if (plan.dropped.length + selection.retries.length > 0)
+    for (const { offset, dropped } of redeliveriesOf(plan)) add(offset, dropped);
+  for (const { offset } of selection.fresh) if (records.has(offset)) add(offset, false);
   return runs;
+}
+
+/** The offsets that are delivered again or dropped, ascending. */
+function redeliveriesOf(plan: LoadedPlan): { offset: number; dropped: boolean }[] {
+  const { selection, records } = plan;
+  const again = plan.dropped.map((offset) => ({ offset, dropped: true }));
+  for (const { offset } of selection.retries) {
+    if (records.has(offset)) again.push({ offset, dropped: false });
+  }
+  // New offsets without a record are below endOffset, so they need no run.
+  const freshOffsets = new Set(selection.fresh.map(({ offset }) => offset));
+  return again
+    .filter(({ offset }) => !freshOffsets.has(offset) || records.has(offset))
+    .sort((a, b) => a.offset - b.offset);
 }
