@@ -39,21 +39,25 @@ export function unaryMethod(
   return {
     kind: 'unary',
     path: methodPath(method),
-    handler: async (request, context) => {
+    // Not `async`, because every send and acknowledgment would pay for a suspended function.
+    handler: (request, context) => {
       const startedMs = clock.monotonicMs();
       const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs, startedMs);
-      let response: Buffer;
+      const respond = (response: Buffer): Buffer | Promise<Buffer> => {
+        const code = peekStatusCode(response) ?? 0;
+        countCall(probe, code, clock.monotonicMs() - startedMs);
+        if (code !== statusCode.TOO_MANY_REQUESTS) return response;
+        return services.quotas.slowDown(call.caller, request.length, response);
+      };
+      const fail = (error: unknown): Buffer | Promise<Buffer> =>
+        respond(encodeStatusResponse(failureStatus(services, method, call, error)));
       try {
         requireClientId(call);
         requireOwnGroup(call, services.ownGroup);
-        response = await handle(call, request);
+        return handle(call, request).then(respond, fail);
       } catch (error) {
-        response = encodeStatusResponse(failureStatus(services, method, call, error));
+        return Promise.resolve(fail(error));
       }
-      const code = peekStatusCode(response) ?? 0;
-      countCall(probe, code, clock.monotonicMs() - startedMs);
-      if (code !== statusCode.TOO_MANY_REQUESTS) return response;
-      return services.quotas.slowDown(call.caller, request.length, response);
     },
   };
 }

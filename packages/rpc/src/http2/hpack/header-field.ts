@@ -50,13 +50,19 @@ const KNOWN = new Map<string, FieldKind>([
 /** Characters of a field name: those of a token (RFC 9110, 5.6.2) but capital letters. */
 const NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 
+/** Some clients spell out the name of a field whose value changes, such as a request id. */
+let lastTextName: string | null = null;
+
 /** What a field of this name is. */
 export function kindOf(name: string): FieldKind {
   const known = KNOWN.get(name);
   if (known !== undefined) return known;
+  if (name === lastTextName) return fieldKind.TEXT;
   if (!NAME.test(name)) return fieldKind.FORBIDDEN;
   if (name.endsWith('-bin')) return fieldKind.BINARY;
-  return name.startsWith('grpc-') ? fieldKind.HOP : fieldKind.TEXT;
+  if (name.startsWith('grpc-')) return fieldKind.HOP;
+  lastTextName = name;
+  return fieldKind.TEXT;
 }
 
 const CONTENT_LENGTH = /^[0-9]{1,15}$/;
