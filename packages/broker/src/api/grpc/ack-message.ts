@@ -13,6 +13,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupOfHandle, nameOwnGroup, requireTopic } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
@@ -20,22 +21,26 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 /** AckMessage: acknowledges messages. The response has one status per entry, in request order. */
 export function ackMessage(services: ApiServices): RawMethod {
   return unaryMethod(services, 'AckMessage', (call, bytes) => {
-    const plain = readPlainAck(bytes);
-    if (plain === null || !namesBrokerGroup(plain.receiptHandle, services.ownGroup))
+    const { messaging, ownGroup } = services;
+    const plain = messaging.role.writable ? readPlainAck(bytes) : null;
+    if (plain === null || !namesBrokerGroup(plain.receiptHandle, ownGroup))
       return ackEntries(services, call, bytes);
+    // The fast path is not `async`: the SDKs make one call for each message.
     const topic = topicOf(plain.topic, call);
     const group = groupOf(plain.group, call);
-    // Not `async`: the SDKs make one call for each message.
-    return services.forwarder.bundled(call, bytes, services.ownGroup, () => {
-      requireTopic(services, topic);
-      return services.messaging.receipts
-        .ack(group, topic, [{ messageId: '', receiptHandle: plain.receiptHandle }])
-        .then((errors) =>
-          errors[0] === null
-            ? plain.success
-            : responseOf(call, decodeAckMessageRequest(bytes).entries, errors),
-        );
-    });
+    requireTopic(services, topic);
+    const target = { messageId: '', receiptHandle: plain.receiptHandle };
+    return messaging.receipts.ack(group, topic, [target]).then(
+      (errors) =>
+        errors[0] === null
+          ? plain.success
+          : responseOf(call, decodeAckMessageRequest(bytes).entries, errors),
+      (error: unknown) => {
+        // Nothing happened. The general path finds the new leader.
+        if (isNotAvailable(error)) return ackEntries(services, call, bytes);
+        throw error;
+      },
+    );
   });
 }
 

@@ -23,6 +23,7 @@ import {
   encodeSendMessageRequest,
   messageType,
   prepareStoredMessage,
+  ReceiptHandles,
   statusCode,
   writeStoredMessage,
   type OutgoingMessage,
@@ -557,6 +558,34 @@ describe('acknowledging', () => {
       ['h1', statusCode.OK],
       ['h2', statusCode.INVALID_RECEIPT_HANDLE],
     ]);
+  });
+
+  it('responds to one entry with its outcome, also after a change of leader', async () => {
+    const handle = new ReceiptHandles(Buffer.alloc(32), 'broker-a')
+      .lease('g', 't', 0, 1)
+      .handle(0, 1);
+    const entries = [{ messageId: 'id', receiptHandle: handle, liteTopic: null }];
+    const ack = async (to = topic) =>
+      decodeAckMessageResponse(
+        await callUnary(
+          ackMessage(api.services),
+          encodeAckMessageRequest({ group, topic: to, entries }),
+        ),
+      );
+    const outcome = (code: number) => ({
+      status: { code },
+      entries: [{ messageId: 'id', receiptHandle: handle, status: { code } }],
+    });
+    expect(await ack()).toMatchObject(outcome(statusCode.OK));
+    api.messaging.failures = [new MqError('HA_NOT_AVAILABLE')];
+    expect(await ack()).toMatchObject(outcome(statusCode.OK));
+    api.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
+    expect((await ack()).status.code).toBe(statusCode.REQUEST_TIMEOUT);
+    expect((await ack({ namespace: '', name: 'other' })).status.code).toBe(
+      statusCode.TOPIC_NOT_FOUND,
+    );
+    api.messaging.ackOutcomes = [new MqError('INVALID_RECEIPT_HANDLE')];
+    expect(await ack()).toMatchObject(outcome(statusCode.INVALID_RECEIPT_HANDLE));
   });
 
   it('refuses a request without entries, and a topic that is not there', async () => {
