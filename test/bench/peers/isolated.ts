@@ -14,6 +14,22 @@ export const NAMESPACES = [
   '--kill-child',
 ];
 
+const REMOVE_ATTEMPTS = 50;
+const REMOVE_PAUSE_MS = 200;
+
+/** Processes in a killed namespace can still create files, which `maxRetries` would not delete. */
+function remove(directory: string): void {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      rmSync(directory, { recursive: true, force: true });
+      return;
+    } catch (error) {
+      if (attempt === REMOVE_ATTEMPTS) throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, REMOVE_PAUSE_MS);
+    }
+  }
+}
+
 /** A child that {@link startIsolated} has started. */
 interface Isolated<Question, Response> {
   /** Sends one request at a time. */
@@ -38,7 +54,7 @@ export async function startIsolated<Question extends object, Response>(
   const fail = (): never => process.exit(1);
   const cleanUp = (): void => {
     child.kill('SIGKILL');
-    rmSync(cwd, { recursive: true, maxRetries: 10 });
+    remove(cwd);
   };
   process.on('SIGINT', fail).on('SIGTERM', fail).on('exit', cleanUp);
   child.on('exit', fail);
