@@ -22,8 +22,10 @@ run('npm', ['sbom', '--sbom-format', 'cyclonedx', '--package-lock-only'], {
   stdio: ['ignore', sbom, 'inherit'],
 });
 
+// The chart's default image tag is its app version, so both come from the version of the image.
+const versions = ['--version', packageVersion, '--app-version', packageVersion];
 if (works('helm', 'version'))
-  run('helm', ['package', 'deploy/helm/raftmq', '--destination', target]);
+  run('helm', ['package', 'deploy/helm/raftmq', ...versions, '--destination', target]);
 else missing.push('the chart, because helm is not installed');
 
 const builder = ['docker', 'podman', 'buildah'].find((command) => works(command, 'info'));
