@@ -320,3 +320,14 @@ test('the old build starts from a backup that this build took before finalizing'
   expect(tooNew!.output).toContain('written by a newer version');
   await restartAll([tooNew!], RAFTMQ);
 });
+
+test('the chaos checks pass while every restart switches a broker between the two builds', () => {
+  const out = join(CHECKOUT, '.build', 'nightly', 'chaos-versions');
+  rmSync(out, { recursive: true, force: true });
+  const report = runTool(process.execPath, [
+    ...[RAFTMQ, 'chaos', '--old-build', join(old, '../../../..'), '--out', out],
+    ...['--mix', 'kill-leader,kill-follower,kill-all,rolling-restart', '--rounds', '2'],
+    ...['--durability', 'SYNC_FLUSH', '--hold', '1s', '--rate', '50', '--clients', 'raftmq'],
+  ]);
+  say(report.slice(report.lastIndexOf('Sends: ')));
+});
