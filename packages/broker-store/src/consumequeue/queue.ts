@@ -61,7 +61,7 @@ export class Queue {
   #filesGrew = false;
   /** Stops writes, which would recreate the file that `onDamage` has deleted. */
   #isDamaged = false;
-  
+
   constructor(topic: string, queueId: number, files: QueueFiles) {
     this.topic = topic;
     this.queueId = queueId;
@@ -338,7 +338,7 @@ export class Queue {
     for (const start of starts) await this.#remove(start);
     await this.#files.disk.syncDirectory(this.#directory);
   }
-  
+
   async remove(): Promise<void> {
     for (const start of this.#starts.splice(0)) await this.#remove(start);
   }

@@ -73,20 +73,20 @@ export class RunWriter {
     view.setUint32(at + 8, relative);
     this.#filled = at + PAIR_SIZE_BYTES;
     return this.#filled === this.#chunk.length;
-    }
-    
-    /** Adds sorted pairs of {@link PAIR_WORDS} words each. */
-    async addAll(pairs: Uint32Array): Promise<void> {
+  }
+
+  /** Adds sorted pairs of {@link PAIR_WORDS} words each. */
+  async addAll(pairs: Uint32Array): Promise<void> {
     for (let at = 0; at < pairs.length; await this.flush()) at = this.#fillChunk(pairs, at);
-    }
-    
-    /** Adds pairs from word `from` on, until the chunk is full. @returns the next word */
-    #fillChunk(pairs: Uint32Array, from: number): number {
+  }
+
+  /** Adds pairs from word `from` on, until the chunk is full. @returns the next word */
+  #fillChunk(pairs: Uint32Array, from: number): number {
     let at = from;
     for (let isFull = false; !isFull && at < pairs.length; at += PAIR_WORDS)
-    isFull = this.add(pairs[at]!, pairs[at + 1]!, pairs[at + 2]!);
+      isFull = this.add(pairs[at]!, pairs[at + 1]!, pairs[at + 2]!);
     return at;
-    }
+  }
 
   /** Writes what was added; called when {@link add} asks for it. */
   async flush(): Promise<void> {

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { rmSync,  writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import {
   createPrng,
@@ -30,7 +30,6 @@ import {
   SavedStateSource,
   setAsideSuperseded,
   type Identity,
-  
 } from '@raftmq/broker-store';
 import { type Authorizer } from '@raftmq/auth';
 import { type NodeTls } from '@raftmq/rpc';

@@ -150,7 +150,7 @@ export class MemoryConsumeQueueStore implements ConsumeQueueStore {
   mayLackFirstFile(topic: string, queueId: number): boolean {
     return this.minOffset(topic, queueId) > 0;
   }
-  
+
   /** Retention: forgets messages of one queue below `offset`. */
   forgetBelow(topic: string, queueId: number, offset: number): void {
     const key = `${topic}/${queueId}`;

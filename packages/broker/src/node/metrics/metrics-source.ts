@@ -71,7 +71,10 @@ export interface MetricsSource {
       readonly pendingBytes: number;
     };
   };
-  readonly consumeQueues: Pick<FileConsumeQueueStore, 'counters' | 'journalSizeBytes' | 'tailSizeBytes'>;
+  readonly consumeQueues: Pick<
+    FileConsumeQueueStore,
+    'counters' | 'journalSizeBytes' | 'tailSizeBytes'
+  >;
   readonly messageIndex: Pick<MessageIndex, 'counters' | 'missingBytes' | 'runCount'>;
   readonly ready: () => boolean;
 }
