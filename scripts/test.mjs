@@ -16,8 +16,8 @@ const TIERS = {
   default: { projects: DEFAULT_PROJECTS, checksStyle: true },
   slow: { projects: ['slow'] },
   compat: { projects: ['compat'], maySkip: true },
-  // One run has no idle workers between tiers, and a third worker uses the time that tests wait.
-  ci: { projects: [...DEFAULT_PROJECTS, 'slow', 'compat'], checksStyle: true, workers: 3 },
+  // One run has no idle worker between tiers. On two cores, a third worker makes clients time out.
+  ci: { projects: [...DEFAULT_PROJECTS, 'slow', 'compat'], checksStyle: true },
   // Its soak tests and benchmarks each need the whole machine.
   nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
   coverage: { projects: [...DEFAULT_PROJECTS, 'slow'], jestArgs: ['--coverage'] },

@@ -1,14 +1,18 @@
 const Sequencer = require('@jest/test-sequencer').default;
 
-/** Files that take long. They are small, so Jest would start them last on a fresh checkout. */
-const LONG =
-  /[\\/]test[\\/](sim|model|conformance|compat|examples)[\\/]|install-snapshot|power-loss|lost-disk/;
+/**
+ * Files that take long. They are small, so Jest would start them last on a fresh checkout. The
+ * clients in test/compat have short timeouts, so they start after lint, which runs at first.
+ */
+const LONG = [
+  /[\\/]test[\\/](sim|model|conformance|examples)[\\/]|install-snapshot|power-loss|lost-disk/,
+  /[\\/]test[\\/]compat[\\/]/,
+];
 
 /** Starts the long files first, so that a run does not end with one idle core. */
 module.exports = class extends Sequencer {
   sort(tests) {
-    const isLong = ({ path }) => LONG.test(path);
-    const sorted = super.sort(tests);
-    return [...sorted.filter(isLong), ...sorted.filter((test) => !isLong(test))];
+    const rank = ({ path }) => [...LONG, /./].findIndex((pattern) => pattern.test(path));
+    return super.sort(tests).sort((a, b) => rank(a) - rank(b));
   }
 };
