@@ -13,7 +13,7 @@ test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])
 /** Each search begins at the seed that finds the bug today. */
 test.each([
   ['stale-offsets-trusted', 'no-skip', 11],
-  ['pulls-unordered', 'fifo-per-group', 31],
+  ['pulls-unordered', 'fifo-per-group', 135],
   ['retries-inherited', 'deleted-is-gone', 3],
   ['consume-from-ignored', 'start-position', 0],
 ])('remoting clients expose %s as a violation of %s', async (name, invariant, from) => {
