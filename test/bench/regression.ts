@@ -26,7 +26,7 @@ import { remotingSend } from './remoting-send.js';
 import { median, medianRatio, numberOf, selected, takeTurns } from './turns.js';
 
 /** The base as long as the history has no release tag. */
-const BASE_BEFORE_FIRST_RELEASE = 'bc61999';
+const BASE_BEFORE_FIRST_RELEASE = 'bfca7d22';
 /** Messages; more than a broker keeps in memory. */
 const BACKLOG = 64_000;
 const MAX_TURN_MS = 120_000;
