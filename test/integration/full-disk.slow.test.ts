@@ -106,7 +106,7 @@ test(
     await filler.resumes();
     // Only as much is deleted as is needed to get below retentionDiskPercent.
     expect(await broker.metric('raftmq_disk_used_ratio')).toBeGreaterThan(0.6);
-    expect(await filler.minOffset()).toBeGreaterThan(1);
+    await waitFor(async () => (await filler.minOffset()) > 1, 'the queue follows the log');
     await transaction.commit();
     await consume(await filler.consumer('of-decided', 'decided'), 1);
 

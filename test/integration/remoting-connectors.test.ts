@@ -37,6 +37,11 @@ beforeAll(async () => {
     brokerGroup: 'broker-a',
     autoCreateTopic: 'false',
     messageDelayLevel: '1s',
+    // The replicas share this process, which a large batch blocks for seconds under Jest.
+    electionTimeoutMinMs: '20s',
+    electionTimeoutMaxMs: '24s',
+    leaseMs: '18s',
+    forwardHoldMs: '20s',
   });
   names = new TestRemotingClient(namesrvAddr);
   broker = new TestRemotingClient(group.endpointOf(await group.follower()));

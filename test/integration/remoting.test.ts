@@ -168,6 +168,9 @@ describe('consumers', () => {
     await makeTopic('held');
     await client.ok('HEART_BEAT', {}, heartbeatOf('one', 'held', 'n > 1', 'SQL92'));
     const pulled = client.pull('held', { sysFlag: 2 });
+    // A pull that arrives after the first message skips it and returns at once.
+    const leader = [`127.0.0.1:${group.broker(await group.leader()).metricsPort}`];
+    await waitFor(async () => (await metricSum(leader, /poll_waiting/)) > 0, 'the pull waits');
     for (const n of [1, 2]) await client.send('held', `m${n}`, { n });
     expect(bodies(await pulled)).toEqual(['m2']);
     // The leader has had no heartbeat.
