@@ -173,6 +173,7 @@ describe('consumers', () => {
     await waitFor(async () => (await metricSum(leader, /poll_waiting/)) > 0, 'the pull waits');
     for (const n of [1, 2]) await client.send('held', `m${n}`, { n });
     expect(bodies(await pulled)).toEqual(['m2']);
+    expect(await metricSum(leader, /poll_waiting/)).toBe(0);
     // The leader has had no heartbeat.
     expect(
       bodies(await (await atLeader()).pull('held', { sysFlag: 0, expressionType: 'SQL92' })),

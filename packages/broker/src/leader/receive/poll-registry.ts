@@ -114,6 +114,8 @@ export class PollRegistry {
    * @throws MqError TOO_MANY_REQUESTS if too many polls are waiting
    */
   park(poll: Poll, deadlineMs: number, recheckAtMs: number): void {
+    // An attempt whose filter rejects all records suspends its poll again before it returns.
+    this.remove(poll);
     const pollGroup = this.#pollGroup(poll);
     const queueKey = (poll.queueId ?? -1) + 1;
     const waiting = pollGroup.counts[queueKey] ?? 0;
@@ -267,12 +269,13 @@ export class PollRegistry {
 
   #serve(waitQueue: WaitQueue): void {
     for (const poll of waitQueue.polls) {
+      const { place } = poll;
       const recheckAtMs = poll.attempt();
       if (recheckAtMs !== null) {
         this.#recheck.set(waitQueue, this.#monotonic(recheckAtMs));
         return;
       }
-      this.remove(poll);
+      if (poll.place === place) this.remove(poll);
     }
   }
 
