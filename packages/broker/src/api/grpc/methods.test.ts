@@ -580,7 +580,7 @@ describe('acknowledging', () => {
     api.messaging.failures = [new MqError('HA_NOT_AVAILABLE')];
     expect(await ack()).toMatchObject(outcome(statusCode.OK));
     api.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
-    expect((await ack()).status.code).toBe(statusCode.REQUEST_TIMEOUT);
+    expect((await ack()).status.code).toBe(statusCode.PROXY_TIMEOUT);
     expect((await ack({ namespace: '', name: 'other' })).status.code).toBe(
       statusCode.TOPIC_NOT_FOUND,
     );
