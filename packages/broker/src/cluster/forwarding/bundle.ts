@@ -28,10 +28,16 @@ const DEADLINE_SPREAD_MS = 100;
 /** The client's headers that sends and acknowledgments depend on. */
 const CLIENT_HEADERS = ['x-mq-client-id', 'x-mq-namespace', 'x-mq-language', 'x-mq-client-version'];
 
+/** Gets the outcome of one call of a bundle, exactly once. Its methods must not throw. */
+export interface CallListener {
+  responded(response: Buffer): void;
+  failed(error: unknown): void;
+}
+
 interface WaitingCall extends BundledCall {
   readonly call: ApiCall;
-  readonly resolve: (response: Buffer) => void;
-  readonly reject: (error: unknown) => void;
+  /** Null once it has the outcome. */
+  listener: CallListener | null;
 }
 
 /** Collects calls, and then sends them. */
@@ -64,11 +70,8 @@ export class Bundle {
     );
   }
 
-  /**
-   * @param nowMs on the monotonic clock
-   * @returns the response, after {@link send}
-   */
-  add(call: ApiCall, request: Buffer, nowMs: number): Promise<Buffer> {
+  /** @param nowMs on the monotonic clock */
+  add(call: ApiCall, request: Buffer, nowMs: number, listener: CallListener): void {
     const last = this.#calls.at(-1);
     const isSame = last !== undefined && isSameClient(last.call, call);
     const headers = isSame ? last.headers : this.#headersOf(call);
@@ -76,9 +79,7 @@ export class Bundle {
     this.#sizeBytes += request.length;
     this.earliestDeadlineMs = Math.min(this.earliestDeadlineMs, call.deadlineMs);
     this.#latestDeadlineMs = Math.max(this.#latestDeadlineMs, call.deadlineMs);
-    return new Promise((resolve, reject) => {
-      this.#calls.push({ call, request, headers, ageMs, resolve, reject });
-    });
+    this.#calls.push({ call, request, headers, ageMs, listener });
   }
 
   /**
@@ -92,25 +93,35 @@ export class Bundle {
         throw new RpcError('CANCELLED', 'the call was not sent', { neverBegun: true });
       const channel = open();
       if (calls.length === 1) {
-        const { request, ageMs, resolve } = calls[0]!;
+        const { request, ageMs } = calls[0]!;
         const headers = Object.fromEntries(calls[0]!.headers);
         headers[FORWARDED_AGE_HEADER] = String(ageMs);
-        return resolve(await channel.unary(this.path, request, { deadlineMs, headers, signal }));
+        const response = await channel.unary(this.path, request, { deadlineMs, headers, signal });
+        return this.#end(0)?.responded(response);
       }
       const bundle = encodeCallBundle({ path: this.path, calls });
       let left = calls.length;
       for await (const part of channel.serverStream(BUNDLE_PATH, bundle, { deadlineMs, signal })) {
         for (const { index, status, content } of decodeBundledResults(part)) {
           left--;
-          if (status === 0) calls[index]?.resolve(content);
-          else calls[index]?.reject(new RpcError(rpcStatusName(status), content.toString()));
+          if (status === 0) this.#end(index)?.responded(content);
+          else this.#end(index)?.failed(new RpcError(rpcStatusName(status), content.toString()));
         }
       }
       if (left > 0) throw new RpcError('UNAVAILABLE', 'a bundle ended before all of its results');
     } catch (error) {
       // A call that has its result keeps it.
-      for (const { reject } of calls) reject(error);
+      for (let index = 0; index < calls.length; index++) this.#end(index)?.failed(error);
     }
+  }
+
+  /** @returns the listener of a call; null if the call has ended before, or does not exist */
+  #end(index: number): CallListener | null {
+    const call = this.#calls[index];
+    if (call === undefined) return null;
+    const { listener } = call;
+    call.listener = null;
+    return listener;
   }
 
   #headersOf(call: ApiCall): Map<string, string> {

@@ -52,6 +52,14 @@ interface InFlight {
   readonly suspectAtMs: number;
 }
 
+/** An attempt that was made outside the retry loop, and must be retried. */
+interface FailedAttempt {
+  /** The role when the attempt began. */
+  readonly role: Pick<RoleStatus, 'term' | 'leaderId'>;
+  /** When the call stops waiting for a leader, on the monotonic clock. */
+  readonly untilMs: number;
+}
+
 /** Subtracted from the caller's deadline, so that it gets our error instead of its own timeout. */
 const DEADLINE_MARGIN_MS = 50;
 /** Pause before a leader that failed is tried again, unless the role changes earlier. */
@@ -140,12 +148,28 @@ export class Forwarder {
     local: () => Promise<Buffer>,
     hasMoved?: () => boolean,
   ): Promise<Buffer> {
-    const { ownGroup, self, mayBundle } = this.#options;
-    if (group !== ownGroup || self.role.writable || !mayBundle())
+    const { ownGroup, self, mayBundle, leaderAddress, clock } = this.#options;
+    const { role } = self;
+    if (group !== ownGroup || role.writable || !mayBundle())
       return this.unary(call, request, group, local, hasMoved);
-    const remote = (address: string): Promise<Buffer | null> =>
-      this.#bundledAt(address, call, request);
-    return this.#hold(call, group, local, remote, hasMoved);
+    const hold = (failed?: FailedAttempt): Promise<Buffer> => {
+      const remote = (address: string): Promise<Buffer | null> =>
+        new Promise((resolve, reject) => {
+          this.#addToBundle(address, call, request, clock.monotonicMs(), resolve, reject);
+        });
+      return this.#hold(call, group, local, remote, hasMoved, failed);
+    };
+    const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX;
+    const address = mayForward ? leaderAddress(group) : null;
+    if (address === null) return hold();
+    // The first attempt usually succeeds, so it does not pay for the retry loop.
+    return new Promise((resolve, reject) => {
+      const nowMs = clock.monotonicMs();
+      const untilMs = this.#admit(call, nowMs);
+      const ended = (response: Buffer | null): void => resolve(response ?? hold({ role, untilMs }));
+      this.counts.forwarded++;
+      this.#addToBundle(address, call, request, nowMs, ended, reject);
+    });
   }
 
   /**
@@ -187,14 +211,12 @@ export class Forwarder {
     return group === this.#options.ownGroup && this.#options.self.role.writable;
   }
 
-  async #hold<T>(
-    call: ApiCall,
-    group: string,
-    local: () => Promise<T>,
-    remote: (address: string) => Promise<T | null>,
-    hasMoved?: () => boolean,
-  ): Promise<T> {
-    const { clock, self, watch, holdMs, inFlightMax } = this.#options;
+  /**
+   * @returns until when the call may wait for a leader, on the monotonic clock
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  #admit(call: ApiCall, nowMs: number): number {
+    const { clock, holdMs, inFlightMax } = this.#options;
     if (this.inFlight >= inFlightMax) {
       this.counts.refused++;
       throw new MqError(
@@ -203,11 +225,25 @@ export class Forwarder {
       );
     }
     const leftMs = call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS;
-    const untilMs = clock.monotonicMs() + Math.min(holdMs, Math.max(0, leftMs));
+    return nowMs + Math.min(holdMs, Math.max(0, leftMs));
+  }
+
+  /** @param failed the first attempt, if the caller has already made it */
+  async #hold<T>(
+    call: ApiCall,
+    group: string,
+    local: () => Promise<T>,
+    remote: (address: string) => Promise<T | null>,
+    hasMoved?: () => boolean,
+    failed?: FailedAttempt,
+  ): Promise<T> {
+    const { clock, self, watch } = this.#options;
+    const untilMs = failed?.untilMs ?? this.#admit(call, clock.monotonicMs());
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
-      const { term, leaderId } = self.role;
-      const result = await this.#try(call, group, local, remote);
+      const made = attempt === 0 ? failed : undefined;
+      const { term, leaderId } = made?.role ?? self.role;
+      const result = made === undefined ? await this.#try(call, group, local, remote) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
       if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)
@@ -267,8 +303,16 @@ export class Forwarder {
     }
   }
 
-  #bundledAt(address: string, call: ApiCall, request: Buffer): Promise<Buffer | null> {
-    const { ownGroup, clock } = this.#options;
+  /** @param ended gets null if the call should be retried */
+  #addToBundle(
+    address: string,
+    call: ApiCall,
+    request: Buffer,
+    nowMs: number,
+    ended: (response: Buffer | null) => void,
+    reject: (error: unknown) => void,
+  ): void {
+    const { ownGroup } = this.#options;
     const { path } = call.context;
     // Only the newest bundle of a method takes calls, so that its calls stay in order.
     let open = this.#unsent.findLast(({ bundle }) => bundle.path === path);
@@ -280,10 +324,16 @@ export class Forwarder {
     }
     const { bundle, entry } = open;
     this.#bundledCalls++;
-    return bundle.add(call, request, clock.monotonicMs()).then(
-      (response) => this.#responded(call, response, ownGroup),
-      (error: unknown) => this.#unaryFailed(call, error, entry),
-    );
+    bundle.add(call, request, nowMs, {
+      responded: (response) => ended(this.#responded(call, response, ownGroup)),
+      failed: (error) => {
+        try {
+          ended(this.#unaryFailed(call, error, entry));
+        } catch (failure) {
+          reject(failure);
+        }
+      },
+    });
   }
 
   readonly #sendBundles = (): void => {
