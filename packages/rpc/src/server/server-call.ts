@@ -251,10 +251,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     } else if (method.kind === 'unary') {
       this.connection.handlers.runUnary(method, request, this);
     } else {
-      // The call may wait for a long time, and a pooled Buffer would retain its whole 8 KiB slab.
-      const own = Buffer.allocUnsafeSlow(request.length);
-      own.set(request);
-      this.connection.handlers.runServerStream(method, own, this);
+      this.connection.handlers.runServerStream(method, unshared(request), this);
     }
   }
 
@@ -400,4 +397,12 @@ export class ServerCall extends GrpcStream implements CallContext {
       this.connection.handlers.statusOf(this.path, error);
     }
   }
+}
+
+/** A stream may last long, and a pooled Buffer would retain its whole slab for that time. */
+function unshared(bytes: Buffer): Buffer {
+  if (bytes.length === bytes.buffer.byteLength) return bytes;
+  const own = Buffer.allocUnsafeSlow(bytes.length);
+  own.set(bytes);
+  return own;
 }
