@@ -349,10 +349,18 @@ export interface SendMessaging {
   send(topic: string, messages: readonly SentMessage[], clientId?: string): Promise<SendResult>;
   /**
    * The fast path of {@link send}. The messages go to consecutive offsets of one queue.
-   * @returns null if nothing was done, and the call must go to `send`: for every case but new
+   * @returns false if nothing was done, and the call must go to `send`: for every case but new
    *   messages for a writable topic at the leader of a broker group that accepts them
    */
-  sendPlain(topic: string, send: PlainSend, clientId: string): Promise<SendResult> | null;
+  sendPlain(topic: string, send: PlainSend, clientId: string, listener: SendListener): boolean;
+}
+
+/** Gets the outcome of a send without a promise, and never before the send has returned. */
+export interface SendListener {
+  /** If it throws, `failed` gets the error. */
+  stored(result: SendResult): void;
+  /** Must not throw. */
+  failed(error: unknown): void;
 }
 
 /** Delayed (timer) messages. */

@@ -388,7 +388,13 @@ export {
 } from './nameserver/membership-report.js';
 export { readPlainSend, type PlainGrpcSend } from './grpc/plain-send.js';
 export { readPlainRemotingSend } from './remoting/plain-send.js';
-export { type PlainSend, type PlainTarget, type RangeSink } from './stored/plain-records.js';
+export {
+  viewOf,
+  type PlainSend,
+  type PlainTarget,
+  type RangeSink,
+  type RecordOutput,
+} from './stored/plain-records.js';
 export {
   BUNDLE_CALLS_MAX,
   decodeBundledResults,

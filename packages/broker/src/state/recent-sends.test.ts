@@ -34,7 +34,7 @@ function places(recent: RecentSends, messageId: string, nowMs: number): number[]
   const pairs = recent.places(high, low, nowMs);
   const { sizeBytes } = record(messageId);
   for (let i = 1; i < pairs.length; i += 2) expect(pairs[i]).toBe(sizeBytes);
-  expect(recent.has(high, low, nowMs)).toBe(pairs.length > 0);
+  expect(recent.has(high, low, { wallMs: () => nowMs })).toBe(pairs.length > 0);
   return pairs.filter((_, i) => i % 2 === 0);
 }
 

@@ -1,3 +1,4 @@
+import { type Clock } from '@raftmq/base';
 import { hashMessageId, TermHash } from '@raftmq/broker-store';
 import { type StoredView } from '@raftmq/protocol';
 import { IdHash, IdTable } from './tables/id-table.js';
@@ -163,12 +164,15 @@ export class RecentSends {
     return this.#hash;
   }
 
-  /** Whether a message with this hash was stored within the window. */
-  has(high: number, low: number, nowMs: number): boolean {
+  /**
+   * Whether a message with this hash was stored within the window.
+   * @param clock is read only after a match, which is rare
+   */
+  has(high: number, low: number, clock: Pick<Clock, 'wallMs'>): boolean {
     const tables = this.#tables;
     for (let i = 0; i < tables.length; i++) {
       const number = tables[i]!.newest(high, low);
-      if (number !== 0 && !this.#isOver(tables[i]!.stamp(number), nowMs)) return true;
+      if (number !== 0 && !this.#isOver(tables[i]!.stamp(number), clock.wallMs())) return true;
     }
     return false;
   }

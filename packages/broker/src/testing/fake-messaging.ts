@@ -118,8 +118,8 @@ export class FakeMessaging
     return { queueId: 0, firstQueueOffset: outcomes[0]!.offset, outcomes };
   }
 
-  sendPlain(): null {
-    return null;
+  sendPlain(): boolean {
+    return false;
   }
 
   #store(topic: string, messages: readonly SentMessage[], timed: boolean): SendResult {

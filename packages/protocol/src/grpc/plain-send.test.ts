@@ -12,6 +12,7 @@ import { encodeSendMessageRequest, type OutgoingMessage } from './send-encode.js
 import { decodeSendMessageRequest } from './send-request.js';
 import { encodeSendOkResponse } from './send-response.js';
 import { validateSendContent } from './validate-send.js';
+import { checkedOutput } from '../testing/checked-output.js';
 
 const TOPIC = { namespace: '', name: 'orders' };
 const HOSTS = ['10.0.0.1:10911', '[::1]:10911'].map(parseStoredHost);
@@ -90,7 +91,7 @@ function isPlain(request: Buffer, random: Prng, limits: SendLimits = protocolLim
     storeTimestampMs: random.integer(0, 2 ** 42),
   };
   const actual = Buffer.alloc(3 + plain.sizeBytes(target), 0xee);
-  expect(plain.write(actual, 3, target, first)).toBe(actual.length);
+  expect(plain.write(checkedOutput(actual), 3, target, first)).toBe(actual.length);
   const expected = Buffer.alloc(actual.length, 0xee);
   let at = 3;
   for (const [i, message] of messages.entries()) {

@@ -5,6 +5,7 @@ import { parseStoredHost } from '../stored/stored-host.js';
 import { prepareStoredMessage, writeStoredMessage } from '../stored/stored-message.js';
 import { readPlainRemotingSend } from './plain-send.js';
 import { decodeSendParts, REGION, remotingMessage, type SendHeader } from './send.js';
+import { checkedOutput } from '../testing/checked-output.js';
 
 const BODY_BYTES_MAX = 600;
 const SPECIAL_NAMES = [...reservedPropertyNames, ...Object.values(propertyName)];
@@ -59,7 +60,7 @@ test('the fast path of a remoting send writes the record of the general path', (
     const place = { queueId: 1, queueOffset: i, physicalOffset: 2 ** 40, storeTimestampMs: 5 };
     const actual = Buffer.alloc(plain.sizeBytes(target));
     const expected = Buffer.alloc(actual.length);
-    expect(plain.write(actual, 0, target, place)).toBe(actual.length);
+    expect(plain.write(checkedOutput(actual), 0, target, place)).toBe(actual.length);
     writeStoredMessage(expected, 0, prepareStoredMessage(message, 'T', target), place);
     expect(actual.toString('latin1')).toBe(expected.toString('latin1'));
   }

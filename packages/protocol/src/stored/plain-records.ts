@@ -7,7 +7,7 @@
  * and a byte range.
  */
 
-import { crc32OfRange } from '@raftmq/base';
+import { crc32, crc32OfRange } from '@raftmq/base';
 import { type PublishMessage } from '../model/message.js';
 import { NAME_END, propertyName, VALUE_END } from './properties.js';
 import { type StoredHost } from './stored-host.js';
@@ -17,6 +17,7 @@ import {
   sysFlag,
   type StoredPlacement,
 } from './stored-message.js';
+import { StoredView } from './stored-view.js';
 
 const BODY_START = 0;
 const BODY_END = 1;
@@ -165,6 +166,18 @@ export interface PlainTarget {
   readonly sender: number;
 }
 
+/** The memory that records are written to. */
+export interface RecordOutput {
+  readonly frame: Buffer;
+  /** The same bytes as `frame`. */
+  readonly view: DataView;
+  /** Called after each record. `record` is valid only during the call. */
+  written(record: StoredView): void;
+}
+
+const record = new StoredView();
+const NO_BYTES = Buffer.alloc(0);
+
 /** Receives byte ranges; the end is exclusive. */
 export interface RangeSink {
   range(bytes: Buffer, start: number, end: number): void;
@@ -216,24 +229,22 @@ export abstract class PlainSend {
   }
 
   /**
-   * Writes the records to `frame` at `at`.
+   * Writes the records to `output` at `at`.
    * @param first the placement of the first record; the others follow it
    * @returns the offset after the last record
    */
-  write(frame: Buffer, at: number, target: PlainTarget, first: StoredPlacement): number {
+  write(output: RecordOutput, at: number, target: PlainTarget, first: StoredPlacement): number {
     const plans = this.#plans;
-    const bodies = this.#bodies;
+    const { frame, view } = output;
     const { topic, storeHost, sender } = target;
     const texts = viewOf(this.texts);
-    const view = viewOf(frame);
     const bornHost = this.bornHost.bytes;
     const host = storeHost.bytes;
     const framePosition = first.physicalOffset - at;
-    for (let i = 0, plan = this.#firstPlan; i < this.count; i++) {
-      const bodyStart = plans[plan + BODY_START]!;
-      const bodyEnd = plans[plan + BODY_END]!;
+    record.bytes = frame;
+    record.queueId = first.queueId;
+    for (let i = 0, plan = this.#firstPlan; i < this.count; i++, plan = nextPlan(plans, plan)) {
       view.setInt32(at + 4, STORED_MESSAGE_MAGIC);
-      view.setInt32(at + 8, crc32OfRange(bodies, bodyStart, bodyEnd) & 0x7fff_ffff);
       view.setInt32(at + 12, first.queueId);
       view.setInt32(at + 16, 0);
       setInt64(view, at + 20, first.queueOffset + i);
@@ -247,26 +258,73 @@ export abstract class PlainSend {
       for (let j = 0; j < host.length; j++) frame[to++] = host[j]!;
       view.setInt32(to, 0);
       setInt64(view, to + 4, sender);
-      view.setInt32(to + 12, bodyEnd - bodyStart);
-      to += 16;
-      if (bodyEnd - bodyStart <= LOOP_BYTES_MAX && bodies === this.texts)
-        to = copyRange(texts, bodyStart, bodyEnd, view, to);
-      else to += bodies.copy(frame, to, bodyStart, bodyEnd);
+      const bodyBytes = plans[plan + BODY_END]! - plans[plan + BODY_START]!;
+      view.setInt32(to + 12, bodyBytes);
+      view.setInt32(at + 8, this.#copyBody(output, to + 16, plan, texts) & 0x7fff_ffff);
+      to += 16 + bodyBytes;
       frame[to++] = topic.length;
+      record.topicStart = to;
       for (let j = 0; j < topic.length; j++) frame[to++] = topic.charCodeAt(j);
-      view.setUint16(to, plans[plan + PROPERTIES_SIZE]!);
-      to += 2;
-      const end = nextPlan(plans, plan);
-      for (plan += HEAD_WORDS; plan < end; plan += PIECE_WORDS) {
-        const text = PREFIXES[plans[plan]!]!;
-        for (let j = 0; j < text.length; j++) frame[to++] = text[j]!;
-        to = copyRange(texts, plans[plan + 1]!, plans[plan + 2]!, view, to);
-      }
-      frame[to++] = VALUE_END.charCodeAt(0);
+      record.topicEnd = to;
+      to = this.#writeProperties(output, to, plan, texts);
       view.setInt32(at, to - at);
+      record.at = at;
+      record.sizeBytes = to - at;
+      output.written(record);
       at = to;
     }
+    record.bytes = NO_BYTES;
     return at;
+  }
+
+  /** @returns the CRC-32 of the body */
+  #copyBody({ frame, view }: RecordOutput, to: number, plan: number, texts: DataView): number {
+    const bodies = this.#bodies;
+    const start = this.#plans[plan + BODY_START]!;
+    const end = this.#plans[plan + BODY_END]!;
+    if (end - start <= LOOP_BYTES_MAX && bodies === this.texts) {
+      copyRange(texts, start, end, view, to);
+      return crc32OfRange(bodies, start, end);
+    }
+    const body = end - start === bodies.length ? bodies : bodies.subarray(start, end);
+    frame.set(body, to);
+    return crc32(body);
+  }
+
+  /**
+   * Writes the properties with their size, and notes the id, the tag and the keys in `record`.
+   * @returns the offset after them
+   */
+  #writeProperties(
+    { frame, view }: RecordOutput,
+    to: number,
+    plan: number,
+    texts: DataView,
+  ): number {
+    const plans = this.#plans;
+    view.setUint16(to, plans[plan + PROPERTIES_SIZE]!);
+    to += 2;
+    record.tagStart = record.tagEnd = record.keysStart = record.keysEnd = 0;
+    const end = nextPlan(plans, plan);
+    for (let piece = plan + HEAD_WORDS; piece < end; piece += PIECE_WORDS) {
+      const kind = plans[piece]!;
+      const text = PREFIXES[kind]!;
+      for (let j = 0; j < text.length; j++) frame[to++] = text[j]!;
+      const start = to;
+      to = copyRange(texts, plans[piece + 1]!, plans[piece + 2]!, view, to);
+      if (kind === pieceKind.ID) {
+        record.idStart = start;
+        record.idEnd = to;
+      } else if (kind === pieceKind.TAG) {
+        record.tagStart = start;
+        record.tagEnd = to;
+      } else if (kind === pieceKind.FIRST_KEY || kind === pieceKind.NEXT_KEY) {
+        if (kind === pieceKind.FIRST_KEY) record.keysStart = start;
+        record.keysEnd = to;
+      }
+    }
+    frame[to] = VALUE_END.charCodeAt(0);
+    return to + 1;
   }
 }
 
@@ -274,7 +332,8 @@ function nextPlan(plans: Int32Array, plan: number): number {
   return plan + HEAD_WORDS + PIECE_WORDS * plans[plan + PIECE_COUNT]!;
 }
 
-function viewOf(bytes: Buffer): DataView {
+/** A `DataView` of the same bytes. */
+export function viewOf(bytes: Buffer): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 

@@ -15,30 +15,32 @@ import { type RawMethod } from '@raftmq/rpc';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupOfHandle, nameOwnGroup, requireTopic } from './consume-target.js';
-import { unaryMethod } from './pipeline.js';
+import { replyingMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /** AckMessage: acknowledges messages. The response has one status per entry, in request order. */
 export function ackMessage(services: ApiServices): RawMethod {
-  return unaryMethod(services, 'AckMessage', (call, bytes) => {
+  return replyingMethod(services, 'AckMessage', (reply) => {
+    const { call, request: bytes } = reply;
     const { messaging, ownGroup } = services;
     const plain = messaging.role.writable ? readPlainAck(bytes) : null;
     if (plain === null || !namesBrokerGroup(plain.receiptHandle, ownGroup))
-      return ackEntries(services, call, bytes);
+      return reply.follow(ackEntries(services, call, bytes));
     // The fast path is not `async`: the SDKs make one call for each message.
     const topic = topicOf(plain.topic, call);
     const group = groupOf(plain.group, call);
     requireTopic(services, topic);
     const target = { messageId: '', receiptHandle: plain.receiptHandle };
-    return messaging.receipts.ack(group, topic, [target]).then(
-      (errors) =>
-        errors[0] === null
-          ? plain.success
-          : responseOf(call, decodeAckMessageRequest(bytes).entries, errors),
+    messaging.receipts.ack(group, topic, [target]).then(
+      (errors) => {
+        if (errors[0] === null) return reply.send(plain.success);
+        const decoded = Promise.resolve(bytes).then(decodeAckMessageRequest);
+        reply.follow(decoded.then(({ entries }) => responseOf(call, entries, errors)));
+      },
       (error: unknown) => {
         // Nothing happened. The general path finds the new leader.
-        if (isNotAvailable(error)) return ackEntries(services, call, bytes);
-        throw error;
+        if (isNotAvailable(error)) reply.follow(ackEntries(services, call, bytes));
+        else reply.fail(error);
       },
     );
   });

@@ -6,14 +6,15 @@ import {
   type Status,
   peekStatusCode,
 } from '@raftmq/protocol';
-import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
+import { type CallContext, type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import {
   apiCall,
   requireClientId,
   requireOwnGroup,
   type ApiCall,
 } from '../../cluster/forwarding/api-call.js';
-import { countCall } from '../common/api-probe.js';
+import { countCall, type MethodProbe } from '../common/api-probe.js';
+import { releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { type MessagingMethod } from './permissions.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
@@ -26,40 +27,106 @@ export function methodPath(method: MessagingMethod): string {
 }
 
 /**
- * Wraps a unary handler. An error becomes a Status in a normal response, as SDKs expect: an
- * `MqError` with its code, anything else as a logged internal error.
+ * Ends one unary call, and counts it. An error becomes a Status in a normal response, as SDKs
+ * expect: an `MqError` with its code, anything else as a logged internal error.
  */
+export class Reply {
+  readonly call: ApiCall;
+  readonly request: Buffer;
+  readonly response: Promise<Buffer>;
+  readonly #services: ApiServices;
+  readonly #method: MessagingMethod;
+  readonly #probe: MethodProbe;
+  readonly #startedMs: number;
+  #hasMemory = false;
+  #resolve!: (response: Buffer | Promise<Buffer>) => void;
+
+  constructor(
+    services: ApiServices,
+    method: MessagingMethod,
+    probe: MethodProbe,
+    request: Buffer,
+    context: CallContext,
+  ) {
+    const { clock, settings } = services;
+    this.#services = services;
+    this.#method = method;
+    this.#probe = probe;
+    this.#startedMs = clock.monotonicMs();
+    this.call = apiCall(context, clock, settings.maxRequestTimeoutMs, this.#startedMs);
+    this.request = request;
+    this.response = new Promise((resolve) => (this.#resolve = resolve));
+  }
+
+  /**
+   * Reserves memory for the request until the call ends.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  reserveMemory(): void {
+    reserveMemory(this.#services, this.request.length);
+    this.#hasMemory = true;
+  }
+
+  send(response: Buffer): void {
+    const services = this.#services;
+    const sizeBytes = this.request.length;
+    if (this.#hasMemory) releaseMemory(services, sizeBytes);
+    this.#hasMemory = false;
+    const code = peekStatusCode(response) ?? 0;
+    countCall(this.#probe, code, services.clock.monotonicMs() - this.#startedMs);
+    if (code !== statusCode.TOO_MANY_REQUESTS) this.#resolve(response);
+    else this.#resolve(services.quotas.slowDown(this.call.caller, sizeBytes, response));
+  }
+
+  fail(error: unknown): void {
+    this.send(encodeStatusResponse(failureStatus(this.#services, this.#method, this.call, error)));
+  }
+
+  /** Ends the call when `result` settles. */
+  follow(result: Promise<Buffer>): void {
+    result.then(
+      (response) => this.send(response),
+      (error: unknown) => this.fail(error),
+    );
+  }
+}
+
+/**
+ * Wraps the unary handler of a frequent method, which ends its call through a {@link Reply} instead
+ * of a chain of promises. If `handle` throws, the call fails.
+ */
+export function replyingMethod(
+  services: ApiServices,
+  method: MessagingMethod,
+  handle: (reply: Reply) => void,
+): RawMethod {
+  const probe = services.probe.method(method);
+  return {
+    kind: 'unary',
+    path: methodPath(method),
+    handler: (request, context) => {
+      const reply = new Reply(services, method, probe, request, context);
+      try {
+        requireClientId(reply.call);
+        requireOwnGroup(reply.call, services.ownGroup);
+        handle(reply);
+      } catch (error) {
+        reply.fail(error);
+      }
+      return reply.response;
+    },
+  };
+}
+
+/** Wraps a unary handler; see {@link Reply}. */
 export function unaryMethod(
   services: ApiServices,
   method: MessagingMethod,
   handle: (call: ApiCall, request: Buffer) => Promise<Buffer>,
 ): RawMethod {
-  const probe = services.probe.method(method);
-  const { clock } = services;
-  return {
-    kind: 'unary',
-    path: methodPath(method),
-    // Not `async`, because every send and acknowledgment would pay for a suspended function.
-    handler: (request, context) => {
-      const startedMs = clock.monotonicMs();
-      const call = apiCall(context, clock, services.settings.maxRequestTimeoutMs, startedMs);
-      const respond = (response: Buffer): Buffer | Promise<Buffer> => {
-        const code = peekStatusCode(response) ?? 0;
-        countCall(probe, code, clock.monotonicMs() - startedMs);
-        if (code !== statusCode.TOO_MANY_REQUESTS) return response;
-        return services.quotas.slowDown(call.caller, request.length, response);
-      };
-      const fail = (error: unknown): Buffer | Promise<Buffer> =>
-        respond(encodeStatusResponse(failureStatus(services, method, call, error)));
-      try {
-        requireClientId(call);
-        requireOwnGroup(call, services.ownGroup);
-        return handle(call, request).then(respond, fail);
-      } catch (error) {
-        return Promise.resolve(fail(error));
-      }
-    },
-  };
+  return replyingMethod(services, method, (reply) =>
+    reply.follow(handle(reply.call, reply.request)),
+  );
 }
 
 /**

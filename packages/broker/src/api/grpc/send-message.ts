@@ -20,14 +20,8 @@ import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
-import {
-  admitSend,
-  checkDiskSpace,
-  countStored,
-  releaseMemory,
-  reserveMemory,
-} from '../common/send-admission.js';
-import { unaryMethod } from './pipeline.js';
+import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
+import { replyingMethod, type Reply } from './pipeline.js';
 import { ownersOf, isMisrouted, otherWritable, splitSend } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
@@ -38,6 +32,8 @@ const MOVES_MAX = 3;
 export function sendMessage(services: ApiServices): RawMethod {
   const limits = { ...protocolLimits, delayMsMax: services.settings.maxTimerDelayMs };
   let turn = 0;
+  const isInactive = (): boolean =>
+    services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
   const handle = async (
     call: ApiCall,
     request: Buffer,
@@ -93,50 +89,41 @@ export function sendMessage(services: ApiServices): RawMethod {
     }
   };
   /** The fast path, for a request that is already validated. */
-  const handlePlain = (call: ApiCall, request: Buffer, send: PlainGrpcSend): Promise<Buffer> => {
+  const handlePlain = (reply: Reply, send: PlainGrpcSend): void => {
     const { messaging, quotas, ownGroup, forwarder, probe } = services;
+    const { call, request } = reply;
     const { count, bodiesSizeBytes } = send;
     const topic = resolveTopic(send.topic, call.namespace);
-    const { metadata } = messaging;
-    if (metadata.topic(topic) === null || metadata.brokerGroupState(ownGroup) !== 'active')
-      return handle(call, request, null);
+    if (messaging.metadata.topic(topic) === null || isInactive())
+      return reply.follow(handle(call, request, null));
     if (quotas.isActive) quotas.admitSend(call.caller, topic, ownGroup, count, bodiesSizeBytes);
     const general = (): Promise<Buffer> => handle(call, request, null, 0, true);
     if (!messaging.role.writable) {
-      const hasMoved = (): boolean => metadata.brokerGroupState(ownGroup) !== 'active';
-      return forwarder
-        .bundled(call, request, ownGroup, general, hasMoved)
-        .catch((error: unknown) => {
-          if (isNotAvailable(error) && call.hops === 0 && hasMoved()) return general();
-          throw error;
-        });
+      return void forwarder.bundled(call, request, ownGroup, general, isInactive).then(
+        (response) => reply.send(response),
+        (error: unknown) => {
+          if (isNotAvailable(error) && call.hops === 0 && isInactive()) reply.follow(general());
+          else reply.fail(error);
+        },
+      );
     }
     checkDiskSpace(services);
-    const stored = messaging.sends.sendPlain(topic, send, call.clientId);
-    if (stored === null) return general();
-    return stored.then(
-      (result) => {
+    const isTaken = messaging.sends.sendPlain(topic, send, call.clientId, {
+      stored(result) {
         probe.sent(topic, count, bodiesSizeBytes);
-        if (result.slaveFailure === undefined) return send.response(result.firstQueueOffset);
-        return encodeOutcomes(services, call, send.messages(), result);
+        if (result.slaveFailure === undefined) reply.send(send.response(result.firstQueueOffset));
+        else reply.send(encodeOutcomes(services, call, send.messages(), result));
       },
-      (error: unknown) => {
-        if (isNotAvailable(error)) return general();
-        throw error;
-      },
-    );
+      failed: (error) => (isNotAvailable(error) ? reply.follow(general()) : reply.fail(error)),
+    });
+    if (!isTaken) reply.follow(general());
   };
-  return unaryMethod(services, 'SendMessage', async (call, request) => {
-    reserveMemory(services, request.length);
-    try {
-      limits.bodySizeBytesMax = services.settings.maxMessageBytes;
-      const plain = readPlainSend(request, limits);
-      return await (plain === null
-        ? handle(call, request, null)
-        : handlePlain(call, request, plain));
-    } finally {
-      releaseMemory(services, request.length);
-    }
+  return replyingMethod(services, 'SendMessage', (reply) => {
+    reply.reserveMemory();
+    limits.bodySizeBytesMax = services.settings.maxMessageBytes;
+    const plain = readPlainSend(reply.request, limits);
+    if (plain === null) reply.follow(handle(reply.call, reply.request, null));
+    else handlePlain(reply, plain);
   });
 }
 

@@ -100,11 +100,14 @@ function store(services: RemotingServices, call: Call): Promise<FrameContent> {
   );
   if (plain === null || disk.refusal !== null || isGroupTopic(topic))
     return storeMessages(services, call, header);
-  const stored = messaging.sends.sendPlain(topic, plain, senderOf(call, header.producerGroup));
-  if (stored === null) return storeMessages(services, call, header);
-  return stored.then((result) => {
-    probe.sent(topic, 1, plain.bodiesSizeBytes);
-    return sendResponse(services, topic, [plain], result);
+  return new Promise((resolve, failed) => {
+    const stored = (result: SendResult): void => {
+      probe.sent(topic, 1, plain.bodiesSizeBytes);
+      resolve(sendResponse(services, topic, [plain], result));
+    };
+    const sender = senderOf(call, header.producerGroup);
+    if (!messaging.sends.sendPlain(topic, plain, sender, { stored, failed }))
+      resolve(storeMessages(services, call, header));
   });
 }
 

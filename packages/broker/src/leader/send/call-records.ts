@@ -1,13 +1,17 @@
 import {
   prepareStoredMessage,
+  StoredView,
   writeStoredMessage,
   type PlainSend,
   type PlainTarget,
   type PreparedMessage,
+  type RecordOutput,
   type StoredHost,
   type StoredPlacement,
 } from '@raftmq/protocol';
 import { type CallRecords } from './message-run.js';
+
+const record = new StoredView();
 
 /** The records of a call that took the general path. */
 export class PreparedRecords implements CallRecords {
@@ -23,9 +27,12 @@ export class PreparedRecords implements CallRecords {
     this.#messages = messages;
   }
 
-  write(frame: Buffer, at: number, placement: StoredPlacement): number {
+  write(output: RecordOutput, at: number, placement: StoredPlacement): number {
     for (const message of this.#messages) {
-      at = writeStoredMessage(frame, at, message, placement);
+      const start = at;
+      at = writeStoredMessage(output.frame, start, message, placement);
+      record.read(output.frame, start, at - start);
+      output.written(record);
       placement.queueOffset++;
       placement.physicalOffset += message.sizeBytes;
     }
@@ -56,8 +63,8 @@ export class PlainRecords implements CallRecords, PlainTarget {
     this.sizeBytes = send.sizeBytes(this);
   }
 
-  write(frame: Buffer, at: number, first: StoredPlacement): number {
-    return this.send.write(frame, at, this, first);
+  write(output: RecordOutput, at: number, first: StoredPlacement): number {
+    return this.send.write(output, at, this, first);
   }
 
   prepared(i: number): PreparedMessage {

@@ -36,7 +36,10 @@ function send({ service }: ServiceFixture, ...messages: PublishMessage[]): Promi
   const outgoing = messages.map((one) => ({ ...one, ...none, messageType: messageType.NORMAL }));
   const request = encodeSendMessageRequest({ namespace: '', name: 'T' }, outgoing);
   const plain = readPlainSend(request, protocolLimits);
-  return (plain && service.sends.sendPlain('T', plain, '')) ?? service.sends.send('T', messages);
+  return new Promise((stored, failed) => {
+    if (plain === null || !service.sends.sendPlain('T', plain, '', { stored, failed }))
+      stored(service.sends.send('T', messages));
+  });
 }
 
 function heads({ node }: ServiceFixture): number {

@@ -7,8 +7,15 @@
  */
 
 import { assert, isMqError, type MqError } from '@raftmq/base';
-import { StoredView, type PreparedMessage, type StoredPlacement } from '@raftmq/protocol';
+import {
+  viewOf,
+  type PreparedMessage,
+  type RecordOutput,
+  type StoredPlacement,
+  type StoredView,
+} from '@raftmq/protocol';
 import { type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
+import { type SendListener } from '../../messaging.js';
 import { COMMAND_HEADER_SIZE_BYTES, writeCommandHeader } from '../../state/commands/index.js';
 import {
   RUN_RECORD_BYTES_MAX,
@@ -28,7 +35,7 @@ export interface CallRecords {
    * @param first the placement of the first record, which `write` may change
    * @returns the offset after the last record
    */
-  write(frame: Buffer, at: number, first: StoredPlacement): number;
+  write(output: RecordOutput, at: number, first: StoredPlacement): number;
   /** Message `i`, to compare it with a possible duplicate. */
   prepared(i: number): PreparedMessage;
 }
@@ -96,7 +103,28 @@ export class MessageRuns {
   }
 }
 
-const view = new StoredView();
+/** Completes each record of a run with its checksum, and with its row in the head. */
+class RunOutput implements RecordOutput {
+  readonly frame: Buffer;
+  readonly view: DataView;
+  readonly #offsets: NextOffsets;
+  #rowAt: number | null;
+
+  /** @param rowAt the offset of the first row in `frame`; null if the run has no head */
+  constructor(frame: Buffer, offsets: NextOffsets, rowAt: number | null) {
+    this.frame = frame;
+    this.view = viewOf(frame);
+    this.#offsets = offsets;
+    this.#rowAt = rowAt;
+  }
+
+  written(record: StoredView): void {
+    this.#offsets.seal(this.frame, record.at);
+    if (this.#rowAt === null) return;
+    writeRunRow(this.frame, this.#rowAt, record);
+    this.#rowAt += RUN_ROW_SIZE_BYTES;
+  }
+}
 
 /** Proposes the messages of one or more send calls to one queue. */
 export class MessageRun implements Proposal {
@@ -119,6 +147,9 @@ export class MessageRun implements Proposal {
   /** Its queue is selected again at sealing, because the number of queues may have changed. */
   readonly #messageGroup: string | null;
   readonly #mayHaveHead: boolean;
+  /** The calls that wait without a promise, and the index of each one's first message. */
+  readonly #listeners: SendListener[] = [];
+  readonly #firstMessages: number[] = [];
   #place: RunPlace | null = null;
   #sealedIndex = 0;
   #resolve!: (place: RunPlace) => void;
@@ -173,6 +204,31 @@ export class MessageRun implements Proposal {
     return true;
   }
 
+  /**
+   * Passes {@link response} to the call that was added last. All such calls share one reaction.
+   * @param count the number of messages of that call
+   */
+  notify(listener: SendListener, count: number): void {
+    this.#firstMessages.push(this.messageCount - count);
+    if (this.#listeners.push(listener) > 1) return;
+    this.response.then(
+      (place) => this.#notifyStored(place),
+      (error: unknown) => this.#listeners.forEach((one) => one.failed(error)),
+    );
+  }
+
+  #notifyStored({ queueId, firstQueueOffset: runOffset }: RunPlace): void {
+    for (let i = 0; i < this.#listeners.length; i++) {
+      const listener = this.#listeners[i]!;
+      const firstQueueOffset = runOffset + this.#firstMessages[i]!;
+      try {
+        listener.stored({ queueId, firstQueueOffset, outcomes: null });
+      } catch (error) {
+        listener.failed(error);
+      }
+    }
+  }
+
   /** Message `i` of the run. */
   prepared(i: number): PreparedMessage {
     let call = 0;
@@ -189,7 +245,8 @@ export class MessageRun implements Proposal {
     const firstQueueOffset = offsets.take(name, queueId, this.messageCount);
     this.#place = { queueId, firstQueueOffset };
     const headBytes = this.#headSizeBytes(this.messageCount);
-    let row = headBytes === 0 ? 0 : writeCommandHeader(frame, at, 'message-run', headBytes);
+    const rowAt = headBytes === 0 ? null : writeCommandHeader(frame, at, 'message-run', headBytes);
+    const output = new RunOutput(frame, offsets, rowAt);
     at += headBytes;
     const placement = { queueId, queueOffset: 0, physicalOffset: 0, storeTimestampMs };
     let queueOffset = firstQueueOffset;
@@ -197,15 +254,7 @@ export class MessageRun implements Proposal {
       placement.queueOffset = queueOffset;
       placement.physicalOffset = position + at;
       queueOffset += call.count;
-      const end = call.write(frame, at, placement);
-      while (at < end) {
-        const start = at;
-        at = offsets.seal(frame, start);
-        if (headBytes === 0) continue;
-        view.read(frame, start, at - start);
-        writeRunRow(frame, row, view);
-        row += RUN_ROW_SIZE_BYTES;
-      }
+      at = call.write(output, at, placement);
     }
     return at;
   }

@@ -10,7 +10,7 @@ import {
   type PreparedMessage,
   type RangeSink,
 } from '@raftmq/protocol';
-import { type PublishMessage, type SendResult } from '../../messaging.js';
+import { type PublishMessage, type SendListener, type SendResult } from '../../messaging.js';
 import { IdTable } from '../../state/tables/id-table.js';
 import { type RecentSends, type SendHash } from '../../state/recent-sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
@@ -108,23 +108,25 @@ export class SendDeduplicator {
 
   /**
    * Stores a call of the fast path. Unless its producer chose a queue, it joins the newest run.
-   * @returns null if a message may be a duplicate, which only {@link send} can resolve
+   * @returns false if a message may be a duplicate, which only {@link send} can resolve
    */
   sendPlain(
     topic: TopicRow,
     records: PlainRecords,
     queues: Pick<QueueSelector, 'next'>,
-  ): Promise<SendResult> | null {
+    listener: SendListener,
+  ): boolean {
     const { recent } = this.#options;
     if (recent !== null && this.#isKnown(this.#hashes!.ofPlain(topic, records.send), recent))
-      return null;
+      return false;
     const { chosenQueueId } = records.send;
     const chosen =
       chosenQueueId === undefined ? null : queues.next(topic.config, null, chosenQueueId);
     const run =
       this.#runs.join(topic, chosen, records) ??
       this.#runs.start(topic, chosen ?? queues.next(topic.config, null), null, records);
-    return this.#track(run, records);
+    this.#track(run, records, listener);
+    return true;
   }
 
   /** The slow path, taken when an id hash matches: resolves the duplicates and stores the rest. */
@@ -223,19 +225,13 @@ export class SendDeduplicator {
     const run =
       (messageGroup === null ? this.#runs.join(topic, queueId, records) : null) ??
       this.#runs.start(topic, queueId, messageGroup, records);
-    return this.#track(run, records);
+    return new Promise((stored, failed) => this.#track(run, records, { stored, failed }));
   }
 
-  /**
-   * Registers the last messages of a run, whose ids were hashed last, as in flight.
-   * @returns their result
-   */
-  #track(run: MessageRun, { count }: CallRecords): Promise<SendResult> {
-    const first = run.messageCount - count;
-    if (this.#hashes !== null) this.#addInFlight(run, first, this.#hashes);
-    return run.response.then(({ queueId, firstQueueOffset }) => {
-      return { queueId, firstQueueOffset: firstQueueOffset + first, outcomes: null };
-    });
+  /** Registers the last messages of a run, whose ids were hashed last, as in flight. */
+  #track(run: MessageRun, { count }: CallRecords, listener: SendListener): void {
+    if (this.#hashes !== null) this.#addInFlight(run, run.messageCount - count, this.#hashes);
+    run.notify(listener, count);
   }
 
   #addInFlight(run: MessageRun, first: number, { words, count }: IdHashes): void {
@@ -263,11 +259,11 @@ export class SendDeduplicator {
   }
 
   #isKnown({ words, count }: IdHashes, recent: RecentSends): boolean {
-    const nowMs = this.#options.clock.wallMs();
+    const { clock } = this.#options;
     for (let i = 0; i < count; i++) {
       const high = words[2 * i]!;
       const low = words[2 * i + 1]!;
-      if (this.#inFlight.newest(high, low) !== 0 || recent.has(high, low, nowMs)) return true;
+      if (this.#inFlight.newest(high, low) !== 0 || recent.has(high, low, clock)) return true;
     }
     return false;
   }

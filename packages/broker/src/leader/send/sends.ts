@@ -25,6 +25,7 @@ import {
 import {
   notAllowed,
   WRITABLE,
+  type SendListener,
   type SendMessaging,
   type SendOutcome,
   type SendResult,
@@ -106,46 +107,32 @@ export class Sends implements SendMessaging {
       result = await sendInParts(messages, (part, timed) =>
         timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
       );
-    return this.#afterSlave(result);
+    return afterSlave(this.#options, result) ?? result;
   }
 
-  sendPlain(name: string, send: PlainSend, clientId: string): Promise<SendResult> | null {
+  sendPlain(name: string, send: PlainSend, clientId: string, listener: SendListener): boolean {
     const { leadership, tables, placement, deduplicator, storeHost, probe } = this.#options;
     const topic = tables.topics.get(name);
-    if (!leadership.serves || topic === undefined) return null;
+    if (!leadership.serves || topic === undefined) return false;
     const { type, permission } = topic.config;
-    if ((type !== 'NORMAL' && type !== 'MIXED') || (permission & WRITABLE) === 0) return null;
+    if ((type !== 'NORMAL' && type !== 'MIXED') || (permission & WRITABLE) === 0) return false;
     const { chosenQueueId } = send;
     if (placement.refusal(topic.config, [{ messageGroup: null, chosenQueueId }]) !== null)
-      return null;
+      return false;
     if (clientId !== this.#lastClientId) this.#lastSender = nameSalt(clientId) >>> 0;
     this.#lastClientId = clientId;
     const records = new PlainRecords(send, name, storeHost, this.#lastSender);
-    if (records.sizeBytes > SEND_SIZE_BYTES_MAX) return null;
-    const stored = deduplicator.sendPlain(topic, records, this.#options.queueSelector);
-    if (stored === null) return null;
+    if (records.sizeBytes > SEND_SIZE_BYTES_MAX) return false;
+    const call = new PlainCall(this.#options, send.count, listener);
+    if (!deduplicator.sendPlain(topic, records, this.#options.queueSelector, call)) return false;
     probe.messageBytesSent += records.sizeBytes;
-    return stored.then((result) => {
-      probe.messagesSent += send.count;
-      return this.#afterSlave(result);
-    }, this.#failed);
+    return true;
   }
 
   readonly #failed = (error: unknown): never => {
     this.#options.probe.sendsFailed++;
     throw error;
   };
-
-  /** On a synchronous master, waits for the slave and adds its failure to the result. */
-  #afterSlave(result: SendResult): SendResult | Promise<SendResult> {
-    const waiting = this.#options.replication.awaitSlave?.() ?? null;
-    if (waiting === null) return result;
-    return waiting.then((outcome) => {
-      if (outcome === 'stored') return result;
-      const slaveFailure = outcome === 'timeout' ? 'FLUSH_SLAVE_TIMEOUT' : 'SLAVE_NOT_AVAILABLE';
-      return { ...result, slaveFailure };
-    });
-  }
 
   async #store(
     topic: TopicRow,
@@ -205,6 +192,46 @@ export class Sends implements SendMessaging {
       outcomes,
     };
   }
+}
+
+/** Completes a send of the fast path as {@link Sends.send} completes any other. */
+class PlainCall implements SendListener {
+  readonly #options: SendsOptions;
+  readonly #count: number;
+  readonly #listener: SendListener;
+
+  constructor(options: SendsOptions, count: number, listener: SendListener) {
+    this.#options = options;
+    this.#count = count;
+    this.#listener = listener;
+  }
+
+  stored(result: SendResult): void {
+    const listener = this.#listener;
+    this.#options.probe.messagesSent += this.#count;
+    const waiting = afterSlave(this.#options, result);
+    if (waiting === null) return listener.stored(result);
+    waiting.then((final) => listener.stored(final)).catch((error: unknown) => this.failed(error));
+  }
+
+  failed(error: unknown): void {
+    this.#options.probe.sendsFailed++;
+    this.#listener.failed(error);
+  }
+}
+
+/**
+ * On a synchronous master, waits for the slave and adds its failure to the result.
+ * @returns null if there is nothing to wait for
+ */
+function afterSlave({ replication }: SendsOptions, result: SendResult): Promise<SendResult> | null {
+  const waiting = replication.awaitSlave?.() ?? null;
+  if (waiting === null) return null;
+  return waiting.then((outcome) => {
+    if (outcome === 'stored') return result;
+    const slaveFailure = outcome === 'timeout' ? 'FLUSH_SLAVE_TIMEOUT' : 'SLAVE_NOT_AVAILABLE';
+    return { ...result, slaveFailure };
+  });
 }
 
 const STORED: SendOutcome = { offset: 0, recallHandle: '', isNew: true, error: null };

@@ -1,5 +1,5 @@
 import { crc32, FORMAT_VERSION_MAX } from '@raftmq/base';
-import { type PublishMessage } from '@raftmq/broker/internal';
+import { type PublishMessage, type SendResult } from '@raftmq/broker/internal';
 import {
   encodeSendMessageRequest,
   messageType,
@@ -62,8 +62,10 @@ export class Producer extends SimClient {
       this.call({
         label: `send ${ids[0]}`,
         run: async (messaging) => {
-          const fast = plain === null ? null : messaging.sends.sendPlain(topic, plain, '');
-          const result = await (fast ?? messaging.sends.send(topic, messages));
+          const result = await new Promise<SendResult>((stored, failed) => {
+            if (plain === null || !messaging.sends.sendPlain(topic, plain, '', { stored, failed }))
+              stored(messaging.sends.send(topic, messages));
+          });
           watch.sent(topic, ids, result, before);
         },
       }),
