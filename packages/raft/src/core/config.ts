@@ -121,7 +121,7 @@ export const raftCoreSettings = {
     doc: 'Maximum entry bytes in one append request. A larger entry is sent alone.',
   }),
   maxReplicationDelayMs: ms({
-    default: 20,
+    default: 50,
     min: 0,
     max: 100,
     doc:

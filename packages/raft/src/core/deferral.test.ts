@@ -1,7 +1,12 @@
 import { describe, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { raftCoreConfig, type RaftCoreConfig } from './config.js';
-import { DEFERRED_BYTES_MAX, LATE_COMMIT_MS, SHARED_ENTRY_INTERVAL } from './deferral.js';
+import {
+  DEFERRED_BYTES_MAX,
+  LATE_COMMIT_MS_MAX,
+  LATE_COMMIT_MS_MIN,
+  SHARED_ENTRY_INTERVAL,
+} from './deferral.js';
 import { Cluster } from './testing/cluster.js';
 import { type NodeId } from './types.js';
 
@@ -79,18 +84,33 @@ describe('deferred replication (R37)', () => {
     cluster.cut(1, 2);
     commitOne(cluster);
     expect(cluster.core(1).commitIndex).toBe(2);
-    expect(tickAtDeadline(cluster)).toBe(LATE_COMMIT_MS);
+    expect(tickAtDeadline(cluster)).toBe(LATE_COMMIT_MS_MIN);
     cluster.settle();
     expect(cluster.core(1).commitIndex).toBe(3);
-    expect(commitOne(cluster)).toEqual(['2:1', '3:1']);
     expect(commitOne(cluster)).toEqual(['3:1']);
-    expect(cluster.core(1).commitIndex).toBe(5);
+    expect(cluster.core(1).commitIndex).toBe(4);
+  });
+
+  test.each([
+    [2, LATE_COMMIT_MS_MIN],
+    [5, 10],
+    [20, LATE_COMMIT_MS_MAX],
+  ])('after a commit that took %i ms, the next is late after %i ms', (tookMs, lateMs) => {
+    const cluster = ledGroup();
+    cluster.propose(1);
+    cluster.nowMs += tookMs;
+    cluster.settle();
+    cluster.cut(1, 2);
+    expect(commitOne(cluster)).toEqual(['2:1']);
+    expect(tickAtDeadline(cluster)).toBe(lateMs);
+    expect(requests(cluster)).toEqual([expect.stringMatching(/^3:/)]);
   });
 
   test('nothing is deferred while commits are late', () => {
     const cluster = ledGroup();
     cluster.propose(1);
-    tickAtDeadline(cluster);
+    cluster.nowMs += LATE_COMMIT_MS_MAX;
+    cluster.step(1, { kind: 'tick' });
     cluster.settle();
     expect(commitOne(cluster)).toEqual(['2:1', '3:1']);
     expect(commitOne(cluster)).toEqual(['2:1']);
@@ -168,7 +188,7 @@ describe('deferred replication (R37)', () => {
         lastIndexes.push(leader.lastIndex);
         const shortest = Math.min(...leader.voters.map((id) => cluster.core(id).lastIndex));
         const isLate =
-          leader.commitIndex < (lastIndexes[i - LATE_COMMIT_MS] ?? 0) ||
+          leader.commitIndex < (lastIndexes[i - LATE_COMMIT_MS_MAX] ?? 0) ||
           shortest < (lastIndexes[i - DELAY_MS] ?? 0);
         if (isLate) throw new Error(`seed ${seed}: an entry is late after ${i} ms`);
       }

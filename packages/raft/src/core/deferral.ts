@@ -8,7 +8,7 @@
  *   spare follower                       41..45
  *
  * Invariants: an entry is deferred only if it is sent to a majority at once; it is deferred for at
- * most `maxReplicationDelayMs`, and for at most LATE_COMMIT_MS while it is uncommitted. Only the
+ * most `maxReplicationDelayMs`, and for at most LATE_COMMIT_MS_MAX while it is uncommitted. Only the
  * time of sending changes, so no safety rule depends on this file.
  */
 
@@ -18,12 +18,18 @@ import { type Progress } from './progress.js';
 import { majority } from './quorum.js';
 import { type Replica } from './replica.js';
 
-/** The longest that a stalled follower can delay a commit before the spare followers are used. */
-export const LATE_COMMIT_MS = 6;
+/**
+ * A stalled follower delays a commit until the commit is late, and the spare followers are used. A
+ * commit is late after twice the time of recent commits, but within these bounds.
+ */
+export const LATE_COMMIT_MS_MIN = 6;
+export const LATE_COMMIT_MS_MAX = 24;
+/** How much of the time of a slow commit is still assumed for the next one. */
+const COMMIT_TIME_DECAY = 0.75;
 /** Every so many entries go to all followers at once, so that a faster spare follower can win. */
 export const SHARED_ENTRY_INTERVAL = 16;
 /** Bounds what a spare follower must store before it can replace a stalled follower. */
-export const DEFERRED_BYTES_MAX = 512 * 1024;
+export const DEFERRED_BYTES_MAX = 768 * 1024;
 
 /** Whether the new entry can commit without the spare followers. */
 export function isDeferrable(replica: Replica, leader: LeaderState, entry: Entry): boolean {
@@ -40,10 +46,18 @@ export function isDeferrable(replica: Replica, leader: LeaderState, entry: Entry
  * Defers a deferrable entry for one follower.
  * @returns false if the follower must get the entry now, after any entries deferred earlier
  */
-export function defer(replica: Replica, progress: Progress, entry: Entry): boolean {
+export function defer(
+  replica: Replica,
+  leader: LeaderState,
+  progress: Progress,
+  entry: Entry,
+): boolean {
   if (!progress.isSpare || !isCurrentVoter(progress, entry)) return false;
   const deferredBytes = progress.deferredBytes + entry.frame.length;
-  if (deferredBytes > DEFERRED_BYTES_MAX || replica.nowMs >= deferralEndMs(replica, progress))
+  if (
+    deferredBytes > DEFERRED_BYTES_MAX ||
+    replica.nowMs >= deferralEndMs(replica, leader, progress)
+  )
     return false;
   progress.deferredBytes = deferredBytes;
   progress.deferredAtMs.push(replica.nowMs);
@@ -51,12 +65,17 @@ export function defer(replica: Replica, progress: Progress, entry: Entry): boole
 }
 
 /** When the follower's deferred entries must be sent; Infinity if there are none. */
-export function deferralEndMs(replica: Replica, { deferredAtMs, nextIndex }: Progress): number {
+export function deferralEndMs(
+  replica: Replica,
+  leader: LeaderState,
+  { deferredAtMs, nextIndex }: Progress,
+): number {
   if (deferredAtMs.length === 0) return Infinity;
   const endMs = deferredAtMs[0]! + replica.config.maxReplicationDelayMs;
   const committedCount = Math.max(0, replica.commitIndex + 1 - nextIndex);
   if (committedCount >= deferredAtMs.length) return endMs;
-  return Math.min(endMs, deferredAtMs[committedCount]! + LATE_COMMIT_MS);
+  const lateMs = Math.min(LATE_COMMIT_MS_MAX, Math.max(LATE_COMMIT_MS_MIN, 2 * leader.commitMs));
+  return Math.min(endMs, deferredAtMs[committedCount]! + lateMs);
 }
 
 /** Starts timing the commit of a new entry, unless an earlier entry is being timed. */
@@ -72,11 +91,13 @@ export function timeCommit(replica: Replica, leader: LeaderState, entry: Entry):
  */
 export function chooseSpares({ commitIndex, nowMs }: Replica, leader: LeaderState): void {
   if (commitIndex >= leader.timedIndex) {
-    leader.commitsLate = nowMs - leader.timedSinceMs >= LATE_COMMIT_MS;
+    const tookMs = Math.min(nowMs - leader.timedSinceMs, LATE_COMMIT_MS_MAX);
+    leader.commitMs = Math.max(tookMs, leader.commitMs * COMMIT_TIME_DECAY);
     leader.timedIndex = Infinity;
   }
+  const commitsAreLate = leader.commitMs >= LATE_COMMIT_MS_MAX;
   for (const progress of leader.progress)
-    progress.isSpare = !leader.commitsLate && progress.matchIndex < commitIndex;
+    progress.isSpare = !commitsAreLate && progress.matchIndex < commitIndex;
 }
 
 /** Whether the follower is a healthy voter, and every earlier entry is sent to it or deferred. */

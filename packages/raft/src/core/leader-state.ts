@@ -29,8 +29,8 @@ export class LeaderState {
   /** The entry whose commit is being timed, or Infinity; see `deferral.ts`. */
   timedIndex = Infinity;
   timedSinceMs = 0;
-  /** Whether the last timed commit was too slow for deferred replication. */
-  commitsLate = false;
+  /** How long the slowest of the recent commits took. */
+  commitMs = 0;
   /** End positions of this term's uncommitted entries, oldest first. */
   readonly #uncommittedEnds = new RingQueue<number>();
   #committedIndex: number;

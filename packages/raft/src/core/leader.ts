@@ -67,7 +67,8 @@ export function tickLeader(replica: Replica, leader: LeaderState): void {
 export function leaderDeadlineMs(replica: Replica, leader: LeaderState): number {
   const leaseEndMs = quorumContactMs(replica, leader, replica.nowMs) + replica.config.leaseMs;
   let dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs);
-  for (const progress of leader.progress) dueMs = Math.min(dueMs, deferralEndMs(replica, progress));
+  for (const progress of leader.progress)
+    dueMs = Math.min(dueMs, deferralEndMs(replica, leader, progress));
   return leader.transferTarget === null ? dueMs : Math.min(dueMs, leader.transferDeadlineMs);
 }
 

@@ -63,7 +63,7 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
   timeCommit(replica, leader, entry);
   const mayDefer = isDeferrable(replica, leader, entry);
   for (const progress of leader.progress) {
-    if (mayDefer && defer(replica, progress, entry)) continue;
+    if (mayDefer && defer(replica, leader, progress, entry)) continue;
     const isNext = progress.nextIndex === entry.index && progress.splitEntry === null;
     const fits = sizeBytes <= progress.link.requestBytesMax;
     if (isNext && fits && progress.state === 'replicate' && progress.hasCapacity) {
@@ -80,7 +80,7 @@ export function replicateNew(replica: Replica, leader: LeaderState, entry: Entry
  */
 export function sendDeferred(replica: Replica, leader: LeaderState, dueMs = Infinity): void {
   for (const progress of leader.progress) {
-    if (progress.deferredBytes > 0 && deferralEndMs(replica, progress) <= dueMs)
+    if (progress.deferredBytes > 0 && deferralEndMs(replica, leader, progress) <= dueMs)
       replicateTo(replica, leader, progress);
   }
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from '@jest/globals';
 import { isMqError, MqError } from '@raftmq/base';
-import { LATE_COMMIT_MS } from '../core/deferral.js';
+import { LATE_COMMIT_MS_MIN } from '../core/deferral.js';
 import { ENTRY_HEADER_SIZE_BYTES, entryType } from '../core/entry.js';
 import { type LogVerificationStore } from '../ports.js';
 import { Group, TestProposal, type Member } from './testing/group.js';
@@ -237,7 +237,7 @@ describe('RaftDriver: the disk', () => {
     for (const follower of followers) follower.log.disk.open = false;
     const proposal = new TestProposal();
     leader.driver.propose(proposal);
-    await group.pass(LATE_COMMIT_MS);
+    await group.pass(LATE_COMMIT_MS_MIN);
     const index = leader.log.lastIndex;
     expect(followers.map((follower) => follower.log.lastIndex)).toEqual([index, index]);
     expect(proposal.outcome).toBe('open');
@@ -282,7 +282,7 @@ describe('RaftDriver: the disk', () => {
     leader.log.disk.open = false;
     const proposal = new TestProposal();
     leader.driver.propose(proposal);
-    await group.pass(LATE_COMMIT_MS);
+    await group.pass(LATE_COMMIT_MS_MIN);
     expect(proposal.outcome).toBe('committed');
     expect(leader.driver.status()).toMatchObject({
       commitIndex: leader.log.lastIndex,
@@ -446,7 +446,7 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(await failed).toBe('HA_NOT_AVAILABLE');
     const proposal = new TestProposal();
     group.leader().driver.propose(proposal);
-    await group.pass(LATE_COMMIT_MS);
+    await group.pass(LATE_COMMIT_MS_MIN);
     expect(proposal.outcome).toBe('committed');
   });
 
