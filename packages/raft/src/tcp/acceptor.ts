@@ -157,12 +157,12 @@ export class Acceptor {
     control: Buffer,
     body: Buffer,
   ): void {
-    const { self, probeOf, term, termJumpMax, received, amended } = this.#options;
+    const { probeOf, term, termJumpMax, received, amended } = this.#options;
     if (this.#live.get(hello.from)?.connection !== connection) return;
     if (kind === frameKind.replicaState)
       return amended({ ...hello, ...decodeReplicaState(control) });
     const message = decodeMessage(kind, control, body);
-    if (message.from !== hello.from || message.to !== self().nodeId) {
+    if (message.from !== hello.from || message.to !== hello.to) {
       throw new MqError(
         'BAD_REQUEST',
         `a message from ${message.from} to ${message.to} on the connection of node ${hello.from}`,
