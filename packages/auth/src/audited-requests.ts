@@ -80,7 +80,7 @@ export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): 
     return {
       ...raw,
       handler: (request: Buffer, context: CallContext) =>
-        run(request, context, () => raw.handler(request, context)),
+        run(request, context, async () => await raw.handler(request, context)),
     };
   return {
     ...raw,

@@ -92,7 +92,8 @@ export function bundleHandler(
         };
         try {
           const response = handler(call.request, new BundledContext(context, path, call));
-          Promise.resolve(response).then((content) => ended(index, 0, content), failed);
+          if (Buffer.isBuffer(response)) ended(index, 0, response);
+          else response.then((content) => ended(index, 0, content), failed);
         } catch (error) {
           failed(error);
         }

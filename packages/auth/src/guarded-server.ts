@@ -15,6 +15,7 @@ import {
   type Frame,
   type FrameContent,
   type Health,
+  type PendingResponse,
   type RawMethod,
   type RawMethodOf,
   type RemotingConnection,
@@ -172,17 +173,17 @@ export class GuardedServer {
     const { path } = raw;
     switch (raw.kind) {
       case 'unary': {
-        const serve = (caller: GrpcAuthRequest): Buffer | Promise<Buffer> => {
+        const serve = (caller: GrpcAuthRequest): Buffer | PendingResponse => {
           const refusal = authorizer.authorize(caller);
           const { bytes, context } = caller;
           return refusal === null ? raw.handler(bytes, context) : responseTo(refusal, context);
         };
-        const handler = (request: Buffer, context: CallContext): Buffer | Promise<Buffer> => {
+        const handler = (request: Buffer, context: CallContext): Buffer | PendingResponse => {
           const caller = attach(context, request);
           // Without enforcement nothing is held, so the clock need not be read.
           if (!authorizer.isEnforced) return serve(caller);
           const held = authorizer.hold(caller, request.length, timeLeftMs(context));
-          return held === null ? serve(caller) : held.then(() => serve(caller));
+          return held === null ? serve(caller) : held.then(async () => await serve(caller));
         };
         return { kind: 'unary', path, screen, handler };
       }

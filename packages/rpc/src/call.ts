@@ -130,6 +130,14 @@ export interface CallScreen {
   refusal(context: CallContext): Buffer | null;
 }
 
+/**
+ * The response of a unary call that is still in progress: a promise, or a cheaper object with one
+ * subscriber, which may be called before `then` returns.
+ */
+export interface PendingResponse {
+  then(send: (response: Buffer) => void, fail: (error: unknown) => void): void;
+}
+
 /** A method that works on encoded messages. The server takes ownership of returned Buffers. */
 export type RawMethod = { readonly screen?: CallScreen | undefined } & MethodHandler;
 
@@ -138,7 +146,7 @@ type MethodHandler =
       readonly kind: 'unary';
       readonly path: string;
       /** `request` is a view that stays valid. Rejections become the status of the call. */
-      readonly handler: (request: Buffer, context: CallContext) => Promise<Buffer> | Buffer;
+      readonly handler: (request: Buffer, context: CallContext) => PendingResponse | Buffer;
     }
   | {
       readonly kind: 'server-stream';

@@ -9,6 +9,7 @@
 export {
   type ResponseWatch,
   type CallContext,
+  type PendingResponse,
   type CallScreen,
   type ClientConnection,
   type ProtoHandlers,

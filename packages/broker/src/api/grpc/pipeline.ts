@@ -6,7 +6,12 @@ import {
   type Status,
   peekStatusCode,
 } from '@raftmq/protocol';
-import { type CallContext, type RawMethod, type StreamWriter } from '@raftmq/rpc';
+import {
+  type CallContext,
+  type PendingResponse,
+  type RawMethod,
+  type StreamWriter,
+} from '@raftmq/rpc';
 import {
   apiCall,
   requireClientId,
@@ -30,16 +35,17 @@ export function methodPath(method: MessagingMethod): string {
  * Ends one unary call, and counts it. An error becomes a Status in a normal response, as SDKs
  * expect: an `MqError` with its code, anything else as a logged internal error.
  */
-export class Reply {
+export class Reply implements PendingResponse {
   readonly call: ApiCall;
   readonly request: Buffer;
-  readonly response: Promise<Buffer>;
   readonly #services: ApiServices;
   readonly #method: MessagingMethod;
   readonly #probe: MethodProbe;
   readonly #startedMs: number;
   #hasMemory = false;
-  #resolve!: (response: Buffer | Promise<Buffer>) => void;
+  #subscriber: ((response: Buffer) => void) | null = null;
+  /** A response that came before the subscriber. */
+  #response: Buffer | null = null;
 
   constructor(
     services: ApiServices,
@@ -55,7 +61,11 @@ export class Reply {
     this.#startedMs = clock.monotonicMs();
     this.call = apiCall(context, clock, settings.maxRequestTimeoutMs, this.#startedMs);
     this.request = request;
-    this.response = new Promise((resolve) => (this.#resolve = resolve));
+  }
+
+  then(send: (response: Buffer) => void): void {
+    if (this.#response === null) this.#subscriber = send;
+    else send(this.#response);
   }
 
   /**
@@ -74,8 +84,14 @@ export class Reply {
     this.#hasMemory = false;
     const code = peekStatusCode(response) ?? 0;
     countCall(this.#probe, code, services.clock.monotonicMs() - this.#startedMs);
-    if (code !== statusCode.TOO_MANY_REQUESTS) this.#resolve(response);
-    else this.#resolve(services.quotas.slowDown(this.call.caller, sizeBytes, response));
+    if (code !== statusCode.TOO_MANY_REQUESTS) return this.#deliver(response);
+    const delayed = services.quotas.slowDown(this.call.caller, sizeBytes, response);
+    void Promise.resolve(delayed).then(() => this.#deliver(response));
+  }
+
+  #deliver(response: Buffer): void {
+    if (this.#subscriber === null) this.#response = response;
+    else this.#subscriber(response);
   }
 
   fail(error: unknown): void {
@@ -113,7 +129,7 @@ export function replyingMethod(
       } catch (error) {
         reply.fail(error);
       }
-      return reply.response;
+      return reply;
     },
   };
 }

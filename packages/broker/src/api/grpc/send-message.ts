@@ -99,13 +99,13 @@ export function sendMessage(services: ApiServices): RawMethod {
     if (quotas.isActive) quotas.admitSend(call.caller, topic, ownGroup, count, bodiesSizeBytes);
     const general = (): Promise<Buffer> => handle(call, request, null, 0, true);
     if (!messaging.role.writable) {
-      return void forwarder.bundled(call, request, ownGroup, general, isInactive).then(
-        (response) => reply.send(response),
-        (error: unknown) => {
+      return forwarder.bundle(call, request, general, isInactive, {
+        responded: (response) => reply.send(response),
+        failed(error) {
           if (isNotAvailable(error) && call.hops === 0 && isInactive()) reply.follow(general());
           else reply.fail(error);
         },
-      );
+      });
     }
     checkDiskSpace(services);
     const isTaken = messaging.sends.sendPlain(topic, send, call.clientId, {

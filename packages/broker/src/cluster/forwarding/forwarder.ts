@@ -21,7 +21,7 @@ import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS } from '../../messaging.js';
 import { FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
-import { Bundle } from './bundle.js';
+import { Bundle, type CallListener } from './bundle.js';
 import { type LeaderWatch } from './leader-watch.js';
 
 export interface ForwarderOptions {
@@ -56,8 +56,8 @@ interface InFlight {
 interface FailedAttempt {
   /** The role when the attempt began. */
   readonly role: Pick<RoleStatus, 'term' | 'leaderId'>;
-  /** When the call stops waiting for a leader, on the monotonic clock. */
-  readonly untilMs: number;
+  /** When it began, on the monotonic clock. */
+  readonly atMs: number;
 }
 
 /** Subtracted from the caller's deadline, so that it gets our error instead of its own timeout. */
@@ -148,28 +148,40 @@ export class Forwarder {
     local: () => Promise<Buffer>,
     hasMoved?: () => boolean,
   ): Promise<Buffer> {
+    if (group !== this.#options.ownGroup || this.#leads(group))
+      return this.unary(call, request, group, local, hasMoved);
+    return new Promise((responded, failed) => {
+      this.bundle(call, request, local, hasMoved, { responded, failed });
+    });
+  }
+
+  /** Like {@link bundled} for the own broker group, but usually without a promise. */
+  bundle(
+    call: ApiCall,
+    request: Buffer,
+    local: () => Promise<Buffer>,
+    hasMoved: (() => boolean) | undefined,
+    listener: CallListener,
+  ): void {
     const { ownGroup, self, mayBundle, leaderAddress, clock } = this.#options;
     const { role } = self;
-    if (group !== ownGroup || role.writable || !mayBundle())
-      return this.unary(call, request, group, local, hasMoved);
-    const hold = (failed?: FailedAttempt): Promise<Buffer> => {
+    if (role.writable || !mayBundle())
+      return notify(listener, this.unary(call, request, ownGroup, local, hasMoved));
+    const hold = (failed?: FailedAttempt): void => {
       const remote = (address: string): Promise<Buffer | null> =>
         new Promise((resolve, reject) => {
-          this.#addToBundle(address, call, request, clock.monotonicMs(), resolve, reject);
+          const own = { responded: resolve, failed: reject };
+          this.#addToBundle(address, call, request, clock.monotonicMs(), own, () => resolve(null));
         });
-      return this.#hold(call, group, local, remote, hasMoved, failed);
+      notify(listener, this.#hold(call, ownGroup, local, remote, hasMoved, failed));
     };
-    const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX;
-    const address = mayForward ? leaderAddress(group) : null;
+    const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX && !this.#isFull;
+    const address = mayForward ? leaderAddress(ownGroup) : null;
     if (address === null) return hold();
     // The first attempt usually succeeds, so it does not pay for the retry loop.
-    return new Promise((resolve, reject) => {
-      const nowMs = clock.monotonicMs();
-      const untilMs = this.#admit(call, nowMs);
-      const ended = (response: Buffer | null): void => resolve(response ?? hold({ role, untilMs }));
-      this.counts.forwarded++;
-      this.#addToBundle(address, call, request, nowMs, ended, reject);
-    });
+    const nowMs = clock.monotonicMs();
+    this.counts.forwarded++;
+    this.#addToBundle(address, call, request, nowMs, listener, () => hold({ role, atMs: nowMs }));
   }
 
   /**
@@ -211,21 +223,8 @@ export class Forwarder {
     return group === this.#options.ownGroup && this.#options.self.role.writable;
   }
 
-  /**
-   * @returns until when the call may wait for a leader, on the monotonic clock
-   * @throws MqError TOO_MANY_REQUESTS
-   */
-  #admit(call: ApiCall, nowMs: number): number {
-    const { clock, holdMs, inFlightMax } = this.#options;
-    if (this.inFlight >= inFlightMax) {
-      this.counts.refused++;
-      throw new MqError(
-        'TOO_MANY_REQUESTS',
-        `${inFlightMax} requests are already waiting for a leader or for another replica; try again later`,
-      );
-    }
-    const leftMs = call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS;
-    return nowMs + Math.min(holdMs, Math.max(0, leftMs));
+  get #isFull(): boolean {
+    return this.inFlight >= this.#options.inFlightMax;
   }
 
   /** @param failed the first attempt, if the caller has already made it */
@@ -237,8 +236,17 @@ export class Forwarder {
     hasMoved?: () => boolean,
     failed?: FailedAttempt,
   ): Promise<T> {
-    const { clock, self, watch } = this.#options;
-    const untilMs = failed?.untilMs ?? this.#admit(call, clock.monotonicMs());
+    const { clock, self, watch, holdMs, inFlightMax } = this.#options;
+    if (failed === undefined && this.#isFull) {
+      this.counts.refused++;
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `${inFlightMax} requests are already waiting for a leader or for another replica; try again later`,
+      );
+    }
+    const leftMs = Math.max(0, call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS);
+    const startMs = clock.monotonicMs();
+    const untilMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
       const made = attempt === 0 ? failed : undefined;
@@ -303,14 +311,14 @@ export class Forwarder {
     }
   }
 
-  /** @param ended gets null if the call should be retried */
+  /** @param retry is called instead of the listener if the call should be retried */
   #addToBundle(
     address: string,
     call: ApiCall,
     request: Buffer,
     nowMs: number,
-    ended: (response: Buffer | null) => void,
-    reject: (error: unknown) => void,
+    listener: CallListener,
+    retry: () => void,
   ): void {
     const { ownGroup } = this.#options;
     const { path } = call.context;
@@ -325,13 +333,17 @@ export class Forwarder {
     const { bundle, entry } = open;
     this.#bundledCalls++;
     bundle.add(call, request, nowMs, {
-      responded: (response) => ended(this.#responded(call, response, ownGroup)),
+      responded: (response) => {
+        if (this.#responded(call, response, ownGroup) === null) retry();
+        else listener.responded(response);
+      },
       failed: (error) => {
         try {
-          ended(this.#unaryFailed(call, error, entry));
+          this.#unaryFailed(call, error, entry);
         } catch (failure) {
-          reject(failure);
+          return listener.failed(failure);
         }
+        retry();
       },
     });
   }
@@ -493,6 +505,13 @@ function notLeader(group: string): MqError {
 /** Whether the error guarantees that nothing happened, so that another leader can be tried. */
 export function isNotAvailable(error: unknown): boolean {
   return isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
+}
+
+function notify(listener: CallListener, response: Promise<Buffer>): void {
+  response.then(
+    (bytes) => listener.responded(bytes),
+    (error: unknown) => listener.failed(error),
+  );
 }
 
 async function orNull<T>(promise: Promise<T>): Promise<T | null> {
