@@ -131,7 +131,7 @@ async function serve(
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
   process.on('unhandledRejection', dieOf('unhandled rejection'));
-  GcTuner.start();
+  const gcTuner = GcTuner.start();
   // Loading the codec takes 100 ms, which would otherwise block the first Telemetry stream and all
   // other clients.
   telemetryCommandCodec();
@@ -155,6 +155,7 @@ async function serve(
         onAdminPassword: showAdminPassword,
         onRestart,
         onDismissed,
+        onLogWritten: (sizeBytes) => gcTuner.logWritten(sizeBytes),
       });
     } catch (error) {
       return startFailed(error, logger, hooks);

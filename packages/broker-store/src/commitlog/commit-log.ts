@@ -62,6 +62,8 @@ export interface CommitLogOptions {
   readonly onFailure?: (error: MqError) => void;
   /** Called just before the read of a record fails with LOG_CORRUPTED. */
   readonly onDamage?: (error: MqError) => void;
+  /** Called after each batch of entries was written, with its size. */
+  readonly onWritten?: (sizeBytes: number) => void;
 }
 
 /** The disk usage of the log and of its file system. */
@@ -144,9 +146,10 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       ...options,
       terms,
       active: this.#segments.newest,
-      written: (epoch, index) => {
+      written: (epoch, index, sizeBytes) => {
         if (epoch === this.#epoch) this.#writtenThroughIndex = index;
         this.#hot.evict(this.#writtenThroughIndex);
+        options.onWritten?.(sizeBytes);
       },
       failed: (error) => options.onFailure?.(error),
     });

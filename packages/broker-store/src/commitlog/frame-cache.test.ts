@@ -3,6 +3,7 @@ import { createPrng } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, sealEntry, type Entry } from '@raftmq/raft';
 import { FrameCache } from './frame-cache.js';
 
+const MIB = 1024 * 1024;
 const LIMIT_BYTES = 512 * 1024;
 
 test.each([1, 2, 3])('seed %i: it agrees with a list, and what it gave out stays', (seed) => {
@@ -41,4 +42,18 @@ test.each([1, 2, 3])('seed %i: it agrees with a list, and what it gave out stays
   }
   expect(given.findIndex(([got, wanted]) => !got.equals(wanted))).toBe(-1);
   expect(copies).toBeGreaterThan(500);
+});
+
+test('large entries leave their original Buffers sooner than small ones', () => {
+  const cache = new FrameCache(64 * MIB, 1);
+  const entries: Entry[] = [];
+  for (let index = 1; index <= 8; index++) {
+    const position = (index - 1) * MIB;
+    const fields = { term: 1, type: entryType.records, storeTimestampMs: 1, recordCount: 1 };
+    entries.push(sealEntry(Buffer.alloc(MIB, index), { ...fields, index, position }));
+    cache.push(entries.at(-1)!);
+    cache.evict(index);
+  }
+  const originals = entries.filter(({ index, frame }) => cache.get(index)!.frame === frame);
+  expect(originals.map(({ index }) => index)).toEqual([5, 6, 7, 8]);
 });

@@ -12,6 +12,8 @@ const ENTRY_OVERHEAD_BYTES = 256;
  * between two minor garbage collections.
  */
 const WHOLE_ENTRIES_MAX = 8;
+/** Well below the log growth between two minor garbage collections. */
+const WHOLE_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * The tail cache: the newest entries of the log, without gaps.
@@ -88,7 +90,7 @@ export class FrameCache {
       this.#firstIndex++;
     }
     this.#pages.dropBelow(this.#pagedCount === 0 ? Infinity : this.#positionOf(0));
-    while (whole.size > WHOLE_ENTRIES_MAX && whole.peek()!.index <= writtenThroughIndex) {
+    while (this.#hasTooManyWhole && whole.peek()!.index <= writtenThroughIndex) {
       const { position, frame } = whole.shift()!;
       this.#pages.write(position, frame);
     }
@@ -102,6 +104,13 @@ export class FrameCache {
       this.#whole.pop();
     }
     if (positions.size === 0) this.#firstIndex = Math.min(this.#firstIndex, lastIndex + 1);
+  }
+
+  get #hasTooManyWhole(): boolean {
+    const whole = this.#whole;
+    if (whole.size > WHOLE_ENTRIES_MAX) return true;
+    // The newest entry may be larger than the limit, and is about to be applied.
+    return whole.size > 1 && this.#endPosition - entryEnd(whole.peek()!) >= WHOLE_BYTES_MAX;
   }
 
   get #pagedCount(): number {

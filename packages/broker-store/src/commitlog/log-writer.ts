@@ -43,7 +43,7 @@ export interface LogWriterOptions {
   /** The segment that crash recovery left open, which is fully durable. */
   readonly active: Segment;
   /** Entries through `index` are in the page cache, or on disk. */
-  readonly written: (epoch: number, index: number) => void;
+  readonly written: (epoch: number, index: number, sizeBytes: number) => void;
   readonly failed: (error: MqError) => void;
 }
 
@@ -204,7 +204,7 @@ export class LogWriter {
     this.counters.appendedBytes += sizeBytes;
     this.counters.pendingBytes -= sizeBytes;
     const last = batch[batch.length - 1]!;
-    this.#options.written(last.epoch, last.entries[last.end - 1]!.index);
+    this.#options.written(last.epoch, last.entries[last.end - 1]!.index, sizeBytes);
     this.#armTimer();
     for (const operation of batch) operation.resolve?.();
     if (!this.#strict && this.#writtenEnd - this.#durableEnd >= this.#options.config.flushBytes) {

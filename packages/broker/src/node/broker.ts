@@ -73,6 +73,8 @@ export interface BrokerOptions {
    * then.
    */
   readonly onDismissed?: () => void;
+  /** Called after each write to the CommitLog, with its size. */
+  readonly onLogWritten?: (sizeBytes: number) => void;
   /** A further check of every request, after users and ACLs. */
   readonly policy?: Policy;
   /** The password of the first admin, instead of the setting `adminPasswordFile`. */
@@ -260,6 +262,7 @@ export class Broker {
       logger: this.#logger,
       lifecycle: this.#lifecycle,
       onFatal: this.#options.onFatal,
+      onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
       changed: () => {
         if (this.#serves) this.#services.leaderWatch.check();
         this.#registration?.changed();

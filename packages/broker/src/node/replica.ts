@@ -72,6 +72,7 @@ export interface ReplicaOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly onFatal: (error: unknown) => void;
+  readonly onLogWritten: (sizeBytes: number) => void;
   /** Role, term, leader, members or topics changed. */
   readonly changed: () => void;
   /** A snapshot has arrived: close everything and reopen the data directory (R14). */
@@ -138,6 +139,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     clock,
     mustExist,
     onFailure: onFatal,
+    onWritten: options.onLogWritten,
     // With peers, stop: as leader, this replica would withhold messages that the others have
     // intact.
     onDamage: (error): void => {

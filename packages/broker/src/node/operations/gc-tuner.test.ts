@@ -46,6 +46,13 @@ test('a small heap may grow to a multiple of itself, a large one by a part', () 
   expect(growth).toEqual([300, 50, 30, 300]);
 });
 
+test('the young generation is collected after each 8 MiB of log', () => {
+  for (let i = 0; i < 7; i++) tuner.logWritten(MIB);
+  expect(youngCollections).toBe(0);
+  for (let i = 0; i < 16; i++) tuner.logWritten(MIB);
+  expect(youngCollections).toBe(2);
+});
+
 describe('what a burst took is given back', () => {
   test('after two quiet looks, once', () => {
     check(60);

@@ -24,6 +24,9 @@ const SPARE_BYTES = 16 * MIB;
 /** A larger heap is not collected here: it would hold the process up for too long. */
 const COLLECTED_BYTES_MAX = 128 * MIB;
 
+/** The young generation is collected whenever the log has grown by this much. */
+const YOUNG_LOG_BYTES = 8 * MIB;
+
 /** The heap statistics and controls. */
 export interface Heap {
   statistics(): {
@@ -70,6 +73,7 @@ export class GcTuner {
   #usedBytes: number;
   #keptBytes = 0;
   #idleChecks = 0;
+  #youngLogBytes = 0;
 
   constructor(heap: TunedHeap) {
     this.#heap = heap;
@@ -77,7 +81,7 @@ export class GcTuner {
   }
 
   /** Starts tuning, for the lifetime of the process. */
-  static start(): void {
+  static start(): GcTuner {
     // V8 pretenures objects from allocation sites whose objects lived long. Long polls make it
     // pretenure all calls; short calls then keep their messages alive through minor collections.
     setFlagsFromString('--no-allocation-site-pretenuring');
@@ -90,6 +94,18 @@ export class GcTuner {
     });
     tuner.check();
     setInterval(() => tuner.check(), CHECK_INTERVAL_MS).unref();
+    return tuner;
+  }
+
+  /**
+   * Frees the buffers of written entries early. V8 would wait for 32 MiB of buffers, and a fast path
+   * creates too few objects to cause a collection sooner (ADR 0061).
+   */
+  logWritten(sizeBytes: number): void {
+    this.#youngLogBytes += sizeBytes;
+    if (this.#youngLogBytes < YOUNG_LOG_BYTES) return;
+    this.#youngLogBytes = 0;
+    this.#heap.collectYoung();
   }
 
   check(): void {
