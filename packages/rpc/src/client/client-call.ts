@@ -1,4 +1,4 @@
-import { type CancelSignal } from '@raftmq/base';
+import { LayoutKeeper, type CancelSignal } from '@raftmq/base';
 import { type StreamListener } from '../call.js';
 import {
   isAssertionFailure,
@@ -30,6 +30,8 @@ export interface ClientCallOwner extends StreamOwner {
   listenerFailed(error: unknown): void;
 }
 
+const layout = new LayoutKeeper();
+
 /**
  * The client side of a call. The listener receives the messages and then the outcome: null for OK,
  * otherwise an RpcError or the error passed to `fail`.
@@ -60,6 +62,7 @@ export class ClientCall extends GrpcStream {
     listener: StreamListener<Buffer> | null,
   ) {
     super(connection, id, deadlineAtMs);
+    layout.created(this);
     this.#path = path;
     this.#headers = headers;
     if (listener === null) this.holdForListener();

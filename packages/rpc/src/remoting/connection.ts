@@ -7,7 +7,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { type Socket } from 'node:net';
-import { Cancellation, type CancelSignal } from '@raftmq/base';
+import { Cancellation, LayoutKeeper, type CancelSignal } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
 import { pauseReads } from '../paused-reads.js';
 import {
@@ -81,6 +81,8 @@ export function addressOfConnection(id: string): string {
   return /^(.*:\d+)\/[\w-]{9,}$/.exec(id)?.[1] ?? id;
 }
 
+const layout = new LayoutKeeper();
+
 /** Reads and writes the frames of one socket, and matches responses to requests. */
 export class RemotingConnection {
   /** `host:port` of the other side. Not unique: a load balancer reports it, or a NAT reuses it. */
@@ -105,6 +107,7 @@ export class RemotingConnection {
   #closed = false;
 
   constructor(socket: Socket, peer: string, host: RemotingHost) {
+    layout.created(this);
     this.peer = peer;
     this.id = `${peer}/${ID_PREFIX}${(++connectionCount).toString(36)}`;
     this.#socket = socket;

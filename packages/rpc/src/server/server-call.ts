@@ -1,4 +1,4 @@
-import { Cancellation, type CancelSignal } from '@raftmq/base';
+import { Cancellation, LayoutKeeper, type CancelSignal } from '@raftmq/base';
 import {
   type MessageMemory,
   type ResponseWatch,
@@ -72,6 +72,8 @@ export interface ServerCallOwner extends StreamOwner, ClientConnection {
  */
 let lastLoss: RpcError | null = null;
 
+const layout = new LayoutKeeper();
+
 /** The server side of a call: its context and both halves of its stream, in one object. */
 export class ServerCall extends GrpcStream implements CallContext {
   declare readonly connection: ServerCallOwner;
@@ -105,6 +107,7 @@ export class ServerCall extends GrpcStream implements CallContext {
     encoding: MessageEncoding | null,
   ) {
     super(connection, id, performance.now() + Math.min(timeoutMs, connection.callMsMax(method)));
+    layout.created(this);
     this.#method = method;
     this.#fields = fields;
     this.encoding = encoding;

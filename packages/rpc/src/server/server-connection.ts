@@ -1,5 +1,5 @@
 import { type Socket } from 'node:net';
-import { Cancellation } from '@raftmq/base';
+import { Cancellation, LayoutKeeper } from '@raftmq/base';
 import { type RawMethod } from '../call.js';
 import { rpcStatus } from '../status.js';
 import { SLOW_READER_DETAILS, failedResponse, refusals } from './response-blocks.js';
@@ -56,6 +56,8 @@ function addressOf(socket: Socket): string {
   return `${socket.remoteAddress ?? ''}:${socket.remotePort ?? 0}`;
 }
 
+const layout = new LayoutKeeper();
+
 /** The server side of a connection, where each new header block starts a call. */
 export class ServerConnection extends Connection implements ServerCallOwner {
   declare protected readonly host: ServerHost;
@@ -88,6 +90,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     nowMs: number,
   ) {
     super(socket, client ?? addressOf(socket), host, limits, nowMs);
+    layout.created(this);
     this.#busyMs = nowMs;
     this.localPort = socket.localPort ?? 0;
     this.#unauthenticated = host.unauthenticated?.of(socket) ?? null;

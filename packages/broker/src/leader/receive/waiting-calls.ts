@@ -1,4 +1,4 @@
-import { MqError, type CancelSignal } from '@raftmq/base';
+import { LayoutKeeper, MqError, type CancelSignal } from '@raftmq/base';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 
@@ -102,6 +102,8 @@ export interface ReceiveServer {
   readonly attempts: { over(call: ReceiveCall): void };
 }
 
+const layout = new LayoutKeeper();
+
 /**
  * One receive call. If a delivery commits after the call has settled, its messages are returned.
  */
@@ -141,6 +143,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
     caller: WaitingCaller<readonly DeliveredMessage[]>,
   ) {
     super(request, sinceMs + request.pollingMs, polls, caller);
+    layout.created(this);
     this.request = request;
     this.createdAtMs = sinceMs - (request.ageMs ?? 0);
     this.queueId = request.queueId;

@@ -6,7 +6,7 @@
  * only the newest run of its queue.
  */
 
-import { assert, isMqError, type MqError } from '@raftmq/base';
+import { assert, isMqError, LayoutKeeper, type MqError } from '@raftmq/base';
 import {
   viewOf,
   type PreparedMessage,
@@ -126,6 +126,8 @@ class RunOutput implements RecordOutput {
   }
 }
 
+const layout = new LayoutKeeper();
+
 /** Proposes the messages of one or more send calls to one queue. */
 export class MessageRun implements Proposal {
   readonly topic: TopicRow;
@@ -163,6 +165,7 @@ export class MessageRun implements Proposal {
     messageGroup: string | null,
     records: CallRecords,
   ) {
+    layout.created(this);
     this.#options = options;
     this.#open = open;
     this.topic = topic;
