@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
 const TUNER = join(__dirname, '../../packages/broker/src/node/operations/gc-tuner.ts');
+const LAUNCHER = join(__dirname, '../../packages/cli/bin/raftmq.js');
 
 /** Optimizes a function for a class, and collects five times while the class has no instance. */
 const PROGRAM = `
@@ -35,4 +36,18 @@ test('the collection of an idle broker frees garbage, keeps optimized code and p
   });
   expect(stderr).toBe('');
   expect(JSON.parse(stdout)).toEqual({ isOptimized: true, isFreed: true });
+});
+
+test.each([
+  ['broker', false],
+  ['namesrv', true],
+])("V8's memory reducer in `raftmq %s` runs: %s", (program, runs) => {
+  // Without the launcher's flag, the reducer is due at once. The process stays for its timer.
+  const flags = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1'];
+  const { stdout } = spawnSync(process.execPath, [...flags, '-', program, '--help'], {
+    input: `process.exit = () => setTimeout(() => {}, 2000); require(${JSON.stringify(LAUNCHER)});`,
+    encoding: 'utf8',
+  });
+  expect(stdout).toContain(`raftmq ${program}`);
+  expect(stdout.includes('Memory reducer:')).toBe(runs);
 });

@@ -88,10 +88,10 @@ describe('what a burst took is given back', () => {
     expect(collections).toBe(0);
   });
 
-  test('not when the heap is so large that it would take long', () => {
+  test('also when the heap is large', () => {
     totalMib = 400;
     for (let i = 0; i < 10; i++) check(300);
-    expect(collections).toBe(0);
+    expect(collections).toBe(1);
   });
 
   test('not when there is next to nothing to give', () => {

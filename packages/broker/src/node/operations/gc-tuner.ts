@@ -21,8 +21,6 @@ const QUIET_BUSY_MS = 250;
 const IDLE_CHECKS = 2;
 /** How much the heap may exceed its size after the last idle collection. */
 const SPARE_BYTES = 16 * MIB;
-/** A larger heap is not collected here: it would hold the process up for too long. */
-const COLLECTED_BYTES_MAX = 128 * MIB;
 
 /** The young generation is collected whenever the log has grown by this much. */
 const YOUNG_LOG_BYTES = 8 * MIB;
@@ -63,8 +61,8 @@ interface TunedHeap extends Pick<Heap, 'setGrowthPercent'> {
  * So a small heap may grow to a multiple of its size between collections, and a large one (a
  * million timers, say) by a fixed amount.
  *
- * An idle process never triggers a collection, so the tuner starts one after two idle checks
- * (ADR 0054).
+ * The launcher postpones V8's own collections of an idle process, so the tuner starts one after
+ * two idle checks (ADR 0054).
  */
 export class GcTuner {
   readonly #heap: TunedHeap;
@@ -120,7 +118,7 @@ export class GcTuner {
       busyMs <= QUIET_BUSY_MS && grownBytes >= 0 && grownBytes <= QUIET_BYTES
         ? this.#idleChecks + 1
         : 0;
-    if (this.#idleChecks === 0 || usedBytes > COLLECTED_BYTES_MAX) return;
+    if (this.#idleChecks === 0) return;
     if (totalBytes - this.#keptBytes <= SPARE_BYTES) return;
     if (this.#idleChecks < IDLE_CHECKS) {
       // V8 shrinks the young generation only if little was allocated since the previous collection.
