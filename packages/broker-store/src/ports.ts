@@ -5,8 +5,8 @@ import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 /** An ordered key-value engine with atomic batches: RocksDB, or memory in the simulator. */
 export interface KvEngine {
   get(key: Buffer): Promise<Buffer | null>;
-  /** All pairs whose key starts with `prefix`, ascending. */
-  scan(prefix: Buffer): AsyncIterable<KvPair>;
+  /** Visits all pairs whose key starts with `prefix`, ascending. `visit` must not throw. */
+  scan(prefix: Buffer, visit: (pair: KvPair) => void): Promise<void>;
   /**
    * Returns the pairs with from <= key < before, ascending. Returns at most `countMax` pairs, and
    * stops before exceeding `bytesMax` unless the result would be empty.

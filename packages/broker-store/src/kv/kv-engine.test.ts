@@ -17,8 +17,9 @@ const text = (value: string): Buffer => Buffer.from(value);
 
 async function pairs(kv: KvEngine, prefix: string): Promise<string[]> {
   const found: string[] = [];
-  for await (const { key, value } of kv.scan(text(prefix)))
-    found.push(`${key.toString()}=${value.toString()}`);
+  await kv.scan(text(prefix), ({ key, value }) =>
+    found.push(`${key.toString()}=${value.toString()}`),
+  );
   return found;
 }
 

@@ -10,11 +10,11 @@ export class MemoryKvEngine implements KvEngine {
     return value === undefined ? null : Buffer.from(value);
   }
 
-  async *scan(prefix: Buffer): AsyncIterable<KvPair> {
+  async scan(prefix: Buffer, visit: (pair: KvPair) => void): Promise<void> {
     const start = prefix.toString('latin1');
     const keys = [...this.#rows.keys()].filter((key) => key.startsWith(start)).sort();
     for (const key of keys)
-      yield { key: Buffer.from(key, 'latin1'), value: Buffer.from(this.#rows.get(key)!) };
+      visit({ key: Buffer.from(key, 'latin1'), value: Buffer.from(this.#rows.get(key)!) });
   }
 
   async range(

@@ -18,7 +18,7 @@ async function writeTable(engine: KvEngine): Promise<void> {
 const ways: Record<string, (engine: KvEngine) => Promise<unknown>> = {
   get: (engine) => engine.get(KEY),
   range: (engine) => engine.range(KEY, Buffer.from('z'), 1),
-  scan: (engine) => engine.scan(KEY)[Symbol.asyncIterator]().next(),
+  scan: (engine) => engine.scan(KEY, () => undefined),
   async compaction(engine) {
     await expect(
       (async (): Promise<void> => {

@@ -100,11 +100,17 @@ class RocksDbEngine implements KvEngine {
     return this.#db.get(key).catch((error: unknown) => this.#fail(error));
   }
 
-  async *scan(prefix: Buffer): AsyncIterable<KvPair> {
+  async scan(prefix: Buffer, visit: (pair: KvPair) => void): Promise<void> {
     const end = prefixEnd(prefix);
+    const bounds = end === null ? { gte: prefix } : { gte: prefix, lt: end };
     try {
-      yield* this.#db.iterator(end === null ? { gte: prefix } : { gte: prefix, lt: end }, {
-        capacity: 256,
+      // Events, because `for await` costs several promises for each pair.
+      await new Promise<void>((resolve, reject) => {
+        this.#db
+          .iterator(bounds, { capacity: 256 })
+          .on('data', visit)
+          .on('error', reject)
+          .on('close', resolve);
       });
     } catch (error) {
       this.#fail(error);

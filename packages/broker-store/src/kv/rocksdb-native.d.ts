@@ -7,11 +7,23 @@ declare module 'rocksdb-native' {
     iterator(
       range: { readonly gte: Buffer; readonly lt?: Buffer },
       options?: { readonly capacity: number; readonly limit?: number },
-    ): AsyncIterable<{ readonly key: Buffer; readonly value: Buffer }>;
+    ): RocksIterator;
     /** A session that sees the pairs as of this call; it has to be closed. */
     snapshot(): RocksDb;
     flush(): Promise<void>;
     close(): Promise<void>;
+  }
+
+  export interface RocksPair {
+    readonly key: Buffer;
+    readonly value: Buffer;
+  }
+
+  /** A readable stream. It emits `close` last, also after an error. */
+  export interface RocksIterator extends AsyncIterable<RocksPair> {
+    on(event: 'data', listener: (pair: RocksPair) => void): this;
+    on(event: 'error', listener: (error: Error) => void): this;
+    on(event: 'close', listener: () => void): this;
   }
 
   export interface RocksWriteBatch {

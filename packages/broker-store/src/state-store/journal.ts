@@ -19,8 +19,7 @@ export class Journal {
 
   /** Records the batches, replacing any earlier journal. */
   async note(batches: Iterable<KvBatch>): Promise<void> {
-    const deletes: Buffer[] = [];
-    for await (const { key } of this.#records()) deletes.push(key);
+    const deletes = (await this.#records()).map(({ key }) => key);
     if (deletes.length > 0) await this.#kv.write({ puts: [], deletes });
     let number = 0;
     for (const batch of batches) {
@@ -32,15 +31,17 @@ export class Journal {
   /** Applies the recorded batches, then atomically deletes the journal and writes `done`. */
   async replay(done: KvPair): Promise<void> {
     const deletes: Buffer[] = [];
-    for await (const { key, value } of this.#records()) {
+    for (const { key, value } of await this.#records()) {
       await this.#kv.write(decodeBatch(value));
       deletes.push(key);
     }
     await this.#kv.write({ puts: [done], deletes });
   }
 
-  #records(): AsyncIterable<KvPair> {
-    return this.#kv.scan(Buffer.from(PREFIX));
+  async #records(): Promise<KvPair[]> {
+    const records: KvPair[] = [];
+    await this.#kv.scan(Buffer.from(PREFIX), (record) => records.push(record));
+    return records;
   }
 }
 

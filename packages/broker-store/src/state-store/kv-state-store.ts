@@ -66,9 +66,9 @@ export class KvStateStore implements StateStore, PortableState {
     const rows = new Map<string, Buffer>();
     if (meta === null) return { appliedIndex, rows };
     if (meta[0] === IN_JOURNAL_VERSION) await this.#replayJournal(appliedIndex);
-    for await (const { key, value } of this.#kv.scan(Buffer.from(ROW_PREFIX))) {
+    await this.#kv.scan(Buffer.from(ROW_PREFIX), ({ key, value }) => {
       rows.set(key.toString('utf8', ROW_PREFIX.length), value);
-    }
+    });
     if (meta.length === META_SIZE_BYTES) return { appliedIndex, rows };
     const installed = { term: readInt64(meta, 9), storeTimestampMs: readInt64(meta, 17) };
     return { appliedIndex, rows, installed };

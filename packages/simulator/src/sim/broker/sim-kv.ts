@@ -45,7 +45,7 @@ export class SimKv {
         await read();
         return engine.get(key);
       },
-      scan: (prefix) => engine.scan(prefix),
+      scan: (prefix, visit) => engine.scan(prefix, visit),
       range: async (from, before, countMax, bytesMax) => {
         await read();
         return engine.range(from, before, countMax, bytesMax);
