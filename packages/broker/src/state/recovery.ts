@@ -9,6 +9,7 @@ import { fillQueues, resumeEmptyQueues, QueueFill, type QueueFillOptions } from 
 import { type RecentSends } from './recent-sends.js';
 import { rebuildDedupWindow } from './rebuild-dedup-window.js';
 import { BrokerStateMachine } from './state-machine.js';
+import { type QueueRow } from './tables/table-rows.js';
 import { Tables } from './tables/tables.js';
 
 export interface RecoveryOptions {
@@ -113,10 +114,16 @@ async function fillShortQueues(
   { log, logger, consumeQueues }: RecoveryOptions,
   appliedIndex: number,
 ): Promise<void> {
-  const short = new Set([
-    ...shortQueues(tables, consumeQueues),
-    ...headlessQueues(tables, consumeQueues, log),
-  ]);
+  const lacksEnd = (topic: string, { queueId, endOffset }: QueueRow): boolean =>
+    consumeQueues.maxOffset(topic, queueId) < endOffset;
+  // The first file may be lost, and the log may still hold earlier messages.
+  const lacksStart = (topic: string, { queueId }: QueueRow): boolean =>
+    consumeQueues.mayLackFirstFile(topic, queueId) &&
+    (consumeQueues.read(topic, queueId, 0, 1).positions[0] ?? -1) >= log.firstPosition;
+  const short = queuesWhere(
+    tables,
+    (topic, queue) => lacksEnd(topic, queue) || lacksStart(topic, queue),
+  );
   if (short.size === 0) return;
   logger.warn(
     { queues: [...short] },
@@ -124,7 +131,7 @@ async function fillShortQueues(
   );
   await refillQueues(short, tables, log, consumeQueues, appliedIndex);
   if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) resumeEmptyQueues(tables, consumeQueues);
-  const left = shortQueues(tables, consumeQueues);
+  const left = queuesWhere(tables, lacksEnd);
   if (left.size > 0)
     logger.error(
       { queues: [...left] },
@@ -136,33 +143,24 @@ async function fillShortQueues(
 async function cutQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Promise<void> {
   for (const [name, queueId] of [...consumeQueues.queues()]) {
     const topic = tables.topics.get(name);
+    const endOffset = topic?.queues[queueId]?.endOffset ?? 0;
     if (topic === undefined) await consumeQueues.deleteTopic(name);
-    else await consumeQueues.truncate(name, queueId, topic.queues[queueId]?.endOffset ?? 0);
+    else if (consumeQueues.maxOffset(name, queueId) > endOffset)
+      await consumeQueues.truncate(name, queueId, endOffset);
   }
 }
 
-function shortQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Set<string> {
-  const short = new Set<string>();
-  for (const [name, topic] of tables.topics) {
-    for (const queue of topic.queues) {
-      if (queue === undefined) continue;
-      if (consumeQueues.maxOffset(name, queue.queueId) < queue.endOffset) short.add(queue.key);
-    }
-  }
-  return short;
-}
-
-/** ConsumeQueues whose first file may be lost: the log may still hold earlier messages. */
-function* headlessQueues(
+/** Returns the keys of the queues that match. */
+function queuesWhere(
   tables: Tables,
-  consumeQueues: ConsumeQueueStore,
-  log: RecoveryOptions['log'],
-): Iterable<string> {
-  for (const [name, queueId] of consumeQueues.queues()) {
-    if (!consumeQueues.mayLackFirstFile(name, queueId)) continue;
-    const [position = -1] = consumeQueues.read(name, queueId, 0, 1).positions;
-    if (position >= log.firstPosition) yield tables.topics.get(name)!.queues[queueId]!.key;
+  matches: (topic: string, queue: QueueRow) => boolean,
+): Set<string> {
+  const keys = new Set<string>();
+  for (const [name, topic] of tables.topics) {
+    for (const queue of topic.queues)
+      if (queue !== undefined && matches(name, queue)) keys.add(queue.key);
   }
+  return keys;
 }
 
 /** Reads the log through `throughIndex` once and appends the messages of `short` again. */

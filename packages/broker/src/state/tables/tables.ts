@@ -339,8 +339,9 @@ export class Tables {
    * @throws MqError LOG_CORRUPTED or VERSION_UNSUPPORTED for a row that cannot be read
    */
   load(rows: ReadonlyMap<string, Buffer>): void {
-    const inOrder = [...rows].sort(([a], [b]) => loadRank(a) - loadRank(b));
-    for (const [key, row] of inOrder) this.#loadRow(key, row);
+    const keysByRank: string[][] = [[], [], [], []];
+    for (const key of rows.keys()) keysByRank[loadRank(key)]!.push(key);
+    for (const keys of keysByRank) for (const key of keys) this.#loadRow(key, rows.get(key)!);
     this.halves.loaded();
     for (const topic of this.topics.values()) this.queuesChanged(topic);
   }
@@ -373,7 +374,9 @@ export class Tables {
       reader.finish();
     } else if (table === 'queue') {
       const topic = this.topics.get(name) ?? openRow(row, key).fail('belongs to no topic');
-      this.queue(topic, Number(topicOrQueue)).decode(row);
+      const queueRow = new QueueRow(topic.config.name, Number(topicOrQueue));
+      queueRow.decode(row);
+      topic.queues[queueRow.queueId] = queueRow;
     } else if (table === 'cursor') {
       const topic = this.topics.get(name) ?? openRow(row, key).fail('belongs to no topic');
       const cursor = CursorRow.decode(key, row);
@@ -395,7 +398,7 @@ export class Tables {
 
 /** The load order: rows that other rows depend on come first. */
 function loadRank(key: string): number {
-  if (key === 'shared/values') return -1;
-  if (key.startsWith('topic/') || key.startsWith('group/')) return 0;
-  return key.startsWith('lite-client/') ? 2 : 1;
+  if (key === 'shared/values') return 0;
+  if (key.startsWith('topic/') || key.startsWith('group/')) return 1;
+  return key.startsWith('lite-client/') ? 3 : 2;
 }
