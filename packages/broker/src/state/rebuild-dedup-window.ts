@@ -1,9 +1,16 @@
-import { isMqError, type Logger } from '@raftmq/base';
+import { isMqError, readUInt32, type Logger } from '@raftmq/base';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, type Entry } from '@raftmq/raft';
-import { decodeCommand, isCommandOfKind, type PutTimer } from './commands/index.js';
+import {
+  COMMAND_HEADER_SIZE_BYTES,
+  decodeCommand,
+  isCommandOfKind,
+  isRunHead,
+  type PutTimer,
+} from './commands/index.js';
+import { rowSizeBytes, rowTerms, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
 import { type RecentSends, type SendHash } from './recent-sends.js';
-import { type Tables } from './tables/tables.js';
+import { type Tables, type TopicRow } from './tables/tables.js';
 
 export interface RebuildOptions {
   readonly tables: Tables;
@@ -70,6 +77,7 @@ export class SendHistory {
   readonly #tables: Tables;
   /** One for each put-timer command, null when it may have failed. */
   readonly #timers: (PutSeen | null)[] = [];
+  readonly #message = new StoredView();
 
   /** @param tables the state after the last entry that will be added */
   constructor(recent: RecentSends, tables: Tables) {
@@ -78,7 +86,18 @@ export class SendHistory {
   }
 
   take(entry: Entry): void {
-    rememberEntry(this.#recent, this.#tables, this.#timers, entry);
+    if (entry.type !== entryType.records) return;
+    const { frame } = entry;
+    for (let at = ENTRY_HEADER_SIZE_BYTES; at < frame.length;) {
+      const sizeBytes = readUInt32(frame, at);
+      if (isRunHead(frame, at)) {
+        at = this.#takeRun(entry, at + COMMAND_HEADER_SIZE_BYTES, at + sizeBytes);
+        continue;
+      }
+      if (isStoredMessage(frame, at)) this.#takeMessage(entry, at, sizeBytes);
+      else if (isCommandOfKind(frame, at, 'put-timer')) this.#takeTimer(entry, at, sizeBytes);
+      at += sizeBytes;
+    }
   }
 
   /**
@@ -96,6 +115,51 @@ export class SendHistory {
       timerId--;
     }
   }
+
+  /**
+   * Adds the messages of a run from the rows of its head.
+   * @returns the offset after the run
+   */
+  #takeRun(entry: Entry, rowsAt: number, rowsEnd: number): number {
+    const { frame, position, storeTimestampMs } = entry;
+    const salt = this.#readMessage(frame, rowsEnd, rowSizeBytes(frame, rowsAt))?.idSalt;
+    let at = rowsEnd;
+    for (let row = rowsAt; row < rowsEnd; row += RUN_ROW_SIZE_BYTES) {
+      const sizeBytes = rowSizeBytes(frame, row);
+      if (frame[row + runRow.SIZE] === rowTerms.NONE) this.#takeMessage(entry, at, sizeBytes);
+      else if (salt !== undefined) {
+        const high = readUInt32(frame, row + runRow.ID);
+        const low = readUInt32(frame, row + runRow.ID + 4);
+        this.#recent.addTerm(salt, high, low, position + at, sizeBytes, storeTimestampMs);
+      }
+      at += sizeBytes;
+    }
+    return at;
+  }
+
+  #takeMessage(entry: Entry, at: number, sizeBytes: number): void {
+    const topic = this.#readMessage(entry.frame, at, sizeBytes);
+    if (topic !== undefined)
+      this.#recent.add(topic.idSalt, this.#message, entry.position + at, entry.storeTimestampMs);
+  }
+
+  #takeTimer(entry: Entry, at: number, sizeBytes: number): void {
+    const { record } = decodeCommand(entry.frame, at, sizeBytes) as PutTimer;
+    const topic = this.#readMessage(record, 0, record.length);
+    if (topic === undefined || topic.epoch > entry.index) this.#timers.push(null);
+    else {
+      const position = entry.position + at;
+      const place = { position, sizeBytes };
+      const hash = this.#recent.addTimer(topic, this.#message, place, null, entry.storeTimestampMs);
+      this.#timers.push({ hash, position });
+    }
+  }
+
+  /** @returns the message's topic; undefined if it was deleted, so that no send looks for it */
+  #readMessage(bytes: Buffer, at: number, sizeBytes: number): TopicRow | undefined {
+    this.#message.read(bytes, at, sizeBytes);
+    return this.#tables.topics.get(this.#message.topic());
+  }
 }
 
 /** A `put-timer` command that created a timer. */
@@ -103,42 +167,6 @@ interface PutSeen {
   /** null = the message has no id. */
   readonly hash: SendHash | null;
   readonly position: number;
-}
-
-function rememberEntry(
-  recent: RecentSends,
-  tables: Tables,
-  timers: (PutSeen | null)[],
-  entry: Entry,
-): void {
-  if (entry.type !== entryType.records) return;
-  const { frame, storeTimestampMs } = entry;
-  const message = new StoredView();
-  let at = ENTRY_HEADER_SIZE_BYTES;
-  for (let left = entry.recordCount; left > 0; left--) {
-    const sizeBytes = frame.readUInt32BE(at);
-    if (isStoredMessage(frame, at)) {
-      message.read(frame, at, sizeBytes);
-      // Messages of deleted topics are never looked up.
-      const topic = tables.topics.get(message.topic());
-      if (topic !== undefined) {
-        recent.add(topic.idSalt, message, entry.position + at, storeTimestampMs);
-      }
-    } else if (isCommandOfKind(frame, at, 'put-timer')) {
-      const command = decodeCommand(frame, at, sizeBytes) as PutTimer;
-      const { record } = command;
-      const position = entry.position + at;
-      message.read(record, 0, record.length);
-      const topic = tables.topics.get(message.topic());
-      if (topic === undefined || topic.epoch > entry.index) timers.push(null);
-      else {
-        const place = { position, sizeBytes };
-        const hash = recent.addTimer(topic, message, place, null, storeTimestampMs);
-        timers.push({ hash, position });
-      }
-    }
-    at += sizeBytes;
-  }
 }
 
 function entryAt(log: LogTail, index: number): Entry {

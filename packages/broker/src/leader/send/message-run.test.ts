@@ -12,6 +12,7 @@ import { ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
 import { READ_WRITE, type PublishMessage, type SendResult } from '../../messaging.js';
 import { isRunHead } from '../../state/commands/index.js';
 import { collectTerms, type AppliedTermSink } from '../../state/index-terms.js';
+import { SendHistory } from '../../state/rebuild-dedup-window.js';
 import { RecentSends } from '../../state/recent-sends.js';
 import { openBrokerState } from '../../state/recovery.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
@@ -157,6 +158,10 @@ describe('runs', () => {
     }
     expect(applied.terms).toEqual(parsed.terms);
 
+    const rebuilt = new RecentSends(limits, Buffer.from('01234567'));
+    const history = new SendHistory(rebuilt, follower.tables);
+    for (const entry of log.entries) history.take(entry);
+
     const { idSalt } = follower.tables.topics.get('T')!;
     const view = new StoredView();
     let count = 0;
@@ -169,10 +174,8 @@ describe('runs', () => {
         expect(slice.tagHashes[i]).toBe(view.tagHash());
         const id = view.bytes.toString('utf8', view.idStart, view.idEnd);
         const { high, low } = recentSends.hashOf(idSalt, id);
-        expect(recentSends.places(high, low, fixture.clock.wallMs())).toEqual([
-          position,
-          sizeBytes,
-        ]);
+        for (const window of [recentSends, rebuilt])
+          expect(window.places(high, low, fixture.clock.wallMs())).toEqual([position, sizeBytes]);
       }
     }
     expect(count).toBe(sent.length);
