@@ -42,6 +42,13 @@ export interface KvBatch {
 
 /** The CommitLog: the Raft log of a group, and the store of its messages. */
 export interface CommitLogReader extends LogStorage {
+  /** @param scratch may hold the frames of the entries, so that a long scan allocates no memory */
+  read(
+    fromIndex: number,
+    throughIndex: number,
+    bytesMax: number,
+    scratch?: Buffer,
+  ): readonly Entry[];
   /** Position of the first retained byte. */
   readonly firstPosition: number;
   /** Describes the entry before the first retained entry. */

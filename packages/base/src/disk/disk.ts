@@ -61,10 +61,11 @@ export interface DiskFile {
   write(buffers: readonly Buffer[], position: number, mayBlock?: boolean): Promise<void>;
   /**
    * Reads up to `lengthBytes` bytes, fewer only at the end of the file. The caller owns the result.
+   * @param scratch may hold the result, if it is large enough. New memory costs more than the read.
    */
-  read(position: number, lengthBytes: number): Promise<Buffer>;
+  read(position: number, lengthBytes: number, scratch?: Buffer): Promise<Buffer>;
   /** Synchronous `read`, for startup and for data that is probably in the page cache. */
-  readSync(position: number, lengthBytes: number): Buffer;
+  readSync(position: number, lengthBytes: number, scratch?: Buffer): Buffer;
   truncate(sizeBytes: number): Promise<void>;
   /** fdatasync: everything written before this call is durable when it resolves. */
   sync(): Promise<void>;

@@ -38,6 +38,17 @@ describe('nodeDisk', () => {
     },
   );
 
+  it('reads into a scratch buffer only if it is large enough', async () => {
+    const file = await nodeDisk.open(join(directory, 'f'), { create: true });
+    await file.write([Buffer.from('abcdef')], 0);
+    const scratch = Buffer.from('....');
+    expect(String(await file.read(1, 3, scratch))).toBe('bcd');
+    expect(String(await file.read(0, 5, scratch))).toBe('abcde');
+    expect(String(file.readSync(4, 3, scratch))).toBe('ef');
+    expect(String(scratch)).toBe('efd.');
+    await file.close();
+  });
+
   it('touches nothing after close, although the descriptor may name another file by then', async () => {
     const file = await nodeDisk.open(join(directory, 'f'), { create: true });
     await file.close();

@@ -104,8 +104,8 @@ class NodeDiskFile implements DiskFile {
     });
   }
 
-  async read(position: number, lengthBytes: number): Promise<Buffer> {
-    const buffer = Buffer.allocUnsafe(lengthBytes);
+  async read(position: number, lengthBytes: number, scratch?: Buffer): Promise<Buffer> {
+    const buffer = readBuffer(lengthBytes, scratch);
     let filled = 0;
     while (filled < lengthBytes) {
       const bytesRead = await this.#readInto(buffer, filled, position + filled);
@@ -115,8 +115,8 @@ class NodeDiskFile implements DiskFile {
     return buffer.subarray(0, filled);
   }
 
-  readSync(position: number, lengthBytes: number): Buffer {
-    const buffer = Buffer.allocUnsafe(lengthBytes);
+  readSync(position: number, lengthBytes: number, scratch?: Buffer): Buffer {
+    const buffer = readBuffer(lengthBytes, scratch);
     let filled = 0;
     while (filled < lengthBytes) {
       const bytesRead = fs.readSync(
@@ -159,6 +159,11 @@ class NodeDiskFile implements DiskFile {
     if (this.#fd < 0) throw new Error(`${this.path} is closed`);
     return this.#fd;
   }
+}
+
+function readBuffer(lengthBytes: number, scratch: Buffer | undefined): Buffer {
+  const fits = scratch !== undefined && scratch.length >= lengthBytes;
+  return fits ? scratch.subarray(0, lengthBytes) : Buffer.allocUnsafe(lengthBytes);
 }
 
 function settled(call: (done: (error?: Error | null) => void) => void): Promise<void> {

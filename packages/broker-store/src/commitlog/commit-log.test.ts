@@ -39,6 +39,22 @@ describe('CommitLog', () => {
     await again.close();
   });
 
+  it('reads entries of several segments into a scratch buffer', async () => {
+    const entries = makeEntries({ count: 3_000, payloadBytes: 24 });
+    const log = await fixture.open();
+    await log.append(entries);
+    await log.close();
+    const again = await fixture.open();
+    const scratch = Buffer.alloc(3_000 * 80);
+    const read = again.read(1, 3_000, scratch.length, scratch);
+    expect(frames(read)).toEqual(frames(entries));
+    expect(read.every(({ frame }) => frame.buffer === scratch.buffer)).toBe(true);
+    expect(frames(again.read(1, 3_000, scratch.length, Buffer.alloc(100)))).toEqual(
+      frames(entries),
+    );
+    await again.close();
+  });
+
   it('gives entries by any byte of theirs, from memory and from disk', async () => {
     const entries = makeEntries({ count: 3_000 });
     const log = await fixture.open({ cacheBytes: '1048576' });

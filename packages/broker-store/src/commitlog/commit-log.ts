@@ -234,7 +234,12 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return Math.max(this.firstIndex, this.#terms.firstIndexAt(this.#terms.rangeAt(index)));
   }
 
-  read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[] {
+  read(
+    fromIndex: number,
+    throughIndex: number,
+    bytesMax: number,
+    scratch?: Buffer,
+  ): readonly Entry[] {
     assert(
       fromIndex >= this.firstIndex && throughIndex <= this.lastIndex,
       'the range is in the log',
@@ -246,7 +251,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     while (index < this.#hot.firstIndex && index <= throughIndex) {
       const through = Math.min(throughIndex, this.#hot.firstIndex - 1);
       const segment = this.#segments.ofIndex(index);
-      const readBytes = readRun(segment, index, through, leftBytes, entries);
+      const unused = scratch?.subarray(bytesMax - leftBytes);
+      const readBytes = readRun(segment, index, through, leftBytes, entries, unused);
       if (readBytes === 0) return entries;
       leftBytes -= readBytes;
       index = entries[entries.length - 1]!.index + 1;

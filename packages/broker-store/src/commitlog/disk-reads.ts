@@ -9,6 +9,7 @@ const READ_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 /**
  * Synchronously reads entries of one segment into `entries`, from `fromIndex` up to `throughIndex`,
  * while they fit in `bytesMax`. Reads at least one if `entries` is empty.
+ * @param scratch may hold the frames of the entries
  * @returns the bytes read; 0 if the next entry does not fit
  * @throws MqError LOG_CORRUPTED
  */
@@ -18,6 +19,7 @@ export function readRun(
   throughIndex: number,
   bytesMax: number,
   entries: Entry[],
+  scratch?: Buffer,
 ): number {
   const through = Math.min(throughIndex, segment.lastIndex);
   const fromPosition = segment.positionOf(fromIndex);
@@ -30,7 +32,7 @@ export function readRun(
     sizeBytes = grownBytes;
   }
   assert(segment.file !== null, 'entries that left memory are in an open file');
-  const bytes = segment.file.readSync(segment.offsetOf(fromPosition), sizeBytes);
+  const bytes = segment.file.readSync(segment.offsetOf(fromPosition), sizeBytes, scratch);
   let index = fromIndex;
   for (let at = 0; at < sizeBytes; index++) {
     const entry = decodeAt(segment, index, bytes, at, fromPosition + at);

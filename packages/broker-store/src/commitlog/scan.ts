@@ -18,7 +18,7 @@ export interface ScanEnd {
 /**
  * Reads a segment's entries in order and verifies their checksums. Stops at the first entry that is
  * corrupted, incomplete or out of sequence.
- * @param visit called for each valid entry; its frame is a view of the read buffer
+ * @param visit called for each valid entry; its frame is valid only during the call
  * @throws MqError VERSION_UNSUPPORTED if a newer version wrote an entry
  */
 export async function scanEntries(
@@ -26,14 +26,17 @@ export async function scanEntries(
   origin: SegmentOrigin,
   visit: (entry: Entry) => void,
 ): Promise<ScanEnd> {
-  const steps = scanInSteps(file, origin, visit);
+  let chunk: Buffer | undefined;
+  const read = async (position: number, lengthBytes: number): Promise<Buffer> =>
+    (chunk = await file.read(position, lengthBytes, chunk));
+  const steps = scanInSteps({ read }, origin, visit);
   for (;;) {
     const step = await steps.next();
     if (step.done === true) return step.value;
   }
 }
 
-/** Like {@link scanEntries}, but yields between reads of a few MiB. */
+/** Like {@link scanEntries}, but yields between reads of a few MiB, and the frames stay valid. */
 export async function* scanInSteps(
   file: Pick<DiskFile, 'read'>,
   origin: SegmentOrigin,

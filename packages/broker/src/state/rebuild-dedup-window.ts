@@ -1,4 +1,5 @@
 import { isMqError, readUInt32, type Logger } from '@raftmq/base';
+import { type CommitLogReader } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, type Entry } from '@raftmq/raft';
 import {
@@ -23,13 +24,9 @@ export interface RebuildOptions {
 }
 
 /** The part of the log that is needed here. */
-interface LogTail {
-  readonly firstIndex: number;
-  readonly lastIndex: number;
-  read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[];
-}
+type LogTail = Pick<CommitLogReader, 'firstIndex' | 'lastIndex' | 'read'>;
 
-const READ_BYTES = 4 * 1024 * 1024;
+const READ_BYTES = 1024 * 1024;
 
 /** Rebuilds the deduplication window from the end of the log, up to `bytesMax`. */
 export function rebuildDedupWindow(recent: RecentSends, options: RebuildOptions): void {
@@ -62,8 +59,9 @@ function readTail(recent: RecentSends, options: RebuildOptions): number {
     return storeTimestampMs >= sinceMs && position >= sincePosition;
   });
   const history = new SendHistory(recent, tables);
+  const scratch = Buffer.allocUnsafe(READ_BYTES);
   for (let index = fromIndex; index <= throughIndex;) {
-    const entries = log.read(index, throughIndex, READ_BYTES);
+    const entries = log.read(index, throughIndex, READ_BYTES, scratch);
     for (const entry of entries) history.take(entry);
     index += entries.length;
   }

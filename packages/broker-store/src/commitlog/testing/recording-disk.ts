@@ -72,10 +72,10 @@ export class RecordingDisk implements Disk {
     return {
       path,
       sizeBytes: () => file.sizeBytes(),
-      read: (position, lengthBytes) => file.read(position, lengthBytes),
-      readSync: (position, lengthBytes) => {
+      read: (position, lengthBytes, scratch) => file.read(position, lengthBytes, scratch),
+      readSync: (position, lengthBytes, scratch) => {
         this.onReadSync();
-        return file.readSync(position, lengthBytes);
+        return file.readSync(position, lengthBytes, scratch);
       },
       close: () => file.close(),
       write: async (buffers, position, mayBlock) => {
