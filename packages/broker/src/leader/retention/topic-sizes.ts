@@ -47,7 +47,9 @@ export class TopicSizes {
 
   /** The start offset of each queue. */
   starts({ config, readQueues }: TopicRow): number[] {
-    return Array.from({ length: readQueues }, (_, id) => this.#queues.minOffset(config.name, id));
+    const starts: number[] = [];
+    for (let id = 0; id < readQueues; id++) starts.push(this.#queues.minOffset(config.name, id));
+    return starts;
   }
 
   /** Start offsets, at or after `from`, that keep at most `bytesMax` of the newest messages. */

@@ -33,16 +33,8 @@ type Backlog = readonly [queueId: number, offset: number, group: string | null];
 export function* findRetained(tables: Tables, queues: Queues): Steps<RetainedMessages> {
   const readers = yield* readersByTopic(tables);
   const unconsumed: UnconsumedTopic[] = [];
-  let keptFrom = Infinity;
   let hasPurged = false;
   for (const [name, topic] of tables.topics) {
-    const positionOf = (queueId: number, offset: number): number => {
-      const { startOffset = 0, endOffset = 0 } = topic.queues[queueId] ?? {};
-      const fromOffset = Math.max(offset, startOffset);
-      if (fromOffset >= endOffset) return Infinity;
-      const { count, positions } = queues.read(name, queueId, fromOffset, 1);
-      return count === 0 ? Infinity : positions[0]!;
-    };
     const found: UnconsumedTopic = { topic: name, position: Infinity, groups: new Map() };
     for (const [queueId, offset, group] of backlogs(
       tables,
@@ -50,22 +42,41 @@ export function* findRetained(tables: Tables, queues: Queues): Steps<RetainedMes
       topic,
       readers.get(name) ?? [],
     )) {
-      const position = positionOf(queueId, offset);
+      const position = positionOf(queues, topic, queueId, offset);
       found.position = Math.min(found.position, position);
       if (group !== null && position < (found.groups.get(group) ?? Infinity))
         found.groups.set(group, position);
       yield;
     }
     if (found.position < Infinity) unconsumed.push(found);
-    for (const [queueId, queue] of topic.queues.entries()) {
-      if (queue === undefined) continue;
-      hasPurged ||= queue.startOffset > queues.minOffset(name, queueId);
-      keptFrom = Math.min(keptFrom, positionOf(queueId, 0));
+    hasPurged ||= topic.queues.some(
+      (queue) => queue !== undefined && queue.startOffset > queues.minOffset(name, queue.queueId),
+    );
+    yield;
+  }
+  unconsumed.sort((a, b) => a.position - b.position);
+  return { unconsumed, purgedEnd: hasPurged ? yield* firstKeptPosition(tables, queues) : 0 };
+}
+
+/** The position of the oldest message that is not purged; Infinity if there is none. */
+function* firstKeptPosition(tables: Tables, queues: Queues): Steps<number> {
+  let position = Infinity;
+  for (const topic of tables.topics.values()) {
+    for (const queueId of topic.queues.keys()) {
+      position = Math.min(position, positionOf(queues, topic, queueId, 0));
       yield;
     }
   }
-  unconsumed.sort((a, b) => a.position - b.position);
-  return { unconsumed, purgedEnd: hasPurged ? keptFrom : 0 };
+  return position;
+}
+
+/** The position of the first kept message from `offset` on; Infinity if there is none. */
+function positionOf(queues: Queues, topic: TopicRow, queueId: number, offset: number): number {
+  const { startOffset = 0, endOffset = 0 } = topic.queues[queueId] ?? {};
+  const fromOffset = Math.max(offset, startOffset);
+  if (fromOffset >= endOffset) return Infinity;
+  const { count, positions } = queues.read(topic.config.name, queueId, fromOffset, 1);
+  return count === 0 ? Infinity : positions[0]!;
 }
 
 function* readersByTopic({ groups }: Tables): Steps<Map<string, GroupRow[]>> {
