@@ -7,6 +7,7 @@ import {
   protocolLimits,
   readPlainSend,
   StoredView,
+  type PlainSend,
 } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
 import { READ_WRITE, type PublishMessage, type SendResult } from '../../messaging.js';
@@ -31,12 +32,16 @@ async function start(initialFormatVersion?: number): Promise<ServiceFixture> {
   return fixture;
 }
 
-/** Sends as the gRPC API does: on the fast path if the messages allow it. */
-function send({ service }: ServiceFixture, ...messages: PublishMessage[]): Promise<SendResult> {
+function plainOf(...messages: PublishMessage[]): PlainSend | null {
   const none = { deliveryTimestampMs: null, liteTopic: null, priority: null };
   const outgoing = messages.map((one) => ({ ...one, ...none, messageType: messageType.NORMAL }));
   const request = encodeSendMessageRequest({ namespace: '', name: 'T' }, outgoing);
-  const plain = readPlainSend(request, protocolLimits);
+  return readPlainSend(request, protocolLimits);
+}
+
+/** Sends as the gRPC API does: on the fast path if the messages allow it. */
+function send({ service }: ServiceFixture, ...messages: PublishMessage[]): Promise<SendResult> {
+  const plain = plainOf(...messages);
   return new Promise((stored, failed) => {
     if (plain === null || !service.sends.sendPlain('T', plain, '', { stored, failed }))
       stored(service.sends.send('T', messages));
@@ -84,6 +89,19 @@ describe('runs', () => {
     expect(fixture.node.proposed - proposed).toBe(1);
     expect(results.map((result) => result.firstQueueOffset)).toEqual([0, 1, 2]);
     expect(heads(fixture)).toBe(1);
+  });
+
+  test('a listener that throws fails only its own call', async () => {
+    const fixture = await start();
+    const errors: unknown[] = [];
+    fixture.service.sends.sendPlain('T', plainOf(testMessage('a'))!, '', {
+      stored() {
+        throw new Error('cannot encode');
+      },
+      failed: (error) => errors.push(error),
+    });
+    expect((await send(fixture, testMessage('b'))).firstQueueOffset).toBe(1);
+    expect(errors).toEqual([new Error('cannot encode')]);
   });
 
   test('many concurrent sends still spread evenly over the queues', async () => {
