@@ -228,9 +228,9 @@ export const sourceMutations = {
     'true',
   ]),
   'run-offset-shared': inBroker('every call of a run gets the offset of its first message', [
-    'broker/src/leader/send/send-deduplicator.ts',
-    'firstQueueOffset + first',
-    'firstQueueOffset',
+    'broker/src/leader/send/message-run.ts',
+    'runOffset + this.#firstMessages[i]',
+    'runOffset',
   ]),
   'run-tags-dropped': inBroker('the rows of a run have no tag hash', [
     'broker/src/state/commands/message-run.ts',
