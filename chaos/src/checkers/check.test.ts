@@ -263,4 +263,12 @@ describe('around a promotion', () => {
     expect(broken([promotion, ...unconfirmed], PAIR)).toEqual([]);
     expect(broken([{ ...promotion, kind: 'kill-master' }, ...unconfirmed], PAIR)).toEqual(['lost']);
   });
+
+  test('a later delivery of its retry copy does not make it guaranteed', () => {
+    const later = { ...delivery(1), fromMs: 9_000, toMs: 9_000, attempt: 2 };
+    const copied = [promotion, { ...delivery(1), failed: true }, later] as const;
+    expect(broken([...copied, send(1, { outcome: 'unknown' })], PAIR)).toEqual([]);
+    expect(broken([...copied, send(1)], PAIR)).toEqual(['lost']);
+    expect(broken([promotion, ...unconfirmed, later], PAIR)).toEqual(['lost']);
+  });
 });

@@ -21,7 +21,13 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
   const guaranteed = observed.filter((call) => evidence.isGuaranteed(call));
   if (places.length === 0 && observed.length > 0) {
     const how = send.outcome === 'ok' ? 'acknowledged' : 'delivered';
-    evidence.find('lost', observed[0]!.toMs, `${id} was ${how}`, guaranteed.length === 0);
+    // A consumer may return a message to another master than it came from. The deliveries of that
+    // retry copy say nothing about the original.
+    const isCopied = first?.failed === true && !evidence.isGuaranteed(first);
+    const isAllowed = guaranteed.every(
+      (call) => isCopied && call.op === 'delivery' && call.attempt !== 1,
+    );
+    evidence.find('lost', observed[0]!.toMs, `${id} was ${how}`, isAllowed);
   }
   if (places.length > 0 && deliveries.every(({ failed }) => failed === true))
     evidence.find('undelivered', send.toMs, `${id} is stored at ${placesOf(messageHistory)}`);
