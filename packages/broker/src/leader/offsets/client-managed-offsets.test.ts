@@ -82,6 +82,19 @@ test('a leader that never saw a consumer still corrects it in a recreated topic'
   expect(await pull({ ...BROADCASTING, clientId: 'b', connectionId: 'b:1' }, 9)).toBe('moved to 0');
 });
 
+test.each([
+  ['a push consumer', PUSH],
+  // It has not sent a heartbeat yet, and adds no commit to a pull while its route names a slave.
+  ['an unknown push consumer', { ...PUSH, clientId: '', model: '', commitsPeriodically: false }],
+])('after a promotion, %s that has read lost messages skips no new one', async (_, client) => {
+  await a.send('a');
+  await a.service.keptOffsets.commit(QUEUE, 1);
+  a.service.keptOffsets.promoted();
+  await a.send('b', 'c');
+  expect(await pull(client, 9)).toBe('moved to 1');
+  expect(await pull(client, 1)).toBe('bc');
+});
+
 test('a pull consumer may seek in a recreated topic, and after it learned of a reset', async () => {
   await recreate('x', 'y', 'z');
   expect(await pull(LITE_PULL, 1)).toBe('yz');

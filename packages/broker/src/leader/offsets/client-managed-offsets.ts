@@ -120,9 +120,10 @@ export class ClientManagedOffsets {
     while (entry.resetting !== null) await entry.resetting;
     let cursor = this.#find(entry, queueId, client);
     if (cursor === undefined) {
-      const isChanged = await this.#changedRecently(entry, request, client);
+      const assumed = this.#assumedClient(request, client);
+      const isChanged = await this.#changedRecently(entry, request, assumed);
       cursor =
-        this.#find(entry, queueId, client) ?? this.#firstPull(entry, request, client, isChanged);
+        this.#find(entry, queueId, client) ?? this.#firstPull(entry, request, assumed, isChanged);
     }
     cursor.pulledAtMs = clock.monotonicMs();
     cursor.isPush = client.isPush;
@@ -429,8 +430,21 @@ export class ClientManagedOffsets {
       this.#isRecreated(topic) && (await groupOffsets.query(topic, queueId, since)) === 0;
     await entry.settled();
     leadership.requireLeader();
-    const isPromoted = clock.monotonicMs() < this.#promotedAtMs + PROMOTION_MS;
-    return isNew || isPromoted || entry.resetOffsets.has(queueId);
+    return isNew || this.#isRecentlyPromoted || entry.resetOffsets.has(queueId);
+  }
+
+  get #isRecentlyPromoted(): boolean {
+    return this.#options.clock.monotonicMs() < this.#promotedAtMs + PROMOTION_MS;
+  }
+
+  /**
+   * A push consumer adds no commit to its pulls while its route still names this replica as a slave.
+   * Until its heartbeat arrives, only an offset of its group shows that it commits.
+   */
+  #assumedClient(queue: GroupQueue, client: PullClient): PullClient {
+    if (!this.#isRecentlyPromoted || !client.isPush || client.model !== '') return client;
+    const hasOffset = this.#options.groupOffsets.committed(queue) !== null;
+    return hasOffset ? { ...client, commitsPeriodically: true } : client;
   }
 
   #isRecreated(topic: string): boolean {
