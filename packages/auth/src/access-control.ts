@@ -21,6 +21,8 @@ export class AccessControl {
   readonly #cluster: string;
   readonly #isFresh: () => boolean;
   readonly #verified = new Map<string, { readonly date: string; readonly user: User }>();
+  /** Consecutive requests mostly come from one connection. */
+  #last: { readonly address: string; readonly origin: RequestOrigin } | null = null;
 
   /** @param isFresh whether this replica would have heard of recent changes to the directory */
   constructor(
@@ -127,12 +129,15 @@ export class AccessControl {
     return user;
   }
 
-  #originOf(request: CheckedRequest): RequestOrigin {
-    return { sourceIp: sourceIpOf(request.address), cluster: this.#cluster };
+  #originOf({ address }: CheckedRequest): RequestOrigin {
+    if (this.#last?.address !== address)
+      this.#last = { address, origin: { sourceIp: sourceIpOf(address), cluster: this.#cluster } };
+    return this.#last.origin;
   }
 
   #missing(request: CheckedRequest, permissions: readonly Permission[]): Refusal | null {
-    const [user, origin] = [request.user!, this.#originOf(request)];
+    const user = request.user!;
+    const origin = this.#originOf(request);
     for (const permission of permissions) {
       if (isAllowed(user, permission, origin)) continue;
       const { reason, text } = evaluate(user, permission, origin);

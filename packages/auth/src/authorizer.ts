@@ -176,13 +176,13 @@ export class Authorizer implements RequestChecker {
   /**
    * Lets a client's request wait while the users are unknown, so that restarts fail no requests.
    *
-   * @param leftMs how long the client can wait
+   * @param timeLeftMs how long the client can wait; called only if the request is held
    * @returns null if the request can be decided now
    */
-  hold(request: CheckedRequest, sizeBytes: number, leftMs: number): Promise<void> | null {
+  hold(request: CheckedRequest, sizeBytes: number, timeLeftMs: () => number): Promise<void> | null {
     if (!this.isEnforced || this.#control!.canDecide(request)) return null;
     if (request.api === 'health' || request.claimedUser === '') return null;
-    return this.#revocations!.hold(sizeBytes, Math.min(leftMs, this.#options.holdMs ?? 0));
+    return this.#revocations!.hold(sizeBytes, Math.min(timeLeftMs(), this.#options.holdMs ?? 0));
   }
 
   /** Checks only who the caller is. Needs enforcement. */

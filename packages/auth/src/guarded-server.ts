@@ -110,7 +110,7 @@ export class GuardedServer {
       ...options,
       remoting: (request, connection) => {
         const caller = new RemotingAuthRequest(authorizer, request, connection, connection.peer);
-        const held = authorizer.hold(caller, request.sizeBytes, REMOTING_HOLD_MS);
+        const held = authorizer.hold(caller, request.sizeBytes, () => REMOTING_HOLD_MS);
         return held === null
           ? this.#serveRemoting(request, connection, caller)
           : held.then(() => this.#serveRemoting(request, connection, caller));
@@ -180,9 +180,7 @@ export class GuardedServer {
         };
         const handler = (request: Buffer, context: CallContext): Buffer | PendingResponse => {
           const caller = attach(context, request);
-          // Without enforcement nothing is held, so the clock need not be read.
-          if (!authorizer.isEnforced) return serve(caller);
-          const held = authorizer.hold(caller, request.length, timeLeftMs(context));
+          const held = authorizer.hold(caller, request.length, () => timeLeftMs(context));
           return held === null ? serve(caller) : held.then(async () => await serve(caller));
         };
         return { kind: 'unary', path, screen, handler };
@@ -191,9 +189,8 @@ export class GuardedServer {
         const handler: StreamHandler = (request, writer, context) => {
           const caller = attach(context, request);
           const serve = (): Promise<void> => this.#serveStream(raw.handler, api, caller, writer);
-          return (
-            authorizer.hold(caller, request.length, timeLeftMs(context))?.then(serve) ?? serve()
-          );
+          const held = authorizer.hold(caller, request.length, () => timeLeftMs(context));
+          return held?.then(serve) ?? serve();
         };
         return { kind: 'server-stream', path, screen, handler };
       }
@@ -204,7 +201,7 @@ export class GuardedServer {
             const guarded = this.#guardedStream(stream, api, caller);
             if (guarded !== null) raw.handler(guarded, context);
           };
-          const held = authorizer.hold(caller, 0, timeLeftMs(context));
+          const held = authorizer.hold(caller, 0, () => timeLeftMs(context));
           if (held === null) serve();
           else held.then(serve).catch((error: unknown) => stream.fail(error as Error));
         };

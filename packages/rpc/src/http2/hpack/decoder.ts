@@ -21,6 +21,14 @@ const SCRATCH_BYTES = 4096;
 const scratch = Buffer.allocUnsafe(SCRATCH_BYTES);
 /** Caches header names and paths, whose bytes repeat in every call. */
 const cache = new StringCache();
+/** A never-indexed literal with the name of static entry 23, which cannot change its meaning. */
+const AUTHORIZATION_PREFIX = [0x1f, 0x08] as const;
+const SENSITIVE_BYTES_MAX = 512;
+
+interface EncodedField {
+  readonly bytes: Uint8Array;
+  readonly field: HeaderField;
+}
 
 /**
  * Decodes the header blocks of one connection. An entry of the dynamic table is decoded and
@@ -40,6 +48,7 @@ export class HpackDecoder {
   #block: Buffer = scratch;
   #at = 0;
   #end = 0;
+  #sensitive: EncodedField | null = null;
 
   /** @param tableBytesMax what our SETTINGS allow for the dynamic table */
   constructor(tableBytesMax: number) {
@@ -81,7 +90,7 @@ export class HpackDecoder {
         this.#resize(this.#integer(0x1f));
         continue;
       } else {
-        field = this.#literal(0x0f);
+        field = first >= 0x10 ? this.#neverIndexed() : this.#literal(0x0f);
       }
       mayResize = false;
       listBytes += field.sizeBytes;
@@ -96,6 +105,26 @@ export class HpackDecoder {
     const place = index - STATIC_TABLE.length;
     if (index === 0 || place >= this.#count) throw broken(`there is no table entry ${index}`);
     return this.#ring[(this.#newest + place) & (this.#ring.length - 1)]!;
+  }
+
+  /**
+   * Some clients never index `authorization`, but repeat its value for a second or longer. The last
+   * such field is therefore reused while its bytes are the same.
+   */
+  #neverIndexed(): HeaderField {
+    const from = this.#at;
+    const last = this.#sensitive;
+    if (last !== null && startsWith(this.#block, from, this.#end, last.bytes)) {
+      this.#at += last.bytes.length;
+      return last.field;
+    }
+    const field = this.#literal(0x0f);
+    const isAuthorization =
+      this.#block[from] === AUTHORIZATION_PREFIX[0] &&
+      this.#block[from + 1] === AUTHORIZATION_PREFIX[1];
+    if (isAuthorization && this.#at - from <= SENSITIVE_BYTES_MAX)
+      this.#sensitive = { bytes: new Uint8Array(this.#block.subarray(from, this.#at)), field };
+    return field;
   }
 
   #literal(indexMask: number): HeaderField {
@@ -174,6 +203,14 @@ export class HpackDecoder {
       this.#count--;
     }
   }
+}
+
+/** Takes the same time wherever the bytes differ: a proxy shares a connection among users. */
+function startsWith(block: Buffer, from: number, end: number, bytes: Uint8Array): boolean {
+  if (from + bytes.length > end) return false;
+  let difference = 0;
+  for (let i = 0; i < bytes.length; i++) difference |= bytes[i]! ^ block[from + i]!;
+  return difference === 0;
 }
 
 function decodeString(block: Buffer, from: number, end: number, huffman: boolean): string {

@@ -119,6 +119,25 @@ test('fields that the peer must not keep are read and not kept', () => {
   expect(decoder.tableBytes).toBe(0);
 });
 
+test('a repeated authorization field is decoded once, and never confused with another', () => {
+  const decoder = new HpackDecoder(4096);
+  const secret = (value: string): Buffer =>
+    Buffer.concat([hex('1f08'), Buffer.of(value.length), Buffer.from(value)]);
+  const fieldOf = (block: Buffer, end = block.length): unknown =>
+    decoder.decode(block, 0, end, 1024)![0];
+  const first = fieldOf(secret('user-a'));
+  expect(fieldOf(secret('user-a'))).toBe(first);
+  expect(() => fieldOf(secret('user-a'), 8)).toThrow('runs past the end');
+  const values = ['user-a', 'user-b', 'user-b2', 'user-', 'user-a'];
+  expect(decode(decoder, Buffer.concat(values.map(secret)))).toEqual(
+    values.map((value) => `authorization: ${value}`),
+  );
+  // The name of a dynamic entry changes with the table, so equal bytes can be different fields.
+  const dynamic = hex('1f2f 0176');
+  expect(decode(decoder, Buffer.concat([hex('40 0161 0131'), dynamic]))).toEqual(['a: 1', 'a: v']);
+  expect(decode(decoder, Buffer.concat([hex('40 0162 0131'), dynamic]))).toEqual(['b: 1', 'b: v']);
+});
+
 test('a value that is not allowed says nothing about the next one of its name', () => {
   const decoder = new HpackDecoder(4096);
   const kept = Buffer.concat([Buffer.from([0x40]), literalField('x-a', 'b\n').subarray(1)]);
