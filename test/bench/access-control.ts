@@ -3,23 +3,30 @@
  * open cluster and in one that enforces 1,000 ACL entries. Both clusters run at once and take
  * alternating turns, so that noise affects both. The limits are 10% for gRPC and 20% for remoting.
  *
- *   npm run bench -- access-control [--replicas 3] [--rounds 41] [--seconds 0.5] [--in-flight 64]
+ * A broker's CPU time per message falls as the rate rises, so both clusters must get the same load:
+ * a turn has a fixed number of messages, and its requests are encoded and signed before it starts.
+ * Two processes of one build also differ by a few percent, so the clusters are started several times.
+ *
+ *   npm run bench -- access-control [--replicas 3] [--starts 3] [--rounds 21] [--waves 80]
+ *     [--in-flight 64]
  */
 import { parseArgs } from 'node:util';
 import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq/client';
 import { peekStatusCode } from '@raftmq/protocol';
-import { loadService, RemotingClient, RpcChannel } from '@raftmq/rpc';
+import { loadService, RemotingClient, RpcChannel, signedRequest } from '@raftmq/rpc';
 import { DevCluster } from '@raftmq/simulator';
 import { MESSAGING, signedHeaders } from '../integration/grpc-caller.js';
 import { say } from '../say.js';
-import { remotingSend } from './remoting-send.js';
-import { median, takeTurns } from './turns.js';
+import { useOf } from './peers/processes.js';
+import { remotingSend, sendRequestOf } from './remoting-send.js';
+import { median, medianRatio, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {
     replicas: { type: 'string', default: '3' },
-    rounds: { type: 'string', default: '41' },
-    seconds: { type: 'string', default: '0.5' },
+    starts: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '21' },
+    waves: { type: 'string', default: '80' },
     'in-flight': { type: 'string', default: '64' },
   },
 });
@@ -32,7 +39,9 @@ const LIMITS_PERCENT = { gRPC: 10, remoting: 20 };
 const WARM_UP_ROUNDS = 8;
 
 type Protocol = keyof typeof LIMITS_PERCENT;
-type Senders = Record<Protocol, () => Promise<void>>;
+const PROTOCOLS = Object.keys(LIMITS_PERCENT) as Protocol[];
+/** Each function prepares one request, and returns the function that sends it. */
+type Senders = Record<Protocol, () => () => Promise<void>>;
 
 const closers: (() => unknown)[] = [];
 let sent = 0;
@@ -63,68 +72,91 @@ async function sendersOf(cluster: DevCluster): Promise<Senders> {
     await admin.access.createUser({ name: APP.accessKey, password: APP.secretKey, acl: entries() });
   const { grpc: address } = await cluster.leader();
   const channel = new RpcChannel({ address, tls: null });
-  const remoting = new RemotingClient({ credentials });
+  const remoting = new RemotingClient();
   closers.push(() => (channel.close(), remoting.close()));
   const method = loadService(MESSAGING).get('SendMessage')!;
   const headers = { ...signedHeaders(credentials), 'x-mq-client-id': 'bench' };
   return {
-    async gRPC() {
+    gRPC() {
       const message = {
         topic: { name: TOPIC },
         systemProperties: { messageId: nextId() },
         body: BODY,
       };
       const request = method.request.encode({ messages: [message] });
-      const response = await channel.unary(method.path, request, { deadlineMs: null, headers });
-      if (peekStatusCode(response) !== 20000) throw new Error(`a send failed: ${String(response)}`);
+      return async () => {
+        const response = await channel.unary(method.path, request, { deadlineMs: null, headers });
+        if (peekStatusCode(response) !== 20000)
+          throw new Error(`a send failed: ${String(response)}`);
+      };
     },
-    remoting: () => remotingSend(remoting, address, { topic: TOPIC, sequence: sent++, body: BODY }),
+    remoting() {
+      const unsigned = sendRequestOf({ topic: TOPIC, sequence: sent++, body: BODY });
+      const request = credentials === null ? unsigned : signedRequest(unsigned, credentials);
+      return () => remotingSend(remoting, address, request);
+    },
   };
-}
-
-async function cpuSeconds(cluster: DevCluster): Promise<number> {
-  let total = 0;
-  for (const { metrics } of cluster.brokers()) {
-    const page = await (await fetch(`http://${metrics}/metrics`)).text();
-    total += Number(/^process_cpu_seconds_total (\S+)$/m.exec(page)![1]);
-  }
-  return total;
 }
 
 /**
  * Sends in waves of a fixed size, so that both clusters commit equally large batches.
  * @returns microseconds of CPU time per message
  */
-async function turn(cluster: DevCluster, send: () => Promise<void>): Promise<number> {
-  const [before, first] = [await cpuSeconds(cluster), sent];
-  const endMs = performance.now() + 1_000 * Number(values.seconds);
-  while (performance.now() < endMs)
-    await Promise.all(Array.from({ length: Number(values['in-flight']) }, send));
-  return (1e6 * ((await cpuSeconds(cluster)) - before)) / (sent - first);
+async function turn(cluster: DevCluster, prepare: Senders[Protocol]): Promise<number> {
+  const waves = Array.from({ length: Number(values.waves) }, () =>
+    Array.from({ length: Number(values['in-flight']) }, prepare),
+  );
+  const pids = cluster.brokers().map(({ pid }) => String(pid));
+  const beforeUs = useOf(pids).cpuUs;
+  for (const wave of waves) await Promise.all(wave.map((send) => send()));
+  return (useOf(pids).cpuUs - beforeUs) / waves.flat().length;
 }
 
-async function main(): Promise<void> {
+/** The costs of the rounds, in microseconds per message. */
+type Costs = Record<Protocol, { open: number[]; secured: number[] }>;
+
+/** Starts both clusters, and adds their rounds to `costs`. */
+async function measure(costs: Costs): Promise<void> {
   const sides: { cluster: DevCluster; senders: Senders }[] = [];
   for (const secure of [false, true]) {
     const cluster = await DevCluster.start({ secure, replicas: Number(values.replicas) });
     closers.push(() => cluster.stop());
     sides.push({ cluster, senders: await sendersOf(cluster) });
   }
-  for (const protocol of Object.keys(LIMITS_PERCENT) as Protocol[]) {
+  for (const protocol of PROTOCOLS) {
     const costsOf = (rounds: number): Promise<number[][]> =>
       takeTurns(sides, rounds, ({ cluster, senders }) => turn(cluster, senders[protocol]));
     await costsOf(WARM_UP_ROUNDS);
     const [open = [], secured = []] = await costsOf(Number(values.rounds));
-    const percents = secured.map((cost, i) => 100 * (cost / open[i]! - 1));
-    say(
-      `${protocol}: ${median(open).toFixed(1)} µs open, ${median(secured).toFixed(1)} µs secured; ` +
-        `${median(percents).toFixed(1)}% more, limit ${LIMITS_PERCENT[protocol]}% ` +
-        `(rounds: ${percents.map((percent) => percent.toFixed(0)).join(' ')})`,
-    );
-    if (median(percents) > LIMITS_PERCENT[protocol]) process.exitCode = 1;
+    say(`  ${protocol}: ${percentMore(secured, open).toFixed(1)}% more`);
+    costs[protocol].open.push(...open);
+    costs[protocol].secured.push(...secured);
   }
 }
 
-void main().finally(async () => {
-  for (const close of closers.reverse()) await close();
-});
+function percentMore(secured: readonly number[], open: readonly number[]): number {
+  return 100 * (medianRatio(secured, open) - 1);
+}
+
+async function main(): Promise<void> {
+  const costs: Costs = { gRPC: { open: [], secured: [] }, remoting: { open: [], secured: [] } };
+  for (let start = 1; start <= Number(values.starts); start++) {
+    say(`start ${start} of ${values.starts}`);
+    try {
+      await measure(costs);
+    } finally {
+      for (const close of closers.splice(0).reverse()) await close();
+    }
+  }
+  for (const protocol of PROTOCOLS) {
+    const { open, secured } = costs[protocol];
+    const percent = percentMore(secured, open);
+    say(
+      `${protocol}: ${median(open).toFixed(1)} µs open, ${median(secured).toFixed(1)} µs secured; ` +
+        `${percent.toFixed(1)}% more, limit ${LIMITS_PERCENT[protocol]}%`,
+    );
+    if (percent > LIMITS_PERCENT[protocol]) process.exitCode = 1;
+  }
+}
+
+void main();

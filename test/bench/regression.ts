@@ -22,7 +22,7 @@ import { verdict, type BenchResult } from '../soak/programs.js';
 import { runTool } from '../tools.js';
 import { BenchClient, recorded, sendsOf, type ReadMode, type Sends } from './load-client.js';
 import { useOf } from './peers/processes.js';
-import { remotingSend } from './remoting-send.js';
+import { remotingSend, sendRequestOf } from './remoting-send.js';
 import { median, medianRatio, numberOf, selected, takeTurns } from './turns.js';
 
 /** The base as long as the history has no release tag. */
@@ -83,7 +83,8 @@ function remotingSends({ topic, leader }: Context, count: number): Promise<Bench
         const sequence = remotingSequence++;
         const properties = `TAGS\x01TagA\x02KEYS\x01order-${sequence}\x02region\x01eu-west-1\x02`;
         const startMs = performance.now();
-        await remotingSend(client, leader.remoting, { topic, sequence, body, properties });
+        const request = sendRequestOf({ topic, sequence, body, properties });
+        await remotingSend(client, leader.remoting, request);
         recorder.succeeded(1, performance.now() - startMs);
       }
     };
