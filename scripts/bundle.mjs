@@ -53,7 +53,7 @@ export async function bundle(entryPoints) {
     // They find their native libraries beside themselves.
     external: ['rocksdb-native', '@node-rs/crc32', 'lz4-napi'],
     // As globals these are getters, which cost 25 ns at each use.
-    banner: { js: '"use strict";\nconst { Buffer, process } = globalThis;' },
+    banner: { js: '"use strict";\nconst { Buffer, performance, process } = globalThis;' },
     loader: { '.c': 'copy', '.java': 'copy' },
     define: { BUNDLED_VERSION: JSON.stringify(buildVersion()) },
     logLevel: 'warning',
