@@ -99,7 +99,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     if (quotas.isActive) quotas.admitSend(call.caller, topic, ownGroup, count, bodiesSizeBytes);
     const general = (): Promise<Buffer> => handle(call, request, null, 0, true);
     if (!messaging.role.writable) {
-      return forwarder.bundle(call, request, general, isInactive, {
+      return forwarder.bundledWithListener(call, request, general, isInactive, {
         responded: (response) => reply.send(response),
         failed(error) {
           if (isNotAvailable(error) && call.hops === 0 && isInactive()) reply.follow(general());

@@ -151,12 +151,12 @@ export class Forwarder {
     if (group !== this.#options.ownGroup || this.#leads(group))
       return this.unary(call, request, group, local, hasMoved);
     return new Promise((responded, failed) => {
-      this.bundle(call, request, local, hasMoved, { responded, failed });
+      this.bundledWithListener(call, request, local, hasMoved, { responded, failed });
     });
   }
 
   /** Like {@link bundled} for the own broker group, but usually without a promise. */
-  bundle(
+  bundledWithListener(
     call: ApiCall,
     request: Buffer,
     local: () => Promise<Buffer>,
