@@ -221,6 +221,14 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return this.#writer.counters;
   }
 
+  /**
+   * Says whether consumers and followers read recent entries from this log, as they do at a leader.
+   * Without them, large entries leave the tail cache early. All entries stay readable. Default: true.
+   */
+  setHasReaders(hasReaders: boolean): void {
+    this.#hot.hasReaders = hasReaders;
+  }
+
   termAt(index: number): number {
     assert(
       index >= this.firstIndex - 1 && index <= this.lastIndex,

@@ -13,6 +13,7 @@ test.each([1, 2, 3])('seed %i: it agrees with a list, and what it gave out stays
   const given: [Buffer, Buffer][] = [];
   let copies = 0;
   for (let term = 1; term <= 2_000; term++) {
+    if (term % 250 === 0) cache.hasReaders = !cache.hasReaders;
     if (prng.next() < 0.005) {
       log.length = Math.max(0, log.length - prng.integer(0, 200));
       cache.truncateAfter(log.length);
@@ -56,4 +57,23 @@ test('large entries leave their original Buffers sooner than small ones', () => 
   }
   const originals = entries.filter(({ index, frame }) => cache.get(index)!.frame === frame);
   expect(originals.map(({ index }) => index)).toEqual([5, 6, 7, 8]);
+});
+
+test('without readers, large entries are evicted instead of copied, but only once written', () => {
+  const cache = new FrameCache(64 * MIB, 1);
+  cache.hasReaders = false;
+  let position = 0;
+  const push = (index: number, sizeBytes: number): void => {
+    const fields = { term: 1, type: entryType.records, storeTimestampMs: 1, recordCount: 1 };
+    cache.push(sealEntry(Buffer.alloc(sizeBytes, index), { ...fields, index, position }));
+    position += sizeBytes;
+  };
+  for (let index = 1; index <= 20; index++) push(index, 1024);
+  for (let index = 21; index <= 28; index++) push(index, MIB);
+  cache.evict(20);
+  expect(cache.firstIndex).toBe(1);
+  cache.evict(22);
+  expect(cache.firstIndex).toBe(23);
+  cache.evict(28);
+  expect(cache.firstIndex).toBe(25);
 });

@@ -14,6 +14,8 @@ const ENTRY_OVERHEAD_BYTES = 256;
 const WHOLE_ENTRIES_MAX = 8;
 /** Well below the log growth between two minor garbage collections. */
 const WHOLE_BYTES_MAX = 4 * 1024 * 1024;
+/** Smaller entries are always copied: that costs less than an occasional read from disk. */
+const LARGE_ENTRY_BYTES = 64 * 1024;
 
 /**
  * The tail cache: the newest entries of the log, without gaps.
@@ -28,6 +30,8 @@ const WHOLE_BYTES_MAX = 4 * 1024 * 1024;
  * The broker would then scan its whole heap for every 64 MiB of log.
  */
 export class FrameCache {
+  /** If false, a large entry is evicted instead of copied, together with all older entries. */
+  hasReaders = true;
   readonly #bytesMax: number;
   /** The positions of all cached entries. */
   readonly #positions = new RingQueue<number>();
@@ -84,15 +88,18 @@ export class FrameCache {
   /** Evicts the oldest entries while over the limit, but none after `writtenThroughIndex`. */
   evict(writtenThroughIndex: number): void {
     const whole = this.#whole;
-    while (this.#sizeBytes > this.#bytesMax && this.#firstIndex <= writtenThroughIndex) {
-      if (this.#pagedCount === 0) whole.shift();
-      this.#positions.shift();
-      this.#firstIndex++;
-    }
-    this.#pages.dropBelow(this.#pagedCount === 0 ? Infinity : this.#positionOf(0));
+    while (this.#sizeBytes > this.#bytesMax && this.#firstIndex <= writtenThroughIndex)
+      this.#evictOldest();
+    this.#dropUnusedPages();
     while (this.#hasTooManyWhole && whole.peek()!.index <= writtenThroughIndex) {
-      const { position, frame } = whole.shift()!;
-      this.#pages.write(position, frame);
+      const { index, position, frame } = whole.peek()!;
+      if (this.hasReaders || frame.length < LARGE_ENTRY_BYTES) {
+        whole.shift();
+        this.#pages.write(position, frame);
+      } else {
+        while (this.#firstIndex <= index) this.#evictOldest();
+        this.#dropUnusedPages();
+      }
     }
   }
 
@@ -104,6 +111,16 @@ export class FrameCache {
       this.#whole.pop();
     }
     if (positions.size === 0) this.#firstIndex = Math.min(this.#firstIndex, lastIndex + 1);
+  }
+
+  #evictOldest(): void {
+    if (this.#pagedCount === 0) this.#whole.shift();
+    this.#positions.shift();
+    this.#firstIndex++;
+  }
+
+  #dropUnusedPages(): void {
+    this.#pages.dropBelow(this.#pagedCount === 0 ? Infinity : this.#positionOf(0));
   }
 
   get #hasTooManyWhole(): boolean {

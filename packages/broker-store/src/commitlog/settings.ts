@@ -46,7 +46,7 @@ export const commitLogSettings = {
     doc:
       'Size of the cache for recent entries. While consumers catch up, a second cache of ' +
       'twice this size holds entries read from disk. Unwritten entries may exceed the ' +
-      'limit.',
+      'limit. A follower evicts large entries sooner.',
   }),
   retentionMs: ms({
     default: 72 * 3_600_000,

@@ -231,7 +231,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     dataFormat,
     (caller) => log.lastIndex > sharedBackupIndex(identity.incarnation, caller),
   );
-  state.setRouteWatch(options.changed);
+  log.setHasReaders(false);
+  state.setRouteWatch(() => {
+    log.setHasReaders(state.role.role === 'leader');
+    options.changed();
+  });
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
   const elections = await ElectionFile.open({ disk: nodeDisk, directory: dataDir, logger });
   lifecycle.opened('election history', () => elections.close());
