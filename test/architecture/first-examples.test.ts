@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { firstExamples, obstacleOf, WHAT_A_PAGE_NEEDS } from './first-examples.js';
 import { isRunByATier, readRepository } from './tiers.js';
 
-/* Static checks only. `test/integration/packages.slow.test.ts` runs the examples. */
+/* Static checks only. `test/nightly/packages.test.ts` runs the examples. */
 
 const repository = readRepository();
 

@@ -36,7 +36,7 @@ test.each([
   ['test/compat/python-sdk.test.ts', 'test/conformance/python-sdk/conform.py'],
   ['test/nightly/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],
   ['test/compat/spring.test.ts', 'test/conformance/java-spring/Shop.java'],
-  ['test/compat/examples.test.ts', 'examples/python/order_service.py'],
+  ['test/nightly/examples.test.ts', 'examples/python/order_service.py'],
   ['test/examples/nodejs.slow.test.ts', 'examples/nodejs/order-service.js'],
 ])('without %s, nothing runs %s', (testFile, program) => {
   expect(notRunWith({ [testFile]: '' })).toContain(program);
