@@ -17,8 +17,15 @@ interface Identity {
   readonly properties: string;
 }
 
-/** The properties that may differ between retries of one send: trace context and born host. */
-const CHANGING = [propertyName.TRACE_CONTEXT, propertyName.BORN_HOST].map((name) => `${name}\x01`);
+/**
+ * The properties that may differ between retries of one send. The broker computes `TIMER_OUT_MS`
+ * from its clock each time that it handles a request with a relative delay.
+ */
+const CHANGING = [
+  propertyName.TRACE_CONTEXT,
+  propertyName.BORN_HOST,
+  propertyName.TIMER_OUT_MS,
+].map((name) => `${name}\x01`);
 
 /** Whether a sent message is a duplicate of the stored one, rather than only sharing its id. */
 export function isStoredAs(record: Buffer, sent: PreparedMessage): boolean {
