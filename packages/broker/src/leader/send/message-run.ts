@@ -2,8 +2,11 @@
  * Runs: the send calls for one queue that arrive before the next log entry is sealed share one
  * proposal, one promise and one head with a row for each message.
  *
- * Invariant: the messages of a queue are sealed in the order of their calls. A call therefore joins
- * only the newest run of its queue.
+ * Invariants:
+ * - The messages of a queue are sealed in the order of their calls. A call therefore joins only the
+ *   newest run of its queue.
+ * - Apply stores all messages of a run or none, so one result serves all its calls. Calls for lite
+ *   topics therefore share no run: apply decides for each lite topic.
  */
 
 import { assert, isMqError, LayoutKeeper, type MqError } from '@raftmq/base';
@@ -195,7 +198,7 @@ export class MessageRun implements Proposal {
   take(records: CallRecords): boolean {
     const count = this.messageCount + records.count;
     if (count > JOINED_MESSAGES_MAX || this.#messageGroup !== null) return false;
-    if (records.sizeBytes > RUN_RECORD_BYTES_MAX) return false;
+    if (records.sizeBytes > RUN_RECORD_BYTES_MAX || this.topic.config.type === 'LITE') return false;
     const headBytes = this.#headSizeBytes(count);
     const moreBytes = records.sizeBytes + headBytes - this.#headSizeBytes(this.messageCount);
     const moreRecords = count + Math.sign(headBytes) - this.recordCount;

@@ -1,10 +1,12 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
+import { fifoQueueId } from '@raftmq/protocol';
+import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 
 let fixture: ServiceFixture;
 
-const topic = (queues: number) => ({ name: 'T', type: 'NORMAL', queues, permission: 6 }) as const;
+const topic = (queues: number, type: 'NORMAL' | 'LITE' = 'NORMAL') =>
+  ({ name: 'T', type, queues, permission: 6 }) as const;
 
 beforeEach(async () => {
   fixture = await ServiceFixture.start();
@@ -13,11 +15,14 @@ beforeEach(async () => {
 
 afterEach(() => fixture.service.stop());
 
-/** Recreates the topic with fewer queues while `work`, which saw the old ones, is in flight. */
-async function remake(queues: number, work: () => void): Promise<void> {
+/** Recreates the topic with another number of queues while `work`, which saw the old ones, is in flight. */
+async function remake(queues: number, work: () => void, type?: 'LITE'): Promise<void> {
   const { node, service } = fixture;
   node.hold = true;
-  const remade = [service.metadata.deleteTopic('T'), service.metadata.putTopic(topic(queues))];
+  const remade = [
+    service.metadata.deleteTopic('T'),
+    service.metadata.putTopic(topic(queues, type)),
+  ];
   await settle();
   work();
   await settle();
@@ -50,4 +55,27 @@ test('queues that come back later begin at their first message', async () => {
   const later = ['e', 'f', 'g', 'h'];
   await fixture.send(...later);
   expect(await received()).toEqual(later);
+});
+
+test.each([
+  [true, false],
+  [false, true],
+])('each lite topic gets its own outcome (keeps its queue: %s, %s)', async (...keepsQueue) => {
+  const { service, state } = fixture;
+  await service.metadata.deleteTopic('T');
+  await service.metadata.putTopic(topic(4, 'LITE'));
+  const candidates = Array.from({ length: 100 }, (_, i) => `lite-${i}`);
+  const names = keepsQueue.map((keeps) =>
+    candidates.find((one) => fifoQueueId(one, 4) === 0 && (fifoQueueId(one, 8) === 0) === keeps)!,
+  );
+  const sent: Promise<string>[] = [];
+  const send = (): void => {
+    for (const liteTopic of names)
+      sent.push(codeOf(fixture.publish(testMessage(liteTopic, { liteTopic }))));
+  };
+  await remake(8, send, 'LITE');
+  expect(state.probe.messagesDropped).toBe(1);
+  expect(await Promise.all(sent)).toEqual(
+    keepsQueue.map((keeps) => (keeps ? 'OK' : 'TOPIC_NOT_FOUND')),
+  );
 });
