@@ -3,7 +3,8 @@
  * It forwards them in one call, with one signature.
  *
  * Invariant: each call ends as if it had been forwarded alone: with the leader's response, or with
- * the `RpcError` that the call, or else the whole bundle, ended with.
+ * the `RpcError` that the call, or else the whole bundle, ended with. The only
+ * difference is that the calls share the earliest of their deadlines.
  */
 
 import { type Cancellation } from '@raftmq/base';
@@ -24,7 +25,9 @@ export const BUNDLE_PATH = `/${PEER_SERVICE}/ForwardCalls`;
 /** A bundle with more request bytes takes no more calls. */
 const BUNDLE_BYTES_MAX = 256 * 1024;
 /** A bundle has the earliest deadline of its calls, so their deadlines must be this close. */
-const DEADLINE_SPREAD_MS = 100;
+const DEADLINE_SPREAD_MS_MAX = 100;
+/** The spread is also limited to this part of the time that the first call has left. */
+const DEADLINE_SPREAD_SHARE_MAX = 0.1;
 /** The client's headers that sends and acknowledgments depend on. */
 const CLIENT_HEADERS = ['x-mq-client-id', 'x-mq-namespace', 'x-mq-language', 'x-mq-client-version'];
 
@@ -48,25 +51,24 @@ export class Bundle {
   earliestDeadlineMs = Infinity;
   #latestDeadlineMs = 0;
   #sizeBytes = 0;
+  readonly #spreadMs: number;
   readonly #group: string;
   readonly #calls: WaitingCall[] = [];
 
-  constructor(address: string, path: string, group: string) {
+  /** @param timeLeftMs until the deadline of the first call */
+  constructor(address: string, path: string, group: string, timeLeftMs: number) {
     this.address = address;
     this.path = path;
     this.#group = group;
-  }
-
-  get size(): number {
-    return this.#calls.length;
+    this.#spreadMs = Math.min(DEADLINE_SPREAD_MS_MAX, DEADLINE_SPREAD_SHARE_MAX * timeLeftMs);
   }
 
   hasSpaceFor({ deadlineMs }: ApiCall, request: Buffer): boolean {
     return (
       this.#calls.length < BUNDLE_CALLS_MAX &&
       this.#sizeBytes + request.length <= BUNDLE_BYTES_MAX &&
-      deadlineMs - this.earliestDeadlineMs <= DEADLINE_SPREAD_MS &&
-      this.#latestDeadlineMs - deadlineMs <= DEADLINE_SPREAD_MS
+      deadlineMs - this.earliestDeadlineMs <= this.#spreadMs &&
+      this.#latestDeadlineMs - deadlineMs <= this.#spreadMs
     );
   }
 

@@ -393,6 +393,33 @@ describe('bundled calls', () => {
     expect(peers.calls[1]!.settings.deadlineMs).toBe(early.deadlineMs - 50);
   });
 
+  it('lose at most a tenth of their time to the earlier deadline of another call', async () => {
+    follow();
+    const within = (timeMs: number): ApiCall => call(undefined, api.clock.wallMs() + timeMs);
+    await Promise.all([bundled('a', within(130)), bundled('b', within(40))]);
+    await Promise.all([bundled('c', within(40)), bundled('d', within(130))]);
+    await Promise.all([bundled('e', within(3_000)), bundled('f', within(2_910))]);
+    const timesMs = peers.calls.map(({ settings }) => settings.deadlineMs! - api.clock.wallMs());
+    expect(timesMs).toEqual([80, -10, -10, 80, 2_860]);
+  });
+
+  it('are no longer in flight once they have their result', async () => {
+    follow();
+    let release = (): void => undefined;
+    peers.streams.set(leader, async function* () {
+      yield encodeBundledResults([{ index: 0, status: 0, content: Buffer.from('quick') }]);
+      await new Promise<void>((resolve) => (release = resolve));
+      yield encodeBundledResults([{ index: 1, status: 0, content: Buffer.from('slow') }]);
+    });
+    const [quick, slow] = [bundled('a'), bundled('b')];
+    await quick;
+    await settle();
+    expect(api.forwarder.inFlight).toBe(1);
+    release();
+    await slow;
+    expect(api.forwarder.inFlight).toBe(0);
+  });
+
   it('are retried only if they have no result when the connection breaks', async () => {
     follow();
     peers.streams.set(leader, async function* () {

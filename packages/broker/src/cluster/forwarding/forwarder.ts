@@ -89,7 +89,7 @@ export class Forwarder {
   readonly #lost = new WeakSet<ApiCall>();
   /** The bundles of this turn of the event loop, in the order of their calls. */
   readonly #unsent: { readonly bundle: Bundle; readonly entry: InFlight }[] = [];
-  /** The bundles that have not ended, each of which is in `#inFlight`, and their calls. */
+  /** The bundles that have not ended, each of which is in `#inFlight`, and their open calls. */
   #bundles = 0;
   #bundledCalls = 0;
   #cancelScan: CancelTimer | null = null;
@@ -326,7 +326,8 @@ export class Forwarder {
     let open = this.#unsent.findLast(({ bundle }) => bundle.path === path);
     if (open?.bundle.address !== address || !open.bundle.hasSpaceFor(call, request)) {
       const entry = this.#started(ownGroup, address, SUSPECT_AFTER_MS);
-      open = { bundle: new Bundle(address, path, ownGroup), entry };
+      const timeLeftMs = call.deadlineMs - this.#options.clock.wallMs();
+      open = { bundle: new Bundle(address, path, ownGroup, timeLeftMs), entry };
       this.#bundles++;
       if (this.#unsent.push(open) === 1) setImmediate(this.#sendBundles);
     }
@@ -334,10 +335,12 @@ export class Forwarder {
     this.#bundledCalls++;
     bundle.add(call, request, nowMs, {
       responded: (response) => {
+        this.#bundledCalls--;
         if (this.#responded(call, response, ownGroup) === null) retry();
         else listener.responded(response);
       },
       failed: (error) => {
+        this.#bundledCalls--;
         try {
           this.#unaryFailed(call, error, entry);
         } catch (failure) {
@@ -355,7 +358,6 @@ export class Forwarder {
       void bundle.send(channel, deadlineMs, entry.cancellation).then(() => {
         this.#inFlight.delete(entry);
         this.#bundles--;
-        this.#bundledCalls -= bundle.size;
       });
     }
   };
