@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { DevCluster } from '@raftmq/simulator';
+import { DevCluster, raftmq } from '@raftmq/simulator';
 
 test('bench pull and bench consume get what bench produce sent, and end with it', async () => {
   const cluster = await DevCluster.start({ replicas: 1 });
@@ -12,6 +12,20 @@ test('bench pull and bench consume get what bench produce sent, and end with it'
         ok,
         failed: 0,
       });
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test('bench consume says when it waited for messages, which lowers its rate', async () => {
+  const cluster = await DevCluster.start({ replicas: 1 });
+  const consume = async (duration: string): Promise<string> =>
+    (await raftmq(['bench', 'consume', '--duration', duration, '--endpoints', cluster.endpoints]))
+      .stderr;
+  try {
+    expect(await consume('200ms')).toContain('no messages arrived: check --topic and --group');
+    await cluster.admin('bench', 'produce', '--count=1');
+    expect(await consume('5s')).toContain('to stop at the last message, use --count 1');
   } finally {
     await cluster.stop();
   }

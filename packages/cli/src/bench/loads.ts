@@ -121,12 +121,16 @@ export function pullersOf(target: BenchTarget, group: string, batch: number): Re
     .map((pull) => async (signal) => ({ messages: await pull(signal), refused: 0 }));
 }
 
-/** Runs all reads concurrently, each in a loop, and sets the recorder's mean body size. */
+/**
+ * Runs all reads concurrently, each in a loop, and sets the recorder's mean body size.
+ *
+ * @returns the milliseconds from the last message, or else from the start, to the end
+ */
 export async function runReads(
   reads: readonly Read[],
   { durationMs, count, signal }: LoadEnd,
   recorder: LoadRecorder,
-): Promise<void> {
+): Promise<number> {
   const over = new AbortController();
   // Every poll in flight adds a listener.
   setMaxListeners(reads.length + 1, over.signal);
@@ -135,13 +139,15 @@ export async function runReads(
   if (signal.aborted) end();
   const timer = setTimeout(end, durationMs);
   let bodyBytes = 0;
+  let lastMessageAtMs = performance.now();
   const work = async (read: Read): Promise<void> => {
     while (!over.signal.aborted) {
       const beginMs = performance.now();
       try {
         const { messages, refused } = await read(over.signal);
         if (messages.length === 0) continue;
-        recorder.succeeded(messages.length - refused, performance.now() - beginMs);
+        lastMessageAtMs = performance.now();
+        recorder.succeeded(messages.length - refused, lastMessageAtMs - beginMs);
         for (const message of messages) bodyBytes += message.body.length;
         if (refused > 0) recorder.failedWith(refused, 'not acknowledged');
         if (count > 0 && recorder.ok >= count) end();
@@ -154,4 +160,5 @@ export async function runReads(
   clearTimeout(timer);
   signal.removeEventListener('abort', end);
   recorder.sizeBytes = recorder.ok === 0 ? 0 : bodyBytes / recorder.ok;
+  return performance.now() - lastMessageAtMs;
 }

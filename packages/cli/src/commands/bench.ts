@@ -140,6 +140,9 @@ export const benchPullCommand = benchCommand(
   },
 );
 
+/** A reader that waits for messages during a larger part of its run gets a warning. */
+const IDLE_SHARE_MAX = 0.05;
+
 async function measureReads(
   context: CommandContext,
   open: Open,
@@ -151,8 +154,19 @@ async function measureReads(
   const reads = readsOf(await open(group), group);
   const recorder = new LoadRecorder(0);
   const progress = new Progress(options, output, recorder);
-  await runReads(reads, end, recorder);
-  return printResult(output, recorder, await progress.stop(), options.flag('json'));
+  const idleMs = await runReads(reads, end, recorder);
+  const elapsedMs = await progress.stop();
+  if (recorder.ok === 0 && recorder.failed === 0) {
+    output.note(
+      'no messages arrived: check --topic and --group, or run raftmq bench produce first',
+    );
+  } else if (recorder.ok > 0 && idleMs > IDLE_SHARE_MAX * elapsedMs) {
+    output.note(
+      `no messages arrived in the last ${(idleMs / 1000).toFixed(1)} s, which lowers the rate; ` +
+        `to stop at the last message, use --count ${recorder.ok}`,
+    );
+  }
+  return printResult(output, recorder, elapsedMs, options.flag('json'));
 }
 
 /** The flags of benchmarks that both send and consume. */
