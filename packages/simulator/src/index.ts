@@ -8,6 +8,7 @@
  */
 export {
   DevCluster,
+  isAlive,
   RAFTMQ,
   raftmq,
   runNode,

@@ -6,7 +6,7 @@ import { createPrng, errorText, isMqError, systemClock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { DevCluster, isAlive } from '@raftmq/simulator';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
 import { startBroker } from '../local-group.js';
 import { FILE_DAMAGES } from './mutations.js';
@@ -118,16 +118,19 @@ test.each<[string, RegExp, 'survived' | 'survived or refused']>([
   expect(wrong).toEqual([]);
 });
 
+const SMALL_LOG = [`segmentSizeBytes=${SEGMENT}`, 'cacheBytes=64KiB'];
+
+function damageOldestSegment({ dataDir }: { readonly dataDir: string }): void {
+  const path = join(dataDir, 'commitlog', '0'.repeat(20));
+  writeFileSync(path, FILE_DAMAGES.flipped(readFileSync(path), 20_000), { flag: 'r+' });
+}
+
 test('a leader that meets damage in an old file of its log ends, and another replica has the message', async () => {
-  const cluster = await DevCluster.start({
-    autoRestart: false,
-    set: [`segmentSizeBytes=${SEGMENT}`, 'cacheBytes=64KiB'],
-  });
+  const cluster = await DevCluster.start({ autoRestart: false, set: SMALL_LOG });
   try {
     await fill(cluster.endpoints);
     const leader = await cluster.leader();
-    const path = join(leader.dataDir, 'commitlog', '0'.repeat(20));
-    writeFileSync(path, FILE_DAMAGES.flipped(readFileSync(path), 20_000), { flag: 'r+' });
+    damageOldestSegment(leader);
     let attempt = 0;
     await waitFor(
       async () =>
@@ -136,6 +139,25 @@ test('a leader that meets damage in an old file of its log ends, and another rep
       'all messages come',
     );
     expect((await cluster.leader()).id).not.toBe(leader.id);
+    await waitFor(() => !isAlive(leader.pid), 'the damaged replica exits');
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test('a leader that meets damage while it rebuilds a replica exits only after the rebuild', async () => {
+  const cluster = await DevCluster.start({ set: SMALL_LOG });
+  try {
+    await fill(cluster.endpoints);
+    const leader = await cluster.leader();
+    damageOldestSegment(leader);
+    const rebuilt = cluster.brokers().find(({ id }) => id !== leader.id)!;
+    await cluster.whileDown(rebuilt, () => rmSync(rebuilt.dataDir, { recursive: true }));
+    await waitFor(() => !isAlive(leader.pid), 'the damaged replica exits');
+    const [group] = (await cluster.raftStatus()).groups;
+    const replica = group!.replicas.find(({ id }) => id === rebuilt.id)!;
+    expect([replica.up, replica.recovery]).toEqual([true, undefined]);
+    expect(group!.leader).not.toBe(leader.id);
   } finally {
     await cluster.stop();
   }

@@ -15,6 +15,7 @@ import {
   type Clock,
   type DiskUsage,
   type Logger,
+  type MqError,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
 import { markSuperseded } from '@raftmq/broker-store';
@@ -110,6 +111,7 @@ export class Broker {
   #serves = false;
   #draining = false;
   #isRejoining = false;
+  #isLogDamaged = false;
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
@@ -262,6 +264,7 @@ export class Broker {
       logger: this.#logger,
       lifecycle: this.#lifecycle,
       onFatal: this.#options.onFatal,
+      onLogDamage: (error) => void this.#exitForDamage(error).catch(this.#options.onFatal),
       onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
       changed: () => {
         if (this.#serves) this.#services.leaderWatch.check();
@@ -565,6 +568,26 @@ export class Broker {
     this.#messaging.stop();
     endTelemetry(this.#services.registry.grpc);
     await this.#lifecycle.close(this.#settings.shutdownTimeoutMs);
+  }
+
+  /**
+   * Exits as soon as the broker group keeps its quorum without this replica. An immediate exit would
+   * stop a group that is rebuilding a replica, and a rebuild is the usual reader of old entries.
+   */
+  async #exitForDamage(error: MqError): Promise<void> {
+    if (this.#isLogDamaged) return;
+    this.#isLogDamaged = true;
+    if (this.#serves) {
+      this.#logger.error(
+        { error: error.message },
+        'log is damaged; exiting as soon as the broker group keeps its quorum without this replica',
+      );
+      this.#replica.driver.logDamaged(error);
+      await this.#servers.stopCheck.wait(Infinity);
+      if (this.#draining) return;
+      await this.#handOver();
+    }
+    this.#options.onFatal(error);
   }
 
   /** Gives leadership to the best follower, for as long as the settings allow. */

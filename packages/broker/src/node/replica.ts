@@ -72,6 +72,8 @@ export interface ReplicaOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly onFatal: (error: unknown) => void;
+  /** A read met a damaged log entry, which other replicas may have intact. May be repeated. */
+  readonly onLogDamage: (error: MqError) => void;
   readonly onLogWritten: (sizeBytes: number) => void;
   /** Role, term, leader, members or topics changed. */
   readonly changed: () => void;
@@ -140,10 +142,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     mustExist,
     onFailure: onFatal,
     onWritten: options.onLogWritten,
-    // With peers, stop: as leader, this replica would withhold messages that the others have
-    // intact.
+    // As leader, this replica would withhold messages that its peers have intact.
     onDamage: (error): void => {
-      if (!peerRegistry.isAlone) onFatal(error);
+      if (!peerRegistry.isAlone) options.onLogDamage(error);
     },
   });
   lifecycle.opened('commit log', async () => {
@@ -263,6 +264,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     random: createPrng(randomBytes(6).readUIntBE(0, 6)),
     logger,
     onFatal,
+    onLogDamage: options.onLogDamage,
   });
   lifecycle.opened('raft', () => driver.stop());
   return {

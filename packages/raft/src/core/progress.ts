@@ -63,6 +63,8 @@ export class Progress {
   roundBeganMs = -Infinity;
   /** A throttled follower that has not responded is sent more once the log reaches this index. */
   resumeAtIndex = 0;
+  /** Where a read of the leader's log last met damage, so that it is not repeated; 0 if nowhere. */
+  unreadableIndex = 0;
   /** Limits the bytes in transit to the follower. */
   readonly link: LinkWindow;
   /** The entry at `nextIndex` while it is being sent in parts; otherwise null. */

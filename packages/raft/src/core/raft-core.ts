@@ -19,7 +19,7 @@
  * RaftDriver calls `step` and executes the returned effects.
  */
 
-import { assert } from '@raftmq/base';
+import { assert, type MqError } from '@raftmq/base';
 import { onVoteResponse } from './candidate.js';
 import { refusalOf, type ChangeRefusal } from './changes.js';
 import { type RaftCoreConfig } from './config.js';
@@ -161,6 +161,11 @@ export class RaftCore {
   /** Why the change is rejected now; null if 'change-members' in the next step would start it. */
   refusalOf(change: MemberChange): ChangeRefusal | null {
     return refusalOf(this.#replica, this.#replica.leader, change);
+  }
+
+  /** See `Replica.logDamage`. */
+  get logDamage(): MqError | null {
+    return this.#replica.logDamage;
   }
 
   /** See `Replica.slave`. */

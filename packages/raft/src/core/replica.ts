@@ -1,4 +1,4 @@
-import { assert, type Prng } from '@raftmq/base';
+import { assert, type MqError, type Prng } from '@raftmq/base';
 import { checkRaftCoreConfig, type RaftCoreConfig } from './config.js';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
@@ -89,6 +89,8 @@ export class Replica {
   #previousSlave: Member | null = null;
   /** See the input 'hold'. */
   isHeld: boolean;
+  /** The first LOG_CORRUPTED error from reading entries for a follower. */
+  logDamage: MqError | null = null;
   role: Role = 'follower';
   term: number;
   votedFor: NodeId | null;

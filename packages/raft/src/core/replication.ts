@@ -1,4 +1,4 @@
-import { assert } from '@raftmq/base';
+import { assert, isMqError } from '@raftmq/base';
 import { defer, deferralEndMs, isDeferrable, timeCommit } from './deferral.js';
 import { type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
@@ -34,6 +34,7 @@ export function replicateTo(replica: Replica, leader: LeaderState, progress: Pro
     }
     if (progress.link.sentBytes >= endBytes) break;
     const entries = readFrom(replica, progress);
+    if (entries.length === 0) break;
     const sizeBytes = sizeBytesOf(entries);
     if (sizeBytes > progress.link.requestBytesMax)
       progress.splitEntry = { entry: entries[0]!, offset: 0 };
@@ -138,7 +139,20 @@ function probe(replica: Replica, leader: LeaderState, progress: Progress): void 
   }
 }
 
-function readFrom(replica: Replica, { nextIndex, link }: Progress): readonly Entry[] {
+/** Returns no entries if they are damaged: the follower must get them from another leader. */
+function readFrom(replica: Replica, progress: Progress): readonly Entry[] {
+  if (progress.nextIndex === progress.unreadableIndex) return NO_ENTRIES;
+  try {
+    return readEntries(replica, progress);
+  } catch (error) {
+    if (!isMqError(error) || error.code !== 'LOG_CORRUPTED') throw error;
+    progress.unreadableIndex = progress.nextIndex;
+    replica.logDamage ??= error;
+    return NO_ENTRIES;
+  }
+}
+
+function readEntries(replica: Replica, { nextIndex, link }: Progress): readonly Entry[] {
   const { log, config, sendableIndex } = replica;
   const throughIndex = Math.min(sendableIndex, nextIndex + STEP_ENTRIES_MAX - 1);
   const bytesMax = Math.min(config.maxAppendBytes, link.requestBytesMax);

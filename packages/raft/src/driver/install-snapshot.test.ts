@@ -251,17 +251,11 @@ describe('a state on its way', () => {
     expect(failures).toEqual([inbox.failure]);
   });
 
-  test('is asked for at any leader by a replica without one, which hands over should it lead', () => {
+  test('is asked for at any leader by a replica without one', () => {
     taker = member(1, true);
     taker.stepped({ id: 1, leaderId: 1 }, { needsInstall: false });
     taker.stepped({ id: 1, leaderId: null }, { needsInstall: false });
     expect(taker.receivedBytes).toBeNull();
-    expect(taker.mustTransferLeadership({ noopIndex: null, commitIndex: 7 }, 0)).toBe(false);
-    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 7 }, 0)).toBe(false);
-    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, 0)).toBe(true);
-    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, 10)).toBe(false);
-    expect(taker.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, RETRY_MS)).toBe(true);
-    expect(giver.mustTransferLeadership({ noopIndex: 8, commitIndex: 8 }, 0)).toBe(false);
     taker.stepped({ id: 1, leaderId: 2 }, { needsInstall: false });
     expect(taker.receivedBytes).toBe(0);
   });

@@ -29,11 +29,10 @@ export interface InstallSnapshotOptions extends StateTransferOptions {
  * InstallSnapshot: catches up a replica whose missing entries have been compacted, by copying the
  * leader's state (R14, `docs/internals/adr/0011-install-snapshot.md`). A lagging replica keeps running until
  * the snapshot is complete. A replica without usable state still votes and acknowledges, so that
- * the group can elect a leader; if elected itself, it transfers leadership.
+ * the group can elect a leader; if elected itself, it transfers leadership (`resignation.ts`).
  */
 export class InstallSnapshot {
   readonly #options: InstallSnapshotOptions;
-  #nextTransferAtMs = -Infinity;
   readonly #receiver: SnapshotReceiver;
   readonly #sender: SnapshotSender;
 
@@ -66,22 +65,6 @@ export class InstallSnapshot {
   ): void {
     if (!needsInstall && !this.#options.stateMissing) return;
     if (leaderId !== null && leaderId !== id) this.#receiver.needed(leaderId);
-  }
-
-  /**
-   * Whether this replica leads without usable state and must transfer leadership now. Returns true
-   * at most once per `retryMs`.
-   */
-  mustTransferLeadership(
-    core: Pick<RaftCore, 'noopIndex' | 'commitIndex'>,
-    nowMs: number,
-  ): boolean {
-    const { stateMissing, retryMs, logger } = this.#options;
-    if (!stateMissing || core.noopIndex === null || core.commitIndex < core.noopIndex) return false;
-    if (nowMs < this.#nextTransferAtMs) return false;
-    this.#nextTransferAtMs = nowMs + retryMs;
-    logger.warn({}, 'elected leader without usable state; transferring leadership');
-    return true;
   }
 
   received(message: StateMessage): void {

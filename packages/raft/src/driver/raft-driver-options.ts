@@ -1,4 +1,4 @@
-import { type Clock, type Logger, type Prng } from '@raftmq/base';
+import { type Clock, type Logger, type MqError, type Prng } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
 import { type PeerStatus } from '../core/raft-core.js';
@@ -62,6 +62,11 @@ export interface RaftDriverOptions {
    * then sends nothing more to peers or proposers.
    */
   readonly onFatal: (error: unknown) => void;
+  /**
+   * Called once, when the log has a damaged entry; see `RaftDriver.logDamaged`. May be called within
+   * a step. If omitted, the damage is fatal.
+   */
+  readonly onLogDamage?: (error: MqError) => void;
   /** Default: the Node.js event loop. */
   readonly scheduler?: Scheduler;
   /** Injected bugs for the simulator. Never set in production. */

@@ -6,6 +6,7 @@
  *   applier.ts           applies committed entries
  *   read-requests.ts     batches linearizable reads (ReadIndex)
  *   install-snapshot.ts  InstallSnapshot, for a replica that the log cannot catch up
+ *   resignation.ts       a replica without state or with a damaged log transfers leadership
  *   early-acks.ts        asynchronous replication
  *   slave-acks.ts        a synchronous master's wait for its slave
  *   group-clock.ts       group time, which is immune to wall clock jumps
@@ -48,6 +49,7 @@ import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
 import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.js';
 import { ReadRequests } from './read-requests.js';
 import { Recovery } from './recovery.js';
+import { Resignation } from './resignation.js';
 import { loopScheduler, type Scheduler } from './scheduler.js';
 import {
   isPairRole,
@@ -96,6 +98,7 @@ export class RaftDriver {
   readonly #recovery: Recovery;
   readonly #members: MemberWatch;
   readonly #installSnapshot: InstallSnapshot | null;
+  readonly #resignation: Resignation;
   readonly #inputs = new RingQueue<Input>();
 
   #state: State = 'new';
@@ -103,6 +106,7 @@ export class RaftDriver {
   #role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   /** A replica in a term after a promotion has been heard; see {@link #fence}. */
   #isFenced = false;
+  #isLogDamaged = false;
   #stepping = false;
   #committedThrough = 0;
   #turnEndScheduled = false;
@@ -151,6 +155,10 @@ export class RaftDriver {
     });
     this.#members = new MemberWatch(options);
     this.#installSnapshot = this.#openInstallSnapshot();
+    const { minElectionTimeoutMs } = raftCoreConfig(options.config.core);
+    this.#resignation = new Resignation(minElectionTimeoutMs, options.logger);
+    if (this.#installSnapshot !== null && this.#applier.stateMissing)
+      this.#resignation.reason = 'no usable state';
     this.#disk = new DiskWork({
       log,
       hardState,
@@ -329,6 +337,18 @@ export class RaftDriver {
   /** Keeps this replica from leading, while its slave may have been promoted; false ends that. */
   hold(isHeld: boolean): void {
     this.#input({ kind: 'hold', isHeld: isHeld || this.#isFenced });
+  }
+
+  /**
+   * Reports a damaged entry in the log. From now on this replica transfers leadership whenever it
+   * leads, but it still votes and stores entries, so the group keeps its quorum.
+   */
+  logDamaged(error: MqError): void {
+    if (this.#isLogDamaged) return;
+    this.#isLogDamaged = true;
+    this.#resignation.reason = 'damaged log';
+    if (this.#options.onLogDamage === undefined) this.#fail(error);
+    else this.#options.onLogDamage(error);
   }
 
   /** Whether {@link Proposal.storedByLeader} is called. */
@@ -513,6 +533,7 @@ export class RaftDriver {
     this.#slaveAcks.stepped(core, nowMs);
     this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
+    if (core.logDamage !== null) this.logDamaged(core.logDamage);
   }
 
   /**
@@ -696,10 +717,7 @@ export class RaftDriver {
     this.#tickAtMs = Infinity;
     this.#input({ kind: 'tick' });
     const nowMs = this.#clock.monotonicMs();
-    if (
-      this.#running() &&
-      this.#installSnapshot?.mustTransferLeadership(this.#core!, nowMs) === true
-    )
+    if (this.#running() && this.#resignation.isDue(this.#core!, nowMs))
       this.#input({ kind: 'transfer', target: null });
     this.#guarded(() => this.#expire(nowMs));
     this.#scheduleTurnEnd();

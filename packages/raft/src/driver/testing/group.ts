@@ -1,4 +1,4 @@
-import { createPrng, silentLogger, type Clock } from '@raftmq/base';
+import { createPrng, MqError, silentLogger, type Clock } from '@raftmq/base';
 import { MemoryLog } from '../../core/testing/memory-log.js';
 import { type Entry } from '../../core/entry.js';
 import { type Membership } from '../../core/membership.js';
@@ -55,6 +55,9 @@ class HeldLog implements LogStorage {
   readonly disk: HeldDisk;
   /** Refuses appends without effect, as a log does that failed in the background. */
   refuses = false;
+  /** A read that includes this entry fails; 0 for none. */
+  damagedIndex = 0;
+  failedReads = 0;
 
   constructor(disk: HeldDisk) {
     this.disk = disk;
@@ -89,7 +92,10 @@ class HeldLog implements LogStorage {
   }
 
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[] {
-    return this.logVerification.read(fromIndex, throughIndex, bytesMax);
+    const entries = this.logVerification.read(fromIndex, throughIndex, bytesMax);
+    if (entries.every(({ index }) => index !== this.damagedIndex)) return entries;
+    this.failedReads++;
+    throw new MqError('LOG_CORRUPTED', `entry ${this.damagedIndex} is damaged`);
   }
 
   append(entries: readonly Entry[]): Promise<void> {
@@ -163,6 +169,7 @@ export interface Member {
   readonly machine: TestMachine;
   readonly sent: PeerMessage[];
   readonly fatals: unknown[];
+  readonly damages: MqError[];
   /** Timers that it has set so far. */
   readonly timers: number;
 }
@@ -322,6 +329,7 @@ export class Group {
     machine.appliedIndex = applied;
     const sent: PeerMessage[] = [];
     const fatals: unknown[] = [];
+    const damages: MqError[] = [];
     const hardState: HardStateStore = { load: async () => saved, save: () => votes.job() };
     const transport: Transport = {
       start: async (receiver) => void this.#receivers.set(id, receiver),
@@ -359,6 +367,7 @@ export class Group {
       random: createPrng(id + 1),
       logger: silentLogger,
       onFatal: (error) => fatals.push(error),
+      onLogDamage: (error) => damages.push(error),
       scheduler: { defer: (run) => void this.#deferred.push(run) },
     });
     return {
@@ -368,6 +377,7 @@ export class Group {
       machine,
       sent,
       fatals,
+      damages,
       get timers() {
         return timers;
       },
