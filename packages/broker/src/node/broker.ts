@@ -583,7 +583,7 @@ export class Broker {
         'log is damaged; exiting as soon as the broker group keeps its quorum without this replica',
       );
       this.#replica.driver.logDamaged(error);
-      await this.#servers.stopCheck.wait(Infinity);
+      await this.#servers.stopCheck.waitUntilDispensable();
       if (this.#draining) return;
       await this.#handOver();
     }

@@ -56,6 +56,7 @@ function chooseTarget(
     }
     if (progress.contactMs + replica.config.leaseMs <= replica.nowMs) continue;
     if (progress.state === 'needs-install') continue;
+    if (progress.nextIndex === progress.unreadableIndex) continue;
     if (best === null || progress.matchIndex > best.matchIndex) best = progress;
   }
   return best;

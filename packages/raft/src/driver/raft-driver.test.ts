@@ -351,8 +351,28 @@ describe('RaftDriver: the disk', () => {
 
     void intact.driver.transferLeadership(damaged.driver.status().id);
     await group.until(() => damaged.driver.role.term > intact.log.termAt(5) + 1);
-    await group.pass(3000);
+    await group.pass(12_000);
     expect(group.leader()).toBe(intact);
+  });
+
+  it('does not suspend proposals for a transfer to the follower that the damage blocks', async () => {
+    const group = new Group(3);
+    const damaged = await group.startAndElect();
+    const [intactId, laggingId] = [0, 1, 2].filter((id) => group.members[id] !== damaged);
+    group.cut.add(laggingId!);
+    for (let i = 0; i < 4; i++) {
+      damaged.driver.propose(new TestProposal());
+      await group.pass(50);
+    }
+    damaged.log.damagedIndex = 3;
+    group.cut.clear();
+    group.cut.add(intactId!);
+    await group.pass(3000);
+    expect(damaged.damages).toHaveLength(1);
+    const { lastIndex } = damaged.log;
+    damaged.driver.propose(new TestProposal());
+    await group.settle();
+    expect(damaged.log.lastIndex).toBe(lastIndex + 1);
   });
 
   it('does not lead from a log that ends before what is applied', async () => {

@@ -90,6 +90,26 @@ test('of two replicas that are told to stop at once, one waits until the other i
   await waitFor(() => stopped.length === 2);
 });
 
+test('two damaged replicas keep running while the third is down, and then only one exits', async () => {
+  const exited: number[] = [];
+  let isThirdUp = false;
+  let checks = 0;
+  const statusOf = (id: number): OtherReplica | null =>
+    id < 2 ? { ...UP, stopState: damaged[id]!.state } : (checks++, isThirdUp ? UP : null);
+  const damaged = [0, 1].map((id) => checkOf(3, statusOf, { id }));
+  for (const id of [0, 1]) void damaged[id]!.waitUntilDispensable().then(() => exited.push(id));
+  await waitFor(() => checks > 20);
+  expect(exited).toEqual([]);
+  expect(await damaged[0]!.obstacle()).toContain('replica 2 does not respond');
+  isThirdUp = true;
+  await waitFor(() => exited.length > 0);
+  const checksBefore = checks;
+  await waitFor(() => checks > checksBefore + 10);
+  expect(exited).toHaveLength(1);
+  damaged[exited[0]!] = checkOf(3, statusOf);
+  await waitFor(() => exited.length === 2);
+});
+
 test.each([
   ['after its timeout', UP, 100_000],
   ['sooner if no connected replica responds', null, 45_000],

@@ -42,6 +42,8 @@ interface Obstacle {
 export class StopCheck {
   readonly #options: StopCheckOptions;
   #state: StopState = 'running';
+  /** See {@link waitUntilDispensable}, which may run beside {@link wait}. */
+  #isExiting = false;
   #shared: Promise<string | null> | null = null;
 
   constructor(options: StopCheckOptions) {
@@ -49,7 +51,7 @@ export class StopCheck {
   }
 
   get state(): StopState {
-    return this.#options.draining() ? 'stopping' : this.#state;
+    return this.#options.draining() || this.#isExiting ? 'stopping' : this.#state;
   }
 
   /** Resolves with the reason not to stop now, or null. Concurrent callers share one check. */
@@ -83,12 +85,38 @@ export class StopCheck {
       this.#state = 'waiting';
       if (limiter.pass(nowMs) !== null)
         logger.warn({ reason }, 'stop delayed to keep the quorum; still serving');
-      const delayMs = RETRY_MS * (0.5 + Math.random());
-      await new Promise<void>((resolve) => clock.setTimer(delayMs, resolve));
+      await this.#pause();
     }
   }
 
-  async #check(): Promise<Obstacle | null> {
+  /**
+   * Like {@link wait}, for an exit that nobody has requested. It has no time limit, and the replica
+   * reports `running` while the quorum needs it, so that the others do not conclude that the whole
+   * broker group is meant to stop.
+   */
+  async waitUntilDispensable(): Promise<void> {
+    const { clock, logger, draining } = this.#options;
+    const limiter = new LogRateLimiter(LOG_INTERVAL_MS);
+    while (!draining()) {
+      let obstacle = await this.#check(false);
+      if (obstacle === null) {
+        this.#isExiting = true;
+        obstacle = await this.#check(false);
+        if (obstacle === null) return;
+        this.#isExiting = false;
+      }
+      if (limiter.pass(clock.monotonicMs()) !== null)
+        logger.warn({ reason: obstacle.reason }, 'exit delayed to keep the quorum; still serving');
+      await this.#pause();
+    }
+  }
+
+  #pause(): Promise<void> {
+    const delayMs = RETRY_MS * (0.5 + Math.random());
+    return new Promise((resolve) => this.#options.clock.setTimer(delayMs, resolve));
+  }
+
+  async #check(isRequested = true): Promise<Obstacle | null> {
     const { status, statusOf } = this.#options;
     const own = status();
     const voters = own.members.filter(({ voter }) => voter).map(({ id }) => id);
@@ -111,7 +139,7 @@ export class StopCheck {
     if (own.leaderId === null && electors < majority) return null;
     // If every running replica was told to stop, the whole broker group is meant to stop.
     const remaining = present.filter(({ other }) => !isLeaving(other));
-    if (remaining.length === 0) return null;
+    if (isRequested && remaining.length === 0) return null;
     const problems = others.flatMap(({ id, problem }) =>
       problem === null ? [] : `replica ${id} ${problem}`,
     );
