@@ -148,7 +148,9 @@ function accept(replica: Replica, request: AppendRequest, knownIndex: number): v
 }
 
 function reject(replica: Replica, request: AppendRequest): void {
-  const { log, commitIndex } = replica;
+  const { log } = replica;
+  // After a restart, retention can delete applied entries before a leader reports them committed.
+  const commitIndex = Math.max(replica.commitIndex, log.firstIndex - 1);
   const hintIndex = Math.min(request.prevIndex, log.lastIndex);
   assert(hintIndex >= commitIndex, 'a request is refused only above the commit index');
   const conflictFirstIndex =

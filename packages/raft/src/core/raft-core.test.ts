@@ -77,6 +77,17 @@ describe('construction', () => {
     const core = new RaftCore({ ...options, log, hardState: { term: 1, votedFor: null } });
     expect(core.commitIndex).toBe(2);
   });
+
+  test('rejects a gap when retention has emptied the log before the commit index is known', () => {
+    const log = new MemoryLog(entriesOfTerms([1, 1, 1]));
+    const options = { id: 1, voters: [1, 2, 3], config: raftCoreConfig(), random: createPrng(1) };
+    const core = new RaftCore({ ...options, log, hardState: { term: 3, votedFor: null } });
+    log.compactThrough(3);
+    const message = append({ prevIndex: 9, prevTerm: 3 });
+    expect(core.step({ kind: 'message', message }, 0, 0).sendNow).toMatchObject([
+      { success: false, conflictTerm: 1, conflictFirstIndex: 3, lastIndex: 3 },
+    ]);
+  });
 });
 
 describe('proposals', () => {
