@@ -90,7 +90,7 @@ export class StopCheck {
   }
 
   /**
-   * Like {@link wait}, for an exit that nobody has requested. It has no time limit, and the replica
+   * Like {@link wait}, for an exit without a stop signal. It has no time limit, and the replica
    * reports `running` while the quorum needs it, so that the others do not conclude that the whole
    * broker group is meant to stop.
    */
