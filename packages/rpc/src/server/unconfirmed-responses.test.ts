@@ -20,25 +20,21 @@ afterEach(async () => {
   losses = [];
 });
 
-/** Time passes in steps of 10 ms. */
 async function start(limits: Partial<RpcServerLimits> = {}): Promise<void> {
   const held = new Promise<void>((resolve) => (release = resolve));
-  served = await serve(
-    (server) => {
-      for (const path of ['/t/Watched', '/t/Held']) {
-        server.register({
-          kind: 'server-stream',
-          path,
-          handler: async (request, writer, context) => {
-            writer.write(request);
-            context.watchResponse((loss) => losses.push(loss));
-            if (path === '/t/Held') await held;
-          },
-        });
-      }
-    },
-    { peekTimeoutMs: 40, ...limits },
-  );
+  served = await serve((server) => {
+    for (const path of ['/t/Watched', '/t/Held']) {
+      server.register({
+        kind: 'server-stream',
+        path,
+        handler: async (request, writer, context) => {
+          writer.write(request);
+          context.watchResponse((loss) => losses.push(loss));
+          if (path === '/t/Held') await held;
+        },
+      });
+    }
+  }, limits);
   peer = await RawPeer.open(served.port);
 }
 
