@@ -18,6 +18,10 @@ it('seed 195: the checker takes no opening of a queue for a reset', async () => 
   await expectClean('pairs', 195);
 });
 
+it('seed 429389843: send-backs end although one entry is replicated per round trip', async () => {
+  await expectClean('pairs', 429389843);
+});
+
 it('a seed gives the same world twice', async () => {
   expect(await expectClean('pairs', 1)).toEqual(await expectClean('pairs', 1));
 });

@@ -68,9 +68,12 @@ export class RemotingListener {
     session: RemotingSession,
     { stored, logged, retries }: PulledMessage,
   ): Promise<boolean> {
-    const { watch, world } = this.#tools;
+    const { watch, world, scenario } = this.#tools;
     const group = this.#group.config.name;
     const { orderly, retriesMax } = this.#group.remoting!;
+    // A send-back that times out is stored twice. Where a scenario replicates one entry per round
+    // trip, those copies cause the next timeouts, so the client waits longer once the faults end.
+    const options = { waitMs: this.wellBehaved ? scenario.cluster.driver.proposalTimeoutMs! : 0 };
     const accepted = (response: { readonly code: number } | null, attempt: number): boolean => {
       if (response?.code !== responseCode.SUCCESS) return false;
       watch.listeners.checkSentBack(group, logged, attempt, attempt > retriesMax);
@@ -83,7 +86,7 @@ export class RemotingListener {
         delayLevel: 0,
         maxReconsumeTimes: retriesMax,
       };
-      const response = await session.request(requestOf('CONSUMER_SEND_MSG_BACK', fields));
+      const response = await session.request(requestOf('CONSUMER_SEND_MSG_BACK', fields), options);
       if (accepted(response, stored.reconsumeTimes + 1)) return true;
     }
     const properties = new Map(stored.properties).set(
@@ -94,6 +97,6 @@ export class RemotingListener {
       properties.set(propertyName.RETRY_TOPIC, stored.topic);
     const fields = { topic: retryTopic(group), queueId: 0, retries: retries + 1, retriesMax };
     const copy = sendRequest(fields, [{ flag: 0, body: stored.body, properties }], world.nowMs);
-    return accepted(await session.request(copy), retries + 1);
+    return accepted(await session.request(copy, options), retries + 1);
   }
 }
