@@ -1,6 +1,8 @@
 import { type KvBatch, type KvEngine, type KvPair } from '../ports.js';
+import { keyAfter } from './kv-state-snapshot.js';
 
 const PREFIX = 'j/';
+const END_KEY = Buffer.from(`${PREFIX}~`);
 const ROW_HEADER_SIZE_BYTES = 8;
 /** The value size that marks a deleted key. */
 const DELETED = -1;
@@ -19,7 +21,8 @@ export class Journal {
 
   /** Records the batches, replacing any earlier journal. */
   async note(batches: Iterable<KvBatch>): Promise<void> {
-    const deletes = (await this.#records()).map(({ key }) => key);
+    const deletes: Buffer[] = [];
+    await this.#kv.scan(Buffer.from(PREFIX), ({ key }) => deletes.push(key));
     if (deletes.length > 0) await this.#kv.write({ puts: [], deletes });
     let number = 0;
     for (const batch of batches) {
@@ -31,17 +34,15 @@ export class Journal {
   /** Applies the recorded batches, then atomically deletes the journal and writes `done`. */
   async replay(done: KvPair): Promise<void> {
     const deletes: Buffer[] = [];
-    for (const { key, value } of await this.#records()) {
-      await this.#kv.write(decodeBatch(value));
-      deletes.push(key);
+    // One record at a time, because a journal can be as large as the whole state.
+    for (let from: Buffer = Buffer.from(PREFIX); ;) {
+      const [record] = await this.#kv.range(from, END_KEY, 1);
+      if (record === undefined) break;
+      await this.#kv.write(decodeBatch(record.value));
+      deletes.push(record.key);
+      from = keyAfter(record.key);
     }
     await this.#kv.write({ puts: [done], deletes });
-  }
-
-  async #records(): Promise<KvPair[]> {
-    const records: KvPair[] = [];
-    await this.#kv.scan(Buffer.from(PREFIX), (record) => records.push(record));
-    return records;
   }
 }
 
