@@ -43,8 +43,13 @@ export function ensureInstalled(folder = root) {
 
 /** Type-checks and compiles all packages incrementally, then bundles the programs. */
 export function build() {
+  const compiler = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
+  if (!existsSync(compiler)) {
+    console.error('cannot build: the dependencies are not installed; run `npm ci` first');
+    process.exit(1);
+  }
   console.error('Building (tsc -b, bundles) ...');
-  run(process.execPath, [join(root, 'node_modules', 'typescript-native', 'bin', 'tsc'), '-b']);
+  run(process.execPath, [compiler, '-b']);
   // A separate process, because esbuild may have been installed after this process started.
   run(process.execPath, [join(root, 'scripts', 'bundle.mjs')]);
 }
