@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
-import { betterLeader } from './leader-balancer.js';
+import { type Member, type PeerStatus } from '@raftmq/raft';
+import { betterLeader, transferCandidates } from './leader-balancer.js';
 
 /** @param machines one per replica, as zone and number, such as `a1` */
 const group = (leaderId: number, ...machines: string[]) => ({
@@ -41,4 +42,25 @@ test('a broker group without a leader counts on no machine, and the others still
   expect(betterLeader(groups, groups[0]!, ALL)).toBe(1);
   groups[1]!.leaderId = -1;
   expect(betterLeader(groups, groups[0]!, ALL)).toBeNull();
+});
+
+test.each<[string, Partial<PeerStatus>, number[], number[]]>([
+  ['is current', {}, [1, 2], [1, 2]],
+  ['is down', { recovery: 'lost-disk' }, [1], [1]],
+  ['is being rebuilt', { recovery: 'lost-disk' }, [1, 2], []],
+  ['is installing a snapshot', { state: 'needs-install' }, [1, 2], []],
+  ['is catching up', { matchIndex: 5 }, [1, 2], []],
+])('the candidates for a transfer while replica 2 %s', (_, change, peersConnected, expected) => {
+  const current = { state: 'replicate', recovery: 'none', matchIndex: 100, contactMs: 0 };
+  const status = {
+    writable: true,
+    peers: [
+      { id: 1, ...current },
+      { id: 2, ...current, ...change },
+    ] as PeerStatus[],
+    members: ALL.map((id) => ({ id, voter: true }) as Member),
+    peersConnected,
+    commitIndex: 100,
+  };
+  expect(transferCandidates(status, 10)).toEqual(expected);
 });

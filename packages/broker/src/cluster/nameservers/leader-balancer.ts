@@ -8,7 +8,7 @@
 
 import { type CancelTimer, type Clock, errorText, type Logger } from '@raftmq/base';
 import { type GroupRoute } from '@raftmq/protocol';
-import { type RaftDriver } from '@raftmq/raft';
+import { type RaftDriver, type RaftStatus } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
 import { currentFollowers } from '../peers/current-followers.js';
 
@@ -67,6 +67,22 @@ export function betterLeader(
   return best?.id ?? null;
 }
 
+/**
+ * The ids of the voters that may take over; none unless this replica leads. There are also none while
+ * a connected follower is catching up: a transfer would interrupt it, and could return leadership to
+ * a replica that resigned because it cannot read the entries that the follower needs.
+ */
+export function transferCandidates(
+  status: Pick<RaftStatus, 'writable' | 'peers' | 'peersConnected' | 'members' | 'commitIndex'>,
+  maxLagEntries: number,
+): number[] {
+  if (!status.writable) return [];
+  const current = currentFollowers(status, maxLagEntries);
+  const connected = status.peers.filter(({ id }) => status.peersConnected.includes(id));
+  if (current.length < connected.length) return [];
+  return current.filter(({ voter }) => voter).map(({ id }) => id);
+}
+
 /** Transfers this replica's leadership when {@link betterLeader} names a follower. */
 export class LeaderBalancer {
   /** The number of completed transfers. */
@@ -111,13 +127,8 @@ export class LeaderBalancer {
     logger.info({ to: target }, 'leadership transferred to spread the leaders');
   }
 
-  /** The voters that are up and have caught up; none unless this replica leads. */
   #candidates(): number[] {
     const { settings, driver } = this.#options;
-    const status = driver.status();
-    if (!status.writable) return [];
-    return currentFollowers(status, settings.maxReadyLagEntries)
-      .filter(({ voter }) => voter)
-      .map(({ id }) => id);
+    return transferCandidates(driver.status(), settings.maxReadyLagEntries);
   }
 }
