@@ -28,6 +28,8 @@ test.each([
     /one entry per resource/,
   ],
   ['quotas: [{kind: topic, name: t, limits: {groups: 1}}]', /not to a topic/],
+  ['users: [{name: u, permissions: [{role: read-only, topics: []}]}]', /topics: is empty/],
+  ['users: [{name: u, permissions: [{role: read-only, groups: []}]}]', /groups: is empty/],
   ['# nothing', /the input is empty/],
 ])('%j is refused', (text, message) => expect(() => read(text)).toThrow(message));
 

@@ -240,6 +240,11 @@ function entriesOf(item: Value): AclEntry[] {
     : item.mapping([...ofResource, ...common], ofResource);
   const list = (key: string): string[] => texts(values.get(key));
   const role = values.get('role')?.choice(ROLES);
+  // A list that has lost its last name must not grant access to everything.
+  if (role === 'read-only' && list('topics').length + list('groups').length === 0)
+    (values.get('topics') ?? values.get('groups'))?.fail(
+      'is empty; name a topic or a consumer group, or omit topics and groups to cover all',
+    );
   const entries =
     role === undefined
       ? [{ resource: values.get('resource')!.text(), actions: list('actions') }]
