@@ -35,6 +35,8 @@ test.each([
 
 test.each([
   'users: [{name: u, password: dummy-secret}]',
+  'users: [{name: u, password:dummy-secret}]',
+  'users: [{name: u, password=dummy-secret}]',
   'users: [{name: u, passwordEnv: dummy-secret}]',
   'users: [{name: u, passwordFile: dummy-secret}]',
   'users:\n  - password: "dummy-secret\n',

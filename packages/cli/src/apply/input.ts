@@ -101,7 +101,8 @@ export class Value {
       return this.fail(`must be a mapping with the keys ${known.join(', ')}`);
     const values = new Map<string, Value>();
     for (const [given, raw] of this.raw) {
-      const key = String(given);
+      // Without a space after the colon, the value is part of the key, and may be a password.
+      const key = String(given).replace(/([:=\s]).+/s, '$1...');
       const value = this.#child(raw, key);
       if (!known.includes(key))
         value.fail(
