@@ -18,6 +18,8 @@ export function timeOf(text: string, nowMs: number): number | null {
   const exact = /^@(\d{1,15})$/.exec(text);
   if (exact !== null) return Number(exact[1]);
   if (!/^\d{4}-\d{2}-\d{2}/.test(text)) return null;
+  // Date.parse moves a day that does not exist, such as February 31, into the next month.
+  if (new Date(text.slice(0, 10)).getUTCDate() !== Number(text.slice(8, 10))) return null;
   const timeMs = Date.parse(text);
   return Number.isNaN(timeMs) || timeMs < 0 ? null : timeMs;
 }

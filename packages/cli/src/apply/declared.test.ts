@@ -18,6 +18,7 @@ test.each([
   ['topics: [{name: a}]\n---\ntopics: [{name: a}]', /a.yaml:3: .*also declared at a.yaml:1/],
   ['topics: []\ntopics: []', /a.yaml:2: invalid YAML/],
   ['topics:\n  - {name: a, type: X}\n  - {name: b, queues: 0}', /a.yaml:2: .*\n.*a.yaml:3: /],
+  ['consumerGroups: [{name: g, consumeFrom: 2026-02-31T00:00:00Z}]', /time with its zone/],
   ['consumerGroups: [{name: g, consumeFrom: 2h}]', /time with its zone/],
   ['consumerGroups: [{name: g, retryPolicy: {waits: []}}]', /has 0 waits/],
   ['consumerGroups: [{name: g, retryPolicy: {waits: [1s], max: 2s}}]', /max: unknown key/],
