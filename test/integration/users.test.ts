@@ -270,6 +270,16 @@ describe('raftmq user and raftmq acl', () => {
     expect(await run('user keys')).toEqual(printed(0, /No password needs a second secret/));
   });
 
+  test('revoke warns of each resource on which it revoked nothing', async () => {
+    await cluster.addUser({
+      name: 'partial',
+      acl: roleEntries('producer', { topics: ['a', 'b'] }),
+    });
+    expect(await run('acl revoke partial --topic a,typo')).toEqual(
+      printed(0, /^.*\nwarning: nothing was revoked on Topic:typo.*$/),
+    );
+  });
+
   test.each(['--password dummy-text', '--new-password=dummy-text', 'dummy-text'])(
     'a password on the command line is refused and not repeated: %s',
     async (words) => {

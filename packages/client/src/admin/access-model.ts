@@ -67,7 +67,7 @@ export interface UserUpdate extends Partial<Pick<NewUser, 'password' | 'type' | 
 
 /** The result of a change to a user or an ACL. */
 export interface AccessChange {
-  /** One for each broker group that does not have the change yet. */
+  /** One for each broker group that does not have the change yet, and for each part without effect. */
   readonly warnings: readonly string[];
 }
 

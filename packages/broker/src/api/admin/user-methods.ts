@@ -112,9 +112,14 @@ export function userMethods(
     atLeader(context, 'ListAcls', inResult, async ({ user, resourceFilter, cursor }) =>
       aclPage(from(user, '', cursor), resourceFilter),
     ),
-    atLeader(context, 'ChangeAcl', inResult, async (request, caller) => ({
-      warnings: await changes.changeAcl(request.user, (user) => editsOf(request, user), { caller }),
-    })),
+    atLeader(context, 'ChangeAcl', inResult, async (request, caller) => {
+      const warnings: string[] = [];
+      const edits = (user: StoredUser): readonly AclEdit[] =>
+        editsOf(request, user, (text) => warnings.push(text));
+      return {
+        warnings: warnings.concat(await changes.changeAcl(request.user, edits, { caller })),
+      };
+    }),
     atLeader(context, 'CheckAccess', inResult, async (request, { address }) => {
       const user = existing(request.user);
       const sourceIp = request.sourceIp || sourceIpOf(address);
@@ -207,7 +212,11 @@ function entryOf(entry: adminProto.AclEntry): PolicyEntry {
 }
 
 /** @throws MqError NOT_FOUND if the request only revokes, and the user has none of that */
-function editsOf(request: adminProto.ChangeAclRequest, user: StoredUser): readonly AclEdit[] {
+function editsOf(
+  request: adminProto.ChangeAclRequest,
+  user: StoredUser,
+  warn: (text: string) => void,
+): readonly AclEdit[] {
   const revocations = limited(request.revoke).map((given) => {
     const isWhole = given.actions.length === 0;
     const entry = entryOf(isWhole ? { ...given, actions: ['All'] } : given);
@@ -221,7 +230,11 @@ function editsOf(request: adminProto.ChangeAclRequest, user: StoredUser): readon
     user.entries.some(
       (one) => one.resource === resource && one.policy === policy && apply(one) !== one,
     );
-  if (grants.length > 0 || revocations.some(changes)) return [...revocations, ...grants];
+  const revoked = new Set(revocations.filter(changes).map(({ resource }) => resource));
+  for (const resource of new Set(revocations.map((edit) => edit.resource)))
+    if (!revoked.has(resource))
+      warn(`nothing was revoked on ${resource}: ${user.name} has no such entry`);
+  if (grants.length > 0 || revoked.size > 0) return [...revocations, ...grants];
   if (revocations.length === 0) throw new MqError('BAD_REQUEST', 'the request has no entries');
   throw new MqError(
     'NOT_FOUND',
