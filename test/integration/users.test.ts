@@ -280,6 +280,20 @@ describe('raftmq user and raftmq acl', () => {
     );
   });
 
+  test('revoking a prefix warns only if a broader entry still allows it', async () => {
+    await cluster.addUser({
+      name: 'broad',
+      acl: roleEntries('producer', { topics: ['a*', 'ab*'] }),
+    });
+    expect(await run('acl revoke broad --role producer --topic ab*')).toEqual(
+      printed(0, /warning: Pub is still allowed: .*Topic:a\*/),
+    );
+    expect(await run('acl revoke broad --role producer --topic a*')).toEqual([
+      0,
+      'revoked from broad: Pub on Topic:a*',
+    ]);
+  });
+
   test.each(['--password dummy-text', '--new-password=dummy-text', 'dummy-text'])(
     'a password on the command line is refused and not repeated: %s',
     async (words) => {

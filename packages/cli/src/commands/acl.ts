@@ -163,8 +163,12 @@ export const aclRevokeCommand: Command = {
       const done = await access.revoke(user, entries);
       // A broader entry may still allow what was revoked. The caller may lack Get for this check.
       const single = entries
-        .filter(({ resource, actions }) => actions.length > 0 && !resource.endsWith('*'))
-        .map(({ resource, actions }) => ({ resource, actions }));
+        // No topic or group has a dot in its name, so "orders..." stands for the prefix "orders*".
+        .map(({ resource, actions }) => ({
+          resource: resource.replace(/^((?:Topic|Group):.*)\*$/i, '$1...'),
+          actions,
+        }))
+        .filter(({ resource, actions }) => actions.length > 0 && !resource.endsWith('*'));
       const report =
         single.length === 0 ? null : await access.check(user, single).catch(() => null);
       for (const { allowed, action, reason } of report?.checks ?? [])
