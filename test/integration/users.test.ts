@@ -294,6 +294,23 @@ describe('raftmq user and raftmq acl', () => {
     ]);
   });
 
+  test('a denial that cannot take effect has a warning', async () => {
+    expect(await run('acl deny admin --topic orders')).toEqual(
+      printed(0, /warning: admin is a Super user/),
+    );
+    await run('acl revoke admin --topic orders');
+    const { warnings } = await cluster.admin.access.createUser({
+      name: 'retrying',
+      password: credentialsOf('retrying').secretKey,
+      acl: [{ resource: 'Topic:%RETRY%g', actions: ['All'], decision: 'Deny' }],
+    });
+    expect(warnings).toEqual([expect.stringMatching(/Topic:%RETRY%g has no effect.*Group:g/)]);
+    expect(await run('acl deny retrying --topic %DLQ%g')).toEqual([
+      0,
+      'retrying is denied All on Topic:%DLQ%g',
+    ]);
+  });
+
   test.each(['--password dummy-text', '--new-password=dummy-text', 'dummy-text'])(
     'a password on the command line is refused and not repeated: %s',
     async (words) => {

@@ -73,9 +73,10 @@ export function userMethods(
     if (ciphertext.length === 0) throw new MqError('BAD_REQUEST', 'password can not be blank');
     const type = parseUserType(request.type || 'Normal');
     const status = parseUserStatus(request.status || 'enable');
-    const acl = limited(request.acl).map(entryOf).map(granting);
-    const wanted = { name, type, status, ciphertext, acl };
-    return { warnings: await changes.create(wanted, { caller }, request.dryRun) };
+    const entries = limited(request.acl).map(entryOf);
+    const wanted = { name, type, status, ciphertext, acl: entries.map(granting) };
+    const warnings = await changes.create(wanted, { caller }, request.dryRun);
+    return { warnings: [...denialWarnings(wanted, entries), ...warnings] };
   });
   const update = atLeader(context, 'UpdateUser', inResult, async (request, caller) => {
     const { name, type, status, encryptedPassword, force } = request;
@@ -223,9 +224,9 @@ function editsOf(
     const decision = isWhole && given.decision === '' ? null : entry.decision;
     return revoking(entry, entry.actions, decision);
   });
-  const grants = limited(request.grant)
-    .map(entryOf)
-    .map(request.replace ? replacing : granting);
+  const entries = limited(request.grant).map(entryOf);
+  for (const warning of denialWarnings(user, entries)) warn(warning);
+  const grants = entries.map(request.replace ? replacing : granting);
   const changes = ({ policy, resource, apply }: AclEdit): boolean =>
     user.entries.some(
       (one) => one.resource === resource && one.policy === policy && apply(one) !== one,
@@ -240,6 +241,21 @@ function editsOf(
     'NOT_FOUND',
     `The acl is not exist: ${user.name} has no such entry for ${revocations[0]!.resource}; see "raftmq acl list ${user.name}"`,
   );
+}
+
+/** Explains the Deny entries that are stored, but never evaluated. */
+function denialWarnings(
+  { name, type }: Pick<User, 'name' | 'type'>,
+  entries: readonly PolicyEntry[],
+): string[] {
+  const denials = entries.filter(({ decision }) => decision === 'Deny');
+  if (type === 'Super' && denials.length > 0)
+    return [`${name} is a Super user, so a Deny has no effect until you make it a Normal user`];
+  return denials.flatMap(({ resource }) => {
+    const target = onTopic(/^Topic:(.*)$/.exec(resource)?.[1] ?? '');
+    if (target.kind !== 'Group') return [];
+    return `the Deny for ${resource} has no effect, because a retry topic counts as Group:${target.name}`;
+  });
 }
 
 function check(
