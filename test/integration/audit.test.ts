@@ -133,6 +133,19 @@ describe('three replicas in audit mode', () => {
     );
   });
 
+  test('the refusals are incomplete for a period that begins before a broker started', async () => {
+    const { audit } = cluster.admin;
+    const { observedSinceMs, incomplete } = await audit.refusals();
+    expect(incomplete).toBe(false);
+    expect((await audit.refusals({ sinceMs: observedSinceMs })).incomplete).toBe(false);
+    expect(
+      await runAs(cluster, 'admin', `audit refusals --since @${observedSinceMs - 1}`),
+    ).toMatchObject({
+      code: 3,
+      err: expect.stringMatching(/replica \d of \S+ started at .*earlier refusals/),
+    });
+  });
+
   test('the refusals list who would be refused, with a command that grants it', async () => {
     const sinceMs = Date.now() + 1;
     const list = `audit refusals --since @${sinceMs}`;

@@ -108,9 +108,9 @@ export interface RefusalReport {
   readonly modes: readonly string[];
   /** The start of the period that all responding replicas report on, in Unix milliseconds. */
   readonly observedSinceMs: number;
-  /** Whether refusals may be missing, because a replica did not respond or its list was full. */
+  /** Whether refusals may be missing: a replica did not respond, had a full list, or started after `sinceMs`. */
   readonly incomplete: boolean;
-  /** One message for each replica that did not respond, or whose list was full. */
+  /** One message for each replica that did not respond, had a full list, or started after `sinceMs`. */
   readonly warnings: readonly string[];
 }
 
@@ -178,6 +178,10 @@ export class AuditApi {
     for (const { brokerGroup, nodeId, response } of replicas.responses) {
       if (response.incomplete)
         warnings.push(`replica ${nodeId} of ${brokerGroup} refused too many clients to list all`);
+      if (sinceMs > 0 && response.startedAtMs > sinceMs)
+        warnings.push(
+          `replica ${nodeId} of ${brokerGroup} started at ${new Date(response.startedAtMs).toISOString()}, and does not know earlier refusals; wait, or choose a shorter period`,
+        );
       for (const row of response.refusals) {
         const { user, host, reason, resource, action, enforced } = row;
         const key = JSON.stringify([user, host, reason, resource, action, enforced]);
