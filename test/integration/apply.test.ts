@@ -253,3 +253,18 @@ test('a directory is read recursively, without hidden names and other files', as
   writeFileSync(join(directory, 'README.md'), 'not: [yaml');
   expect((await runAs(cluster, 'admin', `apply -f ${directory}`)).out).toContain('2 created');
 });
+
+test.each([
+  ['DELAY', '--delay 1h'],
+  ['TRANSACTION', '--transaction open'],
+])('--prune keeps the pending messages of a former %s topic', async (type, flags) => {
+  const name = `former-${type}`;
+  const others = await exported();
+  await apply(`topics: [{ name: ${name}, type: ${type} }, { name: empty-${type} }]`);
+  await runAs(cluster, 'admin', `message send --topic ${name} --body kept ${flags}`);
+  await apply(`topics: [{ name: ${name}, type: NORMAL }]`);
+  expect(await apply(others, '--prune --yes')).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(`^--prune: cannot delete topic ${name}: .*--allow-message-loss$`),
+  });
+});

@@ -126,7 +126,7 @@ const topics: Kind<TopicSpec, StoredTopic> = {
       ? given
       : { ...given, brokerGroups: placementOf(cluster, given.brokerGroups) },
   refusal: async (cluster, stored, changed) => {
-    if (changed === null) return cluster.allowsLoss ? null : topicDeletionRefusal(stored!);
+    if (changed === null) return cluster.allowsLoss ? null : topicDeletionRefusal(cluster, stored!);
     const targets = targetsOf(cluster, stored, changed);
     const unknown = targets.find((name) => !cluster.brokerGroups.includes(name));
     if (unknown !== undefined)
@@ -191,10 +191,32 @@ function targetsOf(
 }
 
 /** Delayed and transactional messages are in no queue yet, so these types never count as empty. */
-function topicDeletionRefusal({ messages, type }: StoredTopic): string | null {
+async function topicDeletionRefusal(
+  { admin }: Cluster,
+  { name, messages, type }: StoredTopic,
+): Promise<string | null> {
   if (messages > 0) return `its ${counted(messages, 'message')} would be deleted; ${LOSS_REMEDY}`;
-  if (!['DELAY', 'TRANSACTION', 'MIXED'].includes(type)) return null;
-  return `a ${type} topic can have pending messages, which would be deleted; ${LOSS_REMEDY}`;
+  if (['DELAY', 'TRANSACTION', 'MIXED'].includes(type))
+    return `a ${type} topic can have pending messages, which would be deleted; ${LOSS_REMEDY}`;
+  // The topic may have had another type.
+  if (!(await hasPendingMessages(admin, name))) return null;
+  return `its delayed messages or undecided transactions would be deleted; ${LOSS_REMEDY}`;
+}
+
+/** @throws MqError HA_NOT_AVAILABLE if a broker group does not respond */
+async function hasPendingMessages(admin: AdminClient, topic: string): Promise<boolean> {
+  if ((await admin.transactions.list({ topic, limit: 1 })).length > 0) return true;
+  for (let cursor: string | undefined; ;) {
+    const page = await admin.delayedMessages.list({ topic, count: 1, cursor });
+    if (page.messages.length > 0) return true;
+    if (page.missing.length > 0)
+      throw new MqError(
+        'HA_NOT_AVAILABLE',
+        `broker group ${page.missing[0]!.brokerGroup} did not list the delayed messages of topic ${topic}; run the command again`,
+      );
+    if (page.cursor === null) return false;
+    cursor = page.cursor;
+  }
 }
 
 /** Infinity if the caller may not read settings; the broker then checks the limit itself. */
