@@ -268,3 +268,11 @@ test.each([
     err: expect.stringMatching(`^--prune: cannot delete topic ${name}: .*--allow-message-loss$`),
   });
 });
+
+test('--prune removes a quota before it creates what the quota would refuse', async () => {
+  const limited = 'quotas: [{ kind: namespace, name: team, limits: { topics: 1 } }]';
+  expect((await apply(`${limited}\ntopics: [{ name: team%a }]`)).code).toBe(0);
+  const yaml = 'quotas: []\ntopics: [{ name: team%a }, { name: team%b }]';
+  expect(await apply(yaml, '--prune --yes --allow-message-loss')).toMatchObject({ code: 0 });
+  expect(await exported()).toContain('team%b');
+});

@@ -68,10 +68,10 @@ export async function planChanges(
   }
   const rank = ({ action, kind, name, fields }: Change): number => {
     // A quota can limit what is created, and the caller's own change can end its access.
+    if (kind === 'quota') return 0;
     if (kind === users.noun && name === caller) return 4;
     if (action === 'delete') return 3;
-    if (kind === users.noun && fields.some(endsSuperUser)) return 2;
-    return kind === 'quota' ? 0 : 1;
+    return kind === users.noun && fields.some(endsSuperUser) ? 2 : 1;
   };
   return { changes: changes.sort((a, b) => rank(a) - rank(b)), unchanged };
 }
