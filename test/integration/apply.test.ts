@@ -276,3 +276,8 @@ test('--prune removes a quota before it creates what the quota would refuse', as
   expect(await apply(yaml, '--prune --yes --allow-message-loss')).toMatchObject({ code: 0 });
   expect(await exported()).toContain('team%b');
 });
+
+test('export prints the sections of every --only', async () => {
+  const { out } = await runAs(cluster, 'admin', 'export --json --only topics,quotas --only users');
+  expect(Object.keys(JSON.parse(out) as object)).toEqual(['topics', 'users', 'quotas']);
+});

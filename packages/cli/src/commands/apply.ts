@@ -168,6 +168,7 @@ export const exportCommand: Command = {
       value: 'SECTIONS',
       doc: `some of ${SECTIONS.join(', ')}; separate them with commas`,
       choices: SECTIONS,
+      multiple: true,
     },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
@@ -179,8 +180,8 @@ export const exportCommand: Command = {
     const { options, output } = context;
     const sections = options.has('only')
       ? options
-          .text('only')
-          .split(',')
+          .list('only')
+          .flatMap((list) => list.split(','))
           .map((only) => options.with({ only }).choice('only', SECTIONS))
       : SECTIONS;
     return withCluster(context, async (cluster) => {
