@@ -37,7 +37,7 @@ export default tseslint.config(
     },
   },
   {
-    files: ['**/*.test.ts', 'packages/simulator/**/*.ts', 'test/**/*.ts'],
+    files: ['**/*.test.ts', 'packages/simulator/**/*.ts', '{test,scripts}/**/*.ts'],
     rules: {
       '@typescript-eslint/explicit-module-boundary-types': 'off',
       '@typescript-eslint/no-unsafe-assignment': 'off',

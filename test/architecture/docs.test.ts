@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDead, linksOf, markdownFiles, readPage } from '../docs/pages.js';
+import { isDead, linksOf, markdownFiles, readPage } from './pages.js';
 import { root } from './sources.js';
 import { readRepository } from './tiers.js';
 

@@ -20,7 +20,7 @@ interface Import {
 export interface Source {
   /** Below the root, `packages/rpc/src/call.ts`. */
   readonly path: string;
-  /** Of its package, `rpc`; '' = of `chaos/` or `test/`. */
+  /** Of its package, `rpc`; '' = of `chaos/`, `scripts/` or `test/`. */
   readonly owner: string;
   readonly text: string;
   readonly imports: readonly Import[];
@@ -78,10 +78,11 @@ function read(path: string): Source {
   return { path, owner, text, imports, exports };
 }
 
-/** All TypeScript of the packages, of `chaos/` and of `test/`. */
+/** All TypeScript of the packages, `chaos/`, `scripts/` and `test/`. */
 export const sources: readonly Source[] = [
   ...packageNames.map((name) => posix.join('packages', name, 'src')),
   'chaos/src',
+  'scripts',
   'test',
 ].flatMap((folder) =>
   readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, posix } from 'node:path';
 import { promisify } from 'node:util';
 import { CHECKOUT } from '../checkout.js';
-import { markdownFiles } from '../docs/pages.js';
+import { markdownFiles } from '../architecture/pages.js';
 
 const docs = (...args: string[]) =>
   promisify(execFile)(process.execPath, [join(CHECKOUT, 'scripts/docs.mjs'), ...args]);

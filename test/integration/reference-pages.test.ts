@@ -4,14 +4,14 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
-import { adminApiPage } from '../docs/admin-api-page.js';
-import { benchmarkChart } from '../docs/benchmark-chart.js';
-import { cliPage } from '../docs/cli-page.js';
-import { errorsPage } from '../docs/errors-page.js';
-import { httpApiPage, openApiDocument } from '../docs/http-api-page.js';
-import { definedMetrics, METRIC_NAME, metricsPage } from '../docs/metrics-page.js';
-import { rocketMqKeysPage } from '../docs/rocketmq-keys-page.js';
-import { settingsPage } from '../docs/settings-page.js';
+import { adminApiPage } from '../../scripts/reference/admin-api-page.js';
+import { benchmarkChart } from '../../scripts/reference/benchmark-chart.js';
+import { cliPage } from '../../scripts/reference/cli-page.js';
+import { errorsPage } from '../../scripts/reference/errors-page.js';
+import { httpApiPage, openApiDocument } from '../../scripts/reference/http-api-page.js';
+import { definedMetrics, METRIC_NAME, metricsPage } from '../../scripts/reference/metrics-page.js';
+import { rocketMqKeysPage } from '../../scripts/reference/rocketmq-keys-page.js';
+import { settingsPage } from '../../scripts/reference/settings-page.js';
 
 test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/cli.md', cliPage],

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CHECKOUT } from '../checkout.js';
+import { CHECKOUT } from './checkout.js';
 
 const WIDTH_PER_RATIO_PX = 200;
 

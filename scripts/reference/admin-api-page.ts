@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CHECKOUT } from '../checkout.js';
+import { CHECKOUT } from './checkout.js';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
 const PROTO = 'proto/raftmq/admin/v1/admin.proto';

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
-import { CHECKOUT } from '../checkout.js';
+import { CHECKOUT } from './checkout.js';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
 export const METRIC_NAME = /^(raftmq|rocketmq)_[a-z0-9_]+$/;

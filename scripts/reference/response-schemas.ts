@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import ts from 'typescript';
-import { CHECKOUT } from '../checkout.js';
+import { CHECKOUT } from './checkout.js';
 
 /** The part of JSON Schema that the HTTP API uses. */
 export interface Schema {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { COMMANDS } from '../../packages/cli/src/commands/catalog.js';
 import { main } from '../../packages/cli/src/main.js';
 import { MemoryOutput } from '../../packages/cli/src/testing.js';
-import { CHECKOUT } from '../checkout.js';
+import { CHECKOUT } from './checkout.js';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
 const CONNECTION_OPTIONS = /^Connection options:\n(.+\n)+\n/m;
