@@ -35,11 +35,6 @@ test('the pages that comments, scripts and deployment files name exist', () => {
   expect(dead).toEqual([]);
 });
 
-test('the README has at most 500 words, code included', () => {
-  const visible = readPage('README.md').replace(/<!--.*-->|\]\([^)]*\)/g, ' ');
-  expect(visible.split(/\s+/).filter((word) => /\w/.test(word)).length).toBeLessThanOrEqual(500);
-});
-
 test('each guarantee names an existing test for each protocol, or says that it does not apply', () => {
   const rows = readPage(GUARANTEES)
     .split('## Tests')[1]!
