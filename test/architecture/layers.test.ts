@@ -23,7 +23,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'backup',
   ],
   namesrv: ['.'],
-  broker: ['.', 'state', 'leader', 'config', 'cluster', 'api', 'node'],
+  broker: ['.', 'state', 'leader', 'config', 'cluster', 'maintenance', 'api', 'node'],
   client: ['.', 'consumer', 'producer', 'admin'],
   console: ['.', 'api', 'server'],
   cli: [

@@ -25,7 +25,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 /** Exports that no file imports, and why they exist. */
 const UNUSED_EXPORTS: Readonly<Record<string, readonly string[]>> = {
   // A test calls it in a process of its own.
-  'packages/broker/src/node/operations/gc-tuner.ts': ['collectKeepingCode'],
+  'packages/broker/src/maintenance/gc-tuner.ts': ['collectKeepingCode'],
   // The launcher starts the bundles of these.
   'packages/broker/src/main.ts': ['main'],
   'packages/namesrv/src/main.ts': ['main'],

@@ -3,7 +3,7 @@ import { buildSync } from 'esbuild';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
-const TUNER = join(__dirname, '../../packages/broker/src/node/operations/gc-tuner.ts');
+const TUNER = join(__dirname, '../../packages/broker/src/maintenance/gc-tuner.ts');
 const LAUNCHER = join(__dirname, '../../packages/cli/bin/raftmq.js');
 
 /** Optimizes a function for a class, and collects five times while the class has no instance. */

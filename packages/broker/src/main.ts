@@ -10,12 +10,12 @@ import {
   type Logger,
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
-import { resolveMembership } from './node/auto-membership.js';
+import { resolveMembership } from './cluster/replicas/auto-membership.js';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
-import { nodeIdOf } from './node/first-members.js';
+import { nodeIdOf } from './cluster/replicas/first-members.js';
 import { runOnThreads, settingsOfGroups, type ReplicaSpec } from './node/group-threads.js';
-import { GcTuner } from './node/operations/gc-tuner.js';
+import { GcTuner } from './maintenance/gc-tuner.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './config/settings.js';
 
 const EXIT_FAILED = 1;

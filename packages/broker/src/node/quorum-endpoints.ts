@@ -7,7 +7,7 @@ import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Apis } from './apis.js';
 import { gauge } from './metrics/metric-kinds.js';
-import { StopCheck } from './operations/stop-check.js';
+import { StopCheck } from '../maintenance/stop-check.js';
 import { type Replica } from './replica.js';
 
 const STATUS_TIMEOUT_MS = 2_000;

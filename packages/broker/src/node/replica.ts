@@ -58,7 +58,7 @@ import {
   leaveBackedUpGroup,
   namedPeers,
   startsHeld,
-} from './first-members.js';
+} from '../cluster/replicas/first-members.js';
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;

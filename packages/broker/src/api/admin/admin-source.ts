@@ -1,5 +1,6 @@
+import { type GroupProgress, type QueueStats } from '../common/consumer-progress.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
-import { type ReplicaChanges } from './replica-changes.js';
+import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
 import { type UserSource } from './user-methods.js';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RaftStatus, type StateSource } from '@raftmq/raft';
@@ -10,31 +11,6 @@ import { type Messaging } from '../../messaging.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
 import { type StateDigest } from '../../state/digest.js';
-
-export interface QueueStats {
-  readonly queueId: number;
-  readonly minOffset: number;
-  /** Next offset to be written. */
-  readonly maxOffset: number;
-}
-
-export interface GroupProgress {
-  readonly topic: string;
-  readonly queueId: number;
-  /** Everything below is acknowledged. */
-  readonly committedOffset: number;
-  readonly maxOffset: number;
-  /** Delivered and not yet acknowledged. */
-  readonly inFlight: number;
-  /** Matching messages that are undelivered or unacknowledged. */
-  readonly lag: number;
-  /** The lag comes from samples: see `FilteredBacklog`. */
-  readonly lagEstimated: boolean;
-  /**
-   * The number of recent messages checked (at most 1,000) if none matches the group's tags; else 0.
-   */
-  readonly refused: number;
-}
 
 interface ReplicaAddresses {
   readonly nodeId: number;

@@ -12,7 +12,7 @@ import { NextOffsets, RecordsProposer } from '../common/proposals.js';
 import { MessagingService } from '../messaging-service.js';
 import { messagingServiceSettings } from '../settings.js';
 import { type DeliveredMessage, type GroupConfig, type ReceiveRequest } from '../../messaging.js';
-import { findRetained } from '../../node/operations/retained-messages.js';
+import { findRetained } from '../../maintenance/retained-messages.js';
 import { Checkpoints } from '../../state/checkpoints.js';
 import { formatFeature } from '../../state/common/format.js';
 import { openBrokerState } from '../../state/recovery.js';

@@ -1,5 +1,5 @@
 import { type ProbedMetric } from '@raftmq/base';
-import { type DiskRetention } from '../operations/disk-retention.js';
+import { type DiskRetention } from '../../maintenance/disk-retention.js';
 import { counter, gauge } from './metric-kinds.js';
 
 /** Metrics of retention by disk usage. */

@@ -1,6 +1,6 @@
 import { type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
-import { type Tables } from '../../state/tables/tables.js';
+import { type Tables } from '../state/tables/tables.js';
 
 /** A delivered message that may have to be redelivered. */
 export interface WaitingMessage {

@@ -2,9 +2,9 @@ import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { silentLogger, systemClock, type DiskUsage, type Steps } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
-import { FakeClock } from '../../testing/api-fixture.js';
+import { FakeClock } from '../testing/api-fixture.js';
 import { DiskWatermark } from './disk-watermark.js';
-import { ApiProbe } from '../../api/common/api-probe.js';
+import { ApiProbe } from '../api/common/api-probe.js';
 import { Readiness } from './readiness.js';
 import { isRetentionDue, RetentionLoop } from './retention-loop.js';
 

@@ -1,7 +1,7 @@
 import { type Steps } from '@raftmq/base';
 import { TRACE_TOPIC } from '@raftmq/protocol';
-import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { type GroupRow, type Tables, type TopicRow } from '../state/tables/tables.js';
+import { type ReadableQueues } from '../state/trimmed-queues.js';
 
 /** A topic with unconsumed messages. */
 export interface UnconsumedTopic {

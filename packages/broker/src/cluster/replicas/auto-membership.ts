@@ -23,8 +23,8 @@ import {
   type MembershipReport,
 } from '@raftmq/protocol';
 import { FileHardStateStore, isDismissed } from '@raftmq/raft';
-import { advertisedHost, configuredPeers, memberAddress } from '../config/node-settings.js';
-import { type BrokerSettings } from '../config/settings.js';
+import { advertisedHost, configuredPeers, memberAddress } from '../../config/node-settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 
 const RESOLVED = { autoMembership: false, survivor: '' };
 const RETRY_MS = 1_000;

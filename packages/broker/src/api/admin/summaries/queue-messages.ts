@@ -1,11 +1,11 @@
 import { type Pacer } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { storedStoreTimestampMs, type MessageFilter } from '@raftmq/protocol';
-import { type GroupProgress } from '../../api/admin/admin-source.js';
-import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { tagHashesOf } from '../metrics/filtered-backlog.js';
+import { type GroupProgress } from '../../common/consumer-progress.js';
+import { isLiteQueueId } from '../../../state/lite/lite-queue-ids.js';
+import { type Tables } from '../../../state/tables/tables.js';
+import { type ReadableQueues } from '../../../state/trimmed-queues.js';
+import { tagHashesOf } from '../../common/filtered-backlog.js';
 
 /** ConsumeQueue entries that are searched for the first message with a subscribed tag. */
 const SEARCHED_MAX = 256;

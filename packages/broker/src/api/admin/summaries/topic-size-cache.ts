@@ -1,7 +1,7 @@
 import { type Pacer } from '@raftmq/base';
-import { TopicSizes } from '../../leader/retention/topic-sizes.js';
-import { type TopicRow } from '../../state/tables/tables.js';
-import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { TopicSizes } from '../../../leader/retention/topic-sizes.js';
+import { type TopicRow } from '../../../state/tables/tables.js';
+import { type ReadableQueues } from '../../../state/trimmed-queues.js';
 
 /** The time that one list may spend on topics without a size, and on topics that changed. */
 const FIRST_BUDGET_MS = 500;

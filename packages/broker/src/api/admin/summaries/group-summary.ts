@@ -10,18 +10,18 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
-import { type Reply } from '../../api/admin/admin-method.js';
-import { type GroupProgress } from '../../api/admin/admin-source.js';
-import { groupToWire, wireConflicts } from '../../api/admin/wire-group.js';
-import { rateOf, RECENT, type Traffic } from '../../api/common/traffic.js';
-import { type GroupMember } from '../../cluster/clients/connected-client.js';
-import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
-import { type MessagingService } from '../../leader/messaging-service.js';
-import { READABLE } from '../../messaging.js';
-import { type OpenDelivery } from '../../state/deliveries/delivery.js';
-import { type DeliveryRow, type GroupRow } from '../../state/tables/tables.js';
-import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../metrics/filtered-backlog.js';
-import { groupProgress, type ProgressSource } from '../metrics/replica-stats.js';
+import { type Reply } from '../admin-method.js';
+import { type GroupProgress } from '../../common/consumer-progress.js';
+import { groupToWire, wireConflicts } from '../wire-group.js';
+import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
+import { type GroupMember } from '../../../cluster/clients/connected-client.js';
+import { type SubscriptionWatch } from '../../../cluster/clients/subscription-watch.js';
+import { type MessagingService } from '../../../leader/messaging-service.js';
+import { READABLE } from '../../../messaging.js';
+import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
+import { type DeliveryRow, type GroupRow } from '../../../state/tables/tables.js';
+import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filtered-backlog.js';
+import { groupProgress, type ProgressSource } from '../../common/consumer-progress.js';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
 import { type QueueMessages } from './queue-messages.js';
 

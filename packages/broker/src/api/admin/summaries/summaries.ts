@@ -13,16 +13,16 @@ import { type Clock, Pacer, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
-import { type Reply } from '../../api/admin/admin-method.js';
-import { type SummarySource, type Visible } from '../../api/admin/summary-methods.js';
-import { type ApiServices } from '../../api/common/services.js';
-import { BROKER_RECENT, rateOf, RECENT } from '../../api/common/traffic.js';
-import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
-import { type MessagingService } from '../../leader/messaging-service.js';
-import { limitsOf } from '../../leader/retention/topic-limits.js';
-import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { FilteredBacklog, ReadBudget } from '../metrics/filtered-backlog.js';
-import { queueStats, type ConsumerProgress } from '../metrics/replica-stats.js';
+import { type Reply } from '../admin-method.js';
+import { type SummarySource, type Visible } from '../summary-methods.js';
+import { type ApiServices } from '../../common/services.js';
+import { BROKER_RECENT, rateOf, RECENT } from '../../common/traffic.js';
+import { type PeerCalls } from '../../../cluster/peers/peer-calls.js';
+import { type MessagingService } from '../../../leader/messaging-service.js';
+import { limitsOf } from '../../../leader/retention/topic-limits.js';
+import { type GroupRow, type Tables, type TopicRow } from '../../../state/tables/tables.js';
+import { FilteredBacklog, ReadBudget } from '../../common/filtered-backlog.js';
+import { queueStats, type ConsumerProgress } from '../../common/consumer-progress.js';
 import {
   groupBy,
   GroupSummaries,

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
 import { liteAction } from '@raftmq/protocol';
-import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { findRetained } from './retained-messages.js';
 
 let fixture: ServiceFixture;

@@ -1,3 +1,8 @@
+/*
+ * The replicas of one broker group: the membership at startup, adding, removing and replacing a
+ * replica, and master-slave pairs. The membership in the log takes precedence over the settings.
+ */
+
 import { errorText, FORMAT_VERSION_MIN, formatHostPort, MqError, type Clock } from '@raftmq/base';
 import {
   type ChangeRefusal,
@@ -6,7 +11,7 @@ import {
   type TcpTransport,
 } from '@raftmq/raft';
 import { type adminProto, type RpcChannel } from '@raftmq/rpc';
-import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
+import { type GroupAddresses } from '../nameservers/addresses.js';
 import {
   memberAddress,
   PEER_FORM,
@@ -14,7 +19,7 @@ import {
   type NodeSettings,
   type Peer,
 } from '../../config/node-settings.js';
-import { adminStub } from '../../cluster/peers/peer-calls.js';
+import { adminStub } from '../peers/peer-calls.js';
 
 const ASK_TIMEOUT_MS = 2_000;
 /** A replica that has not responded for this long is reported as `connecting`. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
-import { ConcurrentDelivery } from '../../state/deliveries/concurrent-delivery.js';
-import { type DeliveryState } from '../../state/deliveries/delivery.js';
-import { OrderedDelivery } from '../../state/deliveries/ordered-delivery.js';
+import { ConcurrentDelivery } from '../state/deliveries/concurrent-delivery.js';
+import { type DeliveryState } from '../state/deliveries/delivery.js';
+import { OrderedDelivery } from '../state/deliveries/ordered-delivery.js';
 import { findWaiting } from './waiting-messages.js';
 
 /** Each message takes 100 bytes; the log has lost its beginning up to offset 2. */

@@ -7,10 +7,10 @@ import {
   tagFilter,
   type MessageFilter,
 } from '@raftmq/protocol';
-import { type GroupProgress } from '../../api/admin/admin-source.js';
+import { type GroupProgress } from './consumer-progress.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { FilteredBacklog } from './filtered-backlog.js';
-import { consumerLag, groupProgress, type ProgressSource } from './replica-stats.js';
+import { consumerLag, groupProgress, type ProgressSource } from './consumer-progress.js';
 
 let fixture: ServiceFixture;
 let filters: MessageFilter[];

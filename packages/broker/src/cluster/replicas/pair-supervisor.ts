@@ -1,18 +1,28 @@
 import { errorText, formatHostPort, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
-import { isPairRole, isPromotedSince, slaveOf, type RaftStatus } from '@raftmq/raft';
+import {
+  isPairRole,
+  isPromotedSince,
+  slaveOf,
+  type RaftDriver,
+  type RaftStatus,
+  type TcpTransport,
+} from '@raftmq/raft';
 import { type peerProto, type RpcChannel, type UnaryStub } from '@raftmq/rpc';
-import { raftStatusAt, type PairChanges } from '../api/admin/pair-changes.js';
-import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
-import { memberAddress } from '../config/node-settings.js';
-import { type BrokerSettings } from '../config/settings.js';
-import { type MessagingService } from '../leader/messaging-service.js';
-import { type Replica } from './replica.js';
+import { raftStatusAt, type PairChanges } from './pair-changes.js';
+import { type GroupAddresses } from '../nameservers/addresses.js';
+import { PEER_SERVICE } from '../peers/peer-calls.js';
+import { memberAddress } from '../../config/node-settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
 
 export interface PairSupervisorOptions {
   readonly settings: BrokerSettings;
-  readonly replica: Pick<Replica, 'driver' | 'transport' | 'startsHeld'>;
+  readonly replica: {
+    readonly driver: RaftDriver;
+    readonly transport: TcpTransport;
+    readonly startsHeld: boolean;
+  };
   readonly changes: Pick<PairChanges, 'record'>;
   readonly addresses: GroupAddresses;
   readonly messaging: Pick<MessagingService, 'replicaReads' | 'keptOffsets'>;

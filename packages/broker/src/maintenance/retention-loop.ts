@@ -3,7 +3,7 @@ import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
 import { cleanupPercent, type DiskPlan, type DiskRetention } from './disk-retention.js';
 import { type WaitingMessage } from './waiting-messages.js';
-import { type BrokerSettings } from '../../config/settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 
 export interface RetentionLoopOptions {
   readonly log: Pick<

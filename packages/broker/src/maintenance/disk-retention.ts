@@ -11,7 +11,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { runYielding, type Clock, type Logger, type Steps } from '@raftmq/base';
 import { type CommitLog, type RetentionRequest } from '@raftmq/broker-store';
-import { type BrokerSettings } from '../../config/settings.js';
+import { type BrokerSettings } from '../config/settings.js';
 import { DiskForecast } from './disk-forecast.js';
 import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
 import { type RetainedMessages, type UnconsumedTopic } from './retained-messages.js';

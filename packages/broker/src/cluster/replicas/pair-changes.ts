@@ -6,16 +6,14 @@ import {
   type RaftDriver,
   type TcpTransport,
 } from '@raftmq/raft';
-import { type adminProto, type peerProto, type RawMethod, type RpcChannel } from '@raftmq/rpc';
-import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
-import { adminStub } from '../../cluster/peers/peer-calls.js';
+import { type adminProto, type peerProto, type RpcChannel } from '@raftmq/rpc';
+import { type GroupAddresses } from '../nameservers/addresses.js';
+import { adminStub } from '../peers/peer-calls.js';
 import { memberAddress, readPeer } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type ClientManagedOffsets } from '../../leader/offsets/client-managed-offsets.js';
 import { formatFeature, formatRefusal } from '../../state/common/format.js';
 import { type Tables } from '../../state/tables/tables.js';
-import { type ApiServices } from '../common/services.js';
-import { adminContext, asFailure, DONE, here } from './admin-method.js';
 
 const STATUS_TIMEOUT_MS = 1_000;
 const WRITABLE_TIMEOUT_MS = 10_000;
@@ -170,19 +168,4 @@ export function raftStatusAt(channel: RpcChannel): Promise<adminProto.RaftStatus
   return adminStub(channel)
     .unary('GetRaftStatus', { withoutDigest: true }, { deadlineMs })
     .catch(() => null);
-}
-
-/** The methods of `raftmq.admin.v1.Admin` for master-slave pairs. */
-export function pairMethods(services: ApiServices, changes: PairChanges): readonly RawMethod[] {
-  return [
-    here(adminContext(services), 'PromoteSlave', async (request) => {
-      try {
-        return { result: DONE, ...(await changes.promote(request)) };
-      } catch (error) {
-        const result = asFailure(services, 'PromoteSlave', error);
-        const nothing = { lastIndex: 0, lastStoredAtMs: 0, logUnverified: false };
-        return { result, nodeId: 0, oldMasterId: 0, synchronous: false, ...nothing };
-      }
-    }),
-  ];
 }

@@ -2,13 +2,37 @@ import { setImmediate } from 'node:timers/promises';
 import { runYielding, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
-import { type GroupProgress, type QueueStats } from '../../api/admin/admin-source.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
+
+export interface QueueStats {
+  readonly queueId: number;
+  readonly minOffset: number;
+  /** Next offset to be written. */
+  readonly maxOffset: number;
+}
+
+export interface GroupProgress {
+  readonly topic: string;
+  readonly queueId: number;
+  /** Everything below is acknowledged. */
+  readonly committedOffset: number;
+  readonly maxOffset: number;
+  /** Delivered and not yet acknowledged. */
+  readonly inFlight: number;
+  /** Matching messages that are undelivered or unacknowledged. */
+  readonly lag: number;
+  /** The lag comes from samples: see `FilteredBacklog`. */
+  readonly lagEstimated: boolean;
+  /**
+   * The number of recent messages checked (at most 1,000) if none matches the group's tags; else 0.
+   */
+  readonly refused: number;
+}
 
 /**
  * Offsets of the queues of a topic; none for an unknown topic.

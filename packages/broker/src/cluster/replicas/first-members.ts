@@ -11,8 +11,8 @@ import {
   type LogStorage,
   type PeerRegistry,
 } from '@raftmq/raft';
-import { configuredPeers, memberAddress } from '../config/node-settings.js';
-import { type BrokerSettings } from '../config/settings.js';
+import { configuredPeers, memberAddress } from '../../config/node-settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 
 const NAMESERVER_TIMEOUT_MS = 500;
 
