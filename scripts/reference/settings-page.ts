@@ -44,7 +44,7 @@ const SUBJECT_FROM: Partial<Record<Name, string>> = {
   sendDedupWindowMs: 'Deduplication',
   maxQueryMessages: 'Queries',
   maxAsyncLagMs: 'Replication and backpressure',
-  minElectionTimeoutMs: 'Leader election',
+  electionTimeoutMs: 'Leader election',
   maxInflightAppends: 'Replication and backpressure',
 };
 

@@ -32,8 +32,6 @@ const BACKLOG = 64_000;
 const MAX_TURN_MS = 120_000;
 /** Followers apply the last entries of a turn after the client has its responses. */
 const SETTLING_MS = 50;
-/** A busy machine must not cause an election. */
-const SETTINGS = ['electionTimeoutMinMs=10000', 'electionTimeoutMaxMs=12000', 'leaseMs=9000'];
 
 interface Context {
   readonly client: BenchClient;
@@ -172,6 +170,14 @@ function lastRelease(): string {
   return tags.find((tag) => /^v[\d.]+$/.test(tag)) ?? BASE_BEFORE_FIRST_RELEASE;
 }
 
+/** A busy machine must not cause an election. An older base has one setting for each timer. */
+function electionSettings(launcher: string): string[] {
+  const help = runTool(process.execPath, [launcher, 'broker', '--help']);
+  return help.includes('--election-timeout-ms')
+    ? ['electionTimeoutMs=10000']
+    : ['electionTimeoutMinMs=10000', 'electionTimeoutMaxMs=20000', 'leaseMs=9000'];
+}
+
 async function main(): Promise<void> {
   const base = values.base ?? lastRelease();
   say(`the base is ${base}`);
@@ -179,7 +185,9 @@ async function main(): Promise<void> {
   const clusters: DevCluster[] = [];
   try {
     for (const launcher of checkouts.map(launcherOf))
-      clusters.push(await DevCluster.start({ launcher, set: SETTINGS, autoRestart: false }));
+      clusters.push(
+        await DevCluster.start({ launcher, set: electionSettings(launcher), autoRestart: false }),
+      );
     for (const name of loadNames) await compare(clusters, name);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.stop()));

@@ -15,9 +15,7 @@ beforeAll(async () => {
   group = await LocalGroup.start({
     diskWarnPercent: '99',
     diskRefusePercent: '99',
-    minElectionTimeoutMs: '4s',
-    maxElectionTimeoutMs: '5s',
-    leaseMs: '3s',
+    electionTimeoutMs: '4s',
   });
   await group.leader();
   admin = new AdminClient({ endpoints: group.endpoints });

@@ -13,9 +13,7 @@ const clients: TestRemotingClient[] = [];
 beforeAll(async () => {
   group = await LocalGroup.start({
     maxClients: '4',
-    minElectionTimeoutMs: '4s',
-    maxElectionTimeoutMs: '5s',
-    leaseMs: '3s',
+    electionTimeoutMs: '4s',
   });
   await group.leader();
   expect(await run('topic create orders')).toMatch(/^0 /);

@@ -38,9 +38,7 @@ beforeAll(async () => {
     autoCreateTopic: 'false',
     messageDelayLevel: '1s',
     // The replicas share this process, which a large batch blocks for seconds under Jest.
-    electionTimeoutMinMs: '20s',
-    electionTimeoutMaxMs: '24s',
-    leaseMs: '18s',
+    electionTimeoutMs: '20s',
     forwardHoldMs: '20s',
   });
   names = new TestRemotingClient(namesrvAddr);

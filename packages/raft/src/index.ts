@@ -12,7 +12,12 @@
  */
 
 export { type ChangeRefusal } from './core/changes.js';
-export { checkRaftCoreConfig, raftCoreSettings, type RaftCoreConfig } from './core/config.js';
+export {
+  checkRaftCoreConfig,
+  raftCoreConfig,
+  raftCoreSettings,
+  type RaftCoreConfig,
+} from './core/config.js';
 export {
   ENTRY_HEADER_SIZE_BYTES,
   entryEnd,

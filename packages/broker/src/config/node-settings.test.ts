@@ -79,8 +79,8 @@ describe('the whole table', () => {
   });
 
   it('checks what the settings of a part say together', () => {
-    const settings = loadConfig(brokerSettings, { flags: { leaseMs: '1500' } });
-    expect(() => checkBrokerSettings(settings)).toThrow('leaseMs');
+    const settings = loadConfig(brokerSettings, { flags: { maxAppendBytes: '32MiB' } });
+    expect(() => checkBrokerSettings(settings)).toThrow('maxAppendBytes');
   });
 
   it('has a help text for every setting', () => {

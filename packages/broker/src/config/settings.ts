@@ -10,6 +10,7 @@ import { commitLogSettings } from '@raftmq/broker-store';
 import {
   checkRaftCoreConfig,
   isPairRole,
+  raftCoreConfig,
   raftCoreSettings,
   raftDriverSettings,
 } from '@raftmq/raft';
@@ -63,7 +64,7 @@ export function checkBrokerSettings(settings: BrokerSettings): void {
     );
   }
   parseDelayLevels(settings.messageDelayLevel);
-  checkRaftCoreConfig(settings);
+  checkRaftCoreConfig(raftCoreConfig(settings));
   checkBrokerAccess(settings);
 }
 

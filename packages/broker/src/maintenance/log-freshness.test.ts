@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { ManualClock } from '../testing/single-node.js';
 import { LogFreshness } from './log-freshness.js';
 
-function follower(maxElectionTimeoutMs = 2_000) {
+function follower(electionTimeoutMs = 1_000) {
   const clock = new ManualClock();
   const status = {
     role: 'follower' as const,
@@ -11,7 +11,7 @@ function follower(maxElectionTimeoutMs = 2_000) {
     leaderCommitIndex: 0,
     appliedIndex: 5,
   };
-  const freshness = new LogFreshness(() => status, clock, maxElectionTimeoutMs);
+  const freshness = new LogFreshness(() => status, clock, electionTimeoutMs);
   freshness.start();
   const isFreshAfter = (ms: number): Promise<boolean> =>
     clock.advance(ms).then(() => freshness.isFresh);
@@ -30,9 +30,9 @@ test('a restarted replica is fresh only when it has applied what the leader has 
 });
 
 test.each([
-  [2_000, 5_000],
+  [1_000, 5_000],
   [300, 5_000],
-  [10_000, 25_000],
+  [5_000, 25_000],
 ])(
   'with an election timeout of %i ms, it stays fresh for %i ms without a leader',
   async (timeoutMs, staleMs) => {

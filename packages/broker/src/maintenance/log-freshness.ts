@@ -10,7 +10,7 @@ type Status = Pick<
 const SAMPLE_MS = 50;
 const STALE_MS_MIN = 5_000;
 /** An election, and a second one after a split vote, end within this many election timeouts. */
-const ELECTION_TIMEOUTS = 2.5;
+const ELECTION_TIMEOUTS = 5;
 
 /**
  * Tracks how old this replica's state may be: the last time at which it had a leader, and for which
@@ -27,10 +27,10 @@ export class LogFreshness {
   #target: { readonly index: number; readonly atMs: number } | null = null;
   #cancel: CancelTimer = () => undefined;
 
-  constructor(status: () => Status, clock: Clock, maxElectionTimeoutMs: number) {
+  constructor(status: () => Status, clock: Clock, electionTimeoutMs: number) {
     this.#status = status;
     this.#clock = clock;
-    this.#staleMs = Math.max(STALE_MS_MIN, ELECTION_TIMEOUTS * maxElectionTimeoutMs);
+    this.#staleMs = Math.max(STALE_MS_MIN, ELECTION_TIMEOUTS * electionTimeoutMs);
   }
 
   get isFresh(): boolean {

@@ -135,7 +135,7 @@ export class Broker {
     this.#freshness = new LogFreshness(
       () => this.#replica.driver.status(),
       this.#clock,
-      settings.maxElectionTimeoutMs,
+      settings.electionTimeoutMs,
     );
     this.#authorizer = new Authorizer({
       settings,

@@ -11,6 +11,34 @@ test('the defaults are within their own bounds and fit together', () => {
   expect(config.heartbeatIntervalMs).toBe(200);
 });
 
+test('the default timers', () => {
+  expect(raftCoreConfig()).toMatchObject({
+    minElectionTimeoutMs: 1000,
+    maxElectionTimeoutMs: 2000,
+    minFirstElectionTimeoutMs: 150,
+    maxFirstElectionTimeoutMs: 450,
+    startWindowMs: 3000,
+    maxPeerLostJitterMs: 50,
+    minPreVoteRetryMs: 50,
+    maxPreVoteRetryMs: 100,
+    preVoteRetryWindowMs: 1500,
+  });
+});
+
+test('a longer election timeout does not slow down heartbeats or fast elections', () => {
+  expect(raftCoreConfig({ electionTimeoutMs: 10_000 })).toEqual({
+    ...raftCoreConfig(),
+    electionTimeoutMs: 10_000,
+    minElectionTimeoutMs: 10_000,
+    maxElectionTimeoutMs: 20_000,
+    leaseMs: 9000,
+  });
+});
+
+test.each([100, 333, 999.5, 60_000])('the timers for %d ms are consistent', (electionTimeoutMs) => {
+  expect(() => checkRaftCoreConfig(raftCoreConfig({ electionTimeoutMs }))).not.toThrow();
+});
+
 describe('settings that contradict each other are refused by name', () => {
   test.each([
     [{ minElectionTimeoutMs: 3000 }, 'minElectionTimeoutMs is 3000, above maxElectionTimeoutMs'],

@@ -1,94 +1,23 @@
-import { bytes, count, MqError, ms, type SettingsOf, type SettingsTable } from '@raftmq/base';
+import { bytes, count, defaultsOf, MqError, ms, type SettingsOf } from '@raftmq/base';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
+const DEFAULT_ELECTION_TIMEOUT_MS = 1000;
 
 /**
  * The settings of the Raft core and their defaults. Times refer to the monotonic clock that the
  * driver passes to `step`. Deadlines are checked only during a step, so a late tick delays them.
  */
 export const raftCoreSettings = {
-  minElectionTimeoutMs: ms({
-    default: 1000,
-    min: 10,
+  electionTimeoutMs: ms({
+    default: DEFAULT_ELECTION_TIMEOUT_MS,
+    min: 100,
     max: 60_000,
     scope: 'cluster',
     doc:
-      'Minimum election timeout: the time without leader contact before a follower starts ' +
-      'a pre-vote. Vote requests are ignored for this long after leader contact.',
-  }),
-  maxElectionTimeoutMs: ms({
-    default: 2000,
-    min: 10,
-    max: 120_000,
-    scope: 'cluster',
-    doc: 'Maximum election timeout. A value close to minElectionTimeoutMs causes split votes.',
-  }),
-  minFirstElectionTimeoutMs: ms({
-    default: 150,
-    min: 0,
-    max: 60_000,
-    doc:
-      'Minimum election timeout right after startup. Pre-vote prevents it from disrupting ' +
-      'an existing leader.',
-  }),
-  maxFirstElectionTimeoutMs: ms({
-    default: 450,
-    min: 0,
-    max: 60_000,
-    doc:
-      'Maximum election timeout right after startup, and for an election after the ' +
-      'connection to the leader broke.',
-  }),
-  startWindowMs: ms({
-    default: 3000,
-    min: 0,
-    max: 60_000,
-    doc: 'How long after startup a replica without a leader uses the first election timeouts.',
-  }),
-  heartbeatIntervalMs: ms({
-    default: 200,
-    min: 1,
-    max: 10_000,
-    scope: 'cluster',
-    doc: 'Interval between heartbeats from the leader to each follower.',
-  }),
-  leaseMs: ms({
-    default: 900,
-    min: 5,
-    max: 60_000,
-    scope: 'cluster',
-    doc:
-      'Leader lease (check quorum): a leader steps down if no majority has responded for ' +
-      'this long. Must be below minElectionTimeoutMs.',
-  }),
-  maxPeerLostJitterMs: ms({
-    default: 50,
-    min: 0,
-    max: 10_000,
-    doc:
-      'Maximum random delay before a follower starts a pre-vote after its connection to ' +
-      'the leader broke. 0 causes split votes.',
-  }),
-  minPreVoteRetryMs: ms({
-    default: 50,
-    min: 1,
-    max: 10_000,
-    doc: 'Minimum delay between pre-votes after the connection to the leader broke.',
-  }),
-  maxPreVoteRetryMs: ms({
-    default: 100,
-    min: 1,
-    max: 10_000,
-    doc: 'Maximum delay between pre-votes after the connection to the leader broke.',
-  }),
-  preVoteRetryWindowMs: ms({
-    default: 1500,
-    min: 0,
-    max: 60_000,
-    doc:
-      'How long fast pre-vote retries continue before the normal election timeout applies ' +
-      'again.',
+      'A follower starts an election after 1 to 2 times this long without leader contact, and a ' +
+      'leader steps down after 0.9 times this long without a majority. Raise it if pauses or a slow ' +
+      'network cause elections. A broken connection to the leader starts an election at once.',
   }),
   maxInflightAppends: count({
     default: 256,
@@ -112,7 +41,7 @@ export const raftCoreSettings = {
     max: 1024 * MiB,
     doc:
       'Entry bytes that may always be in transit to one follower. The window grows to what ' +
-      'the link delivers in a quarter of leaseMs, up to maxInflightBytes.',
+      'the link delivers in a quarter of the leader lease, up to maxInflightBytes.',
   }),
   maxAppendBytes: bytes({
     default: 1 * MiB,
@@ -130,28 +59,56 @@ export const raftCoreSettings = {
   }),
   maxUncommittedBytes: bytes({
     default: 64 * MiB,
-    min: 1,
-    max: 1024 * MiB,
+    min: 64 * KiB,
+    max: 4096 * MiB,
     doc:
-      'Maximum uncommitted bytes in the current term. At the limit, the leader appends no ' +
-      'more proposals.',
+      'Maximum log bytes that are not yet committed and applied. At the limit, proposals ' +
+      'stay queued, which bounds the tail behind a slow quorum.',
   }),
   maxPendingReads: count({
-    default: 10_000,
+    default: 100_000,
     min: 1,
-    max: 1_000_000,
-    doc: 'Maximum reads waiting for a ReadIndex round. Further reads are rejected immediately.',
+    max: 10_000_000,
+    doc: 'Maximum linearizable reads waiting for their read index. Further reads are rejected.',
   }),
-} as const satisfies SettingsTable;
+};
 
-/** The settings as values. Every field is required, so defaults exist only in the table. */
-export type RaftCoreConfig = SettingsOf<typeof raftCoreSettings>;
+/**
+ * Derives the timers from the election timeout. A longer timeout is meant to tolerate pauses, so it
+ * does not slow down heartbeats, or the fast elections after startup and after a broken connection.
+ */
+function electionTimers(timeoutMs: number) {
+  const cappedMs = (factor: number): number =>
+    Math.round(factor * Math.min(timeoutMs, DEFAULT_ELECTION_TIMEOUT_MS));
+  return {
+    /** Vote requests are also ignored for this long after leader contact. */
+    minElectionTimeoutMs: Math.round(timeoutMs),
+    maxElectionTimeoutMs: Math.round(2 * timeoutMs),
+    /** Check quorum: a leader steps down if no majority has responded for this long. */
+    leaseMs: Math.round(0.9 * timeoutMs),
+    heartbeatIntervalMs: cappedMs(0.2),
+    /** The timeout of a fast election. Pre-vote keeps it from disrupting an existing leader. */
+    minFirstElectionTimeoutMs: cappedMs(0.15),
+    maxFirstElectionTimeoutMs: cappedMs(0.45),
+    /** How long elections are fast after startup. */
+    startWindowMs: cappedMs(3),
+    /** The random delay of the first pre-vote after the connection to the leader broke. */
+    maxPeerLostJitterMs: cappedMs(0.05),
+    /** The delay between the pre-votes that follow, for `preVoteRetryWindowMs`. */
+    minPreVoteRetryMs: cappedMs(0.05),
+    maxPreVoteRetryMs: cappedMs(0.1),
+    preVoteRetryWindowMs: cappedMs(1.5),
+  } as const;
+}
 
-/** Returns the defaults, overridden by `changes`. */
+/** The settings and the derived timers. Only tests and the simulator set a timer directly. */
+export type RaftCoreConfig = SettingsOf<typeof raftCoreSettings> &
+  ReturnType<typeof electionTimers>;
+
+/** Returns the defaults and the timers for `electionTimeoutMs`, overridden by `changes`. */
 export function raftCoreConfig(changes: Partial<RaftCoreConfig> = {}): RaftCoreConfig {
-  const values: Record<string, number> = {};
-  for (const [name, entry] of Object.entries(raftCoreSettings)) values[name] = entry.default;
-  return { ...(values as RaftCoreConfig), ...changes };
+  const timers = electionTimers(changes.electionTimeoutMs ?? DEFAULT_ELECTION_TIMEOUT_MS);
+  return { ...defaultsOf(raftCoreSettings), ...timers, ...changes };
 }
 
 /**

@@ -47,7 +47,7 @@ export interface RaftProbe {
   rejectedNoQuorum: number;
   rejectedLost: number;
   rejectedUnknown: number;
-  /** Number of times the event loop was blocked longer than `stallMs`, and the longest time. */
+  /** Number of times the event loop was blocked (see `MAX_STALL_MS`), and the longest time. */
   stalls: number;
   stallMaxMs: number;
 }

@@ -63,6 +63,8 @@ import { WaitingEntries } from './waiting-entries.js';
 
 /** Timers count whole milliseconds. */
 const TIMER_MS_MIN = 1;
+/** The event loop counts as blocked after this long, or after the leader lease if that is shorter. */
+const MAX_STALL_MS = 900;
 
 type State = 'new' | 'running' | 'stopping' | 'stopped' | 'dead';
 
@@ -82,6 +84,7 @@ export class RaftDriver {
   readonly probe: RaftProbe = createRaftProbe();
   readonly #options: RaftDriverOptions;
   readonly #config: RaftDriverConfig;
+  readonly #stallMs: number;
   readonly #log: LogStorage;
   readonly #clock: Clock;
   readonly #transport: Transport;
@@ -120,9 +123,11 @@ export class RaftDriver {
   constructor(options: RaftDriverOptions) {
     const { log, clock, stateMachine, hardState } = options;
     const config = raftDriverConfig(options.config);
+    const { minElectionTimeoutMs, leaseMs, maxPendingReads } = raftCoreConfig(options.config.core);
     const probe = this.probe;
     this.#options = options;
     this.#config = config;
+    this.#stallMs = Math.min(leaseMs, MAX_STALL_MS);
     this.#log = log;
     this.#clock = clock;
     this.#transport = options.transport;
@@ -131,7 +136,7 @@ export class RaftDriver {
     this.#early = config.brokerRole === 'ASYNC' ? new EarlyAcks(options, config, probe) : null;
     this.#slaveAcks = new SlaveAcks(options, config, probe);
     this.#history = new LeaderHistory(options);
-    this.#reads = new ReadRequests(config.maxReads, config.proposalTimeoutMs);
+    this.#reads = new ReadRequests(maxPendingReads, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
     const waiting = this.#waiting;
     this.#applier = new Applier({
@@ -155,7 +160,6 @@ export class RaftDriver {
     });
     this.#members = new MemberWatch(options);
     this.#installSnapshot = this.#openInstallSnapshot();
-    const { minElectionTimeoutMs } = raftCoreConfig(options.config.core);
     this.#resignation = new Resignation(minElectionTimeoutMs, options.logger);
     if (this.#installSnapshot !== null && this.#applier.stateMissing)
       this.#resignation.reason = 'no usable state';
@@ -506,7 +510,7 @@ export class RaftDriver {
   #noticeStall(nowMs: number): void {
     const gapMs = nowMs - this.#lastTurnAtMs;
     this.#lastTurnAtMs = nowMs;
-    if (gapMs <= this.#config.stallMs) return;
+    if (gapMs <= this.#stallMs) return;
     this.probe.stalls++;
     this.#history.stalled(nowMs);
     this.probe.stallMaxMs = Math.max(this.probe.stallMaxMs, gapMs);
@@ -634,10 +638,10 @@ export class RaftDriver {
   }
 
   #tailHasCapacity(): boolean {
-    const { maxUncommittedProposalBytes, maxUncommittedEntries } = this.#config;
+    const { maxUncommittedBytes, maxUncommittedEntries } = this.#config;
     const { appliedIndex, appliedEndPosition } = this.#applier;
     return (
-      this.#log.endPosition - appliedEndPosition < maxUncommittedProposalBytes &&
+      this.#log.endPosition - appliedEndPosition < maxUncommittedBytes &&
       this.#log.lastIndex - appliedIndex < maxUncommittedEntries
     );
   }
@@ -696,7 +700,6 @@ export class RaftDriver {
    */
   #armTick(nowMs: number): void {
     if (!this.#running()) return;
-    const { tickMs, stallMs } = this.#config;
     const waits =
       this.#waiting.size > 0 ||
       this.#queue.size > 0 ||
@@ -704,7 +707,7 @@ export class RaftDriver {
       this.#slaveAcks.isWaiting ||
       this.#transfer.waiting;
     // Wake often enough that an idle event loop is not mistaken for a blocked one.
-    const checkAtMs = nowMs + (waits ? tickMs : stallMs / 2);
+    const checkAtMs = nowMs + (waits ? this.#config.tickMs : this.#stallMs / 2);
     const dueMs = Math.min(checkAtMs, this.#core!.deadlineMs);
     if (dueMs >= this.#tickAtMs) return;
     this.#cancelTick();

@@ -1,4 +1,5 @@
-import { bytes, choice, count, ms, type SettingsOf } from '@raftmq/base';
+import { bytes, choice, count, defaultsOf, ms, type SettingsOf } from '@raftmq/base';
+import { raftCoreSettings } from '../core/config.js';
 
 /**
  * Maximum full entries whose write may be in flight. A write and its fsync take two event loop
@@ -92,14 +93,8 @@ export const raftDriverSettings = {
       'Maximum wait for the outcome of a proposal. It then fails as "unknown" if it is in ' +
       'the log, or as "overloaded" if it is still queued.',
   }),
-  maxUncommittedProposalBytes: bytes({
-    default: 64 * 1024 * 1024,
-    min: 64 * 1024,
-    max: 4 * 1024 ** 3,
-    doc:
-      'Maximum log bytes that are not yet committed and applied. At the limit, proposals ' +
-      'stay queued, which bounds the tail behind a slow quorum.',
-  }),
+  // The core counts the uncommitted bytes of its term; the driver also counts unapplied bytes.
+  maxUncommittedBytes: raftCoreSettings.maxUncommittedBytes,
   maxUncommittedEntries: count({
     default: 16_384,
     min: 16,
@@ -130,20 +125,6 @@ export const raftDriverSettings = {
     max: 1_000,
     doc: 'Maximum time spent applying entries in one event loop turn.',
   }),
-  maxReads: count({
-    default: 100_000,
-    min: 1,
-    max: 10_000_000,
-    doc: 'Maximum linearizable reads waiting for their read index. Further reads are rejected.',
-  }),
-  stallMs: ms({
-    default: 900,
-    min: 50,
-    max: 60_000,
-    doc:
-      'After the event loop was blocked for this long, the leader checks its lease before ' +
-      'handling anything else. Keep it at or below leaseMs.',
-  }),
 } as const;
 
 export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings>;
@@ -155,7 +136,5 @@ export function isPairRole(brokerRole: RaftDriverConfig['brokerRole']): boolean 
 
 /** Returns the defaults with `overrides` applied. The caller's loader validates the values. */
 export function raftDriverConfig(overrides: Partial<RaftDriverConfig> = {}): RaftDriverConfig {
-  const config: Record<string, unknown> = {};
-  for (const [name, entry] of Object.entries(raftDriverSettings)) config[name] = entry.default;
-  return { ...config, ...overrides } as RaftDriverConfig;
+  return { ...defaultsOf(raftDriverSettings), ...overrides };
 }

@@ -35,7 +35,7 @@ export interface TestBrokerOptions {
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
 }
 
-/** A single voter needs no election timeout, and test data needs no durability. */
+/** Test data needs no durability. */
 const DEFAULTS = {
   host: '127.0.0.1',
   grpcPort: 0,
@@ -43,8 +43,6 @@ const DEFAULTS = {
   autoCreateTopic: true,
   flushDiskType: 'ASYNC_FLUSH',
   segmentSizeBytes: '16MiB',
-  minFirstElectionTimeoutMs: 1,
-  maxFirstElectionTimeoutMs: 1,
 };
 const POLL_INTERVAL_MS = 2;
 const QUEUES = 8;

@@ -193,7 +193,7 @@ export function raftMetrics({
     ),
     counter(
       'raftmq_raft_stalls_total',
-      'Times the event loop was blocked for longer than stallMs.',
+      'Times the event loop was blocked for longer than 0.9 s, or 0.9 times electionTimeoutMs if that is shorter.',
       one(() => raft.stalls),
       labels,
     ),

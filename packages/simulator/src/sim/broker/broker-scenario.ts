@@ -245,7 +245,7 @@ function clusterOf(base: Scenario, unitMs: number, random: Prng): Scenario {
       maxBatchBytes: random.pick([2048, 16_384, 65_536]),
       maxQueuedProposals: random.pick([8, 1000]),
       maxQueuedProposalBytes: random.pick([16_384, 1_048_576]),
-      maxUncommittedProposalBytes: random.pick([65_536, 1_048_576]),
+      maxUncommittedBytes: random.pick([65_536, 1_048_576]),
     },
     segmentSizeBytes: random.pick([16_384, 65_536, 262_144]) / (base.ownRetention ? 16 : 1),
     cacheBytes: random.pick([2048, 65_536, 1_048_576]),

@@ -145,7 +145,7 @@ export const sourceMutations = {
     // The replacement must not name `core`: the bundler renames that parameter.
     [EARLY, 'leaseValid(nowMs)', 'role.startsWith("leader")'],
     [core('raft-core'), 'input.kind !== "propose"', 'input.kind === "tick"'],
-    [DRIVER, 'gapMs <= this.#config.stallMs', 'true'],
+    [DRIVER, 'gapMs <= this.#stallMs', 'true'],
   ),
   'lost-disk-votes': mutation('a replica votes although it knows that it lost its data', [
     core('vote'),

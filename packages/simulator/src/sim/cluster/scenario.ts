@@ -158,7 +158,7 @@ function narrow(scenario: Scenario, unitMs: number, random: Prng): Scenario {
     driver: {
       ...scenario.driver,
       maxQueuedProposalBytes: 4_194_304,
-      maxUncommittedProposalBytes: 4_194_304,
+      maxUncommittedBytes: 4_194_304,
     },
     network: {
       ...scenario.network,
@@ -237,13 +237,12 @@ export function drawScenario(seed: number, random: Prng): Scenario {
     },
     driver: {
       tickMs: Math.max(2, Math.round(unitMs / random.pick([20, 40]))),
-      stallMs: leaseMs,
       maxUnsyncedEntries: random.pick([1, 1, 2, 4]),
       maxBatchBytes: random.pick([512, 4096, 65_536]),
       maxBatchRecords: random.pick([2, 64, 1024]),
       maxQueuedProposals: random.pick([8, 1000]),
       maxQueuedProposalBytes: random.pick([2048, 1_048_576]),
-      maxUncommittedProposalBytes: random.pick([16_384, 1_048_576]),
+      maxUncommittedBytes: random.pick([16_384, 1_048_576]),
       maxPendingWithoutQuorum: random.pick([4, 1000]),
       applySliceBytes: random.pick([512, 65_536]),
       proposalTimeoutMs,
