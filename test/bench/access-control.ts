@@ -15,11 +15,12 @@ import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq
 import { peekStatusCode } from '@raftmq/protocol';
 import { loadService, RemotingClient, RpcChannel, signedRequest } from '@raftmq/rpc';
 import { DevCluster } from '@raftmq/simulator';
+import { median } from '../percentile.js';
 import { MESSAGING, signedHeaders } from '../integration/grpc-caller.js';
 import { say } from '../say.js';
 import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
-import { median, medianRatio, takeTurns } from './turns.js';
+import { medianRatio, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {

@@ -16,6 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
 import { DevCluster, raftmq } from '@raftmq/simulator';
+import { median } from '../percentile.js';
 import { fillCluster } from '../large-cluster.js';
 import { say } from '../say.js';
 
@@ -49,11 +50,6 @@ const PAGES = [
   ['topics?sort=rate&limit=50'],
   ['groups/g-1', 'history?group=g-1'],
 ];
-
-function median(all: readonly number[]): number {
-  const sorted = [...all].sort((a, b) => a - b);
-  return (sorted[(all.length - 1) >> 1]! + sorted[all.length >> 1]!) / 2;
-}
 
 async function timeMs(work: () => Promise<unknown>): Promise<number> {
   const startedMs = performance.now();

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
 import { DevCluster } from '@raftmq/simulator';
+import { percentile } from '../percentile.js';
 import { Machines } from '../integration/machines.js';
 import { say } from '../say.js';
 import { bench, BODIES_ONLY } from '../soak/programs.js';
@@ -44,7 +45,7 @@ async function syncP99Ms(directory: string): Promise<number> {
     timesMs[i] = performance.now() - startMs;
   }
   await file.close();
-  return timesMs.sort()[0.99 * timesMs.length]!;
+  return percentile(timesMs, 0.99);
 }
 
 async function threeReplicas(cluster: DevCluster, directory: string): Promise<void> {

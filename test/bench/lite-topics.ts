@@ -9,6 +9,7 @@
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
+import { percentile } from '../percentile.js';
 import { brokerMemory } from './broker-memory.js';
 import { say } from '../say.js';
 
@@ -43,8 +44,7 @@ async function sendTimes(producer: Producer, count: number): Promise<string> {
     await producer.send({ topic: 'plain', body: Buffer.alloc(1_024, 1) });
     times.push(performance.now() - startedAtMs);
   }
-  times.sort((a, b) => a - b);
-  const at = (part: number): string => times[Math.floor(part * (times.length - 1))]!.toFixed(2);
+  const at = (part: number): string => percentile(times, part).toFixed(2);
   return `p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, max ${at(1)} ms`;
 }
 

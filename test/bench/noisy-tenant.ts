@@ -18,6 +18,7 @@ import { isMqError } from '@raftmq/base';
 import { AdminClient, Producer } from '@raftmq/client';
 import { responseCode } from '@raftmq/protocol';
 import { DevCluster } from '@raftmq/simulator';
+import { median, percentile } from '../percentile.js';
 import { sendFields, TestRemotingClient } from '../integration/remoting-client.js';
 
 const PROTOCOLS = ['grpc', 'remoting'] as const;
@@ -111,15 +112,8 @@ async function runTurn(turn: Turn): Promise<TurnResult> {
     elapsedMs = performance.now() - startMs;
   }
   while (inFlight > 0) await sleep(10);
-  latenciesMs.sort((a, b) => a - b);
-  const p99Ms = latenciesMs[Math.floor(latenciesMs.length * 0.99)] ?? NaN;
+  const p99Ms = percentile(latenciesMs, 0.99);
   return { stored: latenciesMs.length, refused, skipped, p99Ms };
-}
-
-function median(values: readonly number[]): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  const middle = (sorted.length - 1) / 2;
-  return Number(((sorted[Math.floor(middle)]! + sorted[Math.ceil(middle)]!) / 2).toFixed(2));
 }
 
 async function addTenants({ endpoints, credentials }: DevCluster, quota: number): Promise<void> {
@@ -175,7 +169,7 @@ async function main(): Promise<void> {
         for (const name of ['idle', 'within', 'flood'] as const)
           turns[name].push(await both(FACTORS[name]));
       const p99Of = (name: keyof typeof FACTORS): number =>
-        median(turns[name].map(([quiet]) => quiet.p99Ms));
+        Number(median(turns[name].map(([quiet]) => quiet.p99Ms)).toFixed(2));
       const rateOf = (count: 'stored' | 'refused' | 'skipped'): number =>
         Math.round(median(turns.flood.map(([, noisy]) => noisy[count] / seconds)));
       const p99Ms = { idle: p99Of('idle'), within: p99Of('within'), flood: p99Of('flood') };

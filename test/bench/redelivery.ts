@@ -14,6 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Producer, SimpleConsumer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
 import { SimpleConsumer as OfficialConsumer, type MessageView } from 'rocketmq-client-nodejs';
+import { percentile } from '../percentile.js';
 
 const INVISIBLE_MS = 5_000;
 const RECEIVE_INVISIBLE_MS = 10_000;
@@ -111,12 +112,8 @@ interface Percentiles {
 }
 
 function percentiles(values: readonly number[]): Percentiles {
-  const sorted = [...values].sort((a, b) => a - b);
-  const at = (share: number): number =>
-    Math.round(
-      (sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN) * 10,
-    ) / 10;
-  return { count: sorted.length, p50: at(0.5), p99: at(0.99), max: at(1) };
+  const at = (share: number): number => Math.round(percentile(values, share) * 10) / 10;
+  return { count: values.length, p50: at(0.5), p99: at(0.99), max: at(1) };
 }
 
 async function redelivery(

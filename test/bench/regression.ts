@@ -15,6 +15,7 @@ import { parseArgs } from 'node:util';
 import { MESSAGE_FIELDS } from '@raftmq/cli';
 import { RemotingClient } from '@raftmq/rpc';
 import { DevCluster, type ClusterNode } from '@raftmq/simulator';
+import { median } from '../percentile.js';
 import { CHECKOUT } from '../checkout.js';
 import { buildCommit, launcherOf } from '../nightly/old-build.js';
 import { say } from '../say.js';
@@ -23,7 +24,7 @@ import { runTool } from '../tools.js';
 import { BenchClient, recorded, sendsOf, type ReadMode, type Sends } from './load-client.js';
 import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
-import { median, medianRatio, numberOf, selected, takeTurns } from './turns.js';
+import { medianRatio, numberOf, selected, takeTurns } from './turns.js';
 
 /** The base as long as the history has no release tag. */
 const BASE_BEFORE_FIRST_RELEASE = 'bfca7d22';

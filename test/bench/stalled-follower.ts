@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
+import { median, percentile } from '../percentile.js';
 
 const RISE_MS_MAX = 10;
 /** The length of a pause, and of the time in which the follower then catches up. */
@@ -76,16 +77,9 @@ async function pauseFollowers({ followerPids }: Subject): Promise<void> {
   }
 }
 
-function quantile(numbers: readonly number[], share: number): number {
-  return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length * share)]!;
-}
-
-/** The median over the turns of one quantile. */
+/** The median over the turns of one percentile. */
 function typicalMs(turns: readonly number[][], share: number): number {
-  return quantile(
-    turns.map((latenciesMs) => quantile(latenciesMs, share)),
-    0.5,
-  );
+  return median(turns.map((latenciesMs) => percentile(latenciesMs, share)));
 }
 
 async function main(): Promise<void> {

@@ -15,6 +15,7 @@ import { availableParallelism, loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
+import { percentile } from '../percentile.js';
 import { brokerMemory } from './broker-memory.js';
 import { say } from '../say.js';
 
@@ -128,9 +129,7 @@ function report(seen: Seen, count: number, gap: readonly [number, number] | null
 }
 
 function percentiles(values: number[]): string {
-  values.sort((a, b) => a - b);
-  const at = (share: number): number =>
-    values[Math.min(values.length - 1, Math.floor(values.length * share))] ?? NaN;
+  const at = (share: number): number => Math.round(percentile(values, share));
   return (
     `p50 ${at(0.5)} ms, p90 ${at(0.9)} ms, p99 ${at(0.99)} ms, p99.9 ${at(0.999)} ms, ` +
     `max ${at(1)} ms (${values.length} messages)`

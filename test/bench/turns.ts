@@ -1,8 +1,5 @@
 /* Comparisons on a machine whose speed changes: all sides run at once, and take short turns. */
-
-export function median(numbers: readonly number[]): number {
-  return numbers.toSorted((a, b) => a - b)[numbers.length >> 1]!;
-}
+import { median } from '../percentile.js';
 
 /**
  * Gives each side one turn per round. The order is reversed in every other round, so that a steady

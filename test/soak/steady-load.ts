@@ -6,6 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
 import { AdminClient, Producer, PushConsumer } from '@raftmq/client';
+import { percentile } from '../percentile.js';
 
 /** Each is read by a consumer group of its name. */
 const NORMAL = 'steady-normal';
@@ -172,9 +173,15 @@ export class SteadyLoad {
 }
 
 function summarize(name: string, { durationMs, latenciesMs }: Phase): PhaseReport {
-  const sorted = Float64Array.from(latenciesMs).sort();
-  const at = (share: number): number => sorted[Math.ceil(sorted.length * share) - 1] ?? NaN;
-  return { name, durationMs, sends: sorted.length, p50Ms: at(0.5), p99Ms: at(0.99), maxMs: at(1) };
+  const at = (share: number): number => percentile(latenciesMs, share);
+  return {
+    name,
+    durationMs,
+    sends: latenciesMs.length,
+    p50Ms: at(0.5),
+    p99Ms: at(0.99),
+    maxMs: at(1),
+  };
 }
 
 /**

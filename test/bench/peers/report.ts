@@ -1,7 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { median } from '../../percentile.js';
 import { CHECKOUT } from '../../checkout.js';
-import { median, medianRatio } from '../turns.js';
+import { medianRatio } from '../turns.js';
 import { type Turn } from './row-turns.js';
 import { type Row } from './rows.js';
 import { SYSTEMS, type SystemName } from './systems.js';
