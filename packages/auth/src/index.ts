@@ -1,6 +1,7 @@
 /*
  * Authentication and authorization (access control) for brokers and NameServers.
- * | Every gRPC call and remoting request passes through a `GuardedServer`, which asks the
+ *
+ * Every gRPC call and remoting request passes through a `GuardedServer`, which asks the
  * `Authorizer` before any handler runs. Clients authenticate as users, whose ACLs are those of
  * RocketMQ's ACL 2.0. Brokers authenticate to each other by signing their calls with the cluster
  * secret. The broker and the NameServer are the only callers; see ADRs 0023 and 0037.

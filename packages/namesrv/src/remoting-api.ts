@@ -140,7 +140,8 @@ function wipe({ table, logger }: ApiParts, group: string, isWiped: boolean): num
  * creates the topic, or explains how to); reply topics, whose messages are not stored; the name of
  * a broker group, to which `mqadmin clusterRT` sends; and a retry topic before its first use,
  * because a client that finds no route waits 30 s before it asks again.
- * | Tools find all broker groups of a cluster in the route of the cluster's name. That route is
+ *
+ * Tools find all broker groups of a cluster in the route of the cluster's name. That route is
  * therefore complete even if only some broker groups have such a topic.
  */
 function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {

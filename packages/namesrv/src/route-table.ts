@@ -46,7 +46,8 @@ interface GroupRecord {
 /**
  * All broker groups, replicas and topics that brokers have registered. Deterministic: the caller
  * passes the time and reports closed streams.
- * | Invariants: an older term never overwrites the leader of a newer term. A registration from an
+ *
+ * Invariants: an older term never overwrites the leader of a newer term. A registration from an
  * earlier start of a process never replaces one from a later start. Only the leader's topic list
  * enters the routes, and its version never decreases. A closed stream removes its replica at once;
  * `expire` removes replicas that stopped registering. A group without replicas is removed. A

@@ -2,7 +2,8 @@
  * RocketMQ's wire and storage formats: the gRPC (5.x) message codecs, the remoting (4.x) request
  * codes and headers, the stored message layout, tag and SQL92 filters, receipt handles, and the
  * validation of names and messages.
- * | Apart from two small clients (NameServer and remoting), it does no I/O. Decoders treat their
+ *
+ * Apart from two small clients (NameServer and remoting), it does no I/O. Decoders treat their
  * input as untrusted and throw MqError. The bytes it produces are a compatibility contract with the
  * RocketMQ SDKs and with existing data directories. Brokers, NameServers and clients share it.
  */

@@ -1,7 +1,8 @@
 /*
  * The network transport of RaftMQ: a gRPC server and client on a built-in HTTP/2 implementation,
  * RocketMQ's remoting protocol on the same port, TLS, and the loading of `.proto` files.
- * | This package moves bytes and knows nothing about messages or topics. On a server, everything
+ *
+ * This package moves bytes and knows nothing about messages or topics. On a server, everything
  * that a peer can make it buffer is bounded (backpressure and flood limits). Brokers, NameServers
  * and the client use it; Raft replication has its own transport.
  */

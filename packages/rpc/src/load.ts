@@ -40,7 +40,8 @@ const loaded = new Map<string, PackageDefinition>();
 
 /**
  * Loads one `.proto` file under `proto/` with its imports, once per process.
- * | All files use the same options: keys are camelCase, and 64-bit integers and enums are numbers.
+ *
+ * All files use the same options: keys are camelCase, and 64-bit integers and enums are numbers.
  * Absent fields get their defaults ('', 0, false, [], and null for messages), except `optional`
  * fields and oneof members, which stay absent. Each oneof adds a key with its own name, whose value
  * is the name of the member that is present.

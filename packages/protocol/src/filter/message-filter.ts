@@ -1,6 +1,7 @@
 /*
  * Message filtering by tag expression or SQL92 expression.
- * | Equal filters have equal keys, and a filter can be rebuilt from its key. Filters read the
+ *
+ * Equal filters have equal keys, and a filter can be rebuilt from its key. Filters read the
  * stored record directly. Expression length and evaluation cost are bounded (`sqlFilterLimits`).
  * Brokers call it for every subscription and delivery.
  */

@@ -287,8 +287,8 @@ describe('QueryRoute and QueryAssignment', () => {
     expect(decodeQueryAssignmentResponse(assignment)).toEqual({ status, queues });
   });
 
-  test('accept types are read packed and decompressed', () => {
-    const decompressed = Buffer.from('1204' + '28012803', 'hex');
-    expect(decodeQueryRouteResponse(decompressed).queues[0]!.acceptMessageTypes).toEqual([1, 3]);
+  test('accept types are read packed and unpacked', () => {
+    const unpacked = Buffer.from('1204' + '28012803', 'hex');
+    expect(decodeQueryRouteResponse(unpacked).queues[0]!.acceptMessageTypes).toEqual([1, 3]);
   });
 });

@@ -23,7 +23,8 @@ const cachedTexts = new Array<string>(256).fill('');
 /**
  * Reads one protobuf message from a Buffer. Nested messages use the same reader between `enter` and
  * `leave`, without recursion. Every method throws MqError BAD_REQUEST for malformed bytes.
- * | A tag is field number * 8 + wire type. Decoders switch on whole tags, so a known field with the
+ *
+ * A tag is field number * 8 + wire type. Decoders switch on whole tags, so a known field with the
  * wrong wire type is skipped as unknown, as protobuf requires.
  */
 export class WireReader {

@@ -1,7 +1,8 @@
 /*
  * Receipt handles: the tokens with which consumers acknowledge a message or change its invisible
  * time. Recall handles, in this folder too, identify a delayed message.
- * | Both are stateless and signed with the broker group's replicated secret, so any replica can
+ *
+ * Both are stateless and signed with the broker group's replicated secret, so any replica can
  * verify them, also after a failover, and clients cannot forge them. Brokers are the callers.
  */
 

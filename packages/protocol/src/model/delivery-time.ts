@@ -5,7 +5,8 @@ export const CLOCKS_DIFFER_MS = 5_000;
 
 /**
  * How long a delayed message waits from now; 0 or less = not at all.
- * | Clients send an absolute time, usually computed from their own clock. If that clock clearly
+ *
+ * Clients send an absolute time, usually computed from their own clock. If that clock clearly
  * differs from the broker's (clock skew), the delay is measured from the message's born timestamp
  * instead. A born timestamp of 0 is unknown.
  */

@@ -2,7 +2,8 @@
  * RocketMQ's remoting protocol (the 4.x protocol) above the framing: request and response codes,
  * and the mapping from MqError to response codes. This folder also parses headers and sends, and
  * has the typed client.
- * | The names and numbers are RocketMQ's and cannot change. Framing is in `@raftmq/rpc`, and the
+ *
+ * The names and numbers are RocketMQ's and cannot change. Framing is in `@raftmq/rpc`, and the
  * handlers are in the broker and the NameServer.
  */
 

@@ -1,6 +1,7 @@
 /*
  * The message record in the commit log: this file writes it, and the others in this folder read it.
- * | The layout is RocketMQ's, so remoting consumers receive the stored bytes without re-encoding,
+ *
+ * The layout is RocketMQ's, so remoting consumers receive the stored bytes without re-encoding,
  * and it must not change. The leader encodes a record once; the store and both APIs read single
  * fields.
  */

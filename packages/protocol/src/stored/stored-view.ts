@@ -23,7 +23,8 @@ interface NamedProperty {
  * The fields that are needed to apply and index a message, found in one scan of its record. One
  * view is reused for many messages, so nothing is allocated. The record comes from a log entry with
  * a verified checksum, so its structure is asserted instead of validated.
- * | Strings are ranges of `bytes` with an exclusive end. An empty range is a missing or empty
+ *
+ * Strings are ranges of `bytes` with an exclusive end. An empty range is a missing or empty
  * string.
  */
 export class StoredView {

@@ -1,7 +1,8 @@
 /*
  * The gRPC client. A channel keeps one HTTP/2 connection to one server, reconnects with exponential
  * backoff, and enforces deadlines and keepalives.
- * | A channel never retries a call: `RpcError.neverBegun` tells the caller whether a retry is safe.
+ *
+ * A channel never retries a call: `RpcError.neverBegun` tells the caller whether a retry is safe.
  * Producers, consumers, brokers (forwarding, registration) and NameServer clients use it.
  */
 

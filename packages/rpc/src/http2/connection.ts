@@ -1,7 +1,8 @@
 /*
  * HTTP/2 (RFC 9113) as gRPC needs it: framing, SETTINGS, flow control (backpressure), keepalive,
  * deadlines and shutdown. ADR 0008 explains why `node:http2` is not used.
- * | Received bytes are valid only during the read callback. All frames of one event loop iteration
+ *
+ * Received bytes are valid only during the read callback. All frames of one event loop iteration
  * leave in one write. A protocol violation ends only its stream or its connection.
  * `ServerConnection` and `ClientConnection` extend `Connection`.
  */

@@ -1,6 +1,7 @@
 /*
  * One connection of RocketMQ's remoting protocol (the 4.x protocol), on a server or a client.
- * | Both ends send requests, and responses arrive in any order, matched by `opaque`. Requests in
+ *
+ * Both ends send requests, and responses arrive in any order, matched by `opaque`. Requests in
  * flight and unread response bytes are bounded: beyond a limit the peer gets SYSTEM_BUSY
  * (backpressure). `RemotingConnections` owns the server side, and `RemotingLink` the client side.
  */

@@ -1,6 +1,7 @@
 /*
  * The RPC server: gRPC and the remoting protocol on one port, with or without TLS.
- * | `Listener` accepts connections and detects their protocol, `ServerConnection` and `ServerCall`
+ *
+ * `Listener` accepts connections and detects their protocol, `ServerConnection` and `ServerCall`
  * implement gRPC over HTTP/2, and `CallRunner` runs the handlers. `RpcServerLimits` bounds the
  * connections, calls and memory that clients can hold. Closing is graceful (GOAWAY). Brokers and
  * NameServers use it through `GuardedServer` in `@raftmq/auth`.

@@ -1,7 +1,8 @@
 /*
  * TLS of a broker or a NameServer: its certificates, the policy of each port, and mutual TLS to
  * other nodes (docs/internals/adr/0039-tls.md).
- * | A node certificate is one that a CA in `tlsClusterCaFile` issued, and that has one of the
+ *
+ * A node certificate is one that a CA in `tlsClusterCaFile` issued, and that has one of the
  * `tlsClusterNames`. Nodes connect only to holders of a node certificate. With `tlsMode=enforcing`
  * they also accept broker calls and Raft connections only from such holders.
  */

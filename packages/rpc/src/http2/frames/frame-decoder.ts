@@ -1,6 +1,7 @@
 /*
  * The HTTP/2 frame layer: this decoder, the frame writers, and the constants and limits.
- * | The decoder checks only framing, accepts chunks of any size, and never buffers DATA.
+ *
+ * The decoder checks only framing, accepts chunks of any size, and never buffers DATA.
  * `Connection` feeds it, and `IncomingFrames` interprets the frames.
  */
 

@@ -1,7 +1,8 @@
 /*
  * HPACK header compression (RFC 7541): this decoder, two encoders, and the Huffman and static
  * tables.
- * | The dynamic table must stay in step with the peer's, so every header block of a connection is
+ *
+ * The dynamic table must stay in step with the peer's, so every header block of a connection is
  * decoded, in order, even if its call is refused. `IncomingFrames` is the caller.
  */
 
