@@ -1,6 +1,5 @@
 import { environmentName, flagName, type SettingsTable } from '@raftmq/base';
 import { brokerSettings } from '@raftmq/broker';
-import { LIVE_SETTINGS } from '@raftmq/broker/internal';
 import { namesrvSettings } from '@raftmq/namesrv';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
@@ -22,31 +21,6 @@ const COMMON: readonly Name[] = [
   'memoryLimitBytes',
   'autoCreateTopic',
 ];
-
-/** Each subject starts at this setting and continues, in the order of the table, to the next. */
-const SUBJECT_FROM: Partial<Record<Name, string>> = {
-  cluster: 'Identity and membership',
-  bootIdFile: 'Recovery',
-  host: 'Network',
-  tlsMode: 'TLS',
-  autoCreateTopicQueues: 'Topics and consumer groups',
-  diskWarnPercent: 'Disk and memory',
-  maxReadyLagEntries: 'Connections and requests',
-  shutdownTimeoutMs: 'Shutdown and logging',
-  trustUnsignedBrokers: 'Security',
-  segmentSizeBytes: 'CommitLog',
-  autoCreateGroup: 'Topics and consumer groups',
-  maxOpenMessages: 'Delivery',
-  maxLiteTopics: 'Lite topics',
-  transactionCheckFirstMs: 'Transactional messages',
-  maxTimerDelayMs: 'Delayed messages',
-  checkpointIntervalMs: 'Checkpoints',
-  sendDedupWindowMs: 'Deduplication',
-  maxQueryMessages: 'Queries',
-  maxAsyncLagMs: 'Replication and backpressure',
-  electionTimeoutMs: 'Leader election',
-  maxInflightAppends: 'Replication and backpressure',
-};
 
 const UNITS = {
   Ms: [
@@ -73,30 +47,32 @@ function defaultText(name: string, value: unknown): string {
 }
 
 function settingsTable(settings: SettingsTable, names: readonly string[]): string {
-  const live: readonly string[] = settings === brokerSettings ? LIVE_SETTINGS : [];
   const rows = names.map((name) => {
-    const { kind, doc, range, scope, env, default: value } = settings[name]!;
+    const { kind, doc, range, scope, env, live, default: value } = settings[name]!;
     const notes = [
       `Default: ${defaultText(name, value)}.`,
       ...(range === '' || kind === 'list' ? [] : [`Allowed: ${code(range)}.`]),
       ...(env === undefined ? [] : [`Also read from ${code(env)}.`]),
       ...(scope === 'cluster' ? ['**Shared.**'] : []),
-      ...(live.includes(name) ? ['**Live.**'] : []),
+      ...(live ? ['**Live.**'] : []),
     ];
     return [code(name), `${prose(doc)}<br>${notes.join(' ')}`];
   });
   return table(['Setting', 'Description'], rows);
 }
 
-function subjects(): Map<string, string[]> {
+/** One heading and table for each subject of the supported or the advanced broker settings. */
+function sections(kind: 'supported' | 'advanced'): string[] {
   const namesBySubject = new Map<string, string[]>();
-  let subject = '';
   for (const name of Object.keys(brokerSettings) as Name[]) {
-    subject = SUBJECT_FROM[name] ?? subject;
-    if (!COMMON.includes(name))
+    const { subject = '', advanced = false } = brokerSettings[name];
+    if (advanced === (kind === 'advanced') && !COMMON.includes(name))
       namesBySubject.set(subject, [...(namesBySubject.get(subject) ?? []), name]);
   }
-  return namesBySubject;
+  return [...namesBySubject].flatMap(([subject, names]) => [
+    kind === 'advanced' ? `### ${subject} (advanced)` : `## ${subject}`,
+    settingsTable(brokerSettings, names),
+  ]);
 }
 
 export function settingsPage(): string {
@@ -123,11 +99,13 @@ export function settingsPage(): string {
     ].join('\n'),
     '## Common broker settings',
     settingsTable(brokerSettings, COMMON),
-    ...[...subjects()].flatMap(([title, names]) => [
-      `## ${title}`,
-      settingsTable(brokerSettings, names),
-    ]),
+    ...sections('supported'),
     '## NameServer',
+    'To change a **Live** setting of a NameServer until its next restart, use `mqadmin updateNamesrvConfig`.',
     settingsTable(namesrvSettings, Object.keys(namesrvSettings)),
+    '## Advanced broker settings',
+    'These settings tune the implementation. They have **no compatibility guarantee**: any release may change or remove them. ' +
+      'You set them like the others, but `--help` does not list them. `raftmq config list --advanced` shows their values.',
+    ...sections('advanced'),
   );
 }

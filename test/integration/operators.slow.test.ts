@@ -183,6 +183,8 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   );
   expect(await kept()).toBe(0);
   expect(await run('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
+  expect(await run('config list --all')).not.toContain('tickMs');
+  expect(await run('config list --advanced')).toMatch(/\ntickMs \(advanced\) +default +all +20\n/);
   expect(await run('config unset maxQueryMessages')).toMatch(/^0 /);
   expect(
     (await admin.messages.list({ topic: 'live', start: { kind: 'newest' } })).messages,

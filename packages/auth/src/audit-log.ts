@@ -11,6 +11,7 @@ import {
   errorText,
   LogRateLimiter,
   MqError,
+  subject,
   text,
   type Clock,
   type Logger,
@@ -24,12 +25,12 @@ import { EventLimiter } from './event-limiter.js';
 import { RefusalTable } from './refusal-table.js';
 
 /** The audit settings of brokers and NameServers. */
-export const auditSettings = {
+export const auditSettings = subject('Security', {
   auditLogFile: text({
     default: '',
     doc: 'File to which audit events are appended as JSON lines, in addition to the log output. It can be rotated by renaming. Empty = no file.',
   }),
-} as const;
+});
 
 /** What a request changes. Name each detail explicitly, so that no secret gets in by accident. */
 export interface Change {

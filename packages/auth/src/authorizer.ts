@@ -5,6 +5,7 @@ import {
   list,
   MqError,
   ms,
+  subject,
   text,
   type Clock,
   type Logger,
@@ -30,7 +31,7 @@ import { Revocations } from './revocation.js';
 import { type UserDirectory } from './user.js';
 
 /** The access control settings that brokers and NameServers share. */
-export const accessSettings = {
+export const accessSettings = subject('Security', {
   clusterSecretFile: text({
     default: '',
     doc: 'File with the secret that brokers use to authenticate: at least 32 characters, and the same on all brokers and NameServers. During a rotation, a second line holds the other accepted secret. Empty = any host that can reach these ports can impersonate a broker.',
@@ -44,10 +45,10 @@ export const accessSettings = {
     check: (ranges) => void new AddressRanges(ranges),
     doc: 'IP addresses or CIDR ranges of the load balancers that send a PROXY protocol header. The header of any other peer is ignored and logged.',
   }),
-} as const;
+});
 
 /** The settings of brokers that concern users. None of them can change at run time. */
-export const accessControlSettings = {
+export const accessControlSettings = subject('Security', {
   accessControl: choice({
     default: 'off',
     of: ['off', 'audit', 'enforce'],
@@ -61,9 +62,10 @@ export const accessControlSettings = {
     default: 15_000,
     min: 500,
     max: 3_600_000,
+    advanced: true,
     doc: 'With accessControl=enforce, a connection on which no user has authenticated is closed after this time.',
   }),
-} as const;
+});
 
 export type AccessMode = SettingsOf<typeof accessControlSettings>['accessControl'];
 

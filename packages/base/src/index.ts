@@ -32,6 +32,7 @@ export {
   loadConfig,
   ms,
   nearest,
+  subject,
   text,
   type Setting,
   type SettingsOf,

@@ -40,7 +40,6 @@ export {
   type MetadataVersion,
 } from './state/tables/metadata-table.js';
 export { type TimerSettings } from './leader/timers/settings.js';
-export { LIVE_SETTINGS } from './config/live-settings.js';
 export { brokerSettings } from './config/settings.js';
 export { openApis, openRemotingApi } from './node/apis.js';
 export { peerHandlers } from './api/grpc/peer-service.js';

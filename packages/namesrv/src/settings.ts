@@ -31,24 +31,28 @@ export const namesrvSettings = {
     default: 120_000,
     min: 1_000,
     max: 3_600_000,
+    live: true,
     doc: 'A replica that has not registered for this long is removed from the routes. Brokers register every 30 s, so values below 90 s can remove healthy replicas.',
   }),
   scanIntervalMs: ms({
     default: 5_000,
     min: 50,
     max: 600_000,
+    live: true,
     doc: 'Interval between scans for expired replica registrations.',
   }),
   maxGroups: count({
     default: 1_024,
     min: 1,
     max: 65_536,
+    live: true,
     doc: 'Maximum number of broker groups. Registrations of further groups are rejected.',
   }),
   maxTopics: count({
     default: DEFAULT_MAX_TOPICS,
     min: 1,
     max: 1_000_000,
+    live: true,
     doc: 'Maximum number of topics per broker group. Brokers create no more than this, and further topics get no route.',
   }),
   maxConnections: count({
@@ -59,6 +63,7 @@ export const namesrvSettings = {
   }),
   orderMessageEnable: flag({
     default: false,
+    live: true,
     doc: 'Include the order configuration set by "mqadmin updateOrderConf" in routes for remoting clients.',
   }),
   stopTimeoutMs: ms({
@@ -79,17 +84,14 @@ export const namesrvSettings = {
 
 export type NamesrvConfig = SettingsOf<typeof namesrvSettings>;
 
-/** Settings that are read each time they are used. */
-const LIVE_SETTINGS = [
-  'brokerExpiryMs',
-  'scanIntervalMs',
-  'maxGroups',
-  'maxTopics',
-  'orderMessageEnable',
-] as const;
+type Name = keyof NamesrvConfig;
+
+const LIVE_SETTINGS = (Object.keys(namesrvSettings) as Name[]).filter(
+  (name) => namesrvSettings[name].live,
+);
 
 /** Lower bounds for changes at run time, so that one command cannot disrupt routing. */
-const LIVE_MINIMUMS: Partial<Record<(typeof LIVE_SETTINGS)[number], number>> = {
+const LIVE_MINIMUMS: Partial<Record<Name, number>> = {
   // Three registration intervals.
   brokerExpiryMs: 90_000,
   scanIntervalMs: 1_000,

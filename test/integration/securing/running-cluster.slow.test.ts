@@ -185,7 +185,8 @@ test(
   'no password is in data directories, backups, logs, command output or captured traffic',
   async () => {
     await run(`backup --to ${join(produced, 'backup')}`);
-    for (const line of ['config list --all', 'user list --json', 'audit --json']) await run(line);
+    for (const line of ['config list --advanced', 'user list --json', 'audit --json'])
+      await run(line);
     const files = readdirSync(produced, { recursive: true, encoding: 'utf8' })
       .map((name) => join(produced, name))
       .filter((path) => statSync(path).isFile());

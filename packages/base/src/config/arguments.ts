@@ -30,6 +30,8 @@ export interface FlagSpec {
   readonly choices?: readonly string[];
   /** The help section that lists the flag. */
   readonly heading?: string;
+  /** Accepted, but left out of help and shell completion. */
+  readonly hidden?: boolean;
 }
 
 /** A command in the help of its parent. */
@@ -196,7 +198,7 @@ function collectFlags(command: Command, spec: CommandSpec): Map<string, readonly
       describeFlag(flag),
     );
     if (flag.heading !== undefined) option.helpGroup(flag.heading);
-    command.addOption(option.hideHelp(spelling !== name));
+    command.addOption(option.hideHelp(spelling !== name || flag.hidden === true));
     command.on(`option:${spelling}`, (value?: string | null) => take(value ?? 'true'));
     if (flag.value !== undefined) return;
     // Scripts write `--fifo=false`, but commander gives a boolean flag no value.
@@ -236,7 +238,7 @@ function completions(spec: CommandSpec, words: readonly string[]): string {
       .filter(([word]) => word.startsWith(partial))
       .map(([word, description = '']) => `${word}\t${description.split(/[.;] /)[0]!}\n`)
       .join('');
-  const flags = Object.entries(spec.options);
+  const flags = Object.entries(spec.options).filter(([, { hidden }]) => !hidden);
   const previous = flags.find(([name]) => words.at(-2) === `--${name}`)?.[1];
   if (previous?.value !== undefined && !(previous.valueIsOptional && partial.startsWith('-'))) {
     const earlierItems = partial.slice(0, partial.lastIndexOf(',') + 1);

@@ -88,6 +88,7 @@ function flagOf(name: string, setting: Setting<unknown>): FlagSpec {
     default: [setting.default].flat().join(';') || 'empty',
     env: [environmentName(name), ...(env === undefined ? [] : [env])],
     choices: isChoice ? range.split(' | ') : [],
-    heading: 'Settings:',
+    heading: `${setting.subject ?? 'Settings'}:`,
+    hidden: setting.advanced === true,
   };
 }

@@ -11,16 +11,26 @@ import { parseDurationMs } from '../duration.js';
 import { errorText, MqError } from '../errors.js';
 import { currentSettingName, settingNames } from './aliases.js';
 
-/** The definition of one setting. Create it with one of the functions below. */
-export interface Setting<T> {
-  readonly kind: string;
-  readonly default: T;
+/** What every kind of setting declares. */
+interface Common {
   /** The description in help and in the reference page. */
   readonly doc: string;
-  /** `cluster`: must be equal on all nodes. `process`: may differ from node to node. */
-  readonly scope: 'cluster' | 'process';
+  /** `cluster`: must be equal on all nodes. Otherwise it may differ from node to node. */
+  readonly scope?: 'cluster';
   /** An environment variable that sets it, in addition to `RAFTMQ_<NAME>`. */
   readonly env?: string;
+  /** Can change at run time. Code must read it on each use, and never in the state machine. */
+  readonly live?: boolean;
+  /** Tunes the implementation: hidden from help, and may change or be removed in any release. */
+  readonly advanced?: boolean;
+}
+
+/** The definition of one setting. Create it with one of the functions below. */
+export interface Setting<T> extends Common {
+  readonly kind: string;
+  readonly default: T;
+  /** The heading in help and in the reference page; see {@link subject}. */
+  readonly subject?: string;
   /** The allowed values, for help. */
   readonly range: string;
   /** @throws Error with the reason if `text` is not a valid value */
@@ -39,10 +49,10 @@ export function defaultsOf<T extends SettingsTable>(table: T): SettingsOf<T> {
   return defaults as SettingsOf<T>;
 }
 
-interface Common {
-  readonly doc: string;
-  readonly scope?: 'cluster' | 'process';
-  readonly env?: string;
+/** Returns the settings with `title` as the subject of each. */
+export function subject<T extends SettingsTable>(title: string, table: T): T {
+  const entries = Object.entries(table).map(([name, one]) => [name, { ...one, subject: title }]);
+  return Object.fromEntries(entries) as T;
 }
 
 function setting<T>(
@@ -51,15 +61,7 @@ function setting<T>(
   options: Common & { readonly default: T },
   parse: (text: string) => T,
 ): Setting<T> {
-  return {
-    kind,
-    range,
-    default: options.default,
-    doc: options.doc,
-    scope: options.scope ?? 'process',
-    parse,
-    ...(options.env === undefined ? {} : { env: options.env }),
-  };
+  return { ...options, kind, range, parse };
 }
 
 /** Free text. */

@@ -1,7 +1,7 @@
-import { choice } from './config.js';
+import { choice, subject } from './config.js';
 
 /** Logging settings of the broker and the NameServer. */
-export const logSettings = {
+export const logSettings = subject('Shutdown and logging', {
   logLevel: choice({
     default: 'info',
     of: ['fatal', 'error', 'warn', 'info', 'debug', 'silent'],
@@ -12,4 +12,4 @@ export const logSettings = {
     of: ['text', 'json'],
     doc: 'Log format: plain text, or one JSON object per line for log collectors.',
   }),
-};
+});

@@ -1,10 +1,10 @@
-import { bytes, choice, ms, type SettingsOf } from '@raftmq/base';
+import { bytes, choice, ms, subject, type SettingsOf } from '@raftmq/base';
 
 const MIB = 1024 ** 2;
 const GIB = 1024 ** 3;
 
 /** Settings of the CommitLog. */
-export const commitLogSettings = {
+export const commitLogSettings = subject('CommitLog', {
   segmentSizeBytes: bytes({
     default: GIB,
     min: 64 * 1024,
@@ -35,6 +35,7 @@ export const commitLogSettings = {
     default: 4 * MIB,
     min: 4096,
     max: GIB,
+    advanced: true,
     doc:
       'With ASYNC_FLUSH, the number of unflushed bytes that triggers an fdatasync before ' +
       'flushIntervalMs has passed.',
@@ -43,6 +44,7 @@ export const commitLogSettings = {
     default: 8 * MIB,
     min: 64 * 1024,
     max: 16 * GIB,
+    advanced: true,
     doc:
       'Size of the cache for recent entries. While consumers catch up, a second cache of ' +
       'twice this size holds entries read from disk. Unwritten entries may exceed the ' +
@@ -52,16 +54,18 @@ export const commitLogSettings = {
     default: 72 * 3_600_000,
     min: 60_000,
     max: 3650 * 86_400_000,
+    live: true,
     doc: 'Retention time. A commit log file may be deleted once its last entry is this old.',
   }),
   retentionBytes: bytes({
     default: 0,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
+    live: true,
     doc:
       'Retention size. Above it, the oldest commit log files are deleted regardless of ' +
       'age. 0 means no limit.',
   }),
-} as const;
+});
 
 export type CommitLogConfig = SettingsOf<typeof commitLogSettings>;

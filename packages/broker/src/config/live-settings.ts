@@ -14,45 +14,8 @@ type Name = keyof BrokerSettings;
 
 const NAME_LENGTH_MAX = 32;
 
-/** Settings that are read each time they are used, and never by the state machine. */
-export const LIVE_SETTINGS: readonly Name[] = [
-  'logLevel',
-  'retentionMs',
-  'retentionBytes',
-  'retentionHours',
-  'retentionDiskPercent',
-  'diskRetention',
-  'absentReplicaMs',
-  'absentReplicaBytes',
-  'waitingMessagesBytes',
-  'diskWarnPercent',
-  'diskRefusePercent',
-  'leaderBalanceIntervalMs',
-  'slaveReadEnable',
-  'slaveReadLagBytes',
-  'maxRemotingPullMessages',
-  'autoCreateTopic',
-  'autoCreateTopicQueues',
-  'autoCreateGroup',
-  'maxAutoCreatedGroups',
-  'maxTopics',
-  'groupMaxAttempts',
-  'groupConsumeFrom',
-  'maxMessageBytes',
-  'maxOpenMessages',
-  'maxPollers',
-  'maxPollersPerQueue',
-  'maxLiteTopics',
-  'transactionCheckFirstMs',
-  'transactionCheckIntervalMs',
-  'transactionCheckMax',
-  'maxPendingTransactions',
-  'maxParkedTransactions',
-  'maxQueryMessages',
-  'maxQueryResponseBytes',
-  'maxTraceScanBytes',
-  'maxQueries',
-];
+const NAMES = Object.keys(brokerSettings) as Name[];
+export const LIVE_SETTINGS = NAMES.filter((name) => brokerSettings[name].live);
 
 /**
  * Dynamic configuration: the startup settings, overridden by the cluster's `setting/<name>`
@@ -110,14 +73,15 @@ export class LiveSettings {
 
   /** All settings, as `raftmq.admin.v1.Setting`. */
   *list(): Iterable<adminProto.Setting> {
-    for (const name of Object.keys(brokerSettings) as Name[]) {
+    for (const name of NAMES) {
       const value = [this.current[name]].flat().join(';');
       const own = value === [brokerSettings[name].default].flat().join(';') ? 'default' : 'start';
       yield {
         name,
         value,
         source: this.#overridden.has(name) ? 'cluster' : own,
-        live: LIVE_SETTINGS.includes(name),
+        live: brokerSettings[name].live === true,
+        advanced: brokerSettings[name].advanced === true,
       };
     }
   }
@@ -137,7 +101,7 @@ export class LiveSettings {
   #parse(name: string, text: string): BrokerSettings[Name] {
     const live = LIVE_SETTINGS.find((one) => one === name);
     if (live === undefined) {
-      const near = nearest(name.slice(0, NAME_LENGTH_MAX), Object.keys(brokerSettings));
+      const near = nearest(name.slice(0, NAME_LENGTH_MAX), NAMES);
       throw new MqError(
         'BAD_REQUEST',
         near === name

@@ -83,7 +83,15 @@ describe('the whole table', () => {
     expect(() => checkBrokerSettings(settings)).toThrow('maxAppendBytes');
   });
 
-  it('has a help text for every setting', () => {
+  it('accepts an advanced setting, but omits it from help and completion', () => {
+    expect(read('--tick-ms=5')).toMatchObject({ settings: { tickMs: 5 } });
+    for (const result of [read('--help'), read('__complete', '--')]) {
+      expect(result).toMatchObject({ text: expect.stringContaining('--election-timeout-ms') });
+      expect(result).toMatchObject({ text: expect.not.stringContaining('--tick-ms') });
+    }
+  });
+
+  it('has a help text for every supported setting', () => {
     const help = read('--help');
     for (const name of ['--grpc-port', 'RAFTMQ_SEGMENT_SIZE_BYTES', 'NAMESRV_ADDR']) {
       expect(help.kind === 'print' && help.text).toContain(name);

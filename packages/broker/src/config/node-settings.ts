@@ -11,6 +11,7 @@ import {
   MqError,
   logSettings,
   ms,
+  subject,
   text,
   bytes,
   tryParseHostPort,
@@ -24,386 +25,432 @@ import { checkTlsSettings, tlsSettings } from '@raftmq/rpc';
  * it opens.
  */
 export const nodeSettings = {
-  cluster: text({
-    default: 'DefaultCluster',
-    pattern: BROKER_NAME_PATTERN,
-    scope: 'cluster',
-    doc: 'Name of the cluster. A data directory and all peers must carry the same one.',
+  ...subject('Identity and membership', {
+    cluster: text({
+      default: 'DefaultCluster',
+      pattern: BROKER_NAME_PATTERN,
+      scope: 'cluster',
+      doc: 'Name of the cluster. A data directory and all peers must carry the same one.',
+    }),
+    brokerGroup: text({
+      default: 'broker-a',
+      pattern: BROKER_NAME_PATTERN,
+      scope: 'cluster',
+      doc: 'Name of the broker group: what clients see as the broker name. Its replicas share one log.',
+    }),
+    groups: count({
+      default: 1,
+      min: 1,
+      max: 64,
+      doc:
+        'Number of broker groups that this process runs a replica of, each on its own thread: broker-a, broker-a2 and so on, ' +
+        'named after brokerGroup. Each adds 100 to all ports, also in peers, and has its own subdirectory of dataDir.',
+    }),
+    nodeId: count({
+      default: 0,
+      min: 0,
+      max: 31,
+      doc: 'Number of this replica in its group, as listed in peers.',
+    }),
+    brokerId: count({
+      default: 0,
+      min: 0,
+      max: 31,
+      doc:
+        'In a master-slave pair: 0 for the master, above 0 for the slave. It is the node ID of a new data directory, ' +
+        'in place of nodeId.',
+    }),
+    peers: list({
+      default: [],
+      scope: 'cluster',
+      doc:
+        'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
+        'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them advertises. ' +
+        'List 1, 3 or 5, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
+        'or `replace` has changed the group, the membership in its log applies instead.',
+    }),
+    join: flag({
+      default: false,
+      doc:
+        'With an empty data directory, do not form a new group: wait for `raftmq raft add` or `replace`, or for a group that has this ' +
+        'replica already. peers is ignored. Keep this on for all replicas after a membership change.',
+    }),
+    autoMembership: flag({
+      default: false,
+      doc:
+        'For the Helm chart: nodeId is only a position in peers. The replica takes its node id from its data directory, or from the other ' +
+        'positions, which must have the same metricsPort. A removed replica deletes its data and can be added again.',
+    }),
+    dataDir: text({
+      default: 'raftmq-data',
+      doc: 'Data directory of this replica. Only one process can use it at a time.',
+    }),
+    initialFormatVersion: count({
+      default: FORMAT_VERSION_MAX,
+      min: FORMAT_VERSION_MIN,
+      max: FORMAT_VERSION_MAX,
+      doc:
+        'The format version of a new cluster. Set a lower one if the cluster must be able to go back to an older RaftMQ. An existing ' +
+        'cluster keeps its version until "raftmq cluster upgrade finalize", and a new broker group takes that of its cluster.',
+    }),
+    machineName: text({
+      default: '',
+      doc: 'The machine or Kubernetes node that this replica runs on. Leaders spread by themselves over the replicas that have one.',
+    }),
+    zone: text({
+      default: '',
+      doc: 'The availability zone of machineName. Leaders spread over zones as far as the machines stay balanced.',
+    }),
+    leaderBalanceIntervalMs: ms({
+      default: 60_000,
+      min: 0,
+      max: 86_400_000,
+      live: true,
+      doc: 'The mean interval at which a leader with a machineName checks whether a follower on a machine with fewer leaders should take over. 0 = never.',
+    }),
   }),
-  brokerGroup: text({
-    default: 'broker-a',
-    pattern: BROKER_NAME_PATTERN,
-    scope: 'cluster',
-    doc: 'Name of the broker group: what clients see as the broker name. Its replicas share one log.',
+  ...subject('Recovery', {
+    bootIdFile: text({
+      default: '/proc/sys/kernel/random/boot_id',
+      advanced: true,
+      doc:
+        'File with the boot id of the machine. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
+        'finds a new boot id may have lost acknowledged entries, and catches up before its vote counts.',
+    }),
+    trustLogAfterPowerLoss: flag({
+      default: false,
+      doc:
+        'For a group with ASYNC_FLUSH that lost power and permanently lost a replica: start the others once with this, so that ' +
+        'a majority of them elects a leader. Entries that only the missing replica had are lost.',
+    }),
+    joinAlone: flag({
+      default: false,
+      doc:
+        'For a new broker group whose cluster has permanently lost its other broker groups: start it once with this, and it serves ' +
+        'without their topics and consumer groups.',
+    }),
+    forgetPeers: flag({
+      default: false,
+      doc:
+        'For a group that permanently lost a majority of its disks: start the survivors once with this, and without the lost replicas ' +
+        'in peers. Entries that only the lost replicas had are lost, and those replicas must not rejoin.',
+    }),
+    survivor: text({
+      default: '',
+      pattern: /^([0-4]@\d{1,15})?$/,
+      doc:
+        'Replaces forgetPeers with autoMembership: POSITION@TERM, on all replicas. The replica at this position continues alone, and entries ' +
+        'that only the others had are lost. It has no effect once the broker group is in a later term.',
+    }),
+    trustDataCopy: flag({
+      default: false,
+      doc:
+        'For a group whose replicas all run on copies of their data directories, as after restoring backups: start each once ' +
+        'with this. Leave it on only where files get new inodes with each mount.',
+    }),
   }),
-  groups: count({
-    default: 1,
-    min: 1,
-    max: 64,
-    doc:
-      'Number of broker groups that this process runs a replica of, each on its own thread: broker-a, broker-a2 and so on, ' +
-      'named after brokerGroup. Each adds 100 to all ports, also in peers, and has its own subdirectory of dataDir.',
+  ...subject('Network', {
+    host: text({ default: '0.0.0.0', doc: 'Address to listen on, for all ports.' }),
+    advertisedHost: text({
+      default: '',
+      doc:
+        'Host that clients reach this replica at. Empty = the gRPC host of its own line in peers, ' +
+        'else the listening address, else the first IPv4 address of this machine.',
+    }),
+    advertisedPort: count({
+      default: 0,
+      min: 0,
+      max: 65_535,
+      doc: 'Port that clients reach this replica at. 0 = the gRPC port of its own line in peers, else grpcPort.',
+    }),
+    routeAddress: text({
+      default: '',
+      doc:
+        'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes contain it ' +
+        'instead of the replicas; tools and other broker groups still use the advertised addresses. Must be the same on all brokers.',
+    }),
+    remotingRouteAddress: text({
+      default: '',
+      doc:
+        'Like routeAddress, for remoting clients and mqadmin: host:port of a TCP load balancer or Service, with {group} for the name of the ' +
+        'broker group. Clients then survive the loss of a replica without waiting for new routes. Empty = routes name each replica.',
+    }),
+    grpcPort: count({
+      default: 8081,
+      min: 0,
+      max: 65_535,
+      doc: 'Port for gRPC clients, administration and forwarding. 0 = any.',
+    }),
+    remotingPort: count({
+      default: 0,
+      min: 0,
+      max: 65_535,
+      doc:
+        'Port advertised to remoting (4.x) clients. This port and grpcPort both accept both protocols. ' +
+        '0 = 10911 if the gRPC port is 8081 and advertisedPort is not set; otherwise the gRPC port.',
+    }),
+    adminPort: count({
+      default: 0,
+      min: 0,
+      max: 65_535,
+      doc: 'Serve the admin API, which the raftmq command and the console use, only on this port, so that a firewall or a load balancer can keep clients away from it. Tools find the port by themselves. 0 = on the client ports.',
+    }),
+    vipChannel: flag({
+      default: true,
+      doc: 'If remoting has its own port, also listen on that port minus 2. Clients before 4.5.1 and the Dashboard use it.',
+    }),
+    raftPort: count({
+      default: 10_912,
+      min: 0,
+      max: 65_535,
+      doc: 'Port for the other replicas of the group. A group of one opens it when a replica is added. 0 = any.',
+    }),
+    metricsPort: count({
+      default: 5557,
+      min: 0,
+      max: 65_535,
+      doc: 'HTTP port of /metrics, /livez and /readyz. 0 = any. Not set: 5557, or the next free one.',
+    }),
+    metricsHost: text({ default: '', doc: 'Address of the metrics port. Empty = as host.' }),
+    namesrvAddr: list({
+      default: [],
+      env: 'NAMESRV_ADDR',
+      scope: 'cluster',
+      doc: 'NameServers to register with, host:port. Empty = none: clients must be given broker addresses.',
+    }),
   }),
-  nodeId: count({
-    default: 0,
-    min: 0,
-    max: 31,
-    doc: 'Number of this replica in its group, as listed in peers.',
-  }),
-  brokerId: count({
-    default: 0,
-    min: 0,
-    max: 31,
-    doc:
-      'In a master-slave pair: 0 for the master, above 0 for the slave. It is the node ID of a new data directory, ' +
-      'in place of nodeId.',
-  }),
-  peers: list({
-    default: [],
-    scope: 'cluster',
-    doc:
-      'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
-      'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them advertises. ' +
-      'List 1, 3 or 5, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
-      'or `replace` has changed the group, the membership in its log applies instead.',
-  }),
-  join: flag({
-    default: false,
-    doc:
-      'With an empty data directory, do not form a new group: wait for `raftmq raft add` or `replace`, or for a group that has this ' +
-      'replica already. peers is ignored. Keep this on for all replicas after a membership change.',
-  }),
-  autoMembership: flag({
-    default: false,
-    doc:
-      'For the Helm chart: nodeId is only a position in peers. The replica takes its node id from its data directory, or from the other ' +
-      'positions, which must have the same metricsPort. A removed replica deletes its data and can be added again.',
-  }),
-  dataDir: text({
-    default: 'raftmq-data',
-    doc: 'Data directory of this replica. Only one process can use it at a time.',
-  }),
-  bootIdFile: text({
-    default: '/proc/sys/kernel/random/boot_id',
-    doc:
-      'File with the boot id of the machine. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
-      'finds a new boot id may have lost acknowledged entries, and catches up before its vote counts.',
-  }),
-  trustLogAfterPowerLoss: flag({
-    default: false,
-    doc:
-      'For a group with ASYNC_FLUSH that lost power and permanently lost a replica: start the others once with this, so that ' +
-      'a majority of them elects a leader. Entries that only the missing replica had are lost.',
-  }),
-  initialFormatVersion: count({
-    default: FORMAT_VERSION_MAX,
-    min: FORMAT_VERSION_MIN,
-    max: FORMAT_VERSION_MAX,
-    doc:
-      'The format version of a new cluster. Set a lower one if the cluster must be able to go back to an older RaftMQ. An existing ' +
-      'cluster keeps its version until "raftmq cluster upgrade finalize", and a new broker group takes that of its cluster.',
-  }),
-  joinAlone: flag({
-    default: false,
-    doc:
-      'For a new broker group whose cluster has permanently lost its other broker groups: start it once with this, and it serves ' +
-      'without their topics and consumer groups.',
-  }),
-  forgetPeers: flag({
-    default: false,
-    doc:
-      'For a group that permanently lost a majority of its disks: start the survivors once with this, and without the lost replicas ' +
-      'in peers. Entries that only the lost replicas had are lost, and those replicas must not rejoin.',
-  }),
-  survivor: text({
-    default: '',
-    pattern: /^([0-4]@\d{1,15})?$/,
-    doc:
-      'Replaces forgetPeers with autoMembership: POSITION@TERM, on all replicas. The replica at this position continues alone, and entries ' +
-      'that only the others had are lost. It has no effect once the broker group is in a later term.',
-  }),
-  trustDataCopy: flag({
-    default: false,
-    doc:
-      'For a group whose replicas all run on copies of their data directories, as after restoring backups: start each once ' +
-      'with this. Leave it on only where files get new inodes with each mount.',
-  }),
-  host: text({ default: '0.0.0.0', doc: 'Address to listen on, for all ports.' }),
-  advertisedHost: text({
-    default: '',
-    doc:
-      'Host that clients reach this replica at. Empty = the gRPC host of its own line in peers, ' +
-      'else the listening address, else the first IPv4 address of this machine.',
-  }),
-  advertisedPort: count({
-    default: 0,
-    min: 0,
-    max: 65_535,
-    doc: 'Port that clients reach this replica at. 0 = the gRPC port of its own line in peers, else grpcPort.',
-  }),
-  routeAddress: text({
-    default: '',
-    doc:
-      'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes contain it ' +
-      'instead of the replicas; tools and other broker groups still use the advertised addresses. Must be the same on all brokers.',
-  }),
-  remotingRouteAddress: text({
-    default: '',
-    doc:
-      'Like routeAddress, for remoting clients and mqadmin: host:port of a TCP load balancer or Service, with {group} for the name of the ' +
-      'broker group. Clients then survive the loss of a replica without waiting for new routes. Empty = routes name each replica.',
-  }),
-  machineName: text({
-    default: '',
-    doc: 'The machine or Kubernetes node that this replica runs on. Leaders spread by themselves over the replicas that have one.',
-  }),
-  zone: text({
-    default: '',
-    doc: 'The availability zone of machineName. Leaders spread over zones as far as the machines stay balanced.',
-  }),
-  leaderBalanceIntervalMs: ms({
-    default: 60_000,
-    min: 0,
-    max: 86_400_000,
-    doc: 'The mean interval at which a leader with a machineName checks whether a follower on a machine with fewer leaders should take over. 0 = never.',
-  }),
-  grpcPort: count({
-    default: 8081,
-    min: 0,
-    max: 65_535,
-    doc: 'Port for gRPC clients, administration and forwarding. 0 = any.',
-  }),
-  remotingPort: count({
-    default: 0,
-    min: 0,
-    max: 65_535,
-    doc:
-      'Port advertised to remoting (4.x) clients. This port and grpcPort both accept both protocols. ' +
-      '0 = 10911 if the gRPC port is 8081 and advertisedPort is not set; otherwise the gRPC port.',
-  }),
-  adminPort: count({
-    default: 0,
-    min: 0,
-    max: 65_535,
-    doc: 'Serve the admin API, which the raftmq command and the console use, only on this port, so that a firewall or a load balancer can keep clients away from it. Tools find the port by themselves. 0 = on the client ports.',
-  }),
-  vipChannel: flag({
-    default: true,
-    doc: 'If remoting has its own port, also listen on that port minus 2. Clients before 4.5.1 and the Dashboard use it.',
-  }),
-  defaultMessageRequestMode: choice({
-    default: 'PULL',
-    of: ['PULL', 'POP'],
-    scope: 'cluster',
-    doc: 'Consume mode of remoting push consumers with clientRebalance=false: PULL assigns each queue to one consumer; POP shares all queues, like gRPC consumers. "mqadmin setConsumeMode" overrides it per group and topic.',
-  }),
-  maxRemotingPullMessages: count({
-    default: 32,
-    min: 1,
-    max: consumeLimits.pullBatchSizeMax,
-    scope: 'cluster',
-    doc: 'Most messages in the response to a remoting pull, as in RocketMQ. Raise it together with pullBatchSize of your consumers for more throughput.',
-  }),
-  slaveReadEnable: flag({
-    default: false,
-    scope: 'cluster',
-    doc: 'Send a remoting consumer that is far behind to a follower or slave, which reads the messages from its own disk.',
-  }),
-  slaveReadLagBytes: bytes({
-    default: 1024 ** 3,
-    min: 0,
-    max: Number.MAX_SAFE_INTEGER,
-    scope: 'cluster',
-    doc: 'With slaveReadEnable, a consumer is far behind if its next message is more than this before the end of the log.',
-  }),
-  raftPort: count({
-    default: 10_912,
-    min: 0,
-    max: 65_535,
-    doc: 'Port for the other replicas of the group. A group of one opens it when a replica is added. 0 = any.',
-  }),
-  metricsPort: count({
-    default: 5557,
-    min: 0,
-    max: 65_535,
-    doc: 'HTTP port of /metrics, /livez and /readyz. 0 = any. Not set: 5557, or the next free one.',
-  }),
-  metricsHost: text({ default: '', doc: 'Address of the metrics port. Empty = as host.' }),
-  namesrvAddr: list({
-    default: [],
-    env: 'NAMESRV_ADDR',
-    scope: 'cluster',
-    doc: 'NameServers to register with, host:port. Empty = none: clients must be given broker addresses.',
+  ...subject('Delivery', {
+    defaultMessageRequestMode: choice({
+      default: 'PULL',
+      of: ['PULL', 'POP'],
+      scope: 'cluster',
+      doc: 'Consume mode of remoting push consumers with clientRebalance=false: PULL assigns each queue to one consumer; POP shares all queues, like gRPC consumers. "mqadmin setConsumeMode" overrides it per group and topic.',
+    }),
+    maxRemotingPullMessages: count({
+      default: 32,
+      min: 1,
+      max: consumeLimits.pullBatchSizeMax,
+      scope: 'cluster',
+      live: true,
+      doc: 'Most messages in the response to a remoting pull, as in RocketMQ. Raise it together with pullBatchSize of your consumers for more throughput.',
+    }),
+    slaveReadEnable: flag({
+      default: false,
+      scope: 'cluster',
+      live: true,
+      doc: 'Send a remoting consumer that is far behind to a follower or slave, which reads the messages from its own disk.',
+    }),
+    slaveReadLagBytes: bytes({
+      default: 1024 ** 3,
+      min: 0,
+      max: Number.MAX_SAFE_INTEGER,
+      scope: 'cluster',
+      live: true,
+      doc: 'With slaveReadEnable, a consumer is far behind if its next message is more than this before the end of the log.',
+    }),
   }),
   ...tlsSettings,
-  autoCreateTopic: flag({
-    default: false,
-    scope: 'cluster',
-    doc: 'Create a missing topic when a client queries its route or sends to it.',
+  ...subject('Topics and consumer groups', {
+    autoCreateTopic: flag({
+      default: false,
+      scope: 'cluster',
+      live: true,
+      doc: 'Create a missing topic when a client queries its route or sends to it.',
+    }),
+    autoCreateTopicQueues: count({
+      default: 8,
+      min: 1,
+      max: 1024,
+      scope: 'cluster',
+      live: true,
+      doc: 'Queues of a topic that is created on demand, at each broker group.',
+    }),
   }),
-  autoCreateTopicQueues: count({
-    default: 8,
-    min: 1,
-    max: 1024,
-    scope: 'cluster',
-    doc: 'Queues of a topic that is created on demand, at each broker group.',
+  ...subject('Disk and memory', {
+    memoryLimitBytes: bytes({
+      default: 0,
+      min: 0,
+      max: Number.MAX_SAFE_INTEGER,
+      doc: 'Memory limit of the process; 0 = the limit of the container or machine. Near the limit, sends are rejected with TOO_MANY_REQUESTS.',
+    }),
+    diskWarnPercent: count({
+      default: 75,
+      min: 1,
+      max: 100,
+      live: true,
+      doc: 'Disk usage in percent above which the broker logs a warning.',
+    }),
+    diskRefusePercent: count({
+      default: 90,
+      min: 1,
+      max: 100,
+      live: true,
+      doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
+    }),
+    retentionHours: text({
+      default: '',
+      pattern: /^(([01]?\d|2[0-3])(;([01]?\d|2[0-3]))*)?$/,
+      live: true,
+      doc: 'Hours of the day, in local time, in which files older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
+    }),
+    diskRetention: choice({
+      default: 'consumed',
+      of: ['off', 'consumed', 'all'],
+      live: true,
+      doc: 'What retention deletes before it expires, to free disk space. consumed: above retentionDiskPercent, the oldest messages that every consumer group has consumed. all: from 5 points below diskRefusePercent, also unconsumed messages. off: nothing.',
+    }),
+    retentionDiskPercent: count({
+      default: 70,
+      min: 1,
+      max: 100,
+      live: true,
+      doc: 'Disk usage in percent from which retention frees space: it applies diskRetention, ignores retentionHours, and keeps no files for unreachable replicas. At most 1 below diskRefusePercent takes effect.',
+    }),
+    diskCheckIntervalMs: ms({
+      default: 3_000,
+      min: 100,
+      max: 60_000,
+      advanced: true,
+      doc: 'Interval between disk usage checks. It is shorter while little space is free.',
+    }),
+    absentReplicaMs: ms({
+      default: 3_600_000,
+      min: 0,
+      max: 30 * 86_400_000,
+      live: true,
+      doc: 'How long the leader keeps old log files for an unreachable replica. A replica that returns later installs a snapshot.',
+    }),
+    absentReplicaBytes: bytes({
+      default: 32 * 1024 ** 3,
+      min: 0,
+      max: Number.MAX_SAFE_INTEGER,
+      live: true,
+      doc: 'Log size above which old files are no longer kept for an unreachable replica, regardless of absentReplicaMs.',
+    }),
+    waitingMessagesBytes: bytes({
+      default: 32 * 1024 ** 3,
+      min: 0,
+      max: Number.MAX_SAFE_INTEGER,
+      live: true,
+      doc: 'Log size above which retention also deletes messages that await redelivery. Below it, their files outlive retentionMs and retentionBytes.',
+    }),
   }),
-  memoryLimitBytes: bytes({
-    default: 0,
-    min: 0,
-    max: Number.MAX_SAFE_INTEGER,
-    doc: 'Memory limit of the process; 0 = the limit of the container or machine. Near the limit, sends are rejected with TOO_MANY_REQUESTS.',
+  ...subject('Connections and requests', {
+    maxReadyLagEntries: count({
+      default: 10_000,
+      min: 0,
+      max: 1e9,
+      advanced: true,
+      doc: 'A replica further behind the committed log than this is not ready.',
+    }),
+    maxMessageBytes: bytes({
+      default: protocolLimits.bodySizeBytesMax,
+      min: 1024,
+      max: protocolLimits.bodySizeBytesMax,
+      scope: 'cluster',
+      live: true,
+      doc: 'Maximum size of a message body as it is sent, or of a whole remoting batch. A larger send fails with MESSAGE_BODY_TOO_LARGE.',
+    }),
+    maxReceiveFrameBytes: bytes({
+      default: 130 * 1024 * 1024,
+      min: 8 * 1024 * 1024,
+      max: 1024 * 1024 * 1024,
+      advanced: true,
+      doc: 'Maximum request size. Larger requests are rejected before they are buffered.',
+    }),
+    maxConnections: count({
+      default: 20_000,
+      min: 1,
+      max: 1e6,
+      doc: 'Maximum number of client connections; one address may use three quarters of them. Further connections are closed.',
+    }),
+    maxClients: count({
+      default: 100_000,
+      min: 1,
+      max: 1e7,
+      advanced: true,
+      doc: 'Maximum number of registered gRPC and remoting clients. Further clients get TOO_MANY_REQUESTS.',
+    }),
+    maxClientStreams: count({
+      default: 8,
+      min: 1,
+      max: 1024,
+      advanced: true,
+      doc: 'Maximum number of Telemetry streams per client on this replica. A further stream closes the oldest.',
+    }),
+    clientScanIntervalMs: ms({
+      default: 10_000,
+      min: 100,
+      max: 60_000,
+      advanced: true,
+      doc: 'Interval between scans for expired clients.',
+    }),
+    maxSettingsBytes: bytes({
+      default: 1024 * 1024,
+      min: 1024,
+      max: 16 * 1024 * 1024,
+      advanced: true,
+      doc: 'Largest command on a Telemetry stream; a larger one ends the stream.',
+    }),
+    maxSettingsPerMinute: count({
+      default: 120,
+      min: 2,
+      max: 1e6,
+      advanced: true,
+      doc: 'Maximum number of Settings commands per minute on one Telemetry stream. More end the stream.',
+    }),
+    forwardHoldMs: ms({
+      default: 5_000,
+      min: 0,
+      max: 30_000,
+      advanced: true,
+      doc: 'Maximum time that a request waits for a reachable leader, within its own deadline.',
+    }),
+    maxInflightForwards: count({
+      default: 20_000,
+      min: 1,
+      max: 1e6,
+      advanced: true,
+      doc: 'Maximum number of requests being forwarded or waiting for a leader. Further requests get TOO_MANY_REQUESTS.',
+    }),
+    maxRequestTimeoutMs: ms({
+      default: 60_000,
+      min: 1_000,
+      max: 600_000,
+      advanced: true,
+      doc: 'Maximum request timeout; also the timeout of requests without a deadline.',
+    }),
+    routeCacheMs: ms({
+      default: 5_000,
+      min: 100,
+      max: 60_000,
+      advanced: true,
+      doc: 'Age at which a cached NameServer route is refreshed.',
+    }),
   }),
-  diskWarnPercent: count({
-    default: 75,
-    min: 1,
-    max: 100,
-    doc: 'Disk usage in percent above which the broker logs a warning.',
-  }),
-  diskRefusePercent: count({
-    default: 90,
-    min: 1,
-    max: 100,
-    doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
-  }),
-  retentionHours: text({
-    default: '',
-    pattern: /^(([01]?\d|2[0-3])(;([01]?\d|2[0-3]))*)?$/,
-    doc: 'Hours of the day, in local time, in which files older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
-  }),
-  diskRetention: choice({
-    default: 'consumed',
-    of: ['off', 'consumed', 'all'],
-    doc: 'What retention deletes before it expires, to free disk space. consumed: above retentionDiskPercent, the oldest messages that every consumer group has consumed. all: from 5 points below diskRefusePercent, also unconsumed messages. off: nothing.',
-  }),
-  retentionDiskPercent: count({
-    default: 70,
-    min: 1,
-    max: 100,
-    doc: 'Disk usage in percent from which retention frees space: it applies diskRetention, ignores retentionHours, and keeps no files for unreachable replicas. At most 1 below diskRefusePercent takes effect.',
-  }),
-  diskCheckIntervalMs: ms({
-    default: 3_000,
-    min: 100,
-    max: 60_000,
-    doc: 'Interval between disk usage checks. It is shorter while little space is free.',
-  }),
-  absentReplicaMs: ms({
-    default: 3_600_000,
-    min: 0,
-    max: 30 * 86_400_000,
-    doc: 'How long the leader keeps old log files for an unreachable replica. A replica that returns later installs a snapshot.',
-  }),
-  absentReplicaBytes: bytes({
-    default: 32 * 1024 ** 3,
-    min: 0,
-    max: Number.MAX_SAFE_INTEGER,
-    doc: 'Log size above which old files are no longer kept for an unreachable replica, regardless of absentReplicaMs.',
-  }),
-  waitingMessagesBytes: bytes({
-    default: 32 * 1024 ** 3,
-    min: 0,
-    max: Number.MAX_SAFE_INTEGER,
-    doc: 'Log size above which retention also deletes messages that await redelivery. Below it, their files outlive retentionMs and retentionBytes.',
-  }),
-  maxReadyLagEntries: count({
-    default: 10_000,
-    min: 0,
-    max: 1e9,
-    doc: 'A replica further behind the committed log than this is not ready.',
-  }),
-  maxMessageBytes: bytes({
-    default: protocolLimits.bodySizeBytesMax,
-    min: 1024,
-    max: protocolLimits.bodySizeBytesMax,
-    scope: 'cluster',
-    doc: 'Maximum size of a message body as it is sent, or of a whole remoting batch. A larger send fails with MESSAGE_BODY_TOO_LARGE.',
-  }),
-  maxReceiveFrameBytes: bytes({
-    default: 130 * 1024 * 1024,
-    min: 8 * 1024 * 1024,
-    max: 1024 * 1024 * 1024,
-    doc: 'Maximum request size. Larger requests are rejected before they are buffered.',
-  }),
-  maxConnections: count({
-    default: 20_000,
-    min: 1,
-    max: 1e6,
-    doc: 'Maximum number of client connections; one address may use three quarters of them. Further connections are closed.',
-  }),
-  maxClients: count({
-    default: 100_000,
-    min: 1,
-    max: 1e7,
-    doc: 'Maximum number of registered gRPC and remoting clients. Further clients get TOO_MANY_REQUESTS.',
-  }),
-  maxClientStreams: count({
-    default: 8,
-    min: 1,
-    max: 1024,
-    doc: 'Maximum number of Telemetry streams per client on this replica. A further stream closes the oldest.',
-  }),
-  clientScanIntervalMs: ms({
-    default: 10_000,
-    min: 100,
-    max: 60_000,
-    doc: 'Interval between scans for expired clients.',
-  }),
-  maxSettingsBytes: bytes({
-    default: 1024 * 1024,
-    min: 1024,
-    max: 16 * 1024 * 1024,
-    doc: 'Largest command on a Telemetry stream; a larger one ends the stream.',
-  }),
-  maxSettingsPerMinute: count({
-    default: 120,
-    min: 2,
-    max: 1e6,
-    doc: 'Maximum number of Settings commands per minute on one Telemetry stream. More end the stream.',
-  }),
-  forwardHoldMs: ms({
-    default: 5_000,
-    min: 0,
-    max: 30_000,
-    doc: 'Maximum time that a request waits for a reachable leader, within its own deadline.',
-  }),
-  maxInflightForwards: count({
-    default: 20_000,
-    min: 1,
-    max: 1e6,
-    doc: 'Maximum number of requests being forwarded or waiting for a leader. Further requests get TOO_MANY_REQUESTS.',
-  }),
-  maxRequestTimeoutMs: ms({
-    default: 60_000,
-    min: 1_000,
-    max: 600_000,
-    doc: 'Maximum request timeout; also the timeout of requests without a deadline.',
-  }),
-  routeCacheMs: ms({
-    default: 5_000,
-    min: 100,
-    max: 60_000,
-    doc: 'Age at which a cached NameServer route is refreshed.',
-  }),
-  shutdownTimeoutMs: ms({
-    default: 15_000,
-    min: 1_000,
-    max: 600_000,
-    doc: 'Maximum duration of a graceful shutdown. Whatever is still open then is aborted.',
-  }),
-  maxStopWaitMs: ms({
-    default: 0,
-    min: 0,
-    max: 365 * 86_400_000,
-    doc: 'After SIGTERM, keep serving for up to this long while the broker group would lose its quorum without this replica. A second signal exits at once.',
-  }),
-  handoverTimeoutMs: ms({
-    default: 3_000,
-    min: 0,
-    max: 60_000,
-    doc: 'Maximum time for the leadership transfer during a graceful shutdown.',
+  ...subject('Shutdown and logging', {
+    shutdownTimeoutMs: ms({
+      default: 15_000,
+      min: 1_000,
+      max: 600_000,
+      doc: 'Maximum duration of a graceful shutdown. Whatever is still open then is aborted.',
+    }),
+    maxStopWaitMs: ms({
+      default: 0,
+      min: 0,
+      max: 365 * 86_400_000,
+      doc: 'After SIGTERM, keep serving for up to this long while the broker group would lose its quorum without this replica. A second signal exits at once.',
+    }),
+    handoverTimeoutMs: ms({
+      default: 3_000,
+      min: 0,
+      max: 60_000,
+      advanced: true,
+      doc: 'Maximum time for the leadership transfer during a graceful shutdown.',
+    }),
   }),
   ...logSettings,
+  logLevel: { ...logSettings.logLevel, live: true },
 };
 
 export type NodeSettings = SettingsOf<typeof nodeSettings>;

@@ -1,7 +1,7 @@
 /*
  * Broker configuration: the table of all settings, from which flags, environment variables, the
  * config file, `--help` and the reference are derived. `node-settings.ts` has the settings of this
- * package's wiring; `live-settings.ts` has those that can change at run time.
+ * package's wiring; `live-settings.ts` applies changes at run time.
  *
  * Settings are validated before anything is opened. `main.ts` and `Broker.start` are the callers.
  */
@@ -30,8 +30,7 @@ import { querySettings } from '../leader/query/settings.js';
 import { stateSettings } from '../state/settings.js';
 
 /**
- * All settings of a broker: its own, and those of the parts that it opens. `--help` prints this
- * table.
+ * All settings of a broker: its own, and those of the parts that it opens.
  */
 export const brokerSettings = {
   ...nodeSettings,

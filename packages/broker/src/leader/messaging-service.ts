@@ -22,7 +22,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { MqError, type Clock, type Logger } from '@raftmq/base';
+import { defaultsOf, MqError, type Clock, type Logger } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -32,7 +32,7 @@ import { PollRegistry } from './receive/poll-registry.js';
 import { type Messaging, type TopicConfig } from '../messaging.js';
 import { type BrokerStateMachine, type StateListener } from '../state/state-machine.js';
 import { type ApplyEffects } from '../state/tables/tables.js';
-import { timerConfig, type TimerSettings } from './timers/settings.js';
+import { timerSettings, type TimerSettings } from './timers/settings.js';
 import { type MessagingServiceSettings } from './settings.js';
 import { TimerService } from './timers/timer-service.js';
 import { ReceiveDeduplicator } from './receive/receive-deduplicator.js';
@@ -220,7 +220,7 @@ export class MessagingService implements Messaging, StateListener {
       ...stored,
       records: proposer,
       queueFor,
-      settings: timerConfig(options.timerSettings),
+      settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });
     this.transactions = new Transactions({ ...shared, queueFor });
     this.sends = new Sends({

@@ -7,19 +7,26 @@ export const configListCommand: Command = {
   positionals: [],
   options: {
     all: { doc: 'include settings that require a restart to change' },
+    advanced: { doc: 'like --all, and include advanced settings that have their default value' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'FROM is the source of the value: "default", "start" (a flag, variable or file), or "cluster" (raftmq config set).',
+    'Advanced settings tune the implementation, and may change or be removed in any release.',
   ],
   run: async ({ options, output }) => {
     const found = await withAdmin(options, (admin) => admin.settings.list());
-    const settings = found.settings.filter(({ live }) => live || options.flag('all'));
+    const settings = found.settings.filter(
+      ({ live, advanced, source }) =>
+        live ||
+        options.flag('advanced') ||
+        (options.flag('all') && (!advanced || source !== 'default')),
+    );
     if (options.flag('json')) return printJson(output, { ...found, settings });
     const all = new Set(settings.flatMap(({ replicas }) => replicas)).size;
-    const rows = settings.map(({ name, value, source, replicas }) => [
-      name,
+    const rows = settings.map(({ name, value, source, advanced, replicas }) => [
+      advanced ? `${name} (advanced)` : name,
       source,
       replicas.length === all ? 'all' : replicas.join(' '),
       value,

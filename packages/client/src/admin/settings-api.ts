@@ -11,6 +11,8 @@ export interface SettingValue {
   readonly source: string;
   /** Whether the setting can be changed without a restart. */
   readonly live: boolean;
+  /** Whether it is a tuning setting, which may change or be removed in any release. */
+  readonly advanced: boolean;
   /** The replicas, each as `brokerGroup/nodeId`. */
   readonly replicas: readonly string[];
 }

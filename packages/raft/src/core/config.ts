@@ -1,4 +1,4 @@
-import { bytes, count, defaultsOf, MqError, ms, type SettingsOf } from '@raftmq/base';
+import { bytes, count, defaultsOf, MqError, ms, subject, type SettingsOf } from '@raftmq/base';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -8,7 +8,7 @@ const DEFAULT_ELECTION_TIMEOUT_MS = 1000;
  * The settings of the Raft core and their defaults. Times refer to the monotonic clock that the
  * driver passes to `step`. Deadlines are checked only during a step, so a late tick delays them.
  */
-export const raftCoreSettings = {
+export const raftCoreSettings = subject('Replication and elections', {
   electionTimeoutMs: ms({
     default: DEFAULT_ELECTION_TIMEOUT_MS,
     min: 100,
@@ -23,6 +23,7 @@ export const raftCoreSettings = {
     default: 256,
     min: 1,
     max: 65_536,
+    advanced: true,
     doc:
       'Maximum append requests in flight to one follower. At the limit, the follower ' +
       'receives only heartbeats.',
@@ -31,6 +32,7 @@ export const raftCoreSettings = {
     default: 16 * MiB,
     min: 1,
     max: 1024 * MiB,
+    advanced: true,
     doc:
       'Maximum entry bytes in flight to one follower, exceeded by at most one request. ' +
       'Bounds the memory used for a hung follower.',
@@ -39,6 +41,7 @@ export const raftCoreSettings = {
     default: 64 * KiB,
     min: 4,
     max: 1024 * MiB,
+    advanced: true,
     doc:
       'Entry bytes that may always be in transit to one follower. The window grows to what ' +
       'the link delivers in a quarter of the leader lease, up to maxInflightBytes.',
@@ -47,12 +50,14 @@ export const raftCoreSettings = {
     default: 1 * MiB,
     min: 1,
     max: 64 * MiB,
+    advanced: true,
     doc: 'Maximum entry bytes in one append request. A larger entry is sent alone.',
   }),
   maxReplicationDelayMs: ms({
     default: 50,
     min: 0,
     max: 100,
+    advanced: true,
     doc:
       'How long the leader may collect entries for a follower that the majority does not ' +
       'need, which saves CPU time. 0 sends every entry to all followers at once.',
@@ -61,6 +66,7 @@ export const raftCoreSettings = {
     default: 64 * MiB,
     min: 64 * KiB,
     max: 4096 * MiB,
+    advanced: true,
     doc:
       'Maximum log bytes that are not yet committed and applied. At the limit, proposals ' +
       'stay queued, which bounds the tail behind a slow quorum.',
@@ -69,9 +75,10 @@ export const raftCoreSettings = {
     default: 100_000,
     min: 1,
     max: 10_000_000,
+    advanced: true,
     doc: 'Maximum linearizable reads waiting for their read index. Further reads are rejected.',
   }),
-};
+});
 
 /**
  * Derives the timers from the election timeout. A longer timeout is meant to tolerate pauses, so it

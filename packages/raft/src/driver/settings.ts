@@ -1,4 +1,4 @@
-import { bytes, choice, count, defaultsOf, ms, type SettingsOf } from '@raftmq/base';
+import { bytes, choice, count, defaultsOf, ms, subject, type SettingsOf } from '@raftmq/base';
 import { raftCoreSettings } from '../core/config.js';
 
 /**
@@ -9,7 +9,7 @@ import { raftCoreSettings } from '../core/config.js';
 export const UNSYNCED_ENTRIES_MAX = 16;
 
 /** Settings of one replica's driver; the algorithm's own times are in the core's table. */
-export const raftDriverSettings = {
+export const raftDriverSettings = subject('Replication and elections', {
   brokerRole: choice({
     default: 'SYNC_DOUBLE_WRITE',
     of: ['SYNC_DOUBLE_WRITE', 'ASYNC', 'SYNC_MASTER', 'ASYNC_MASTER', 'SLAVE'],
@@ -46,6 +46,7 @@ export const raftDriverSettings = {
     default: 20,
     min: 1,
     max: 100,
+    advanced: true,
     doc:
       'How often pending proposals, reads and leadership transfers are checked for ' +
       'timeouts. Elections and heartbeats have their own timers.',
@@ -54,6 +55,7 @@ export const raftDriverSettings = {
     default: 1,
     min: 1,
     max: UNSYNCED_ENTRIES_MAX,
+    advanced: true,
     doc:
       'Number of in-flight disk writes at which the leader stops sealing entries that are ' +
       'not full. With 1, proposals that arrive during a write form the next batch (group ' +
@@ -63,6 +65,7 @@ export const raftDriverSettings = {
     default: 1024 * 1024,
     min: 4 * 1024,
     max: 32 * 1024 * 1024,
+    advanced: true,
     doc:
       'Maximum size of an entry that batches several proposals. A larger proposal gets its ' +
       'own entry.',
@@ -71,24 +74,28 @@ export const raftDriverSettings = {
     default: 16_384,
     min: 1,
     max: 1_000_000,
+    advanced: true,
     doc: 'Maximum records in an entry that batches several proposals.',
   }),
   maxQueuedProposalBytes: bytes({
     default: 64 * 1024 * 1024,
     min: 64 * 1024,
     max: 4 * 1024 ** 3,
+    advanced: true,
     doc: 'Maximum bytes of queued proposals. Further proposals are rejected as overloaded.',
   }),
   maxQueuedProposals: count({
     default: 100_000,
     min: 1,
     max: 10_000_000,
+    advanced: true,
     doc: 'Maximum number of queued proposals. Further proposals are rejected as overloaded.',
   }),
   proposalTimeoutMs: ms({
     default: 10_000,
     min: 100,
     max: 600_000,
+    advanced: true,
     doc:
       'Maximum wait for the outcome of a proposal. It then fails as "unknown" if it is in ' +
       'the log, or as "overloaded" if it is still queued.',
@@ -99,6 +106,7 @@ export const raftDriverSettings = {
     default: 16_384,
     min: 16,
     max: 1_000_000,
+    advanced: true,
     doc:
       'Maximum log entries that are not yet committed and applied. At the limit, proposals ' +
       'stay queued.',
@@ -107,6 +115,7 @@ export const raftDriverSettings = {
     default: 1_000,
     min: 1,
     max: 10_000_000,
+    advanced: true,
     doc:
       'Maximum queued proposals while the leader has no contact with a majority. Further ' +
       'proposals are rejected immediately.',
@@ -115,6 +124,7 @@ export const raftDriverSettings = {
     default: 4 * 1024 * 1024,
     min: 4 * 1024,
     max: 256 * 1024 * 1024,
+    advanced: true,
     doc:
       'Maximum bytes applied in one event loop turn, so that a long replay does not starve ' +
       'heartbeats.',
@@ -123,9 +133,10 @@ export const raftDriverSettings = {
     default: 5,
     min: 1,
     max: 1_000,
+    advanced: true,
     doc: 'Maximum time spent applying entries in one event loop turn.',
   }),
-} as const;
+});
 
 export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings>;
 

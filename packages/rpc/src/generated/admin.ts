@@ -965,6 +965,7 @@ export declare namespace adminProto {
     readonly value: string;
     readonly source: string;
     readonly live: boolean;
+    readonly advanced: boolean;
   }
   interface SubscriptionChoice {
     readonly subscribed: boolean;

@@ -1,7 +1,7 @@
-import { choice, flag, list, MqError, text, type SettingsOf } from '@raftmq/base';
+import { choice, flag, list, MqError, subject, text, type SettingsOf } from '@raftmq/base';
 
 /** The TLS settings that brokers and NameServers share (docs/operate/tls.md). */
-export const tlsSettings = {
+export const tlsSettings = subject('TLS', {
   tlsMode: choice({
     default: 'permissive',
     of: ['disabled', 'permissive', 'enforcing'],
@@ -38,7 +38,7 @@ export const tlsSettings = {
     default: '',
     doc: 'PEM certificates of the CAs that issue client certificates. Required unless tlsClientAuth is none.',
   }),
-} as const;
+});
 
 export type TlsSettings = SettingsOf<typeof tlsSettings>;
 

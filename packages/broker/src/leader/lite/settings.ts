@@ -1,15 +1,16 @@
-import { count, ms, type SettingsOf } from '@raftmq/base';
+import { count, ms, subject, type SettingsOf } from '@raftmq/base';
 import { settingsDefaults } from '@raftmq/protocol';
 
 const HOUR_MS = 3_600_000;
 
 /** Settings of lite topics. */
-export const liteSettings = {
+export const liteSettings = subject('Lite topics', {
   maxLiteTopics: count({
     default: 1_000_000,
     min: 1,
     max: 0xffff_ffff,
     scope: 'cluster',
+    live: true,
     doc:
       'Maximum lite topics per topic of type LITE. At the limit, sending or subscribing to a ' +
       'new lite topic fails with LITE_TOPIC_QUOTA_EXCEEDED.',
@@ -32,6 +33,6 @@ export const liteSettings = {
       'A lite topic that has no subscriber and receives no message for this long is deleted, ' +
       'together with its consumer offsets.',
   }),
-};
+});
 
 export type LiteSettings = SettingsOf<typeof liteSettings>;

@@ -1,10 +1,10 @@
-import { bytes, count, flag, ms, text, type SettingsOf } from '@raftmq/base';
+import { bytes, count, flag, ms, subject, text, type SettingsOf } from '@raftmq/base';
 import { DEFAULT_DELAY_LEVELS, protocolLimits } from '@raftmq/protocol';
 
 const MIB = 1024 * 1024;
 
 /** Settings for delayed messages. */
-export const timerSettings = {
+export const timerSettings = subject('Delayed messages', {
   maxTimerDelayMs: ms({
     default: protocolLimits.delayMsMax,
     min: 1_000,
@@ -27,6 +27,7 @@ export const timerSettings = {
     default: 20_000,
     min: 64,
     max: 1_000_000,
+    advanced: true,
     doc:
       'Maximum delayed messages that the leader keeps in memory, earliest due time first. A ' +
       'lower value causes more disk reads when many are due at once.',
@@ -35,6 +36,7 @@ export const timerSettings = {
     default: 32 * MIB,
     min: 16 * MIB,
     max: 1024 * MIB,
+    advanced: true,
     doc: 'Maximum size of the delayed messages that the leader keeps in memory.',
   }),
   recallEnable: flag({
@@ -50,13 +52,6 @@ export const timerSettings = {
       'h or d, separated by spaces. Level 0 means no delay; a level above the last uses the ' +
       'last delay.',
   }),
-};
+});
 
 export type TimerSettings = SettingsOf<typeof timerSettings>;
-
-/** Merges `overrides` into the defaults. The caller must have validated the values. */
-export function timerConfig(overrides: Partial<TimerSettings> = {}): TimerSettings {
-  const config: Record<string, unknown> = {};
-  for (const [name, entry] of Object.entries(timerSettings)) config[name] = entry.default;
-  return { ...config, ...overrides } as TimerSettings;
-}

@@ -1,13 +1,14 @@
-import { count, ms, type SettingsOf } from '@raftmq/base';
+import { count, ms, subject, type SettingsOf } from '@raftmq/base';
 import { protocolLimits } from '@raftmq/protocol';
 
 /** Settings for transactional messages. The leader's values apply. */
-export const transactionSettings = {
+export const transactionSettings = subject('Transactional messages', {
   transactionCheckFirstMs: ms({
     default: 6_000,
     min: 0,
     max: protocolLimits.transactionRecoveryMsMax,
     scope: 'cluster',
+    live: true,
     doc:
       'Time from storing a half message to its first transaction check, unless the message sets ' +
       'orphaned_transaction_recovery_duration.',
@@ -17,6 +18,7 @@ export const transactionSettings = {
     min: 100,
     max: 86_400_000,
     scope: 'cluster',
+    live: true,
     doc: 'Time between two transaction checks of the same half message.',
   }),
   transactionCheckMax: count({
@@ -24,6 +26,7 @@ export const transactionSettings = {
     min: 1,
     max: 100_000,
     scope: 'cluster',
+    live: true,
     doc:
       'Transaction checks of a half message before it is parked. Only checks that were sent to ' +
       'a producer count.',
@@ -33,6 +36,7 @@ export const transactionSettings = {
     min: 1,
     max: 10_000_000,
     scope: 'cluster',
+    live: true,
     doc:
       'Maximum undecided half messages per broker group; each takes about half a KiB of memory. ' +
       'Further transactional sends fail with TOO_MANY_REQUESTS.',
@@ -42,6 +46,7 @@ export const transactionSettings = {
     min: 1,
     max: 10_000_000,
     scope: 'cluster',
+    live: true,
     doc:
       'Maximum parked half messages per broker group. Beyond this limit, the oldest are ' +
       'discarded.',
@@ -58,10 +63,11 @@ export const transactionSettings = {
     min: 1,
     max: 100_000_000,
     scope: 'cluster',
+    advanced: true,
     doc:
       'Maximum transaction outcomes that one broker group retains on disk. Beyond this limit, ' +
       'the oldest are deleted early.',
   }),
-};
+});
 
 export type TransactionSettings = SettingsOf<typeof transactionSettings>;

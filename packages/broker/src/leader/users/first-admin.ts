@@ -3,6 +3,7 @@ import {
   errorText,
   flag,
   MqError,
+  subject,
   text,
   type Clock,
   type Logger,
@@ -15,7 +16,7 @@ import { accountKey, encodeAccount, encodePassword, passwordKey } from './user-r
 import { type UserStore } from './user-store.js';
 
 /** The settings for users. The admin password is no setting, because settings can be listed. */
-export const userSettings = {
+export const userSettings = subject('Security', {
   adminUser: text({
     default: 'admin',
     doc: 'Name of the first Super user. The leader creates it if no user ever had this name.',
@@ -38,7 +39,7 @@ export const userSettings = {
       'Include passwords when a Super user reads users over remoting. "mqadmin copyUser" and the ' +
       "Dashboard's login mode acl need this.",
   }),
-};
+});
 
 type UserSettings = SettingsOf<typeof userSettings>;
 

@@ -31,8 +31,9 @@ function SettingsPage(): ReactNode {
   const [url, setUrl] = useUrlState({ q: '', show: 'live' });
   const table = useTableState({ sort: 'name' });
   const query = useApi('GET /settings', {}, { refreshMs: 10_000 });
-  const isShown = ({ name, live, source }: Setting): boolean =>
+  const isShown = ({ name, live, advanced, source }: Setting): boolean =>
     name.toLowerCase().includes(url.q.toLowerCase()) &&
+    (url.show === 'advanced' ? advanced : !advanced || source !== 'default' || url.q !== '') &&
     (url.show !== 'live' || live) &&
     (url.show !== 'changed' || source !== 'default');
   const filters = (
@@ -46,6 +47,7 @@ function SettingsPage(): ReactNode {
           { value: 'live', label: t('live') },
           { value: 'changed', label: t('changed') },
           { value: 'all', label: common('all') },
+          { value: 'advanced', label: t('advanced') },
         ]}
       />
     </>
@@ -67,7 +69,12 @@ function SettingsPage(): ReactNode {
                   id: 'name',
                   header: common('name'),
                   sort: ({ name }) => name,
-                  cell: ({ name }) => <b>{name}</b>,
+                  cell: ({ name, advanced }) => (
+                    <>
+                      <b>{name}</b>
+                      {advanced && <div className="description">{t('advancedHelp')}</div>}
+                    </>
+                  ),
                 },
                 {
                   id: 'value',

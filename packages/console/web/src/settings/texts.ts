@@ -9,6 +9,8 @@ export const t = defineTexts('settings', {
   show: ['Settings to show', '显示范围'],
   live: ['Changeable now', '可在线修改'],
   changed: ['Not default', '非默认值'],
+  advanced: ['Advanced', '高级'],
+  advancedHelp: ['Advanced: may change in any release', '高级配置：任何版本都可能变更'],
   value: ['Value', '值'],
   source: ['Source', '来源'],
   replicas: ['Replicas', '副本'],
