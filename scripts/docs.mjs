@@ -25,7 +25,7 @@ const COMMANDS = {
     build();
     typedoc(join(docs, 'reference', 'client-api'));
     const jest = join(root, 'node_modules', 'jest', 'bin', 'jest.js');
-    const tests = ['test/integration/reference-pages', 'test/architecture/included-code'];
+    const tests = ['test/integration/docs/reference-pages', 'test/architecture/included-code'];
     run(process.execPath, [jest, ...tests], { env: { ...process.env, REWRITE: '1' } });
   },
 };

@@ -1,6 +1,6 @@
 /*
  * The generators of the pages in `docs/reference/`, one file per page, and their Markdown helpers.
- * `test/integration/reference-pages.test.ts` fails when a page differs from its generator's output.
+ * `test/integration/docs/reference-pages.test.ts` fails when a page differs from its generator's output.
  * `npm run docs:generate` rewrites the pages.
  */
 

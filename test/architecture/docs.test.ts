@@ -1,4 +1,4 @@
-/* Static checks of the documentation. `test/integration/docs-site.slow.test.ts` builds the site. */
+/* Static checks of the documentation. `test/integration/docs/docs-site.slow.test.ts` builds the site. */
 import { expect, test } from '@jest/globals';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -16,7 +16,7 @@ import { peekStatusCode } from '@raftmq/protocol';
 import { loadService, RemotingClient, RpcChannel, signedRequest } from '@raftmq/rpc';
 import { DevCluster } from '@raftmq/simulator';
 import { median } from '../percentile.js';
-import { MESSAGING, signedHeaders } from '../integration/grpc-caller.js';
+import { MESSAGING, signedHeaders } from '../harness/grpc-caller.js';
 import { say } from '../say.js';
 import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';

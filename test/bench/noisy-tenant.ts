@@ -19,7 +19,7 @@ import { AdminClient, Producer } from '@raftmq/client';
 import { responseCode } from '@raftmq/protocol';
 import { DevCluster } from '@raftmq/simulator';
 import { median, percentile } from '../percentile.js';
-import { sendFields, TestRemotingClient } from '../integration/remoting-client.js';
+import { sendFields, TestRemotingClient } from '../harness/remoting-client.js';
 
 const PROTOCOLS = ['grpc', 'remoting'] as const;
 const TENANTS = ['quiet', 'noisy'] as const;

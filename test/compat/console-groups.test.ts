@@ -4,7 +4,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { Producer, PushConsumer, SimpleConsumer } from '@raftmq/client';
 import { type Locator } from 'playwright-core';
 import { useConsole } from '../console/fixture.js';
-import { heartbeatOf, pullFields, TestRemotingClient } from '../integration/remoting-client.js';
+import { heartbeatOf, pullFields, TestRemotingClient } from '../harness/remoting-client.js';
 import { fillCluster, LAGGING_TOPICS } from '../large-cluster.js';
 import { describeWith } from '../with-tools.js';
 

@@ -11,7 +11,7 @@ import {
 } from '@raftmq/client';
 import { type Locator, type Page } from 'playwright-core';
 import { useConsole } from '../console/fixture.js';
-import { TestRemotingClient } from '../integration/remoting-client.js';
+import { TestRemotingClient } from '../harness/remoting-client.js';
 import { describeWith } from '../with-tools.js';
 
 const button = (scope: Page | Locator, name: string): Locator =>

@@ -7,7 +7,7 @@ import { messagesIn } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
 import { raftmq } from '@raftmq/simulator';
 import { Machines, type Machine } from './machines.js';
-import { pullFields, sendFields, TestRemotingClient, type Fields } from './remoting-client.js';
+import { pullFields, sendFields, TestRemotingClient, type Fields } from '../harness/remoting-client.js';
 import { credentialsOf } from './secured.js';
 
 export const TOPIC = 'orders';

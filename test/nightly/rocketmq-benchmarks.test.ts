@@ -20,7 +20,7 @@ import {
   type Java,
   type Running,
 } from '../conformance/remoting/java.js';
-import { pullFields, TestRemotingClient } from '../integration/remoting-client.js';
+import { pullFields, TestRemotingClient } from '../harness/remoting-client.js';
 import { testWith } from '../with-tools.js';
 
 const PACKAGE = 'org.apache.rocketmq.example.benchmark';

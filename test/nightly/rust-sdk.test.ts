@@ -2,9 +2,9 @@ import { expect, test } from '@jest/globals';
 import { Program } from '../conformance/harness/program.js';
 import { rustSdk } from '../conformance/harness/rust.js';
 import { conformanceSuite } from '../conformance/harness/suite.js';
-import { flags, java, TEXT } from '../integration/java-bodies.js';
+import { flags, java, TEXT } from '../integration/messaging/java-bodies.js';
 import { LocalGroup } from '../integration/local-group.js';
-import { TestRemotingClient } from '../integration/remoting-client.js';
+import { TestRemotingClient } from '../harness/remoting-client.js';
 import { describeWith } from '../with-tools.js';
 
 conformanceSuite(rustSdk);

@@ -13,7 +13,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { main } from '@raftmq/cli';
 import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
 import { CHECKOUT } from '../checkout.js';
-import { ADMIN, GrpcCaller } from '../integration/grpc-caller.js';
+import { ADMIN, GrpcCaller } from '../harness/grpc-caller.js';
 import { Machines, RAFTMQ, type Machine } from '../integration/machines.js';
 import { say } from '../say.js';
 import { runTool } from '../tools.js';

@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { DevCluster } from '@raftmq/simulator';
-import { metricSum, sendMutatedFrames } from '../integration/mutated-frames.js';
+import { metricSum, sendMutatedFrames } from '../integration/bad-input/mutated-frames.js';
 import { say } from '../say.js';
 
 const ROUNDS = 10;

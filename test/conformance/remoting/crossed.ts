@@ -11,8 +11,8 @@ import { gzipSync } from 'node:zlib';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer } from '@raftmq/client';
 import { DevCluster } from '@raftmq/simulator';
-import { flags } from '../../integration/java-bodies.js';
-import { TestRemotingClient } from '../../integration/remoting-client.js';
+import { flags } from '../../integration/messaging/java-bodies.js';
+import { TestRemotingClient } from '../../harness/remoting-client.js';
 import { say } from '../../say.js';
 import { remotingJava, type ClientVersion, type Java } from './java.js';
 import {

@@ -10,7 +10,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { TEMPLATE_QUEUES, type RequestName } from '@raftmq/protocol';
 import { workIsolated } from '../../bench/peers/isolated.js';
 import { raftMq } from '../../bench/peers/systems.js';
-import { TestRemotingClient, type Fields } from '../../integration/remoting-client.js';
+import { TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
 import { say } from '../../say.js';
 import { STEPS, STREAMS_JOB, type Step } from './example-steps.js';
 import { examplesJava, type Running } from './java.js';

@@ -3,7 +3,7 @@
  *
  * Invariant: a field takes effect, or the request is refused with the name of the field and what to
  * do. RocketMQ's default value of a field is always accepted, and so is what a read request returned.
- * test/integration/admin-fields.test.ts has a row for each field.
+ * test/integration/admin/admin-fields.test.ts has a row for each field.
  */
 
 import { MqError, nearest } from '@raftmq/base';

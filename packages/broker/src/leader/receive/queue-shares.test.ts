@@ -5,7 +5,7 @@ import { type GroupQueue } from '../../messaging.js';
 import { ServiceFixture } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 
-/* What depends on time. Frame by frame: test/integration/both-protocols.test.ts. */
+/* What depends on time. Frame by frame: test/integration/messaging/both-protocols.test.ts. */
 
 const HOLD_MS = 10_000;
 const QUEUE: GroupQueue = { group: 'g', topic: 'T', queueId: 0 };

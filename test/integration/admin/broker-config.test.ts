@@ -1,0 +1,76 @@
+/* GET_BROKER_CONFIG and UPDATE_BROKER_CONFIG, with RocketMQ's keys. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { type Broker } from '@raftmq/broker';
+import { Producer } from '@raftmq/client';
+import { startBroker } from '../local-group.js';
+import { TestRemotingClient } from '../../harness/remoting-client.js';
+
+const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-config-'));
+let broker: Broker;
+let client: TestRemotingClient;
+
+beforeAll(async () => {
+  broker = await startBroker({ dataDir, autoCreateTopic: 'true', advertisedHost: '127.0.0.1' });
+  await waitFor(() => broker.isReady, 'the broker is ready');
+  client = new TestRemotingClient(broker.grpcAddress);
+  await waitFor(async () => (await update('logLevel=info')) === '', 'the cluster is formed');
+});
+afterAll(async () => {
+  client.socket.destroy();
+  await broker.stop();
+  rmSync(dataDir, { recursive: true });
+});
+
+/** @returns the remark of the response, which is empty after a success */
+const update = async (...lines: string[]): Promise<string> =>
+  (await client.call('UPDATE_BROKER_CONFIG', {}, Buffer.from(`${lines.join('\n')}\n`))).remark;
+const shown = async (): Promise<string[]> =>
+  String((await client.ok('GET_BROKER_CONFIG')).body).split('\n');
+
+test('one request changes several settings, and may repeat values that already apply', async () => {
+  const lines = [
+    'deleteWhen=02;14',
+    'diskMaxUsedSpaceRatio=88',
+    'fileReservedTime=5',
+    'defaultTopicQueueNums=3',
+    'enablePropertyFilter=true',
+    'traceTopicEnable=true',
+    'brokerPermission=6',
+    'brokerIP1=127.0.0.1',
+  ];
+  expect(await update(...lines)).toBe('');
+  expect(await shown()).toEqual(expect.arrayContaining(lines));
+});
+
+test.each([
+  ['brokerPermission=4', 'wipeWritePerm'],
+  ['enablePropertyFilter=false', 'always on'],
+  ['brokerIP1=10.0.0.2', 'only at startup'],
+  ['sendMessageThreadPoolNums=4', 'no thread pools'],
+  ['deleteWhen=25', 'must match'],
+  ['retentionMz=1h', 'did you mean "retentionMs"'],
+])('%s is refused, and the rest of its request too', async (line, reason) => {
+  expect(await update('transactionCheckMax=7', line)).toContain(reason);
+  expect(await shown()).toContain('transactionCheckMax=15');
+});
+
+test('maxMessageSize limits the sends of both protocols', async () => {
+  const producer = new Producer({ endpoints: broker.grpcAddress });
+  await producer.start();
+  try {
+    await producer.send({ topic: 'sized', body: Buffer.alloc(2_049) });
+    expect(await update('maxMessageSize=2048')).toBe('');
+    await producer.send({ topic: 'sized', body: Buffer.alloc(2_048) });
+    await client.send('sized', Buffer.alloc(2_048));
+    await expect(producer.send({ topic: 'sized', body: Buffer.alloc(2_049) })).rejects.toThrow(
+      'max 2048',
+    );
+    await expect(client.send('sized', Buffer.alloc(2_049))).rejects.toThrow('max 2048');
+  } finally {
+    await producer.close();
+  }
+});

@@ -1,0 +1,220 @@
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { AdminClient, Producer, SimpleConsumer, type TopicInfo } from '@raftmq/client';
+import { raftmq } from '@raftmq/simulator';
+import { LocalGroup } from '../local-group.js';
+
+/* The commands of those who look after a cluster, against a group of three. */
+
+let group: LocalGroup;
+let admin: AdminClient;
+const clients: (Producer | SimpleConsumer)[] = [];
+
+beforeAll(async () => {
+  // Neither a full disk nor a busy machine under the tests is to be found by the doctor.
+  group = await LocalGroup.start({
+    diskWarnPercent: '99',
+    diskRefusePercent: '99',
+    electionTimeoutMs: '4s',
+  });
+  await group.leader();
+  admin = new AdminClient({ endpoints: group.endpoints });
+});
+afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
+afterAll(async () => {
+  admin?.close();
+  await group?.close();
+});
+
+/** Exit code and all that was printed. */
+async function run(words: string): Promise<string> {
+  const { code, stdout, stderr } = await raftmq([
+    ...words.split(' '),
+    '--endpoints',
+    group.endpoints,
+  ]);
+  return `${code} ${stdout}${stderr}`;
+}
+
+async function started<T extends Producer | SimpleConsumer>(client: T): Promise<T> {
+  clients.push(client);
+  await client.start();
+  return client;
+}
+
+async function producerOf(name: string, type: TopicInfo['type'] = 'NORMAL'): Promise<Producer> {
+  await admin.topics.create({ name, type, queues: 3, permission: 6 });
+  return started(
+    new Producer({
+      endpoints: group.endpoints,
+      topics: [name],
+      checker: { check: () => 'unknown' },
+    }),
+  );
+}
+
+async function consumerOf(name: string, topic: string, filter = '*'): Promise<SimpleConsumer> {
+  const endpoints = group.endpointOf(await group.follower());
+  return started(
+    new SimpleConsumer({
+      endpoints,
+      group: name,
+      subscriptions: { [topic]: filter },
+      awaitMs: 100,
+    }),
+  );
+}
+
+function untilFound(code: string | undefined): Promise<boolean> {
+  return waitFor(
+    async () => (await admin.cluster.diagnose()).findings[0]?.code === code,
+    `the doctor finds ${code ?? 'nothing'}`,
+  );
+}
+
+test('client list shows SDK, filter and what is held, until it is acknowledged', async () => {
+  const producer = await producerOf('held');
+  await producer.send({ topic: 'held', body: 'm', tag: 'a' });
+  await admin.consumerGroups.create({ name: 'ordered', fifo: true, maxAttempts: 3 });
+  for (const name of ['workers', 'ordered']) {
+    const consumer = await consumerOf(name, 'held', 'a');
+    const message = await waitFor(async () => (await consumer.receive(1, 600_000))[0], 'a message');
+    expect(await run(`client list --group ${name}`)).toMatch(
+      /^0 CLIENT.*\n\S+ +SIMPLE_CONSUMER +grpc +RAFTMQ \S+ +127.0.0.1:\d+ +\w+ +held +1 +\S+s +TAG a\n$/,
+    );
+    await consumer.ack(message);
+  }
+  const found = await admin.clients.list({ topic: 'held' });
+  expect(found.clients.map(({ topics }) => topics[0]!.held)).toEqual([0, 0, 0]);
+  expect((await admin.clients.list({ limit: 1 })).more).toBe(true);
+  await (await consumerOf('workers', 'held', 'b')).receive(1, 600_000);
+  await untilFound('subscriptions-differ');
+});
+
+test('message trace tells a dead letter from a consumed message', async () => {
+  const { messageId } = await (await producerOf('traced')).send({ topic: 'traced', body: 'm' });
+  await admin.consumerGroups.create({ name: 'bad', fifo: false, maxAttempts: 1 });
+  const [good, bad] = [await consumerOf('good', 'traced'), await consumerOf('bad', 'traced')];
+  await good.ack(await waitFor(async () => (await good.receive(1, 600_000))[0], 'a message'));
+  await bad.changeInvisible(
+    await waitFor(async () => (await bad.receive(1, 600_000))[0], 'a message'),
+    10,
+  );
+  await waitFor(async () => {
+    await bad.receive(1, 600_000);
+    return (await admin.messages.findById(messageId)).messages.length === 2;
+  }, 'a dead letter');
+  expect(await run(`message trace ${messageId} --topic traced`)).toMatch(
+    /\nbad +DEAD_LETTERED\ngood +CONSUMED\n/,
+  );
+});
+
+test('an operator decides transactions, and the first decision stands', async () => {
+  const producer = await producerOf('paid', 'TRANSACTION');
+  const begin = async (body: string): Promise<string> =>
+    (await producer.send({ topic: 'paid', body }, producer.beginTransaction())).messageId;
+  const [yes, no] = [await begin('yes'), await begin('no')];
+  for (let i = 0; i < 2; i++)
+    expect(await run(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
+  expect(await run(`transaction rollback ${no}`)).toMatch(/^0 .* is rolled-back/);
+  expect(await run(`transaction commit ${no}`)).toMatch(/^1 .*the first decision stands/);
+  const { messages } = await admin.messages.list({ topic: 'paid', start: { kind: 'newest' } });
+  expect(messages.map(({ messageId }) => messageId)).toEqual([yes]);
+});
+
+test('a tail gives each message once, through a change of leader and over many pages', async () => {
+  const producer = await producerOf('live');
+  const bodies = Array.from({ length: 100 }, (_, i) => `m${i}`);
+  for (const body of bodies.slice(0, 5)) await producer.send({ topic: 'live', body });
+  const seen: string[] = [];
+  const signal = AbortSignal.timeout(100_000);
+  for await (const message of admin.messages.tail({
+    topic: 'live',
+    last: 2,
+    maxBodyBytes: 9,
+    signal,
+  })) {
+    if (seen.push(message.body.toString()) === 97) break;
+    if (seen.length > 1) continue;
+    await admin.brokerGroups.transferLeadership('broker-a');
+    for (const body of bodies.slice(5)) await producer.send({ topic: 'live', body });
+  }
+  expect(seen).toEqual(bodies.slice(3));
+  expect(await run('message tail --topic live --last 1 --count 1')).toMatch(
+    /^0 \S+Z +broker-a\/\d\/\d+ .* m99\n$/,
+  );
+  expect(await run('message tail --topic none')).toMatch(/^1 .*TOPIC_NOT_FOUND/);
+});
+
+test('settings, limits and a purge reach a replica that was away, and outlast its restart', async () => {
+  const producer = await producerOf('cut');
+  const send = (): Promise<unknown> => producer.send({ topic: 'cut', body: 'x'.repeat(10_000) });
+  const kept = async (): Promise<number> =>
+    (await admin.messages.list({ topic: 'cut', start: { kind: 'newest' } })).messages.length;
+  for (let i = 0; i < 4; i++) await send();
+  const away = await group.follower();
+  await group.stop(away);
+  expect(await run('config set maxQueryMessages 3')).toMatch(/^0 /);
+  expect(await kept()).toBe(3);
+  await expect(admin.settings.set('grpcPort', '1')).rejects.toThrow('only at startup');
+  await expect(admin.settings.set('loglevel', 'info')).rejects.toThrow('"logLevel"');
+  await expect(admin.settings.set('retentionMs', '1')).rejects.toThrow('between');
+  await expect(admin.settings.set('diskRefusePercent', '80')).rejects.toThrow(
+    'the other one first',
+  );
+  expect(await run('topic purge cut --before=')).toMatch(/^2 /);
+  expect(await run('topic purge cut')).toBe('0 4 messages of topic cut are dropped\n');
+  expect(await run('topic retention cut --size 25')).toMatch(/^2 .*unit/);
+  expect(await run('topic retention cut --size 25KiB')).toMatch(
+    /^0 topic cut has 0B .* 25KiB at most/,
+  );
+  for (let i = 0; i < 2; i++) {
+    await group.stop(away);
+    await group.start(away);
+    await waitFor(() => group.broker(away).isReady, 'it is ready');
+  }
+  await waitFor(
+    () =>
+      admin.brokerGroups.transferLeadership('broker-a', { to: away }).then(
+        () => true,
+        () => false,
+      ),
+    'it leads',
+  );
+  expect(await kept()).toBe(0);
+  expect(await run('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
+  expect(await run('config list --all')).not.toContain('tickMs');
+  expect(await run('config list --advanced')).toMatch(/\ntickMs \(advanced\) +default +all +20\n/);
+  expect(await run('config unset maxQueryMessages')).toMatch(/^0 /);
+  expect(
+    (await admin.messages.list({ topic: 'live', start: { kind: 'newest' } })).messages,
+  ).toHaveLength(64);
+  for (let i = 0; i < 4; i++) await send();
+  await waitFor(async () => (await kept()) === 2, 'the topic is within its size');
+  await waitFor(
+    async () =>
+      new Set((await admin.cluster.raftStatus())[0]!.replicas.map(({ digest }) => digest)).size ===
+      1,
+    'replicas are equal',
+  );
+});
+
+test('the doctor follows a group from well to gone', async () => {
+  await untilFound(undefined);
+  expect(await run('doctor')).toMatch(/^0 all is well: 1 broker group, 3 replicas\n/);
+  const first = await group.leader();
+  await group.stop(first);
+  const second = await group.leader();
+  const lines = (await run('doctor')).trim().split('\n');
+  expect(lines[0]).toMatch(`3 ATTENTION: broker-a replica ${first}: the replica does not respond`);
+  expect(lines.at(-1)).toMatch(
+    new RegExp(`Z broker-a: replica ${second} leads .*: replica ${first} transferred leadership`),
+  );
+  await group.stop(await group.follower());
+  await untilFound('group-down');
+  expect(await run('doctor')).toMatch(
+    /^1 FAILING: broker-a: .*1 of 3 replicas respond. To do: start replica \d, \d again\n/,
+  );
+  await group.stop(second);
+  expect(await run('doctor --json')).toMatch(/^1 {"verdict":"failing".*"unreachable"/);
+});

@@ -1,0 +1,360 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { loadConfig, silentLogger } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
+import { type Broker } from '@raftmq/broker';
+import { main } from '@raftmq/cli';
+import {
+  AdminClient,
+  SimpleConsumer,
+  type ConsumerGroupDetail,
+  type GroupDiagnosisCode,
+  type MessageView,
+} from '@raftmq/client';
+import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { LocalGroup, startBroker } from '../local-group.js';
+import { heartbeatOf, pullFields, TestRemotingClient } from '../../harness/remoting-client.js';
+import { SecuredCluster } from '../secured.js';
+
+/* Summaries and diagnoses. In each test, the topic and the consumer group have one name. */
+
+const STALLED_AFTER_MS = 200;
+const LONG_MS = 600_000;
+const closers: (() => unknown)[] = [];
+
+afterAll(async () => {
+  for (const close of closers.reverse()) await close();
+});
+
+function connect(address: string): TestRemotingClient {
+  const client = new TestRemotingClient(address);
+  closers.push(() => client.socket.destroy());
+  return client;
+}
+
+async function raftmq(endpoints: string, line: string) {
+  const [data, notes]: [string[], string[]] = [[], []];
+  const code = await main([...line.split(' '), '--endpoints', endpoints], {
+    variables: {},
+    output: { data: (text) => data.push(text), note: (text) => notes.push(text) },
+    signal: new AbortController().signal,
+  });
+  return { code, data: data.join('\n'), notes: notes.join('\n') };
+}
+
+describe('the diagnosis of a consumer group', () => {
+  let group: LocalGroup;
+  let admin: AdminClient;
+  let sender: TestRemotingClient;
+  /** Clients connect to a follower, so the leader has to find them. */
+  let follower: string;
+
+  beforeAll(async () => {
+    group = await LocalGroup.start();
+    closers.push(() => group.close());
+    admin = new AdminClient({ endpoints: group.endpoints });
+    closers.push(() => admin.close());
+    follower = group.endpointOf(await group.follower());
+    sender = connect(follower);
+  });
+
+  async function fill(name: string, count: number, fifo = false): Promise<void> {
+    await admin.topics.create({ name, type: 'MIXED', queues: 1, permission: 6 });
+    await admin.consumerGroups.create({ name, fifo, maxAttempts: 5 });
+    for (let i = 0; i < count; i++)
+      await sender.send(name, 'body', { UNIQ_KEY: `${name}-${i}`, KEYS: `k${i}`, TAGS: 'paid' });
+  }
+
+  async function member(name: string, filter: string | { sql: string } = '*') {
+    const options = { endpoints: follower, group: name, awaitMs: 50 };
+    const consumer = new SimpleConsumer({ ...options, subscriptions: { [name]: filter } });
+    closers.push(() => consumer.close());
+    await consumer.start();
+    return consumer;
+  }
+
+  function receive(consumer: SimpleConsumer, count: number): Promise<readonly MessageView[]> {
+    return waitFor(async () => {
+      const messages = await consumer.receive(count, LONG_MS);
+      return messages.length > 0 && messages;
+    }, 'messages arrive');
+  }
+
+  async function remotingMember(name: string, filter = '*', clientId = 'old') {
+    const client = connect(follower);
+    await client.ok('HEART_BEAT', {}, heartbeatOf(clientId, name, filter));
+    const fields = pullFields(name);
+    const commit = (commitOffset: number) =>
+      client.ok('UPDATE_CONSUMER_OFFSET', { ...fields, commitOffset });
+    await commit(0);
+    return { client, commit, pull: () => client.call('PULL_MESSAGE', { ...fields, sysFlag: 0 }) };
+  }
+
+  async function diagnosed(name: string, code: GroupDiagnosisCode): Promise<ConsumerGroupDetail> {
+    let last: ConsumerGroupDetail | undefined;
+    await waitFor(async () => {
+      last = await admin.consumerGroups.inspect(name, { stalledAfterMs: STALLED_AFTER_MS });
+      return last.summary.diagnosis.code === code;
+    }, `the diagnosis is ${code}`).catch(() => undefined);
+    expect(last?.summary.diagnosis).toMatchObject({ code });
+    return last!;
+  }
+
+  test('healthy, slow, paused, and then without members', async () => {
+    await fill('life', 4);
+    const consumer = await member('life');
+    for (const message of await receive(consumer, 1)) await consumer.ack(message);
+    const { summary } = await diagnosed('life', 'slow-consumer');
+    expect(summary).toMatchObject({ lag: 3, members: 1, inFlight: 0, topics: ['life'] });
+    expect(summary.lagMs).toBeGreaterThanOrEqual(STALLED_AFTER_MS);
+    expect(summary.inRate).toBeGreaterThan(summary.outRate);
+    expect(summary.outRate).toBeGreaterThan(0);
+    for (const message of await receive(consumer, 3)) await consumer.ack(message);
+    expect((await diagnosed('life', 'healthy')).summary).toMatchObject({ lag: 0, lagMs: 0 });
+    await admin.consumerGroups.update('life', { consumeEnabled: false });
+    await diagnosed('life', 'paused');
+    await admin.consumerGroups.update('life', { consumeEnabled: true });
+    await consumer.close();
+    expect((await diagnosed('life', 'no-members')).summary.diagnosis.severity).toBe('ok');
+    await sender.send('life', 'late');
+    expect((await diagnosed('life', 'no-members')).summary.diagnosis).toMatchObject({
+      severity: 'error',
+      message: 'No consumer is connected, and 1 message is waiting.',
+    });
+  });
+
+  test('a stuck gRPC consumer, and then a message that fails', async () => {
+    await fill('stuck', 3);
+    const consumer = await member('stuck');
+    const [first, second] = await receive(consumer, 3);
+    await consumer.ack(first!);
+    const { summary, openMessages, queues } = await diagnosed('stuck', 'stuck-consumer');
+    const { clientId } = (await admin.clients.list({ consumerGroup: 'stuck' })).clients[0]!;
+    const blocker = { messageId: 'stuck-1', keys: ['k1'], clientId, attempt: 1, behind: 1 };
+    expect(summary.diagnosis.blocker).toMatchObject({ ...blocker, state: 'in-flight' });
+    expect(summary.diagnosis.message).toContain(`Client ${clientId} has held message stuck-1`);
+    expect(openMessages.map(({ messageId }) => messageId)).toEqual(['stuck-1', 'stuck-2']);
+    expect(queues).toMatchObject([{ committedOffset: 1, lag: 2, clientId }]);
+    const described = await raftmq(group.endpoints, 'group describe stuck --stalled-after 200ms');
+    expect(described.data).toMatch(/^stuck-consumer: Client .* stuck-1 .*\n.*consumer stack/m);
+
+    const before = Date.now();
+    await consumer.changeInvisible(second!, 2 * LONG_MS);
+    const failing = await diagnosed('stuck', 'failing-messages');
+    expect(failing.summary).toMatchObject({ inFlight: 1, retrying: 1 });
+    expect(failing.openMessages[0]).toMatchObject({ ...blocker, state: 'retrying' });
+    expect(failing.openMessages[0]!.nextDeliveryAtMs).toBeGreaterThan(before + 1.5 * LONG_MS);
+    expect((await raftmq(group.endpoints, 'consumer in-flight stuck')).data).toMatch(
+      /\nstuck-1 .* retrying .*\nstuck-2 .* in-flight /,
+    );
+  });
+
+  test('a blocked FIFO queue', async () => {
+    await fill('fifo', 3, true);
+    await receive(await member('fifo'), 1);
+    const { diagnosis } = (await diagnosed('fifo', 'blocked-queue')).summary;
+    expect(diagnosis.params).toMatchObject({ message: 'fifo-0', queueId: 0, behind: 2 });
+  });
+
+  test.each([
+    ['typo', 'Paid', 'TAG Paid'],
+    ['sql', { sql: 'price > 5' }, 'SQL price > 5'],
+  ])('a filter that matches nothing: %s', async (name, filter, text) => {
+    await fill(name, 3);
+    await (await member(name, filter)).receive(8, LONG_MS);
+    const { diagnosis } = (await diagnosed(name, 'mismatched-filter')).summary;
+    expect(diagnosis.params).toEqual({ topic: name, filter: text, count: 3, tags: 'paid' });
+  });
+
+  test('members of the two protocols with different filters', async () => {
+    await fill('mixed', 1);
+    await (await member('mixed', 'paid')).receive(8, LONG_MS);
+    await (await remotingMember('mixed', 'shipped')).pull();
+    const { summary, conflicts } = await diagnosed('mixed', 'inconsistent-subscriptions');
+    expect(summary.members).toBe(2);
+    expect(conflicts).toMatchObject([{ topic: 'mixed', choices: [{}, {}] }]);
+  });
+
+  test('a remoting consumer that is idle, stuck, healthy and gone', async () => {
+    await fill('pull', 3);
+    const { client, pull, commit } = await remotingMember('pull');
+    await diagnosed('pull', 'idle-members');
+    await pull();
+    await commit(1);
+    const { summary } = await diagnosed('pull', 'stuck-consumer');
+    expect(summary).toMatchObject({ members: 1, inFlight: 2 });
+    const blocker = { messageId: 'pull-1', clientId: 'old', attempt: null };
+    expect(summary.diagnosis.blocker).toMatchObject(blocker);
+    await commit(3);
+    await diagnosed('pull', 'healthy');
+    client.socket.destroy();
+    await diagnosed('pull', 'no-members');
+  });
+
+  test('an orderly remoting consumer blocks its queue', async () => {
+    await fill('orderly', 2);
+    const { client, pull } = await remotingMember('orderly');
+    const mqSet = [{ topic: 'orderly', brokerName: 'broker-a', queueId: 0 }];
+    await client.ok('LOCK_BATCH_MQ', {}, { consumerGroup: 'orderly', clientId: 'old', mqSet });
+    await pull();
+    const { diagnosis } = (await diagnosed('orderly', 'blocked-queue')).summary;
+    expect(diagnosis.blocker).toMatchObject({ messageId: 'orderly-0', clientId: 'old' });
+  });
+
+  test('a remoting consumer whose filter matches nothing', async () => {
+    await fill('old-typo', 2);
+    await (await remotingMember('old-typo', 'Paid')).pull();
+    await diagnosed('old-typo', 'mismatched-filter');
+  });
+
+  test('the Raft status omits the digest on request', async () => {
+    const digests = async (digest: boolean): Promise<boolean[]> =>
+      (await admin.cluster.raftStatus({ digest }))[0]!.replicas.map((one) => one.digest !== '');
+    expect(await digests(true)).toEqual([true, true, true]);
+    expect(await digests(false)).toEqual([false, false, false]);
+  });
+});
+
+describe('lists over two broker groups', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-summaries-'));
+  const brokers: Broker[] = [];
+  let admin: AdminClient;
+  let endpoints: string;
+
+  beforeAll(async () => {
+    closers.push(() => rmSync(directory, { recursive: true, force: true }));
+    const flags = { host: '127.0.0.1', port: '0', metricsPort: '0' };
+    const namesrv = new Namesrv(loadConfig(namesrvSettings, { flags }), silentLogger);
+    await namesrv.start();
+    closers.push(() => namesrv.stop());
+    for (const brokerGroup of ['broker-a', 'broker-b']) {
+      const namesrvAddr = `127.0.0.1:${namesrv.port}`;
+      const dataDir = join(directory, brokerGroup);
+      const broker = await startBroker({ brokerGroup, namesrvAddr, dataDir, raftPort: '0' });
+      closers.push(() => broker.stop());
+      brokers.push(broker);
+    }
+    const addresses = brokers.map(({ grpcPort }) => `127.0.0.1:${grpcPort}`);
+    endpoints = addresses.join(';');
+    admin = new AdminClient({ endpoints });
+    closers.push(() => admin.close());
+    await waitFor(
+      async () => (await admin.cluster.diagnose()).verdict === 'well',
+      'both broker groups serve',
+    );
+    // `even` leads on neither broker group, but has the largest total.
+    const counts = { left: [5, 0], even: [4, 4], right: [0, 6] };
+    const clients = addresses.map(connect);
+    for (const [name, shares] of Object.entries(counts)) {
+      await admin.topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });
+      await admin.consumerGroups.create({ name, fifo: false, maxAttempts: 5 });
+      for (const [i, client] of clients.entries()) {
+        for (let n = 0; n < shares[i]!; n++) await client.send(name, 'body');
+        await client.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields(name), commitOffset: 0 });
+      }
+    }
+    for (const client of clients) await client.ok('HEART_BEAT', {}, heartbeatOf('both', 'even'));
+  });
+
+  test('are sorted, filtered and paged by their totals', async () => {
+    const byLag = await admin.consumerGroups.summarize({ sort: 'lag', limit: 2 });
+    expect(byLag).toMatchObject({
+      items: [
+        { name: 'even', lag: 8, members: 1, brokerGroups: ['broker-a', 'broker-b'] },
+        { name: 'right', lag: 6, members: 0, diagnosis: { code: 'no-members' } },
+      ],
+      total: 3,
+      missing: [],
+    });
+    const names = async (options: object): Promise<string[]> =>
+      (await admin.consumerGroups.summarize(options)).items.map(({ name }) => name);
+    expect(await names({ sort: 'lag', offset: 2 })).toEqual(['left']);
+    expect(await names({ sort: 'delay' })).toEqual(['left', 'even', 'right']);
+    expect(await names({ filter: 'E' })).toEqual(['even', 'left']);
+    expect(await names({ topic: 'right' })).toEqual(['right']);
+    expect(await names({ topic: 'right', maxAgeMs: 10_000 })).toEqual(['right']);
+    const [topic] = (await admin.topics.summarize({ sort: 'size', system: false })).items;
+    const { sizeBytes } = await admin.topics.getStorage('even');
+    expect(topic).toMatchObject({ name: 'even', queues: 2, messages: 8, sizeBytes, maxLag: 8 });
+    expect(topic).toMatchObject({ consumerGroups: 1 });
+    expect(await admin.cluster.stats()).toMatchObject({ topics: 3, consumerGroups: 3, lag: 19 });
+    expect((await raftmq(endpoints, 'group list --sort lag --limit 1')).data).toMatch(
+      /^GROUP .*\neven .* 8 .*broker-a broker-b$/,
+    );
+  });
+
+  test('are computed again unless the caller accepts their age', async () => {
+    const lag = async (maxAgeMs: number): Promise<number> =>
+      (await admin.cluster.stats({ maxAgeMs })).lag;
+    const before = await lag(0);
+    await connect(endpoints.split(';')[0]!).send('left', 'body');
+    expect(await lag(10_000)).toBe(before);
+    expect(await lag(0)).toBe(before + 1);
+  });
+
+  test('name a broker group that is down, and a reset fails', async () => {
+    const first = new AdminClient({ endpoints: endpoints.split(';')[0]! });
+    closers.push(() => first.close());
+    await waitFor(
+      async () => (await first.brokerGroups.list({ includeDown: true })).length === 2,
+      'broker-a knows broker-b',
+    );
+    await brokers[1]!.stop();
+    const missing = [{ brokerGroup: 'broker-b' }];
+    const { items, ...page } = await admin.consumerGroups.summarize();
+    expect(page).toMatchObject({ missing });
+    expect(items.map(({ lag, diagnosis }) => [lag, diagnosis.code])).toEqual([
+      [4, expect.not.stringMatching('healthy')],
+      [expect.any(Number), 'no-members'],
+      [0, 'unknown'],
+    ]);
+    expect(await admin.topics.inspect('even')).toMatchObject({ summary: { messages: 4 }, missing });
+    expect(await admin.cluster.stats()).toMatchObject({ missing });
+    await expect(admin.topics.inspect('other')).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
+    for (const line of ['topic list', 'topic describe even', 'group list', 'group describe even'])
+      expect(await raftmq(endpoints, line)).toMatchObject({
+        code: 0,
+        notes: expect.stringMatching(/incomplete.*broker-b/),
+      });
+    expect((await raftmq(endpoints, 'consumer progress right')).code).toBe(1);
+    const reset = { consumerGroup: 'even', topic: 'even', target: { kind: 'end' } } as const;
+    await expect(admin.consumerGroups.resetOffsets(reset)).rejects.toThrow(/broker-b is down/);
+    expect((await admin.consumerGroups.inspect('even')).summary.lag).toBe(4);
+  });
+});
+
+test('lists and their totals have only what the user may list', async () => {
+  const acl = ['Topic:mine', 'Group:mine'].map((resource) => ({
+    resource,
+    actions: ['All' as const],
+  }));
+  const cluster = await SecuredCluster.start({ users: [{ name: 'tenant', acl }] });
+  closers.push(() => cluster.close());
+  const { topics, consumerGroups } = cluster.admin;
+  for (const name of ['mine', 'other']) {
+    await topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });
+    await consumerGroups.create({ name, fifo: false, maxAttempts: 5 });
+    await consumerGroups.resetOffsets({
+      consumerGroup: name,
+      topic: 'mine',
+      target: { kind: 'end' },
+    });
+  }
+  // The admin's call fills the cache that the next calls share.
+  const cached = { maxAgeMs: 10_000, system: false };
+  expect((await topics.summarize(cached)).items).toMatchObject([{ consumerGroups: 2 }, {}]);
+  const tenant = cluster.as('tenant');
+  expect(await tenant.topics.summarize(cached)).toMatchObject({
+    items: [{ name: 'mine', consumerGroups: 1 }],
+    total: 1,
+  });
+  expect(await tenant.consumerGroups.summarize(cached)).toMatchObject({
+    items: [{ name: 'mine' }],
+    total: 1,
+  });
+  await expect(tenant.consumerGroups.inspect('other')).rejects.toMatchObject({
+    code: 'UNAUTHORIZED',
+  });
+});

@@ -1,0 +1,93 @@
+/* Checks deploy/compose.yaml without Docker. test/soak/compose.ts runs it. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from '@jest/globals';
+import { parse } from 'yaml';
+import { RAFTMQ } from '@raftmq/simulator';
+import { CHECKOUT } from '../../checkout.js';
+
+interface Service {
+  readonly command: string;
+  readonly entrypoint: readonly [string, ...string[]];
+  readonly environment: Record<string, string>;
+  readonly ports?: readonly string[];
+  readonly networks: { readonly default: { readonly ipv4_address: string } };
+}
+
+/** The services, with variables replaced as Compose does it. */
+function servicesWith(variables: Record<string, string> = {}): Record<string, Service> {
+  const text = readFileSync(join(CHECKOUT, 'deploy', 'compose.yaml'), 'utf8').replace(
+    /\$\$|\$\{(\w+):-([^}]*)\}/g,
+    (_all, name?: string, fallback?: string) =>
+      name === undefined ? '$' : (variables[name] ?? fallback!),
+  );
+  return (
+    parse(text, { merge: true, schema: 'failsafe', maxAliasCount: -1 }) as {
+      services: Record<string, Service>;
+    }
+  ).services;
+}
+
+test('ports are published on loopback, and RAFTMQ_BIND opens none that needs no password', () => {
+  const published = (variables = {}): string[] =>
+    Object.entries(servicesWith(variables))
+      .filter(([, { ports = [] }]) => ports.some((port) => !port.startsWith('127.0.0.1:')))
+      .map(([name]) => name);
+  expect(published()).toEqual([]);
+  const open = published({ RAFTMQ_BIND: '0.0.0.0' });
+  expect(open).toEqual(expect.arrayContaining(['broker-a-0', 'broker-b-2', 'namesrv-0']));
+  expect(open.filter((name) => ['prometheus', 'dashboard', 'console'].includes(name))).toEqual([]);
+});
+
+test('the console has port 8080 and no secret, and is anonymous only if the cluster is', () => {
+  const services = servicesWith();
+  const ports = Object.values(services).flatMap(({ ports = [] }) =>
+    ports.map((one) => one.split(':')[1]),
+  );
+  expect(new Set(ports).size).toBe(ports.length);
+  expect(services['console']).not.toHaveProperty('volumes');
+  expect(services['console']).toMatchObject({
+    ports: ['127.0.0.1:8080:8080'],
+    environment: { RAFTMQ_CONSOLE_ALLOW_ANONYMOUS: 'false' },
+  });
+});
+
+test('a broker enforces access control, and advertises an address that it listens on', () => {
+  const { command, environment: env, networks, ports } = servicesWith()['broker-b-1']!;
+  const args = [RAFTMQ, ...command.split(' '), '--print-config'];
+  expect(JSON.parse(execFileSync(process.execPath, args, { env, encoding: 'utf8' }))).toMatchObject(
+    {
+      accessControl: 'enforce',
+      allowAnonymous: false,
+      adminPasswordFile: '/run/raftmq/admin-password',
+      advertisedHost: networks.default.ipv4_address,
+      advertisedPort: 8085,
+      grpcPort: 8085,
+      peers: expect.arrayContaining(['1@broker-b-1:10912@broker-b-1:8085']),
+    },
+  );
+  expect(ports).toEqual(['127.0.0.1:8085:8085']);
+});
+
+test.each([
+  [{}, /^[0-9a-f]{32}\n$/],
+  [{ RAFTMQ_ADMIN_PASSWORD: 'a-dummy-password' }, /^a-dummy-password\n$/],
+])('the secrets are created once: %j', (variables, password) => {
+  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-compose-'));
+  const {
+    entrypoint: [program, ...args],
+    environment,
+  } = servicesWith(variables)['secret']!;
+  const files = ['cluster-secret', 'admin-password'].map((name) => join(cwd, name));
+  const run = (): string[] => {
+    execFileSync(program, args, { cwd, env: { PATH: process.env['PATH'], ...environment } });
+    return files.map((file) => readFileSync(file, 'utf8'));
+  };
+  const first = run();
+  expect(first).toEqual([expect.stringMatching(/^[0-9a-f]{64}$/), expect.stringMatching(password)]);
+  expect(run()).toEqual(first);
+  expect(files.map((file) => statSync(file).mode & 0o777)).toEqual([0o600, 0o600]);
+  rmSync(cwd, { recursive: true });
+});

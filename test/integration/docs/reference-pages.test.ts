@@ -1,0 +1,50 @@
+/* The generated pages match their sources. `npm run docs:generate` rewrites them. */
+import { expect, test } from '@jest/globals';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DevCluster } from '@raftmq/simulator';
+import { CHECKOUT } from '../../checkout.js';
+import { adminApiPage } from '../../../scripts/reference/admin-api-page.js';
+import { benchmarkChart } from '../../../scripts/reference/benchmark-chart.js';
+import { cliPage } from '../../../scripts/reference/cli-page.js';
+import { errorsPage } from '../../../scripts/reference/errors-page.js';
+import { httpApiPage, openApiDocument } from '../../../scripts/reference/http-api-page.js';
+import { definedMetrics, METRIC_NAME, metricsPage } from '../../../scripts/reference/metrics-page.js';
+import { rocketMqKeysPage } from '../../../scripts/reference/rocketmq-keys-page.js';
+import { settingsPage } from '../../../scripts/reference/settings-page.js';
+
+test.each<[string, () => string | Promise<string>]>([
+  ['docs/reference/cli.md', cliPage],
+  ['docs/reference/settings.md', settingsPage],
+  ['docs/reference/rocketmq-keys.md', rocketMqKeysPage],
+  ['docs/reference/metrics.md', metricsPage],
+  ['docs/reference/errors.md', errorsPage],
+  ['docs/reference/admin-api.md', adminApiPage],
+  ['docs/reference/http-api.md', httpApiPage],
+  ['packages/console/openapi.json', openApiDocument],
+  ['docs/images/benchmark.svg', benchmarkChart],
+])('%s is up to date (to update it: npm run docs:generate)', async (path, generate) => {
+  const expected = await generate();
+  if (process.env['REWRITE'] === '1') writeFileSync(join(CHECKOUT, path), expected);
+  expect(readFileSync(join(CHECKOUT, path), 'utf8')).toBe(expected);
+});
+
+test('the metrics page has exactly the metrics that a broker and a NameServer export', async () => {
+  const cluster = await DevCluster.start({ replicas: 1, secure: true });
+  try {
+    const scrapes = await Promise.all(
+      cluster
+        .ready()
+        .nodes.map(async (node) => (await fetch(`http://${node.metrics}/metrics`)).text()),
+    );
+    const exported = [...scrapes.join('\n').matchAll(/^# TYPE (\w+) (\w+)$/gm)]
+      .filter(([, name]) => METRIC_NAME.test(name!))
+      .map(([, name, kind]) => `${name} ${kind}`);
+    const documented = definedMetrics()
+      .filter(({ name }) => !/^raftmq_(mirror|console)_/.test(name))
+      .map(({ name, kind }) => `${name} ${kind}`);
+    expect(new Set(documented)).toEqual(new Set(exported));
+  } finally {
+    await cluster.stop();
+  }
+});

@@ -1,0 +1,261 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { loadConfig, silentLogger, systemClock, type Clock } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
+import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
+import { SimpleConsumer } from '@raftmq/client';
+import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { batchOf, TestRemotingClient, pullFields, sendFields } from '../../harness/remoting-client.js';
+import { startBroker } from '../local-group.js';
+
+/* What operators' tools ask, frame by frame, at the VIP port of one replica. The real ones: test/conformance/remoting. */
+
+const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-tools-'));
+let namesrv: Namesrv;
+let replica: Awaited<ReturnType<typeof startBroker>>;
+let names: TestRemotingClient;
+let broker: TestRemotingClient;
+
+const route = (topic: string): Promise<unknown> => names.json('GET_ROUTEINFO_BY_TOPIC', { topic });
+
+async function makeTopic(topic: string, perm = 6): Promise<void> {
+  await broker.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm });
+  await waitFor(
+    async () => (await names.call('GET_ROUTEINFO_BY_TOPIC', { topic })).code === 0,
+    'its route',
+  );
+}
+
+beforeAll(async () => {
+  namesrv = new Namesrv(
+    loadConfig(namesrvSettings, { flags: { host: '127.0.0.1', port: '0', metricsPort: '0' } }),
+    silentLogger,
+  );
+  await namesrv.start();
+  const { remoting } = await new PortAllocator(loopbackPortIsFree, Math.random).brokerPorts(0);
+  replica = await startBroker({
+    dataDir,
+    namesrvAddr: `127.0.0.1:${namesrv.port}`,
+    remotingPort: String(remoting),
+  });
+  names = new TestRemotingClient(`127.0.0.1:${namesrv.port}`);
+  broker = new TestRemotingClient(`127.0.0.1:${remoting - 2}`);
+});
+
+afterAll(async () => {
+  for (const client of [names, broker]) client?.socket.destroy();
+  await replica?.stop();
+  await namesrv?.stop();
+  rmSync(dataDir, { recursive: true, force: true });
+});
+
+test('what is sent, pulled, received and sent back is counted by topic and group', async () => {
+  const topic = 'counted';
+  await makeTopic(topic);
+  await broker.ok(
+    'SEND_BATCH_MESSAGE',
+    { ...sendFields(topic), m: true },
+    batchOf(['a', 'bb', 'ccc']),
+  );
+  const [first] = await broker.pull(topic, { maxMsgNums: 2 });
+  await broker.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields(topic), commitOffset: 1 });
+  await broker.ok('CONSUMER_SEND_MSG_BACK', { group: topic, offset: first!.physicalOffset });
+  const other = new SimpleConsumer({
+    endpoints: `127.0.0.1:${replica.grpcPort}`,
+    group: 'other',
+    subscriptions: { [topic]: '*' },
+  });
+  await other.start();
+  await other.receive(32, 60_000).finally(() => other.close());
+  for (const [statsName, statsKey, sum] of [
+    ['TOPIC_PUT_NUMS', topic, 3],
+    ['TOPIC_PUT_SIZE', topic, 6],
+    ['GROUP_GET_NUMS', 'counted@counted', 2],
+    ['GROUP_GET_SIZE', 'counted@counted', 3],
+    ['GROUP_GET_NUMS', 'counted@other', 3],
+    ['SNDBCK_PUT_NUMS', 'counted@counted', 1],
+    ['BROKER_GET_NUMS', 'DefaultCluster', 5],
+  ] as const)
+    expect(await broker.json('VIEW_BROKER_STATS_DATA', { statsName, statsKey })).toMatchObject({
+      statsHour: { sum },
+      statsDay: { sum, tps: sum / 3_600 },
+    });
+  const progress = await broker.ok('GET_CONSUME_STATS', { consumerGroup: topic, topic });
+  expect(progress.body.toString()).toMatch(/"consumeTps":0\.\d.*"consumerOffset":1,"pullOffset":2/);
+  await broker.ok('INVOKE_BROKER_TO_RESET_OFFSET', { topic, group: topic, timestamp: 0 });
+  const reset = await broker.ok('GET_CONSUME_STATS', { consumerGroup: topic, topic });
+  expect(reset.body.toString()).toContain('"consumerOffset":0,"pullOffset":0');
+  const queues = await broker.ok('GET_TOPIC_STATS_INFO', { topic });
+  expect(queues.body.toString()).toMatch(/"topicPutTps":0\.\d/);
+  expect(await broker.json('GET_BROKER_RUNTIME_INFO')).toMatchObject({
+    table: { msgPutTotalTodayNow: '3', msgGetTotalTodayNow: '5', putMessageAverageSize: '2' },
+  });
+  expect(await broker.json('QUERY_TOPICS_BY_CONSUMER', { group: 'other' })).toEqual({
+    topicList: [topic],
+  });
+  await broker.ok('DELETE_TOPIC_IN_BROKER', { topic });
+  const gone = { statsName: 'TOPIC_PUT_NUMS', statsKey: topic };
+  expect((await broker.call('VIEW_BROKER_STATS_DATA', gone)).remark).toContain('not exist');
+});
+
+test('a consume mode is for one group in one topic, and ends with the group', async () => {
+  const chosen = { topic: 'popped', consumerGroup: 'poppers', mode: 'POP' };
+  const pops = async (more = {}): Promise<boolean> =>
+    (await broker.ok('QUERY_ASSIGNMENT', {}, { ...chosen, clientId: 'a', ...more })).body.includes(
+      'POP',
+    );
+  expect((await broker.call('SET_MESSAGE_REQUEST_MODE', {}, chosen)).code).toBe(17);
+  for (const topic of ['popped', 'pulled']) await makeTopic(topic);
+  await broker.ok('SET_MESSAGE_REQUEST_MODE', {}, chosen);
+  expect(await pops()).toBe(true);
+  expect(await pops({ topic: 'pulled' })).toBe(false);
+  expect(await pops({ consumerGroup: 'pullers' })).toBe(false);
+  await broker.ok('DELETE_SUBSCRIPTIONGROUP', { groupName: 'poppers' });
+  expect(await pops()).toBe(false);
+  await broker.ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: 'poppers' });
+  expect(await pops()).toBe(false);
+  await broker.ok('SET_MESSAGE_REQUEST_MODE', {}, chosen);
+  expect(await pops()).toBe(true);
+});
+
+test('a wiped broker group takes no producers, also in new topics; then each topic has its own permission again', async () => {
+  await makeTopic('closed', 4);
+  await names.ok('WIPE_WRITE_PERM_OF_BROKER', { brokerName: 'broker-a' });
+  await makeTopic('open');
+  for (const topic of ['open', 'TBW102'])
+    expect(await route(topic)).toMatchObject({ queueDatas: [{ perm: 4 }] });
+  await names.ok('ADD_WRITE_PERM_OF_BROKER', { brokerName: 'broker-a' });
+  expect(await route('open')).toMatchObject({ queueDatas: [{ perm: 6 }] });
+  expect(await route('closed')).toMatchObject({ queueDatas: [{ perm: 4 }] });
+});
+
+test('the name of a broker group takes messages where topics are not made on demand', async () => {
+  expect(await route('broker-a')).toMatchObject({ queueDatas: [{ writeQueueNums: 1 }] });
+  await broker.send('broker-a', 'ping');
+  await expect(broker.send('broker-b', 'ping')).rejects.toThrow('code 17');
+});
+
+test('a NameServer keeps values up to a limit, and puts the order of a topic into its route when told to', async () => {
+  const entry = { namespace: 'ORDER_TOPIC_CONFIG', key: 'TBW102' };
+  const change = async (text: string): Promise<number> =>
+    (await names.call('UPDATE_NAMESRV_CONFIG', {}, Buffer.from(text))).code;
+  await names.ok('PUT_KV_CONFIG', { ...entry, value: 'broker-a:1' });
+  expect(await route('TBW102')).not.toHaveProperty('orderTopicConf');
+  expect([await change('port=1\n'), await change('maxTopics=0\n')]).toEqual([29, 29]);
+  expect(await change('orderMessageEnable=true\n')).toBe(0);
+  expect(await route('TBW102')).toMatchObject({ orderTopicConf: 'broker-a:1' });
+  await names.ok('DELETE_KV_CONFIG', entry);
+  expect((await names.call('GET_KV_CONFIG', entry)).code).toBe(22);
+  const put = async (key: number): Promise<number> =>
+    (await names.call('PUT_KV_CONFIG', { namespace: 'big', key, value: 'x'.repeat(200_000) })).code;
+  for (let key = 0; key < 20; key++) expect(await put(key)).toBe(0);
+  expect([await put(20), await put(19)]).toEqual([2, 0]);
+  await names.ok('DELETE_KV_CONFIG', { namespace: 'big', key: 0 });
+  expect(await put(20)).toBe(0);
+});
+
+test('a list of topics or groups with an invalid entry changes nothing', async () => {
+  const topic = (topicName: string, perm = 6): object => ({ topicName, writeQueueNums: 2, perm });
+  const putTopics = (...topicConfigList: object[]): ReturnType<typeof broker.call> =>
+    broker.call('UPDATE_AND_CREATE_TOPIC_LIST', {}, { topicConfigList });
+  expect((await putTopics(topic('listed0'), topic('listed1', 99))).remark).toMatch(
+    /^nothing was changed, because entry 2 is invalid.*perm/,
+  );
+  expect((await putTopics(topic('listed0'), topic('listed0'))).remark).toContain('twice');
+  expect((await broker.call('GET_TOPIC_CONFIG', { topic: 'listed0' })).code).toBe(17);
+  const many = Array.from({ length: 70 }, (_, i) => topic(`listed${i}`));
+  expect((await putTopics(...many)).code).toBe(0);
+  expect(await route('listed69')).toMatchObject({ queueDatas: [{ writeQueueNums: 2 }] });
+  const groupConfigList = [{ groupName: 'listed' }, { groupName: 'no spaces' }];
+  const groups = await broker.call(
+    'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST',
+    {},
+    { groupConfigList },
+  );
+  expect(groups.remark).toContain('entry 2 is invalid');
+  expect((await broker.call('GET_SUBSCRIPTIONGROUP_CONFIG', { group: 'listed' })).code).toBe(26);
+});
+
+test('a query by key continues after lastKey, and a query by tag is refused', async () => {
+  const topic = 'paged';
+  await makeTopic(topic);
+  for (const body of ['older', 'newer'])
+    await broker.ok('SEND_MESSAGE_V2', sendFields(topic, { KEYS: 'k' }), Buffer.from(body));
+  const [, newer] = await broker.pull(topic);
+  const query = { topic, key: 'k', maxNum: 8, beginTimestamp: 0, endTimestamp: 2 ** 50 };
+  const lastKey = `0@${topic}@K@k@id@${newer!.physicalOffset}`;
+  const { body } = await broker.ok('QUERY_MESSAGE', { ...query, lastKey });
+  expect([body.includes('older'), body.includes('newer')]).toEqual([true, false]);
+  const byTag = await broker.call('QUERY_MESSAGE', { ...query, indexType: 'T' });
+  expect(byTag.remark).toContain('raftmq message list --tag');
+});
+
+test('half and delayed messages are counted under the system topics of RocketMQ', async () => {
+  await makeTopic('waiting');
+  const totals = (): Promise<number[]> =>
+    Promise.all(
+      ['RMQ_SYS_TRANS_HALF_TOPIC', 'SCHEDULE_TOPIC_XXXX'].map(async (statsKey) => {
+        const fields = { statsName: 'TOPIC_PUT_NUMS', statsKey };
+        const { body } = await broker.call('VIEW_BROKER_STATS_DATA', fields);
+        return Number(/"statsDay":\{"sum":(\d+)/.exec(body.toString())?.[1] ?? 0);
+      }),
+    );
+  const before = await totals();
+  const half = {
+    ...sendFields('waiting', { TRAN_MSG: true, PGROUP: 'senders', UNIQ_KEY: 'A1' }),
+    f: 4,
+  };
+  await broker.ok('SEND_MESSAGE_V2', half, Buffer.from('half'));
+  await broker.ok('SEND_MESSAGE_V2', sendFields('waiting', { DELAY: 18 }), Buffer.from('late'));
+  expect(await totals()).toEqual(before.map((total) => total + 1));
+});
+
+test('the cleaning requests delete expired segments and queue entries outside retentionHours', async () => {
+  let aheadMs = 0;
+  const clock: Clock = {
+    ...systemClock,
+    wallMs: () => systemClock.wallMs() + aheadMs,
+    monotonicMs: () => systemClock.monotonicMs() + aheadMs,
+  };
+  const flags = {
+    dataDir: join(dataDir, 'cleaned'),
+    segmentSizeBytes: '64KiB',
+    retentionMs: '1m',
+    retentionHours: String((new Date().getHours() + 12) % 24),
+    retentionDiskPercent: '99',
+    diskRefusePercent: '100',
+  };
+  const own = await startBroker(flags, clock);
+  const tool = new TestRemotingClient(own.grpcAddress);
+  try {
+    const topic = 'old';
+    await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm: 6 });
+    for (let i = 0; i < 8; i++)
+      await tool.ok('SEND_MESSAGE_V2', sendFields(topic), Buffer.alloc(30_000, i));
+    const logStart = async (): Promise<number> => {
+      const info = (await tool.json('GET_BROKER_RUNTIME_INFO')) as {
+        table: Record<string, string>;
+      };
+      return Number(info.table['commitLogMinOffset']);
+    };
+    await tool.ok('DELETE_EXPIRED_COMMITLOG');
+    expect(await logStart()).toBe(0);
+    aheadMs = 120_000;
+    await tool.ok('CLEAN_UNUSED_TOPIC');
+    expect(await logStart()).toBe(0);
+    await tool.ok('DELETE_EXPIRED_COMMITLOG');
+    expect(await logStart()).toBeGreaterThan(0);
+    await tool.ok('CLEAN_EXPIRED_CONSUMEQUEUE');
+    const entries = { topic, queueId: 0, count: 8 };
+    expect((await tool.call('QUERY_CONSUME_QUEUE', { ...entries, index: 0 })).code).toBe(29);
+    expect(await tool.json('QUERY_CONSUME_QUEUE', { ...entries, index: 8 })).toMatchObject({
+      maxQueueIndex: 8,
+      queueData: [],
+    });
+  } finally {
+    tool.socket.destroy();
+    await own.stop();
+  }
+});

@@ -1,0 +1,237 @@
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { waitFor } from '@raftmq/base/testing';
+import { type AuditEvent, Producer } from '@raftmq/client';
+import { loadService } from '@raftmq/rpc';
+import { requestCode } from '@raftmq/protocol';
+import { REMOTING_AUDIT } from '../../../packages/auth/src/remoting-audit.js';
+import { ADMIN_AUDIT } from '../../../packages/broker/src/api/admin/audited-methods.js';
+import { heartbeatOf, sendFields, TestRemotingClient } from '../../harness/remoting-client.js';
+import { awaitLogin, credentialsOf, SecuredCluster } from '../secured.js';
+import { runAs } from '../run-as.js';
+
+const orders = { name: 'orders', type: 'NORMAL', queues: 1, permission: 6 } as const;
+
+describe('a request that is not audited', () => {
+  test('of the admin API only reads', () => {
+    const reads = /^(Get|List|Query|Search|Count|Summarize|Inspect|Describe|Read|Check|Trace)/;
+    const methods = [...loadService('raftmq.admin.v1.Admin').keys()];
+    const unaudited = methods.filter((name) => !ADMIN_AUDIT[name as keyof typeof ADMIN_AUDIT]);
+    expect(unaudited.filter((name) => !reads.test(name)).sort()).toEqual([
+      'MeasureProcess',
+      'PrintStack',
+      'WhoAmI',
+    ]);
+  });
+
+  test('of remoting only reads, or belongs to producers and consumers', () => {
+    const reads = /^(AUTH_)?(GET|LIST|QUERY|VIEW|SEARCH|CHECK)_/;
+    const messaging = /^(SEND|PULL|LITE_PULL|POP|ACK|LOCK|UNLOCK|NOTIFY|PUSH)_/;
+    const names = Object.keys(requestCode) as (keyof typeof requestCode)[];
+    const others = names.filter((name) => !reads.test(name) && !messaging.test(name));
+    expect(others.filter((name) => !REMOTING_AUDIT[name]).sort()).toEqual([
+      'CHANGE_MESSAGE_INVISIBLETIME',
+      'CONSUMER_SEND_MSG_BACK',
+      'END_TRANSACTION',
+      'HEART_BEAT',
+      'RECALL_MESSAGE',
+      'RESET_CONSUMER_CLIENT_OFFSET',
+      'UNREGISTER_CLIENT',
+      'UPDATE_CONSUMER_OFFSET',
+    ]);
+  });
+});
+
+describe('three replicas in audit mode', () => {
+  let cluster: SecuredCluster;
+  let follower: number;
+  const clients: TestRemotingClient[] = [];
+  const remotingAs = (name?: string): TestRemotingClient => {
+    const credentials = name === undefined ? undefined : credentialsOf(name);
+    clients.push(new TestRemotingClient(cluster.addresses[follower]!, credentials));
+    return clients.at(-1)!;
+  };
+  const changes = async (resource: string): Promise<readonly AuditEvent[]> =>
+    (await cluster.admin.audit.list({ kind: 'change', resource })).events.toReversed();
+
+  beforeAll(async () => {
+    const flags = { accessControl: 'audit' };
+    cluster = await SecuredCluster.start({ replicas: 3, flags, users: [{ name: 'app' }] });
+    follower = await cluster.group.follower();
+  });
+  afterAll(async () => {
+    for (const { socket } of clients) socket.destroy();
+    await cluster.close();
+  });
+
+  test('a change is recorded once, with its user, its address and its real result', async () => {
+    const { topics } = cluster.admin;
+    await topics.create(orders);
+    await expect(topics.create({ ...orders, queues: 2 })).rejects.toThrow('other settings');
+    await topics.purge('orders', { dryRun: true });
+    const tool = remotingAs('admin');
+    await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic: 'orders', writeQueueNums: 3, perm: 6 });
+    await tool.call('UPDATE_AND_CREATE_TOPIC', { topic: 'orders', writeQueueNums: -1, perm: 6 });
+    const events = await changes('Topic:orders');
+    const byTool = { api: 'remoting', action: 'UPDATE_AND_CREATE_TOPIC', nodeId: follower };
+    expect(events).toMatchObject([
+      { action: 'PutTopic', result: 'success', error: '', details: { queues: '1' } },
+      { action: 'PutTopic', result: 'failure', error: expect.stringContaining('other settings') },
+      { ...byTool, result: 'success', address: `127.0.0.1:${tool.socket.localPort}` },
+      { ...byTool, result: 'failure', error: expect.stringContaining('writeQueueNums=-1') },
+    ]);
+    expect(events.map(({ user }) => user)).toEqual(['admin', 'admin', 'admin', 'admin']);
+  });
+
+  test('changes of users and settings are recorded without secrets', async () => {
+    const { access, settings } = cluster.admin;
+    const [password, tool] = ['dummy-audited-password', remotingAs('admin')];
+    await access.createUser({ name: 'eve', password });
+    await tool.ok('AUTH_UPDATE_USER', { username: 'eve' }, { password: `${password}-2` });
+    await access.grant('eve', [{ resource: 'Topic:a*', actions: ['Pub'] }]);
+    const entries = [{ resource: 'Group:g', actions: ['Sub'], decision: 'Allow', password }];
+    await tool.ok('AUTH_CREATE_ACL', {}, { subject: 'User:eve', policies: [{ entries }] });
+    await expect(settings.set('secretKey', password)).rejects.toThrow('no such setting');
+    await settings.set('logLevel', 'silent');
+    expect((await changes('User:eve')).map(({ details }) => details)).toMatchObject([
+      { setsPassword: 'true' },
+      { setsPassword: 'true' },
+      { grant: expect.stringContaining('Pub Topic:a*') },
+      { policies: expect.stringContaining('Group:g') },
+    ]);
+    expect(await changes('Setting:')).toMatchObject([
+      { result: 'failure' },
+      { resource: 'Setting:logLevel', details: { value: 'silent' } },
+    ]);
+    expect(JSON.stringify(await cluster.admin.audit.list())).not.toContain(password);
+    const journal = join(cluster.group.directoryOf(follower), 'audit', 'changes.jsonl');
+    expect(readFileSync(journal, 'utf8')).toMatch(/AUTH_UPDATE_USER/);
+    expect(readFileSync(journal, 'utf8')).not.toContain(password);
+  });
+
+  test('an event names the user and the password that a remoting request really changed', async () => {
+    const tool = remotingAs('admin');
+    await tool.ok('AUTH_CREATE_USER', { username: 'mal' }, { password: '***' });
+    const policies = [{ entries: [{ resource: '*', actions: ['All'], decision: 'Allow' }] }];
+    for (const subject of ['', null])
+      await tool.ok('AUTH_CREATE_ACL', { subject: 'User:mal' }, { subject, policies });
+    await tool.ok('AUTH_DELETE_ACL', { subject: 'User:mal' });
+    expect(await changes('User:mal')).toMatchObject([
+      { details: { setsPassword: 'true' } },
+      { action: 'AUTH_CREATE_ACL' },
+      { action: 'AUTH_CREATE_ACL' },
+      { action: 'AUTH_DELETE_ACL' },
+    ]);
+  });
+
+  test('a backup is recorded', async () => {
+    const to = join(cluster.directory, 'backup');
+    expect(await runAs(cluster, 'admin', `backup --to ${to}`)).toMatchObject({ code: 0 });
+    expect(await changes('Backup')).toContainEqual(
+      expect.objectContaining({ action: 'CopyState', user: 'admin', result: 'success' }),
+    );
+  });
+
+  test('the refusals are incomplete for a period that begins before a broker started', async () => {
+    const { audit } = cluster.admin;
+    const { observedSinceMs, incomplete } = await audit.refusals();
+    expect(incomplete).toBe(false);
+    expect((await audit.refusals({ sinceMs: observedSinceMs })).incomplete).toBe(false);
+    expect(
+      await runAs(cluster, 'admin', `audit refusals --since @${observedSinceMs - 1}`),
+    ).toMatchObject({
+      code: 3,
+      err: expect.stringMatching(/replica \d of \S+ started at .*earlier refusals/),
+    });
+  });
+
+  test('the refusals list who would be refused, with a command that grants it', async () => {
+    const sinceMs = Date.now() + 1;
+    const list = `audit refusals --since @${sinceMs}`;
+    expect(await runAs(cluster, 'admin', list)).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^no clients would be refused/),
+    });
+    const app = remotingAs('app');
+    await app.ok('HEART_BEAT', {}, heartbeatOf('app-1', 'orders'));
+    for (let i = 0; i < 5; i++) await remotingAs().send('orders', 'served anyway');
+    const producer = new Producer({ endpoints: cluster.addresses[(follower + 1) % 3]! });
+    await producer.start();
+    await producer.send({ topic: 'orders', body: 'served' }).finally(() => producer.close());
+
+    const { refusals } = await cluster.admin.audit.refusals({ sinceMs });
+    const anonymous = refusals.find(({ user, action }) => user === '' && action === 'Pub');
+    expect(anonymous).toMatchObject({ reason: 'no_credentials', host: '127.0.0.1' });
+    expect(anonymous).toMatchObject({ resource: 'Topic:orders', enforced: false });
+    expect(anonymous!.count).toBeGreaterThan(5);
+    expect(anonymous!.replicas.length).toBeGreaterThan(1);
+    const ofApp = refusals.filter(({ user }) => user === 'app');
+    expect(ofApp.map(({ resource }) => resource).sort()).toEqual(['Group:orders', 'Topic:orders']);
+    expect(ofApp[0]).toMatchObject({ clientId: 'app-1', action: 'Sub', count: 1 });
+    expect(await runAs(cluster, 'admin', list)).toMatchObject({
+      code: 3,
+      out: expect.stringMatching(/^app +127.0.0.1 +app-1 +Group:orders +Sub +no_permission/m),
+    });
+    const { findings } = await cluster.admin.cluster.diagnose();
+    expect(findings.find(({ code }) => code === 'client-would-be-refused')?.what).toMatch(
+      /^an anonymous client at 127.0.0.1 would be refused .*no_credentials/,
+    );
+
+    for (const { remedy } of ofApp)
+      expect(await runAs(cluster, 'admin', remedy.replace('raftmq ', ''))).toMatchObject({
+        code: 0,
+      });
+    await app.ok('HEART_BEAT', {}, heartbeatOf('app-1', 'orders'));
+    const after = await cluster.admin.audit.refusals({ sinceMs });
+    expect(after.refusals.filter(({ user }) => user === 'app')).toEqual(ofApp);
+  });
+
+  test('pages contain every event of all replicas once', async () => {
+    const { audit } = cluster.admin;
+    const { events } = await audit.list({ kind: 'change' });
+    const paged: AuditEvent[] = [];
+    for (let cursor: string | null = ''; cursor !== null;) {
+      const page = await audit.list({ kind: 'change', limit: 3, cursor });
+      paged.push(...page.events);
+      cursor = page.nextCursor;
+    }
+    expect(new Set(events.map(({ nodeId }) => nodeId)).size).toBeGreaterThan(1);
+    expect(paged).toEqual(events);
+    const { out } = await runAs(cluster, 'admin', 'audit --action puttopic --result failure');
+    expect(out.split('\n')).toEqual([
+      expect.stringMatching(/^TIME/),
+      expect.stringMatching(/ admin +127.0.0.1:\d+ +PutTopic +Topic:orders +failure .*other sett/),
+    ]);
+  });
+
+  test('a stopped replica is reported, and has its changes again after a restart', async () => {
+    const before = await changes('Topic:orders');
+    await cluster.group.stop(follower);
+    const partial = await cluster.admin.audit.list({ kind: 'change', resource: 'Topic:orders' });
+    expect(partial.events).toHaveLength(2);
+    expect(partial.warnings).toEqual([expect.stringContaining(`replica ${follower} of broker-a`)]);
+    expect((await cluster.admin.audit.refusals()).incomplete).toBe(true);
+
+    const auditLogFile = join(cluster.directory, 'audit.log');
+    await cluster.group.start(follower, { accessControl: 'enforce', auditLogFile });
+    await awaitLogin(cluster.addresses[follower]!);
+    await waitFor(async () => (await changes('Topic:orders')).length === 4, 'the replica responds');
+    expect(await changes('Topic:orders')).toEqual(before);
+
+    const app = remotingAs('app');
+    for (let i = 0; i < 5; i++)
+      await app.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.from('refused'));
+    const lines = readFileSync(auditLogFile, 'utf8').trim().split('\n');
+    expect(lines.map((line) => JSON.parse(line) as unknown)).toContainEqual(
+      expect.objectContaining({ user: 'app', result: 'refused', nodeId: follower }),
+    );
+    expect((await runAs(cluster, 'admin', 'doctor')).out).toContain(
+      'user app at 127.0.0.1 keeps being refused (no_permission, Pub on Topic:orders)',
+    );
+    // The two replicas in audit mode serve everyone.
+    const { events, warnings } = await cluster.as('app', cluster.addresses[follower]).audit.list();
+    expect(warnings).toEqual([expect.stringMatching(`replica ${follower} .*no permission`)]);
+    expect(events.filter(({ nodeId }) => nodeId === follower)).toEqual([]);
+  });
+});
