@@ -3,9 +3,7 @@
 //   npm run docs            serves the site on loopback, and reloads a page when its file changes
 //   npm run docs:build      builds the static site into .build/docs/site
 //   npm run docs:generate   rewrites the generated pages and the included code
-//
-// `client-api FOLDER` writes only the client API reference, for the test that compares it.
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { build, checkNode, ensureInstalled, root, run } from './run.mjs';
 
 const docs = join(root, 'docs');
@@ -14,16 +12,19 @@ const [command, ...args] = process.argv.slice(2);
 function runTool(bin, toolArgs) {
   run(process.execPath, [join(docs, 'node_modules', bin), ...toolArgs], { cwd: docs });
 }
-const vitepress = (...toolArgs) => runTool('vitepress/bin/vitepress.js', [...toolArgs, ...args]);
-const typedoc = (folder) => runTool('typedoc/bin/typedoc', ['--out', folder]);
+
+/** Generates the client API reference, which is not committed, and then runs VitePress. */
+function vitepress(...toolArgs) {
+  ensureInstalled(docs);
+  runTool('typedoc/bin/typedoc', []);
+  runTool('vitepress/bin/vitepress.js', [...toolArgs, ...args]);
+}
 
 const COMMANDS = {
   dev: () => vitepress('dev', '--host', '127.0.0.1'),
   build: () => vitepress('build'),
-  'client-api': () => typedoc(resolve(args[0])),
   generate() {
     build();
-    typedoc(join(docs, 'reference', 'client-api'));
     const jest = join(root, 'node_modules', 'jest', 'bin', 'jest.js');
     const tests = ['test/integration/docs/reference-pages', 'test/architecture/included-code'];
     run(process.execPath, [jest, ...tests], { env: { ...process.env, REWRITE: '1' } });
@@ -36,5 +37,4 @@ if (!Object.hasOwn(COMMANDS, command)) {
 }
 checkNode();
 ensureInstalled();
-ensureInstalled(docs);
 COMMANDS[command]();

@@ -29,6 +29,9 @@ export default defineConfig({
   base: process.env.DOCS_BASE ?? '/',
   outDir: '../.build/docs/site',
   cacheDir: '../.build/docs/cache',
+  // The output of TypeDoc replaces the page that links lead to in the repository.
+  srcExclude: ['reference/client-api/index.md'],
+  rewrites: (path) => path.replace('client-api/typedoc/', 'client-api/'),
   head: [['link', { rel: 'icon', href: `${process.env.DOCS_BASE ?? '/'}logo.svg` }]],
   markdown: {
     // The same anchors as on GitHub, so that one link works in both places.

@@ -3,7 +3,7 @@ import { join, posix } from 'node:path';
 import Slugger from 'github-slugger';
 import { CHECKOUT } from '../checkout.js';
 
-const NOT_OURS = /^(node_modules|dist|bundle|target|\.git|\.build|raftmq-chaos)$/;
+const NOT_OURS = /^(node_modules|dist|bundle|target|typedoc|\.git|\.build|raftmq-chaos)$/;
 
 /** The Markdown files below a folder, as paths from the root of the repository. */
 export function markdownFiles(folder = '.'): string[] {
