@@ -1,85 +1,136 @@
-// Generates the TypeScript types of our gRPC services from proto/ (docs/internals/adr/0028-admin-client-on-grpc-js.md).
-//   node scripts/proto-types.mjs           writes packages/rpc/src/generated/
+// Generates TypeScript from proto/: the types of the generic codec, and the tags of the hand-written
+// codecs (docs/internals/adr/0028-admin-client-on-grpc-js.md).
+//   node scripts/proto-types.mjs           writes the files
 //   node scripts/proto-types.mjs --check   exits with code 1 if a committed file is stale
-// `proto-loader-gen-types` writes one file per message, with an input and an output type each. This
-// script keeps the output types, makes them read-only, and joins them into one file per service.
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs';
-import { rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import protobuf from 'protobufjs';
+import { root } from './run.mjs';
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url));
-const OUTPUT = 'packages/rpc/src/generated';
-/** Each name stands for `proto/raftmq/NAME/v1/NAME.proto`. */
-const PACKAGES = ['admin', 'peer'];
-const GENERATOR = createRequire(import.meta.url).resolve(
-  '@grpc/proto-loader/build/bin/proto-loader-gen-types.js',
+const { Enum, Root, Service, Type, types } = protobuf;
+const SCALARS = { string: 'string', bool: 'boolean', bytes: 'Buffer' };
+const LENGTH_DELIMITED = 2;
+const LINE_LENGTH = 140;
+/** The messages of RocketMQ for which packages/protocol uses the generic codec. */
+const GENERIC_MESSAGES = ['QueryRoute', 'QueryAssignment'].flatMap((method) => [
+  `${method}Request`,
+  `${method}Response`,
+]);
+
+const schema = new Root();
+schema.resolvePath = (_, file) => join(root, 'proto', file);
+schema.loadSync(
+  ['raftmq/admin/v1/admin.proto', 'raftmq/peer/v1/peer.proto', 'apache/rocketmq/v2/service.proto'],
+  { alternateCommentMode: true },
 );
-/** These must match `LOADER_OPTIONS` in packages/rpc/src/load.ts. */
-const LOADER_FLAGS = ['--longs=Number', '--defaults', '--oneofs'];
-const CALL_KINDS = { Unary: 'unary', ServerStreaming: 'serverStream' };
+schema.resolveAll();
+const rocketmq = schema.lookup('apache.rocketmq.v2');
 
-function generate(name) {
-  const folder = `raftmq/${name}/v1`;
-  const temporary = mkdtempSync(join(tmpdir(), 'raftmq-proto-'));
-  try {
-    const flags = [...LOADER_FLAGS, '--grpcLib=grpc', '-I', 'proto', '-O', temporary];
-    execFileSync(process.execPath, [GENERATOR, ...flags, `${folder}/${name}.proto`], { cwd: ROOT });
-    const text = readdirSync(join(temporary, folder))
-      .sort()
-      .map((file) => readFileSync(join(temporary, folder, file), 'utf8'))
-      .join('\n')
-      .replaceAll(`_raftmq_${name}_v1_`, '');
-    return [
-      `// Generated from proto/${folder}/${name}.proto by \`npm run generate:proto\`. Do not edit.`,
-      `export declare namespace ${name}Proto {`,
-      ...[...services(text), ...messages(text), ...enums(text)].map((line) => `  ${line}`),
-      '}\n',
-    ].join('\n');
-  } finally {
-    rmSync(temporary, { recursive: true, force: true });
-  }
+/** These definitions and all that their fields refer to, sorted by name. */
+function withDependencies(definitions) {
+  const found = new Set(definitions);
+  for (const { fieldsArray = [] } of found)
+    for (const { resolvedType } of fieldsArray) if (resolvedType) found.add(resolvedType);
+  return [...found].sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
 }
 
-function* services(text) {
-  for (const [, name, body] of text.matchAll(/^export interface (\w+)Handlers .*\n([^}]*)^}/gm)) {
-    yield `interface ${name} {`;
-    const methods = body.matchAll(/(\w+): grpc\.handle(\w+)Call<(\w+)__Output, (\w+)>/g);
-    for (const [, method, kind, request, response] of methods) {
-      if (!(kind in CALL_KINDS)) throw new Error(`${method}: ${kind} calls are not supported`);
-      yield `  ${method}: { kind: '${CALL_KINDS[kind]}'; request: ${request}; response: ${response} };`;
-    }
-    yield '}';
-  }
+const nameOf = ({ name, parent }) => (parent instanceof Type ? `${nameOf(parent)}_${name}` : name);
+const indent = (lines) => lines.map((line) => `  ${line}`);
+
+function block(head, lines) {
+  const oneLine = [head, '{', ...lines, '}'].join(' ');
+  const fits = oneLine.length <= LINE_LENGTH && !oneLine.includes('/**');
+  return fits ? [oneLine] : [`${head} {`, ...indent(lines), '}'];
 }
 
-function* messages(text) {
-  for (const [, name, body] of text.matchAll(/^export interface (\w+)__Output {\n([^]*?)^}/gm)) {
-    yield `interface ${name} {`;
-    for (const [, field, optional, type, list] of body.matchAll(/'(\w+)'(\??): \((.*)\)(\[])?;/g)) {
-      const element = type.replaceAll('__Output', '');
-      yield `  readonly ${field}${optional}: ${list ? `readonly ${element}[]` : element};`;
-    }
-    yield '}';
-  }
+/** Declares each definition after its comment. A field or method takes one line. */
+const documented = (definitions, declare) =>
+  definitions.flatMap((definition) => {
+    const text = definition.comment?.replaceAll('\n', ' ').replaceAll('*/', '*\\/');
+    const comment = text ? [`/** ${text} */`] : [];
+    const code = declare(definition);
+    return Array.isArray(code) ? [...comment, ...code] : [...comment, code].join(' ');
+  });
+
+/** The type must match what `LOADER_OPTIONS` in packages/rpc/src/load.ts make the codec return. */
+function declareField({ name, type, resolvedType, map, repeated, partOf }) {
+  const element = resolvedType ? nameOf(resolvedType) : (SCALARS[type] ?? 'number');
+  if (map) return `readonly ${name}: Record<string, ${element}>;`;
+  if (repeated) return `readonly ${name}: readonly ${element}[];`;
+  if (partOf) return `readonly ${name}?: ${element};`;
+  return `readonly ${name}: ${element}${resolvedType instanceof Type ? ' | null' : ''};`;
 }
 
-function* enums(text) {
-  for (const [, name, body] of text.matchAll(/^export const (\w+) = {\n([^}]*)} as const/gm))
-    yield `type ${name} = ${[...body.matchAll(/: (-?\d+),/g)].map(([, value]) => value).join(' | ')};`;
+function declareMethod({ name, requestStream, responseStream, requestType, responseType }) {
+  if (requestStream) throw new Error(`${name}: request streams are not supported`);
+  const kind = responseStream ? 'serverStream' : 'unary';
+  return `${name}: { kind: '${kind}'; request: ${requestType}; response: ${responseType} };`;
 }
 
-for (const name of PACKAGES) {
-  const path = join(ROOT, OUTPUT, `${name}.ts`);
-  const text = generate(name);
-  if (process.argv[2] !== '--check') {
-    mkdirSync(join(ROOT, OUTPUT), { recursive: true });
-    writeFileSync(path, text);
-  } else if (!existsSync(path) || readFileSync(path, 'utf8') !== text) {
-    console.error(`${OUTPUT}/${name}.ts is stale: run "npm run generate:proto"`);
+function declareType(definition) {
+  const name = nameOf(definition);
+  // RocketMQ's clients may send enum values that this version does not know.
+  if (definition instanceof Enum && definition.parent === rocketmq) return `type ${name} = number;`;
+  if (definition instanceof Enum)
+    return `type ${name} = ${Object.values(definition.values).join(' | ')};`;
+  return block(
+    `interface ${name}`,
+    definition instanceof Service
+      ? documented(definition.methodsArray, declareMethod)
+      : documented(definition.fieldsArray, declareField),
+  );
+}
+
+function namespace(name, definitions, extraLines = []) {
+  const lines = documented(withDependencies(definitions), declareType);
+  return block(`export declare namespace ${name}Proto`, [...lines, ...extraLines]);
+}
+
+const typesOf = (name) => namespace(name, schema.lookup(`raftmq.${name}.v1`).nestedArray);
+
+/** A tag is the field number times 8, plus the wire type. Repeated numbers are packed. */
+function declareTag({ name, id, type, resolvedType, map, repeated }) {
+  const scalar = types.basic[resolvedType instanceof Enum ? 'int32' : type];
+  return `${name} = ${8 * id + (map || repeated ? LENGTH_DELIMITED : (scalar ?? LENGTH_DELIMITED))},`;
+}
+
+function tags() {
+  const methods = [
+    ...rocketmq.lookupService('MessagingService').methodsArray,
+    schema.lookupService('raftmq.peer.v1.Peer').methods.ForwardCalls,
+  ];
+  const messages = methods.flatMap((one) => [one.resolvedRequestType, one.resolvedResponseType]);
+  // How protobuf encodes each entry of a map<string, string>.
+  const mapEntry = Type.fromJSON('MapEntry', {
+    fields: { key: { id: 1, type: 'string' }, value: { id: 2, type: 'string' } },
+  });
+  return withDependencies([...messages, mapEntry])
+    .filter((one) => one instanceof Type)
+    .map(
+      (one) => `export const enum ${nameOf(one)} { ${one.fieldsArray.map(declareTag).join(' ')} }`,
+    );
+}
+
+const FILES = {
+  'packages/rpc/src/generated/admin.ts': typesOf('admin'),
+  'packages/rpc/src/generated/peer.ts': typesOf('peer'),
+  'packages/protocol/src/generated/route.ts': namespace(
+    'route',
+    GENERIC_MESSAGES.map((name) => rocketmq.lookupType(name)),
+    block(
+      'interface Messages',
+      GENERIC_MESSAGES.map((name) => `${name}: ${name};`),
+    ),
+  ),
+  'packages/protocol/src/generated/tags.ts': tags(),
+};
+
+for (const [file, lines] of Object.entries(FILES)) {
+  const path = join(root, file);
+  const text = `// Generated from proto/ by \`npm run generate:proto\`. Do not edit.\n${lines.join('\n')}\n`;
+  if (process.argv[2] !== '--check') writeFileSync(path, text);
+  else if (!existsSync(path) || readFileSync(path, 'utf8') !== text) {
+    console.error(`${file} is stale: run "npm run generate:proto"`);
     process.exitCode = 1;
   }
 }

@@ -1,700 +1,642 @@
-// Generated from proto/raftmq/admin/v1/admin.proto by `npm run generate:proto`. Do not edit.
+// Generated from proto/ by `npm run generate:proto`. Do not edit.
 export declare namespace adminProto {
-  interface Admin {
-    AdvanceOffsets: { kind: 'unary'; request: AdvanceOffsetsRequest; response: AdminResult };
-    AppendRecords: { kind: 'unary'; request: AppendRecordsRequest; response: AppendRecordsResponse };
-    ChangeAcl: { kind: 'unary'; request: ChangeAclRequest; response: AccessChange };
-    ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
-    CheckAccess: { kind: 'unary'; request: CheckAccessRequest; response: CheckAccessResponse };
-    CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
-    CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
-    CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
-    CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
-    CreateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
-    DecideTransaction: { kind: 'unary'; request: DecideTransactionRequest; response: AdminResult };
-    DeleteGroup: { kind: 'unary'; request: DeleteGroupRequest; response: AdminResult };
-    DeleteQuota: { kind: 'unary'; request: DeleteQuotaRequest; response: AdminResult };
-    DeleteTopic: { kind: 'unary'; request: DeleteTopicRequest; response: AdminResult };
-    DeleteUser: { kind: 'unary'; request: DeleteUserRequest; response: AccessChange };
-    DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
-    FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
-    ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
-    GetDebugInfo: { kind: 'unary'; request: GetDebugInfoRequest; response: DebugInfo };
-    GetHealth: { kind: 'unary'; request: GetHealthRequest; response: GetHealthResponse };
-    GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
-    GetPasswordKeys: { kind: 'unary'; request: GetPasswordKeysRequest; response: GetPasswordKeysResponse };
-    GetRaftStatus: { kind: 'unary'; request: RaftStatusRequest; response: RaftStatusResponse };
-    GetStats: { kind: 'unary'; request: GetStatsRequest; response: GetStatsResponse };
-    GetTopicStorage: { kind: 'unary'; request: TopicName; response: TopicStorage };
-    GetTransaction: { kind: 'unary'; request: GetTransactionRequest; response: TransactionsResponse };
-    InspectGroup: { kind: 'unary'; request: InspectGroupRequest; response: InspectGroupResponse };
-    JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
-    ListAcls: { kind: 'unary'; request: ListAclsRequest; response: ListAclsResponse };
-    ListAuditEvents: { kind: 'unary'; request: ListAuditEventsRequest; response: ListAuditEventsResponse };
-    ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
-    ListClients: { kind: 'unary'; request: ListClientsRequest; response: ListClientsResponse };
-    ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
-    ListDelayedMessages: { kind: 'unary'; request: ListDelayedMessagesRequest; response: ListDelayedMessagesResponse };
-    ListGroups: { kind: 'unary'; request: ListGroupsRequest; response: ListGroupsResponse };
-    ListLiteTopics: { kind: 'unary'; request: ListLiteTopicsRequest; response: ListLiteTopicsResponse };
-    ListMessages: { kind: 'unary'; request: ListMessagesRequest; response: MessagesResponse };
-    ListQuotas: { kind: 'unary'; request: ListQuotasRequest; response: ListQuotasResponse };
-    ListRefusals: { kind: 'unary'; request: ListRefusalsRequest; response: ListRefusalsResponse };
-    ListSettings: { kind: 'unary'; request: ListSettingsRequest; response: ListSettingsResponse };
-    ListTimers: { kind: 'unary'; request: ListTimersRequest; response: ListTimersResponse };
-    ListTopics: { kind: 'unary'; request: ListTopicsRequest; response: ListTopicsResponse };
-    ListTransactions: { kind: 'unary'; request: ListTransactionsRequest; response: TransactionsResponse };
-    ListUsers: { kind: 'unary'; request: ListUsersRequest; response: ListUsersResponse };
-    MeasureProcess: { kind: 'unary'; request: MeasureProcessRequest; response: MeasureProcessResponse };
-    PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
-    PrintStack: { kind: 'unary'; request: PrintStackRequest; response: PrintStackResponse };
-    PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
-    PurgeTopic: { kind: 'unary'; request: PurgeTopicRequest; response: PurgeTopicResponse };
-    PutGroup: { kind: 'unary'; request: PutGroupRequest; response: AdminResult };
-    PutQuota: { kind: 'unary'; request: PutQuotaRequest; response: AdminResult };
-    PutSetting: { kind: 'unary'; request: PutSettingRequest; response: AdminResult };
-    PutTopic: { kind: 'unary'; request: PutTopicRequest; response: AdminResult };
-    PutTopicRetention: { kind: 'unary'; request: PutTopicRetentionRequest; response: AdminResult };
-    QueryMessages: { kind: 'unary'; request: QueryMessagesRequest; response: MessagesResponse };
-    ReadRecords: { kind: 'unary'; request: ReadRecordsRequest; response: ReadRecordsResponse };
-    ReadTimers: { kind: 'unary'; request: TimerNames; response: ReadTimersResponse };
-    RecallCopiedTimers: { kind: 'unary'; request: TimerNames; response: AdminResult };
-    RecallDelayedMessage: { kind: 'unary'; request: RecallDelayedMessageRequest; response: AdminResult };
-    ResendDeadLetters: { kind: 'unary'; request: ResendDeadLettersRequest; response: ResendDeadLettersResponse };
-    ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
-    ResumeTransactions: { kind: 'unary'; request: ResumeTransactionsRequest; response: ResumeTransactionsResponse };
-    RetireFromCluster: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
-    SearchMessages: { kind: 'unary'; request: SearchMessagesRequest; response: SearchMessagesResponse };
-    SummarizeGroups: { kind: 'unary'; request: SummarizeGroupsRequest; response: SummarizeGroupsResponse };
-    SummarizeTopics: { kind: 'unary'; request: SummarizeTopicsRequest; response: SummarizeTopicsResponse };
-    TraceMessage: { kind: 'unary'; request: TraceMessageRequest; response: TraceMessageResponse };
-    TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
-    UpdateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
-    VerifyMessage: { kind: 'unary'; request: VerifyMessageRequest; response: VerifyMessageResponse };
-    WhoAmI: { kind: 'unary'; request: WhoAmIRequest; response: WhoAmIResponse };
-  }
   interface AccessChange {
     readonly result: AdminResult | null;
-    readonly warnings: readonly string[];
+    /** One for each broker group that does not have the change yet, and for each part without effect. */ readonly warnings: readonly string[];
   }
   interface AccessCheck {
     readonly resource: string;
     readonly action: string;
     readonly allowed: boolean;
     readonly reason: string;
-    readonly entry: AclEntry | null;
+    /** The entry that decided, if any. */ readonly entry: AclEntry | null;
   }
   interface AclEntry {
-    readonly resource: string;
-    readonly actions: readonly string[];
-    readonly decision: string;
-    readonly sourceIps: readonly string[];
-    readonly policy: string;
+    /** Topic:NAME, Group:NAME, Cluster:NAME or *. A name that ends with * is a prefix. */ readonly resource: string;
+    /** Pub, Sub, Create, Update, Delete, Get, List or All. */ readonly actions: readonly string[];
+    /** Allow (the default) or Deny. */ readonly decision: string;
+    /** IP addresses or CIDR ranges; empty = any address. */ readonly sourceIps: readonly string[];
+    /** Custom (the default) or Default. */ readonly policy: string;
+  }
+  /** The admin API of one broker group, served on every replica's gRPC port. Followers forward calls to the leader, except those that concern "this replica". After a change to this file, run `npm run generate:proto`. */
+  interface Admin {
+    /** Creates a topic, or changes its settings. */ PutTopic: { kind: 'unary'; request: PutTopicRequest; response: AdminResult };
+    /** Deletes a topic and its messages in the whole cluster. */ DeleteTopic: { kind: 'unary'; request: DeleteTopicRequest; response: AdminResult };
+    /** Topics with the offsets of their queues on this broker group. */ ListTopics: { kind: 'unary'; request: ListTopicsRequest; response: ListTopicsResponse };
+    /** Creates a consumer group, or replaces its settings. */ PutGroup: { kind: 'unary'; request: PutGroupRequest; response: AdminResult };
+    /** Deletes a consumer group and its offsets in the whole cluster. */ DeleteGroup: { kind: 'unary'; request: DeleteGroupRequest; response: AdminResult };
+    /** Consumer groups with their progress on this broker group. */ ListGroups: { kind: 'unary'; request: ListGroupsRequest; response: ListGroupsResponse };
+    /** The size, rates and lag of topics on this broker group. */ SummarizeTopics: { kind: 'unary'; request: SummarizeTopicsRequest; response: SummarizeTopicsResponse };
+    /** The lag, rates, members and blocking messages of consumer groups on this broker group. */ SummarizeGroups: { kind: 'unary'; request: SummarizeGroupsRequest; response: SummarizeGroupsResponse };
+    /** The summary of one consumer group, with its queues and its unacknowledged messages. */ InspectGroup: { kind: 'unary'; request: InspectGroupRequest; response: InspectGroupResponse };
+    /** The rates and totals of this broker group. */ GetStats: { kind: 'unary'; request: GetStatsRequest; response: GetStatsResponse };
+    /** Moves a consumer group's offsets in a topic forward or backward. */ ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
+    /** The dead letters of a consumer group. */ ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
+    /** The number of dead letters of every consumer group that has any. */ CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
+    /** The dead letters of a consumer group that were not resent, counted by reason and topic. */ CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
+    /** Sends dead letters again, to the consumer group that failed or to their topics. */ ResendDeadLetters: { kind: 'unary'; request: ResendDeadLettersRequest; response: ResendDeadLettersResponse };
+    /** The role, term and log position of this replica. */ GetRaftStatus: { kind: 'unary'; request: RaftStatusRequest; response: RaftStatusResponse };
+    /** The CPU time and event loop pauses of this replica's process during the call. */ MeasureProcess: { kind: 'unary'; request: MeasureProcessRequest; response: MeasureProcessResponse };
+    /** Transfers the leadership to another replica. */ TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
+    /** Starts a membership change if necessary, and returns its progress. Repeat it until it is done. */ ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
+    /** Makes the called slave the master of its pair. Refused while the master is alive. */ PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
+    /** Raises the format version of the broker group, irreversibly. Refused unless all its replicas are running and support the version. */ FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
+    /** Finds messages by message ID or offset message ID. */ GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
+    /** Finds the messages of a topic by key. */ QueryMessages: { kind: 'unary'; request: QueryMessagesRequest; response: MessagesResponse };
+    /** Finds messages by ID or key in all topics that the caller may read. */ SearchMessages: { kind: 'unary'; request: SearchMessagesRequest; response: SearchMessagesResponse };
+    /** Reads the messages of a topic without consuming them, optionally through a filter. */ ListMessages: { kind: 'unary'; request: ListMessagesRequest; response: MessagesResponse };
+    /** The delayed messages that are not due yet, ordered by delivery time. */ ListDelayedMessages: { kind: 'unary'; request: ListDelayedMessagesRequest; response: ListDelayedMessagesResponse };
+    /** Cancels a delayed message, without the recall handle of its producer. */ RecallDelayedMessage: { kind: 'unary'; request: RecallDelayedMessageRequest; response: AdminResult };
+    /** The lite topics of a topic of type LITE, ordered by name. */ ListLiteTopics: { kind: 'unary'; request: ListLiteTopicsRequest; response: ListLiteTopicsResponse };
+    /** When a message was stored, delivered and acknowledged. */ TraceMessage: { kind: 'unary'; request: TraceMessageRequest; response: TraceMessageResponse };
+    /** Runs the listener of one consumer on a stored message, without a delivery. */ VerifyMessage: { kind: 'unary'; request: VerifyMessageRequest; response: VerifyMessageResponse };
+    /** The stack traces of one consumer. */ PrintStack: { kind: 'unary'; request: PrintStackRequest; response: PrintStackResponse };
+    /** Finds a transaction by transaction ID or message ID. */ GetTransaction: { kind: 'unary'; request: GetTransactionRequest; response: TransactionsResponse };
+    /** Transactions without a decision, oldest first. */ ListTransactions: { kind: 'unary'; request: ListTransactionsRequest; response: TransactionsResponse };
+    /** Resumes the checks of parked transactions. */ ResumeTransactions: { kind: 'unary'; request: ResumeTransactionsRequest; response: ResumeTransactionsResponse };
+    /** Commits or rolls back on behalf of a producer. The first decision is final. */ DecideTransaction: { kind: 'unary'; request: DecideTransactionRequest; response: AdminResult };
+    /** The health findings, version and resource usage of this replica, and the leader changes that it has seen. */ GetHealth: { kind: 'unary'; request: GetHealthRequest; response: GetHealthResponse };
+    /** The clients of this replica. The leader also reports their in-flight messages. */ ListClients: { kind: 'unary'; request: ListClientsRequest; response: ListClientsResponse };
+    /** The settings, metrics and recent log of this replica or of one of its NameServers, without secrets. */ GetDebugInfo: { kind: 'unary'; request: GetDebugInfoRequest; response: DebugInfo };
+    /** The effective settings of this replica. */ ListSettings: { kind: 'unary'; request: ListSettingsRequest; response: ListSettingsResponse };
+    /** Changes a setting in all brokers of the cluster, while they run. */ PutSetting: { kind: 'unary'; request: PutSettingRequest; response: AdminResult };
+    /** The access control mode of this replica, and the user that makes the call. Needs no permission. */ WhoAmI: { kind: 'unary'; request: WhoAmIRequest; response: WhoAmIResponse };
+    /** One page of the users of the cluster, ordered by name. Passwords are never returned. */ ListUsers: { kind: 'unary'; request: ListUsersRequest; response: ListUsersResponse };
+    /** Creates a user in the whole cluster. Succeeds if the user exists with the same values. */ CreateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
+    /** Changes the password, type or status of a user in the whole cluster. */ UpdateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
+    /** Deletes a user and its ACL in the whole cluster. */ DeleteUser: { kind: 'unary'; request: DeleteUserRequest; response: AccessChange };
+    /** One page of ACL entries, ordered by user, policy and resource. */ ListAcls: { kind: 'unary'; request: ListAclsRequest; response: ListAclsResponse };
+    /** Grants, denies or revokes permissions of one user. All entries are applied, or none. */ ChangeAcl: { kind: 'unary'; request: ChangeAclRequest; response: AccessChange };
+    /** Explains whether a user would be allowed to perform actions on resources. */ CheckAccess: { kind: 'unary'; request: CheckAccessRequest; response: CheckAccessResponse };
+    /** The keys of this replica for the encryption of passwords, and how many passwords need them. */ GetPasswordKeys: { kind: 'unary'; request: GetPasswordKeysRequest; response: GetPasswordKeysResponse };
+    /** The size and the retention limits of a topic on this broker group. */ GetTopicStorage: { kind: 'unary'; request: TopicName; response: TopicStorage };
+    /** Limits a topic by age and size. */ PutTopicRetention: { kind: 'unary'; request: PutTopicRetentionRequest; response: AdminResult };
+    /** Deletes the messages of a topic, and keeps the topic. */ PurgeTopic: { kind: 'unary'; request: PurgeTopicRequest; response: PurgeTopicResponse };
+    /** Broker groups that the cluster has, also those that are down. */ ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
+    /** Checks that this broker group can take part in a join or decommission. Changes nothing. */ PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
+    /** Moves a share of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
+    /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ RetireFromCluster: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
+    /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
+    /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
+    /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
+    /** Queue bounds, copy cursors and consumer offsets, as of one moment (docs/internals/adr/0029). */ DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
+    /** The messages of a queue as they are stored, including expired messages. */ ReadRecords: { kind: 'unary'; request: ReadRecordsRequest; response: ReadRecordsResponse };
+    /** Stores exact copies of records and advances a copy cursor, atomically and at most once. */ AppendRecords: { kind: 'unary'; request: AppendRecordsRequest; response: AppendRecordsResponse };
+    /** The delayed messages and retries that are not due yet, ordered by delivery time. */ ListTimers: { kind: 'unary'; request: ListTimersRequest; response: ListTimersResponse };
+    /** The stored messages of timers. Timers that have ended are left out. */ ReadTimers: { kind: 'unary'; request: TimerNames; response: ReadTimersResponse };
+    /** Cancels timers that AppendRecords stored. Other timers, and timers that have ended, are skipped. */ RecallCopiedTimers: { kind: 'unary'; request: TimerNames; response: AdminResult };
+    /** Commits consumer offsets. An offset never moves back. */ AdvanceOffsets: { kind: 'unary'; request: AdvanceOffsetsRequest; response: AdminResult };
+    /** The recent events in the audit log of this replica. */ ListAuditEvents: { kind: 'unary'; request: ListAuditEventsRequest; response: ListAuditEventsResponse };
+    /** The clients that this replica has refused, or would have refused in audit mode. */ ListRefusals: { kind: 'unary'; request: ListRefusalsRequest; response: ListRefusalsResponse };
+    /** Creates a quota for the whole cluster, or changes some of its limits. */ PutQuota: { kind: 'unary'; request: PutQuotaRequest; response: AdminResult };
+    /** Deletes a quota in the whole cluster. */ DeleteQuota: { kind: 'unary'; request: DeleteQuotaRequest; response: AdminResult };
+    /** The quotas, and their use at this replica. */ ListQuotas: { kind: 'unary'; request: ListQuotasRequest; response: ListQuotasResponse };
   }
   interface AdminResult {
-    readonly code: number;
-    readonly message: string;
+    /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;
+    /** The failure and its remedy. */ readonly message: string;
   }
   interface AdvanceOffsetsRequest {
-    readonly group: string;
+    /** The group must exist. */ readonly group: string;
     readonly topic: string;
-    readonly generation: string;
+    /** Nothing changes unless the topic has this generation. */ readonly generation: string;
     readonly offsets: readonly QueueOffset[];
   }
   interface AppendRecordsRequest {
     readonly topic: string;
-    readonly generation: string;
+    /** Nothing is stored unless the topic has this generation and this number of queues. */ readonly generation: string;
     readonly queues: number;
-    readonly name: string;
+    /** The cursor: at most 255 bytes of name, 2,048 of key and 255 of note. */ readonly name: string;
     readonly key: string;
-    readonly version: number;
+    /** Nothing is stored unless the cursor has this version; 0 = the cursor does not exist. */ readonly version: number;
     readonly nextOffset: number;
     readonly note: string;
-    readonly copies: readonly RecordCopy[];
-    readonly messageGroups: readonly string[];
+    /** At most 4,096 records and 8 MiB. May be empty. */ readonly copies: readonly RecordCopy[];
+    /** Nothing is stored unless this broker group owns these message groups. */ readonly messageGroups: readonly string[];
   }
-  interface AppendRecordsResponse {
-    readonly result: AdminResult | null;
-    readonly cursor: CopyCursor | null;
-  }
-  interface AuditDetail {
-    readonly name: string;
-    readonly value: string;
-  }
+  interface AppendRecordsResponse { readonly result: AdminResult | null; readonly cursor: CopyCursor | null; }
+  interface AuditDetail { readonly name: string; readonly value: string; }
   interface AuditEvent {
     readonly timeMs: number;
-    readonly sequence: number;
-    readonly kind: string;
-    readonly user: string;
+    /** The time in microseconds, made unique at this replica. */ readonly sequence: number;
+    /** change or refusal. */ readonly kind: string;
+    /** Empty for an anonymous client. */ readonly user: string;
     readonly address: string;
     readonly api: string;
     readonly action: string;
     readonly resource: string;
     readonly details: readonly AuditDetail[];
-    readonly result: string;
+    /** success, failure, unknown, refused or would-refuse. */ readonly result: string;
     readonly error: string;
-    readonly count: number;
+    /** The number of requests that the event stands for. */ readonly count: number;
   }
-  interface BrokerGroupStateEntry {
-    readonly name: string;
-    readonly state: string;
-  }
+  type BlockerKind = 0 | 1 | 2 | 3;
+  /** The state is spelled as in MoveProgress. */
+  interface BrokerGroupStateEntry { readonly name: string; readonly state: string; }
   interface ChangeAclRequest {
     readonly user: string;
-    readonly grant: readonly AclEntry[];
-    readonly replace: boolean;
-    readonly revoke: readonly AclEntry[];
+    /** The actions are added to the entry of each resource. */ readonly grant: readonly AclEntry[];
+    /** The entries in grant overwrite the existing entries of their resources. */ readonly replace: boolean;
+    /** The actions are removed from the entry of each resource. Without actions, the entry is removed. */ readonly revoke: readonly AclEntry[];
   }
   interface ChangeReplicasRequest {
-    readonly kind: string;
-    readonly replica: string;
+    /** add, remove, replace. */ readonly kind: string;
+    /** id@raftHost:raftPort@grpcHost:grpcPort; to remove one, its id alone. */ readonly replica: string;
   }
   interface ChangeReplicasResponse {
     readonly result: AdminResult | null;
-    readonly stage: string;
-    readonly entriesBehind: number;
+    /** waiting, connecting, installing, learning, committing, done. */ readonly stage: string;
+    /** While learning. */ readonly entriesBehind: number;
     readonly voters: readonly number[];
   }
   interface CheckAccessRequest {
     readonly user: string;
-    readonly requests: readonly AclEntry[];
-    readonly sourceIp: string;
+    /** Only the resource and the actions are read. Each action is checked separately. */ readonly requests: readonly AclEntry[];
+    /** The address of the client. Default: the address of the caller. */ readonly sourceIp: string;
   }
-  interface CheckAccessResponse {
-    readonly result: AdminResult | null;
-    readonly checks: readonly AccessCheck[];
-  }
+  interface CheckAccessResponse { readonly result: AdminResult | null; readonly checks: readonly AccessCheck[]; }
   interface ClientTopic {
     readonly topic: string;
-    readonly filter: string;
-    readonly held: number;
-    readonly heldMs: number;
+    /** As in SubscriptionChoice; empty = none is known. */ readonly filter: string;
+    /** In-flight messages: received, unacknowledged and still invisible. */ readonly held: number;
+    /** Milliseconds since the oldest in-flight message was delivered. */ readonly heldMs: number;
   }
   interface CopyCursor {
-    readonly id: number;
-    readonly name: string;
+    /** From 1, unique in the topic. Every copy names it in its origin. */ readonly id: number;
+    /** Chosen by the tool: the name of the copy, and the source of the cursor. */ readonly name: string;
     readonly key: string;
-    readonly version: number;
-    readonly nextOffset: number;
-    readonly count: number;
-    readonly note: string;
+    /** The number of appends so far. */ readonly version: number;
+    /** The source offset at which copying continues. */ readonly nextOffset: number;
+    /** The number of messages appended to queues. */ readonly count: number;
+    /** Kept for the tool; the broker does not read it. */ readonly note: string;
   }
   interface CopyLogRequest {
-    readonly afterIndex: number;
+    /** The entry before the first one to read. Its term must match the log. */ readonly afterIndex: number;
     readonly afterTerm: number;
-    readonly throughIndex: number;
+    /** The last one that is wanted. */ readonly throughIndex: number;
   }
   interface CopyLogResponse {
     readonly result: AdminResult | null;
-    readonly gone: boolean;
-    readonly entries: Buffer;
+    /** The entry before is not, or no longer, in this log. */ readonly gone: boolean;
+    /** Whole entries back to back (docs/internals/formats/entry.md), some MiB; at least one. */ readonly entries: Buffer;
   }
   interface CopyStateRequest {
-    readonly throughIndex: number;
+    /** The state has this entry at least: the call waits until the replica has applied it. */ readonly throughIndex: number;
   }
-  interface CopyStateResponse {
-    readonly result: AdminResult | null;
-    readonly block: Buffer;
-  }
-  interface CountDeadLetterReasonsRequest {
-    readonly group: string;
-  }
+  /** First the result, then one block of the state each (docs/internals/formats/state.md), a head first and an end last. */
+  interface CopyStateResponse { readonly result: AdminResult | null; readonly block: Buffer; }
+  interface CountDeadLetterReasonsRequest { readonly group: string; }
   interface CountDeadLetterReasonsResponse {
     readonly result: AdminResult | null;
     readonly reasons: readonly DeadLetterReasonCount[];
-    readonly uncounted: number;
+    /** Dead letters that were not counted: a call reads the oldest 10,000 or 32 MiB, and returns up to 256 entries. */ readonly uncounted: number;
   }
-  interface CountDeadLettersRequest {
-  }
-  interface CountDeadLettersResponse {
-    readonly result: AdminResult | null;
-    readonly groups: readonly DeadLetterCount[];
-  }
+  interface CountDeadLettersRequest { }
+  interface CountDeadLettersResponse { readonly result: AdminResult | null; readonly groups: readonly DeadLetterCount[]; }
   interface DeadLetter {
     readonly queueOffset: number;
     readonly messageId: string;
     readonly originTopic: string;
-    readonly originQueueId: number;
+    /** -1 = not known. */ readonly originQueueId: number;
     readonly originQueueOffset: number;
     readonly reason: string;
     readonly attempts: number;
-    readonly firstDeliveryMs: number;
+    /** Unix milliseconds, 0 = not known. */ readonly firstDeliveryMs: number;
     readonly lastDeliveryMs: number;
     readonly storedMs: number;
     readonly tag: string;
     readonly keys: readonly string[];
-    readonly properties: {[key: string]: string};
+    readonly properties: Record<string, string>;
     readonly bodySizeBytes: number;
-    readonly resent: boolean;
+    /** It was sent again. */ readonly resent: boolean;
   }
   interface DeadLetterCount {
     readonly group: string;
-    readonly total: number;
+    /** The retained dead letters, and those among them that were not resent. */ readonly total: number;
     readonly waiting: number;
-    readonly oldestWaitingMs: number;
+    /** Unix milliseconds; 0 = none. */ readonly oldestWaitingMs: number;
     readonly newestMs: number;
   }
   interface DeadLetterReasonCount {
     readonly reason: string;
     readonly originTopic: string;
     readonly count: number;
-    readonly oldestMs: number;
+    /** Unix milliseconds. */ readonly oldestMs: number;
     readonly newestMs: number;
   }
+  /** All conditions must hold. An empty or zero field is no condition. */
   interface DeadLetterSelection {
     readonly reason: string;
     readonly originTopic: string;
-    readonly fromMs: number;
+    /** When the message was dead-lettered: Unix milliseconds, both inclusive. */ readonly fromMs: number;
     readonly throughMs: number;
-    readonly waitingOnly: boolean;
+    /** Only dead letters that were not resent. */ readonly waitingOnly: boolean;
   }
   interface DebugInfo {
-    readonly process: string;
-    readonly settings: string;
-    readonly metrics: string;
-    readonly log: string;
-    readonly nameservers: readonly string[];
+    /** JSON: versions and resources of the process. */ readonly process: string;
+    /** JSON: the effective settings by name. */ readonly settings: string;
+    /** The Prometheus text format, at most 2 MiB. */ readonly metrics: string;
+    /** One JSON object per line, oldest first, at most 1 MiB. */ readonly log: string;
+    /** namesrvAddr of this replica. */ readonly nameservers: readonly string[];
   }
   interface DecideTransactionRequest {
     readonly topic: string;
-    readonly transactionId: string;
+    /** As in Transaction. */ readonly transactionId: string;
     readonly commit: boolean;
   }
   interface DecommissionRequest {
-    readonly readers: readonly TopicReader[];
-    readonly abandon: readonly string[];
+    /** Of the other broker groups. */ readonly readers: readonly TopicReader[];
+    /** Kinds of remainders that may be lost. */ readonly abandon: readonly string[];
   }
   interface DelayedMessage {
-    readonly dueMs: number;
+    /** The delivery time and the id name the timer. */ readonly dueMs: number;
     readonly id: number;
     readonly topic: string;
     readonly messageId: string;
     readonly tag: string;
     readonly keys: readonly string[];
     readonly bornMs: number;
-    readonly bodySizeBytes: number;
+    /** As stored. */ readonly bodySizeBytes: number;
   }
+  /** Refused while members are connected. */
   interface DeleteGroupRequest {
     readonly name: string;
-    readonly dryRun: boolean;
+    /** Checks the preconditions without deleting. */ readonly dryRun: boolean;
   }
-  interface DeleteQuotaRequest {
-    readonly kind: string;
-    readonly name: string;
-  }
-  interface DeleteTopicRequest {
-    readonly name: string;
-  }
+  interface DeleteQuotaRequest { readonly kind: string; readonly name: string; }
+  interface DeleteTopicRequest { readonly name: string; }
   interface DeleteUserRequest {
     readonly name: string;
-    readonly force: boolean;
+    /** Permits deleting the last enabled Super user. */ readonly force: boolean;
   }
   interface DescribeQueuesRequest {
-    readonly topic: string;
-    readonly withOffsets: boolean;
+    /** Empty = all topics. */ readonly topic: string;
+    /** Includes the consumer groups and their offsets. */ readonly withOffsets: boolean;
   }
   interface DescribeQueuesResponse {
     readonly result: AdminResult | null;
     readonly topics: readonly TopicQueues[];
-    readonly brokerGroups: readonly BrokerGroupStateEntry[];
+    /** All broker groups of the cluster, including this one. */ readonly brokerGroups: readonly BrokerGroupStateEntry[];
     readonly groups: readonly GroupCreation[];
   }
   interface FinalizeUpgradeRequest {
-    readonly formatVersion: number;
-    readonly dryRun: boolean;
+    /** The new format version. One that the broker group already has changes nothing. */ readonly formatVersion: number;
+    /** Only checks the replicas. */ readonly dryRun: boolean;
   }
   interface Finding {
-    readonly code: string;
-    readonly failing: boolean;
+    /** A stable identifier; docs/operate/troubleshooting.md lists them. */ readonly code: string;
+    /** Whether client requests fail because of the problem. */ readonly failing: boolean;
     readonly what: string;
     readonly remedy: string;
-    readonly parameters: {[key: string]: string};
+    /** The values that the two sentences mention, for translations. */ readonly parameters: Record<string, string>;
   }
-  interface ForgetBrokerGroupRequest {
-    readonly name: string;
-  }
+  interface ForgetBrokerGroupRequest { readonly name: string; }
+  /** A stored message. Times are Unix milliseconds. */
   interface FoundMessage {
-    readonly state: string;
+    /** VISIBLE: in its queue. HIDDEN: not referenced by its queue. TIMER: waiting for its delivery time. HALF: waiting for its transaction. TIMER_OVER, HALF_OVER: no longer waiting. */ readonly state: string;
     readonly topic: string;
     readonly queueId: number;
     readonly queueOffset: number;
-    readonly position: number;
-    readonly messageId: string;
-    readonly offsetMessageId: string;
+    /** Byte in the commit log of the group. */ readonly position: number;
+    /** The ID that the producer generated. */ readonly messageId: string;
+    /** RocketMQ's: store host and position in hexadecimal. */ readonly offsetMessageId: string;
     readonly tag: string;
     readonly keys: readonly string[];
-    readonly messageGroup: string;
+    /** The message group of a FIFO message. */ readonly messageGroup: string;
     readonly userProperties: readonly MessageProperty[];
     readonly bornTimestamp: number;
     readonly bornHost: string;
     readonly storeTimestamp: number;
     readonly storeHost: string;
-    readonly dueTimestamp: number;
-    readonly bodySize: number;
-    readonly body: Buffer;
-    readonly gzip: boolean;
-    readonly entryIndex: number;
+    /** Delivery time of a timer, else 0. */ readonly dueTimestamp: number;
+    /** Of the whole body: decompressed if `body` is, otherwise as stored. */ readonly bodySize: number;
+    /** The decompressed body, truncated to body_size_max. Compressed bodies are omitted after a response has decompressed 32 MiB. */ readonly body: Buffer;
+    /** Whether `body` is still compressed. */ readonly gzip: boolean;
+    /** The Raft log entry that contains the message. */ readonly entryIndex: number;
     readonly entryTerm: number;
   }
   interface GetDebugInfoRequest {
-    readonly nameserver: string;
+    /** An address from namesrvAddr of this replica. Empty = this replica. */ readonly nameserver: string;
   }
-  interface GetHealthRequest {
-  }
+  interface GetHealthRequest { }
   interface GetHealthResponse {
     readonly findings: readonly Finding[];
-    readonly leaderChanges: readonly LeaderChange[];
-    readonly nowMs: number;
-    readonly facts: NodeFacts | null;
+    /** The last 256, oldest first. */ readonly leaderChanges: readonly LeaderChange[];
+    /** Time of the broker group, Unix milliseconds. */ readonly nowMs: number;
+    /** Left out by older versions. */ readonly facts: NodeFacts | null;
   }
   interface GetMessageRequest {
-    readonly messageId: string;
-    readonly topic: string;
-    readonly bodySizeMax: number;
+    /** The client's message id, or RocketMQ's offset message id. */ readonly messageId: string;
+    /** Only there; empty = anywhere. */ readonly topic: string;
+    /** Truncates each body to this many bytes. */ readonly bodySizeMax: number;
   }
-  interface GetPasswordKeysRequest {
-  }
+  interface GetPasswordKeysRequest { }
   interface GetPasswordKeysResponse {
-    readonly keyIds: readonly string[];
+    /** One per cluster secret, in the order of the file. An ID reveals nothing about its secret. */ readonly keyIds: readonly string[];
     readonly users: number;
-    readonly unreadable: number;
-    readonly needSecondSecret: number;
+    /** Passwords that no secret decrypts. */ readonly unreadable: number;
+    /** Passwords that only the second secret decrypts. */ readonly needSecondSecret: number;
   }
   interface GetStatsRequest {
-    readonly maxAgeMs: number;
+    /** Accepts a lag that was computed this long ago; at most 35,000. */ readonly maxAgeMs: number;
   }
   interface GetStatsResponse {
     readonly result: AdminResult | null;
-    readonly inRate: number;
+    /** Messages and body bytes per second, over the last 10 s. */ readonly inRate: number;
     readonly inBytesRate: number;
     readonly outRate: number;
     readonly outBytesRate: number;
-    readonly lag: number;
+    /** Over all consumer groups. */ readonly lag: number;
     readonly deadLetters: number;
-    readonly topics: number;
+    /** In the whole cluster, without system, retry and dead-letter topics. */ readonly topics: number;
     readonly groups: number;
   }
   interface GetTransactionRequest {
-    readonly transactionId: string;
+    /** The message id. */ readonly transactionId: string;
   }
   interface Group {
     readonly name: string;
-    readonly fifo: boolean;
-    readonly maxAttempts: number;
-    readonly retryPolicy: GroupRetryPolicy | null;
-    readonly consumeFrom: string;
-    readonly consumeFromTimestampMs: number;
-    readonly paused: boolean;
-    readonly liteWildcard: boolean;
+    /** Ordered consumption: one batch of a queue at a time. */ readonly fifo: boolean;
+    /** Deliveries before a message goes to the dead-letter queue, the first one counted. */ readonly maxAttempts: number;
+    /** The backoff between deliveries. Default: RocketMQ's list of delays. */ readonly retryPolicy: GroupRetryPolicy | null;
+    /** Where the group begins in a topic that it reads for the first time: first, last or timestamp; empty = first. */ readonly consumeFrom: string;
+    /** With timestamp: Unix milliseconds. */ readonly consumeFromTimestampMs: number;
+    /** Delivery is paused. */ readonly paused: boolean;
+    /** The members share all lite topics of a topic of type LITE, without subscribing to them. */ readonly liteWildcard: boolean;
   }
   interface GroupConsumeStatus {
     readonly group: string;
-    readonly status: string;
+    /** CONSUMED, IN_FLIGHT, NOT_CONSUMED. */ readonly status: string;
   }
-  interface GroupCreation {
-    readonly name: string;
-    readonly createdIndex: number;
-  }
-  interface GroupLag {
-    readonly group: string;
-    readonly lag: number;
-  }
+  interface GroupCreation { readonly name: string; readonly createdIndex: number; }
+  interface GroupLag { readonly group: string; readonly lag: number; }
   interface GroupProgress {
     readonly topic: string;
     readonly queueId: number;
-    readonly committedOffset: number;
+    /** Everything below is acknowledged. */ readonly committedOffset: number;
     readonly maxOffset: number;
-    readonly inFlight: number;
-    readonly lag: number;
-    readonly lagEstimated: boolean;
-    readonly refused: number;
+    /** Delivered and not yet acknowledged. */ readonly inFlight: number;
+    /** Unacknowledged messages that match the group's filter. */ readonly lag: number;
+    /** The lag comes from samples. */ readonly lagEstimated: boolean;
+    /** The newest messages, 1,000 at most, when none of them has a tag that the group asks for; else 0. */ readonly refused: number;
   }
+  /** Either waits_ms, or the other three. */
   interface GroupRetryPolicy {
-    readonly waitsMs: readonly number[];
+    /** Wait before delivery n + 2 by n from 0; the last one holds for all later ones. */ readonly waitsMs: readonly number[];
     readonly initialMs: number;
     readonly maxMs: number;
-    readonly multiplier: number;
+    /** Each wait is the one before times this, from 1 to 100. */ readonly multiplier: number;
   }
   interface GroupStats {
     readonly group: Group | null;
     readonly progress: readonly GroupProgress[];
-    readonly conflicts: readonly SubscriptionConflict[];
+    /** Topics to which members of the group subscribe in different ways, as far as the leader knows; with a single group only. */ readonly conflicts: readonly SubscriptionConflict[];
   }
   interface GroupSummary {
     readonly group: Group | null;
-    readonly clientIds: readonly string[];
-    readonly deadLetters: number;
-    readonly conflictTopic: string;
+    /** The members of both protocols that are connected to any replica. */ readonly clientIds: readonly string[];
+    /** Dead letters that were not resent. */ readonly deadLetters: number;
+    /** A topic to which the members subscribe differently; empty = none. */ readonly conflictTopic: string;
     readonly topics: readonly SubscriptionSummary[];
   }
   interface InspectGroupRequest {
     readonly group: string;
-    readonly countMax: number;
-    readonly stalledAfterMs: number;
+    /** The limit on open_messages; at most 1,000. */ readonly countMax: number;
+    /** How long a queue may stall before its first message is a blocker; 0 = 15,000. */ readonly stalledAfterMs: number;
   }
   interface InspectGroupResponse {
     readonly result: AdminResult | null;
     readonly summary: GroupSummary | null;
     readonly queues: readonly QueueDetail[];
     readonly conflicts: readonly SubscriptionConflict[];
-    readonly openMessages: readonly OpenMessage[];
-    readonly unmatchedTags: readonly TopicTags[];
+    /** The first of each queue, then the second, and so on. */ readonly openMessages: readonly OpenMessage[];
+    /** Tags of the newest messages in topics where none matches the group's filter. */ readonly unmatchedTags: readonly TopicTags[];
   }
-  interface JoinClusterRequest {
-  }
-  interface KnownBrokerGroup {
-    readonly name: string;
-    readonly replicas: readonly ReplicaAddress[];
-  }
+  interface JoinClusterRequest { }
+  interface KnownBrokerGroup { readonly name: string; readonly replicas: readonly ReplicaAddress[]; }
   interface KnownClient {
     readonly clientId: string;
-    readonly clientType: number;
+    /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
     readonly group: string;
-    readonly sdk: string;
+    /** Language and version, and where it connects from; both empty when it has no stream to this replica. */ readonly sdk: string;
     readonly address: string;
     readonly topics: readonly ClientTopic[];
-    readonly protocol: string;
+    /** "grpc" or "remoting"; empty if unknown. A remoting client has one entry per consumer or producer group. */ readonly protocol: string;
   }
   interface LeaderChange {
     readonly term: number;
     readonly leaderId: number;
-    readonly previousTerm: number;
+    /** The leader that this replica knew before; -1 = none. */ readonly previousTerm: number;
     readonly previousId: number;
-    readonly cause: string;
+    /** start, handed-over, connection-lost, silent, no-majority, stalled, outvoted. */ readonly cause: string;
     readonly electedAtMs: number;
-    readonly leaderlessMs: number;
+    /** For how long this replica had no leader. */ readonly leaderlessMs: number;
   }
   interface ListAclsRequest {
-    readonly user: string;
-    readonly resourceFilter: string;
-    readonly cursor: string;
+    /** Only the entries of this user, who must exist. */ readonly user: string;
+    /** Only resources that contain this text. */ readonly resourceFilter: string;
+    /** The next_cursor of the previous page. */ readonly cursor: string;
   }
   interface ListAclsResponse {
     readonly result: AdminResult | null;
     readonly acls: readonly UserAcl[];
-    readonly nextCursor: string;
+    /** Empty on the last page. */ readonly nextCursor: string;
   }
   interface ListAuditEventsRequest {
-    readonly kind: string;
+    /** change or refusal. Each filter is ignored if it is empty or 0. */ readonly kind: string;
     readonly user: string;
-    readonly action: string;
-    readonly resource: string;
+    /** The name of an RPC or of a remoting request, in any case. */ readonly action: string;
+    /** A part of the resource. */ readonly resource: string;
     readonly result: string;
     readonly fromMs: number;
     readonly throughMs: number;
-    readonly throughSequence: number;
-    readonly countMax: number;
+    /** Continues a listing: only events up to this sequence number. */ readonly throughSequence: number;
+    /** 1 to 2,000. */ readonly countMax: number;
   }
   interface ListAuditEventsResponse {
-    readonly events: readonly AuditEvent[];
+    /** Newest first. */ readonly events: readonly AuditEvent[];
   }
-  interface ListBrokerGroupsRequest {
-  }
-  interface ListBrokerGroupsResponse {
-    readonly cluster: string;
-    readonly groups: readonly KnownBrokerGroup[];
-  }
+  interface ListBrokerGroupsRequest { }
+  interface ListBrokerGroupsResponse { readonly cluster: string; readonly groups: readonly KnownBrokerGroup[]; }
   interface ListClientsRequest {
-    readonly group: string;
+    /** Each of these three: only those that have it; empty = all. */ readonly group: string;
     readonly topic: string;
     readonly clientId: string;
-    readonly countMax: number;
+    /** 1 to 20,000. */ readonly countMax: number;
   }
   interface ListClientsResponse {
     readonly clients: readonly KnownClient[];
-    readonly more: boolean;
+    /** There are more than count_max. */ readonly more: boolean;
   }
   interface ListDeadLettersRequest {
     readonly group: string;
-    readonly fromOffset: number;
-    readonly countMax: number;
-    readonly selection: DeadLetterSelection | null;
+    /** In the dead-letter queue. */ readonly fromOffset: number;
+    /** At most 256. */ readonly countMax: number;
+    /** With a selection, a page can be empty although more dead letters follow. */ readonly selection: DeadLetterSelection | null;
   }
   interface ListDeadLettersResponse {
     readonly result: AdminResult | null;
     readonly letters: readonly DeadLetter[];
-    readonly nextOffset: number;
+    /** Where the next page begins. */ readonly nextOffset: number;
     readonly endOffset: number;
-    readonly selected: boolean;
+    /** False from older versions, which ignore the selection. */ readonly selected: boolean;
   }
   interface ListDelayedMessagesRequest {
-    readonly topic: string;
-    readonly text: string;
-    readonly from: TimerName | null;
-    readonly throughMs: number;
-    readonly countMax: number;
+    /** Empty = all topics that the caller may read, except retry topics. */ readonly topic: string;
+    /** Only messages with this ID or key. */ readonly text: string;
+    /** Where to begin: a delivery time with id 0, or the next of the previous response. */ readonly from: TimerName | null;
+    /** The latest delivery time, in Unix milliseconds; 0 = no limit. */ readonly throughMs: number;
+    /** 1 to 256; 0 = 256. */ readonly countMax: number;
   }
   interface ListDelayedMessagesResponse {
     readonly result: AdminResult | null;
     readonly messages: readonly DelayedMessage[];
-    readonly next: TimerName | null;
+    /** Left out after the last page. A page can be empty: a call examines about 10,000 timers. */ readonly next: TimerName | null;
   }
-  interface ListGroupsRequest {
-    readonly name: string;
-  }
-  interface ListGroupsResponse {
-    readonly result: AdminResult | null;
-    readonly groups: readonly GroupStats[];
-  }
+  interface ListGroupsRequest { readonly name: string; }
+  interface ListGroupsResponse { readonly result: AdminResult | null; readonly groups: readonly GroupStats[]; }
   interface ListLiteTopicsRequest {
     readonly topic: string;
-    readonly prefix: string;
-    readonly after: string;
-    readonly countMax: number;
+    /** Only names that start with it. */ readonly prefix: string;
+    /** Only names that sort after it. */ readonly after: string;
+    /** 1 to 1,000; 0 = 1,000. */ readonly countMax: number;
   }
   interface ListLiteTopicsResponse {
     readonly result: AdminResult | null;
     readonly liteTopics: readonly LiteTopic[];
-    readonly total: number;
+    /** The lite topics with the prefix. */ readonly total: number;
     readonly more: boolean;
   }
   interface ListMessagesRequest {
     readonly topic: string;
-    readonly queueId: number;
-    readonly start: string;
-    readonly startValue: number;
+    /** -1 = all queues. */ readonly queueId: number;
+    /** Where to begin in every queue: OFFSET, TIME, OFFSETS, END, or NEWEST for the last count_max messages. */ readonly start: string;
+    /** The offset, or the time. */ readonly startValue: number;
     readonly countMax: number;
     readonly bodySizeMax: number;
-    readonly offsets: readonly number[];
-    readonly tag: string;
+    /** With OFFSETS: the next_offsets of the previous response. */ readonly offsets: readonly number[];
+    /** A tag expression such as "a || b", and a SQL92 expression. A message must match both. */ readonly tag: string;
     readonly sql: string;
-    readonly fromTimestamp: number;
+    /** Store time, both inclusive; 0 = no limit. */ readonly fromTimestamp: number;
     readonly throughTimestamp: number;
-    readonly newestFirst: boolean;
-    readonly scanMax: number;
+    /** Reads the messages before the start, newest first. */ readonly newestFirst: boolean;
+    /** The messages to examine: 1 to 100,000; 0 = 10,000. A call also stops at maxTraceScanBytes. */ readonly scanMax: number;
   }
-  interface ListQuotasRequest {
-  }
+  interface ListQuotasRequest { }
   interface ListQuotasResponse {
     readonly quotas: readonly Quota[];
     readonly usage: readonly QuotaUsage[];
-    readonly identifiesUsers: boolean;
+    /** False if accessControl is off, where all clients are anonymous. */ readonly identifiesUsers: boolean;
   }
   interface ListRefusalsRequest {
-    readonly sinceMs: number;
+    /** Omits clients whose last refusal is older. */ readonly sinceMs: number;
   }
   interface ListRefusalsResponse {
     readonly refusals: readonly RefusedClient[];
-    readonly mode: string;
-    readonly startedAtMs: number;
-    readonly incomplete: boolean;
+    /** The setting accessControl of this replica. */ readonly mode: string;
+    /** When this replica began to record refusals. */ readonly startedAtMs: number;
+    /** The list was full, and rows were displaced. */ readonly incomplete: boolean;
   }
-  interface ListSettingsRequest {
-  }
-  interface ListSettingsResponse {
-    readonly settings: readonly Setting[];
-  }
+  interface ListSettingsRequest { }
+  interface ListSettingsResponse { readonly settings: readonly Setting[]; }
   interface ListTimersRequest {
-    readonly topic: string;
-    readonly from: TimerName | null;
+    /** Empty = all topics. */ readonly topic: string;
+    /** The next of the previous response; left out in the first request. */ readonly from: TimerName | null;
   }
   interface ListTimersResponse {
     readonly result: AdminResult | null;
     readonly timers: readonly PendingTimer[];
-    readonly next: TimerName | null;
-    readonly lastId: number;
+    /** Left out after the last page. */ readonly next: TimerName | null;
+    /** The id of the newest timer when the call began. Ids ascend in log order. */ readonly lastId: number;
   }
-  interface ListTopicsRequest {
-    readonly name: string;
-  }
-  interface ListTopicsResponse {
-    readonly result: AdminResult | null;
-    readonly topics: readonly TopicStats[];
-  }
+  interface ListTopicsRequest { readonly name: string; }
+  interface ListTopicsResponse { readonly result: AdminResult | null; readonly topics: readonly TopicStats[]; }
   interface ListTransactionsRequest {
-    readonly topic: string;
-    readonly state: string;
-    readonly countMax: number;
+    /** '' = all. */ readonly topic: string;
+    /** "pending", "parked", or '' for both. */ readonly state: string;
+    /** 1 .. 10000; 0 = 100. */ readonly countMax: number;
   }
   interface ListUsersRequest {
-    readonly name: string;
-    readonly filter: string;
-    readonly cursor: string;
+    /** Only the user with this name, who must exist. */ readonly name: string;
+    /** Only names that contain this text. */ readonly filter: string;
+    /** The next_cursor of the previous page. */ readonly cursor: string;
   }
   interface ListUsersResponse {
     readonly result: AdminResult | null;
     readonly users: readonly User[];
-    readonly nextCursor: string;
+    /** Empty on the last page. */ readonly nextCursor: string;
   }
   interface LiteTopic {
     readonly name: string;
-    readonly queueId: number;
-    readonly messages: number;
-    readonly lastActiveMs: number;
+    /** The queue of the parent topic that has its messages. */ readonly queueId: number;
+    /** Stored since the lite topic was created. */ readonly messages: number;
+    /** The store time of the newest message, or the creation time, in Unix milliseconds. */ readonly lastActiveMs: number;
     readonly subscribers: number;
   }
   interface MeasureProcessRequest {
-    readonly durationMs: number;
+    /** 1 to 10,000. */ readonly durationMs: number;
   }
   interface MeasureProcessResponse {
     readonly group: string;
     readonly nodeId: number;
     readonly leads: boolean;
-    readonly cpuMs: number;
-    readonly longestPauseMs: number;
+    /** CPU time, of all threads. */ readonly cpuMs: number;
+    /** The longest time that the event loop was blocked, with a resolution of about 1 ms. */ readonly longestPauseMs: number;
   }
-  interface MessageProperty {
-    readonly name: string;
-    readonly value: string;
-  }
+  interface MessageProperty { readonly name: string; readonly value: string; }
   interface MessagesResponse {
     readonly result: AdminResult | null;
     readonly messages: readonly FoundMessage[];
-    readonly nextPosition: number;
-    readonly missingBytes: number;
-    readonly nextOffsets: readonly number[];
-    readonly progress: ScanProgress | null;
+    /** Where a query by key continues; 0 if there are no more messages. */ readonly nextPosition: number;
+    /** Bytes of log that were not searched, because their index is being rebuilt. */ readonly missingBytes: number;
+    /** For ListMessages: the next offset of each queue. */ readonly nextOffsets: readonly number[];
+    /** For ListMessages. Left out by older versions, which ignore filters, times and newest_first. */ readonly progress: ScanProgress | null;
   }
   interface MoveProgress {
     readonly result: AdminResult | null;
-    readonly brokerGroupState: string;
+    /** active, left, or the name of the decommissioning state: see encodeGroupStateName. */ readonly brokerGroupState: string;
     readonly topicsMoving: number;
-    readonly awaited: readonly string[];
-    readonly remains: readonly Remainder[];
+    /** Broker groups that have yet to confirm a move. */ readonly awaited: readonly string[];
+    /** The largest, 100 at most. */ readonly remains: readonly Remainder[];
   }
   interface NodeFacts {
-    readonly version: string;
-    readonly nodeVersion: string;
-    readonly uptimeMs: number;
-    readonly diskUsedBytes: number;
+    /** Of RaftMQ. */ readonly version: string;
+    /** Of Node.js. */ readonly nodeVersion: string;
+    /** Since the start of the process. */ readonly uptimeMs: number;
+    /** Of the file system that has the data directory. */ readonly diskUsedBytes: number;
     readonly diskTotalBytes: number;
-    readonly logBytes: number;
-    readonly memoryUsedBytes: number;
+    /** The retained part of the commit log. */ readonly logBytes: number;
+    /** Resident memory, and the limit that the broker stays below. */ readonly memoryUsedBytes: number;
     readonly memoryLimitBytes: number;
   }
+  /** A message that was delivered and is not acknowledged. */
   interface OpenMessage {
     readonly topic: string;
     readonly queueId: number;
     readonly queueOffset: number;
-    readonly clientId: string;
-    readonly attempt: number;
-    readonly retrying: boolean;
-    readonly openMs: number;
+    /** The client of the last delivery. */ readonly clientId: string;
+    /** Deliveries so far; 0 for a pull consumer, which takes no leases. */ readonly attempt: number;
+    /** The client no longer holds it. */ readonly retrying: boolean;
+    /** How long ago it was first delivered, and how long ago last. */ readonly openMs: number;
     readonly heldMs: number;
-    readonly visibleAtMs: number;
-    readonly behind: number;
-    readonly messageId: string;
+    /** When it becomes visible again, in Unix milliseconds; 0 for a pull consumer. */ readonly visibleAtMs: number;
+    /** Later messages in its queue. */ readonly behind: number;
+    /** Only from InspectGroup. */ readonly messageId: string;
     readonly keys: readonly string[];
   }
   interface PendingTimer {
     readonly dueMs: number;
     readonly id: number;
     readonly topic: string;
-    readonly origin: Buffer;
+    /** The origin field of the record. */ readonly origin: Buffer;
   }
-  interface PrepareMoveRequest {
-    readonly brokerGroup: string;
-  }
+  interface PrepareMoveRequest { readonly brokerGroup: string; }
   interface PrepareMoveResponse {
     readonly result: AdminResult | null;
     readonly readers: readonly TopicReader[];
-    readonly brokerGroupState: string;
+    /** Of the broker group that moves, as far as it is known here. */ readonly brokerGroupState: string;
   }
-  interface PrintStackRequest {
-    readonly group: string;
-    readonly clientId: string;
-    readonly timeoutMs: number;
-  }
+  interface PrintStackRequest { readonly group: string; readonly clientId: string; readonly timeoutMs: number; }
   interface PrintStackResponse {
     readonly result: AdminResult | null;
     readonly clientId: string;
@@ -703,472 +645,426 @@ export declare namespace adminProto {
   }
   interface PromoteSlaveRequest {
     readonly brokerGroup: string;
-    readonly dryRun: boolean;
+    /** Only checks, and reports what could be lost. */ readonly dryRun: boolean;
   }
   interface PromoteSlaveResponse {
     readonly result: AdminResult | null;
-    readonly nodeId: number;
+    /** The node ids of the promoted slave and of its old master. */ readonly nodeId: number;
     readonly oldMasterId: number;
-    readonly synchronous: boolean;
-    readonly lastIndex: number;
+    /** Whether the master acknowledged a send only after the slave had stored it. */ readonly synchronous: boolean;
+    /** The last entry that the slave received from the master, and its store time. */ readonly lastIndex: number;
     readonly lastStoredAtMs: number;
-    readonly logUnverified: boolean;
+    /** Whether a power loss may have cut off the end of the slave's log. */ readonly logUnverified: boolean;
   }
   interface PurgeTopicRequest {
     readonly topic: string;
-    readonly beforeMs: number;
-    readonly dryRun: boolean;
+    /** Only what was stored before this time, Unix milliseconds; -1 = everything. */ readonly beforeMs: number;
+    /** Only counts. */ readonly dryRun: boolean;
   }
-  interface PurgeTopicResponse {
-    readonly result: AdminResult | null;
-    readonly messages: number;
-  }
-  interface PutGroupRequest {
-    readonly group: Group | null;
-    readonly createOnly: boolean;
-  }
+  interface PurgeTopicResponse { readonly result: AdminResult | null; readonly messages: number; }
+  interface PutGroupRequest { readonly group: Group | null; readonly createOnly: boolean; }
   interface PutQuotaRequest {
     readonly kind: string;
     readonly name: string;
-    readonly limits: readonly QuotaLimit[];
-    readonly remove: readonly string[];
+    /** The limits to set. The other limits of the quota do not change. */ readonly limits: readonly QuotaLimit[];
+    /** The names of the limits to remove. A quota without limits is deleted. */ readonly remove: readonly string[];
   }
   interface PutSettingRequest {
     readonly name: string;
-    readonly value: string;
+    /** The value as on the command line. Empty restores each broker's startup value. */ readonly value: string;
   }
   interface PutTopicRequest {
     readonly topic: Topic | null;
-    readonly createOnly: boolean;
-    readonly here: boolean;
-    readonly onDemand: boolean;
-    readonly noPermission: boolean;
-    readonly minReadQueues: number;
+    /** Fail when the topic exists with other settings. */ readonly createOnly: boolean;
+    /** Queues on this broker group only. */ readonly here: boolean;
+    /** Created on first use. A topic that was created explicitly at another broker group wins. */ readonly onDemand: boolean;
+    /** Sets the permission 0: the topic is neither readable nor writable. */ readonly noPermission: boolean;
+    /** RocketMQ's readQueueNums: at least the number of queues. 0 keeps it until the number of queues changes. */ readonly minReadQueues: number;
   }
   interface PutTopicRetentionRequest {
     readonly topic: string;
-    readonly retentionMs: number;
+    /** 0 = no limit of its own; bytes count on each broker group. */ readonly retentionMs: number;
     readonly retentionBytes: number;
   }
+  /** In an update, an empty field keeps its value. */
   interface PutUserRequest {
     readonly name: string;
-    readonly password: string;
-    readonly type: string;
-    readonly status: string;
-    readonly acl: readonly AclEntry[];
-    readonly force: boolean;
-    readonly encryptedPassword: Buffer;
-    readonly dryRun: boolean;
+    /** In plain text: use TLS. */ readonly password: string;
+    /** Normal (the default) or Super. */ readonly type: string;
+    /** enable (the default) or disable. */ readonly status: string;
+    /** Only for CreateUser. */ readonly acl: readonly AclEntry[];
+    /** Permits disabling or demoting the last enabled Super user. */ readonly force: boolean;
+    /** Replaces the password when a broker forwards the request. Ignored from clients. */ readonly encryptedPassword: Buffer;
+    /** Only for CreateUser: responds as if the request were made, and changes nothing. */ readonly dryRun: boolean;
   }
   interface QueryMessagesRequest {
     readonly topic: string;
     readonly key: string;
-    readonly fromTimestamp: number;
+    /** Store time, both inclusive; through 0 = no limit. */ readonly fromTimestamp: number;
     readonly throughTimestamp: number;
-    readonly beforePosition: number;
-    readonly countMax: number;
+    /** The next_position of the previous response; 0 in the first request. */ readonly beforePosition: number;
+    /** 0 = as many as the broker gives. */ readonly countMax: number;
     readonly bodySizeMax: number;
   }
   interface QueueCountChange {
-    readonly kept: number;
-    readonly ends: readonly number[];
+    /** The smaller of the queue counts before and after the change. */ readonly kept: number;
+    /** The end offset of each queue at the change. */ readonly ends: readonly number[];
   }
   interface QueueDetail {
     readonly progress: GroupProgress | null;
-    readonly lagMs: number;
-    readonly clientId: string;
+    /** As in SubscriptionSummary. */ readonly lagMs: number;
+    /** The client that got the first unacknowledged message; empty = none. */ readonly clientId: string;
   }
-  interface QueueOffset {
-    readonly queueId: number;
-    readonly offset: number;
-  }
+  interface QueueOffset { readonly queueId: number; readonly offset: number; }
   interface QueueStats {
     readonly queueId: number;
     readonly minOffset: number;
-    readonly maxOffset: number;
+    /** Next offset to be written. */ readonly maxOffset: number;
   }
   interface Quota {
-    readonly kind: string;
-    readonly name: string;
+    /** user, namespace or topic. */ readonly kind: string;
+    /** = the default, which applies separately to each user, namespace or topic. */ readonly name: string;
     readonly limits: readonly QuotaLimit[];
   }
   interface QuotaLimit {
-    readonly name: string;
-    readonly max: number;
+    /** sendMessagesPerSecond, sendBytesPerSecond, consumeMessagesPerSecond, consumeBytesPerSecond, connections, topics or groups. */ readonly name: string;
+    /** -1 = unlimited, also if the default quota has this limit. */ readonly max: number;
   }
   interface QuotaUsage {
     readonly kind: string;
-    readonly name: string;
+    /** The user, namespace or topic; empty for anonymous clients. */ readonly name: string;
     readonly limit: string;
     readonly max: number;
-    readonly used: number;
-    readonly refused: number;
-    readonly isDefault: boolean;
+    /** Rates are averages over ten seconds. Only the leader reports rates, topics and groups. */ readonly used: number;
+    /** Requests that this replica has refused. */ readonly refused: number;
+    /** The limit comes from the default quota. */ readonly isDefault: boolean;
   }
   interface RaftStatusRequest {
-    readonly withoutDigest: boolean;
-    readonly checkStop: boolean;
+    /** Omits the digest, which is computed over the whole state. */ readonly withoutDigest: boolean;
+    /** Also checks whether the broker group keeps its quorum if this replica stops. */ readonly checkStop: boolean;
   }
   interface RaftStatusResponse {
     readonly cluster: string;
     readonly group: string;
     readonly nodeId: number;
-    readonly role: string;
+    /** follower, pre-candidate, candidate, leader. */ readonly role: string;
     readonly term: number;
-    readonly leaderId: number;
+    /** -1 = none known. */ readonly leaderId: number;
     readonly firstIndex: number;
     readonly lastIndex: number;
     readonly commitIndex: number;
     readonly appliedIndex: number;
-    readonly digest: string;
+    /** Of the state as of applied_index: equal index means equal digest. Empty when it was not asked for. */ readonly digest: string;
     readonly voters: readonly number[];
-    readonly replicas: readonly ReplicaAddress[];
-    readonly recovery: string;
-    readonly installedBytes: number;
-    readonly pairMode: string;
-    readonly slaveId: number;
-    readonly stopState: string;
-    readonly stopObstacle: string;
-    readonly version: string;
-    readonly formatVersion: number;
-    readonly formatVersionMax: number;
+    /** gRPC addresses of the replicas, by node id. Those that are no voters are being added. */ readonly replicas: readonly ReplicaAddress[];
+    /** The recovery state: none, log-unverified or lost-disk. Empty from older versions. */ readonly recovery: string;
+    /** The bytes received, at least 1, while a snapshot is being installed; otherwise 0. */ readonly installedBytes: number;
+    /** running, waiting (until it may stop) or stopping. Empty from older versions. */ readonly stopState: string;
+    /** With check_stop: why this replica must not stop now. Empty if it may. */ readonly stopObstacle: string;
+    /** In a master-slave pair: sync or async. Otherwise empty. */ readonly pairMode: string;
+    /** With pair_mode: the node id of the slave. */ readonly slaveId: number;
+    /** The version of the build. Builds from before format versions leave out this and the next two fields. */ readonly version: string;
+    /** The format version of the broker group, as of applied_index. */ readonly formatVersion: number;
+    /** The newest format version that the build supports. */ readonly formatVersionMax: number;
   }
   interface ReadRecordsRequest {
     readonly topic: string;
     readonly queueId: number;
-    readonly offset: number;
-    readonly countMax: number;
-    readonly originsOnly: boolean;
+    /** Reading starts at the larger of this offset and the queue's minimum offset. */ readonly offset: number;
+    /** 1 to 4,096; 0 = 4,096. Reading also stops after about 1 MiB. */ readonly countMax: number;
+    /** Returns only the origin field of each record, 8 bytes each. */ readonly originsOnly: boolean;
   }
   interface ReadRecordsResponse {
     readonly result: AdminResult | null;
     readonly generation: string;
     readonly minOffset: number;
     readonly maxOffset: number;
-    readonly fromOffset: number;
-    readonly records: Buffer;
-    readonly previousPosition: number;
+    /** The offset of the first record. The others follow without gaps. */ readonly fromOffset: number;
+    /** Back to back, in the layout of docs/internals/formats/message.md. */ readonly records: Buffer;
+    /** The log position of the message before from_offset; -1 if it is not retained. */ readonly previousPosition: number;
   }
   interface ReadTimersResponse {
     readonly result: AdminResult | null;
     readonly timers: readonly TimerRecord[];
-    readonly count: number;
+    /** How many of the names were read. Reading stops after about 1 MiB. */ readonly count: number;
   }
   interface ReaderOffsets {
     readonly group: string;
-    readonly epoch: number;
-    readonly offsets: readonly QueueOffset[];
-    readonly unacknowledged: number;
+    /** Increases when the offsets are reset, or the group is recreated. */ readonly epoch: number;
+    /** Of the queues that the group has read. */ readonly offsets: readonly QueueOffset[];
+    /** Messages that are in flight or wait for redelivery. */ readonly unacknowledged: number;
   }
   interface ReassignmentFence {
-    readonly move: string;
+    /** Names the reassignment on all broker groups. A later one sorts after an earlier one. */ readonly move: string;
     readonly owners: readonly string[];
-    readonly ends: readonly number[];
+    /** From these offsets on, message groups are placed by the new owners. A missing entry means 0. */ readonly ends: readonly number[];
   }
   interface RecallDelayedMessageRequest {
-    readonly topic: string;
+    /** As in DelayedMessage. */ readonly topic: string;
     readonly dueMs: number;
     readonly id: number;
   }
   interface RecordCopy {
     readonly record: Buffer;
-    readonly queueId: number;
+    /** Ignored for timers, and on LITE topics, where the lite topic decides. */ readonly queueId: number;
     readonly sourceOffset: number;
-    readonly dueMs: number;
+    /** Stores the record as a timer with this delivery time, in Unix milliseconds; 0 = no timer. */ readonly dueMs: number;
   }
   interface RefusedClient {
-    readonly user: string;
+    /** Empty for an anonymous client. */ readonly user: string;
     readonly host: string;
-    readonly clientId: string;
+    /** Of the latest request; empty if it is not known. */ readonly clientId: string;
     readonly reason: string;
     readonly resource: string;
-    readonly action: string;
-    readonly method: string;
-    readonly enforced: boolean;
+    /** The missing action, or the limit of a quota. */ readonly action: string;
+    /** Of the latest request. */ readonly method: string;
+    /** False in audit mode. */ readonly enforced: boolean;
     readonly count: number;
     readonly firstMs: number;
     readonly lastMs: number;
     readonly remedy: string;
   }
   interface Remainder {
-    readonly kind: string;
+    /** backlog, delayed, transactions, lite-topics, dead-letters, unread or old-routes. */ readonly kind: string;
     readonly topic: string;
     readonly group: string;
     readonly count: number;
   }
-  interface ReplicaAddress {
-    readonly nodeId: number;
-    readonly grpcAddress: string;
-    readonly raftAddress: string;
-  }
+  interface ReplicaAddress { readonly nodeId: number; readonly grpcAddress: string; readonly raftAddress: string; }
   interface ResendDeadLettersRequest {
     readonly group: string;
-    readonly offsets: readonly number[];
-    readonly toTopic: boolean;
+    /** In the dead-letter queue; at most 64. */ readonly offsets: readonly number[];
+    /** Send to the original topics, for all their consumer groups. Otherwise only `group` receives them. */ readonly toTopic: boolean;
   }
-  interface ResendDeadLettersResponse {
-    readonly result: AdminResult | null;
-    readonly outcomes: readonly ResendOutcome[];
-  }
+  interface ResendDeadLettersResponse { readonly result: AdminResult | null; readonly outcomes: readonly ResendOutcome[]; }
   interface ResendOutcome {
     readonly queueOffset: number;
-    readonly code: number;
+    /** 20000 = it was sent, now or before. */ readonly code: number;
     readonly message: string;
-    readonly sent: boolean;
+    /** Sent by this call. */ readonly sent: boolean;
   }
   interface ResetOffsetRequest {
     readonly group: string;
     readonly topic: string;
-    readonly queueId: number;
+    /** -1 = all queues of the topic. */ readonly queueId: number;
     readonly target: ResetOffsetRequest_Target;
-    readonly value: number;
-    readonly dryRun: boolean;
+    /** With TIMESTAMP Unix milliseconds, with OFFSET the offset. */ readonly value: number;
+    /** Returns the result without changing anything. */ readonly dryRun: boolean;
   }
+  type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;
   interface ResetOffsetResponse {
     readonly result: AdminResult | null;
     readonly queues: readonly ResetQueue[];
-    readonly unreachedClients: readonly string[];
+    /** Connected remoting members that do not have their new position yet. They get it with their next pull. */ readonly unreachedClients: readonly string[];
   }
   interface ResetQueue {
     readonly queueId: number;
-    readonly before: number;
+    /** Committed offsets. */ readonly before: number;
     readonly after: number;
   }
   interface ResumeTransactionsRequest {
-    readonly topic: string;
-    readonly transactionId: string;
+    /** '' = of all topics. */ readonly topic: string;
+    /** '' = all parked ones. */ readonly transactionId: string;
   }
-  interface ResumeTransactionsResponse {
-    readonly result: AdminResult | null;
-    readonly count: number;
-  }
+  interface ResumeTransactionsResponse { readonly result: AdminResult | null; readonly count: number; }
   interface ScanProgress {
-    readonly scanned: number;
+    /** The messages that this call examined, and those in the range that follow. */ readonly scanned: number;
     readonly remaining: number;
   }
   interface SearchMessagesRequest {
-    readonly text: string;
-    readonly topic: string;
-    readonly fromTopic: string;
-    readonly countMax: number;
+    /** A message ID, an offset message ID or a key. */ readonly text: string;
+    /** Only there; empty = anywhere. */ readonly topic: string;
+    /** The next_topic of the previous response; empty in the first request. */ readonly fromTopic: string;
+    /** Of each topic, the newest are returned. */ readonly countMax: number;
     readonly bodySizeMax: number;
   }
   interface SearchMessagesResponse {
     readonly result: AdminResult | null;
     readonly messages: readonly FoundMessage[];
-    readonly nextTopic: string;
-    readonly more: boolean;
+    /** The search continues at this topic; empty after the last one. */ readonly nextTopic: string;
+    /** A topic has more matches than were returned. */ readonly more: boolean;
     readonly missingBytes: number;
   }
   interface Setting {
     readonly name: string;
     readonly value: string;
-    readonly source: string;
-    readonly live: boolean;
-    readonly advanced: boolean;
+    /** default; start: flag, environment or file; cluster: PutSetting. */ readonly source: string;
+    /** PutSetting takes it. */ readonly live: boolean;
+    /** A tuning setting, which may change or be removed in any release. */ readonly advanced: boolean;
   }
   interface SubscriptionChoice {
-    readonly subscribed: boolean;
-    readonly filter: string;
+    /** false = these members do not subscribe to the topic. */ readonly subscribed: boolean;
+    /** "*", "TAG a || b" or "SQL a > 5". */ readonly filter: string;
     readonly clientCount: number;
-    readonly clientIds: readonly string[];
+    /** Some of them. */ readonly clientIds: readonly string[];
   }
   interface SubscriptionConflict {
     readonly topic: string;
-    readonly choices: readonly SubscriptionChoice[];
+    /** At least two, the most common first. */ readonly choices: readonly SubscriptionChoice[];
   }
+  /** A consumer group in one topic. */
   interface SubscriptionSummary {
     readonly topic: string;
     readonly lag: number;
     readonly lagEstimated: boolean;
-    readonly lagMs: number;
-    readonly inFlight: number;
-    readonly retrying: number;
-    readonly inRate: number;
+    /** The age of the oldest unacknowledged message; 0 without lag, -1 = not known. */ readonly lagMs: number;
+    /** Held by consumers. */ readonly inFlight: number;
+    /** Delivered before, and waiting for the next delivery. */ readonly retrying: number;
+    /** Sent to the topic, and delivered to the group. */ readonly inRate: number;
     readonly outRate: number;
-    readonly unreadable: boolean;
-    readonly filter: string;
-    readonly unmatched: number;
-    readonly blocker: OpenMessage | null;
+    /** The topic's permission forbids reading. */ readonly unreadable: boolean;
+    /** "*", "TAG a || b" or "SQL a > 5"; empty = not known. */ readonly filter: string;
+    /** If none of the newest messages matches the filter, their number; -1 = the topic is empty. */ readonly unmatched: number;
+    /** The message that holds back the committed offset of a queue, if there is one. */ readonly blocker: OpenMessage | null;
     readonly blockerKind: BlockerKind;
   }
   interface SummarizeGroupsRequest {
-    readonly topic: string;
-    readonly filter: string;
-    readonly maxAgeMs: number;
+    /** Only the groups that read this topic, with their figures in it; empty = all. */ readonly topic: string;
+    /** Only names that contain this text, in any case. */ readonly filter: string;
+    /** Accepts figures that were computed this long ago; at most 35,000. */ readonly maxAgeMs: number;
   }
-  interface SummarizeGroupsResponse {
-    readonly result: AdminResult | null;
-    readonly groups: readonly GroupSummary[];
-  }
+  interface SummarizeGroupsResponse { readonly result: AdminResult | null; readonly groups: readonly GroupSummary[]; }
+  /** Summaries are not sorted or paged here: the order depends on the totals of all broker groups. Rates are per second over the last 10 to 20 s, for both protocols, as counted by the leader. */
   interface SummarizeTopicsRequest {
-    readonly name: string;
-    readonly filter: string;
-    readonly maxAgeMs: number;
+    /** Only this topic; empty = all. */ readonly name: string;
+    /** Only names that contain this text, in any case. */ readonly filter: string;
+    /** Accepts figures that were computed this long ago; at most 35,000. */ readonly maxAgeMs: number;
   }
-  interface SummarizeTopicsResponse {
-    readonly result: AdminResult | null;
-    readonly topics: readonly TopicSummary[];
-  }
-  interface TimerName {
-    readonly dueMs: number;
-    readonly id: number;
-  }
-  interface TimerNames {
-    readonly timers: readonly TimerName[];
-  }
-  interface TimerRecord {
-    readonly dueMs: number;
-    readonly id: number;
-    readonly record: Buffer;
-  }
+  interface SummarizeTopicsResponse { readonly result: AdminResult | null; readonly topics: readonly TopicSummary[]; }
+  interface TimerName { readonly dueMs: number; readonly id: number; }
+  /** At most 1,024. */
+  interface TimerNames { readonly timers: readonly TimerName[]; }
+  interface TimerRecord { readonly dueMs: number; readonly id: number; readonly record: Buffer; }
   interface Topic {
     readonly name: string;
-    readonly type: string;
-    readonly queues: number;
-    readonly permission: number;
+    /** NORMAL, FIFO, DELAY, TRANSACTION, MIXED, LITE, PRIORITY. */ readonly type: string;
+    /** 0 keeps the current number, or selects the default for a new topic. */ readonly queues: number;
+    /** Bits: 4 readable, 2 writable. In a request, 0 keeps the current permission, or selects 6 for a new topic. */ readonly permission: number;
   }
-  interface TopicName {
-    readonly topic: string;
-  }
+  interface TopicName { readonly topic: string; }
   interface TopicQueues {
     readonly topic: Topic | null;
-    readonly generation: string;
-    readonly createdIndex: number;
+    /** Differs between broker groups, between clusters, and after the topic is recreated. */ readonly generation: string;
+    /** The log entry that created the topic. */ readonly createdIndex: number;
     readonly queues: readonly QueueStats[];
-    readonly owners: readonly string[];
-    readonly firstOwners: readonly string[];
-    readonly queueChanges: readonly QueueCountChange[];
+    /** The broker groups that message groups are hashed over; empty = all that have the topic. */ readonly owners: readonly string[];
+    /** The owners before the first reassignment; empty if there was none. */ readonly firstOwners: readonly string[];
+    /** Oldest first. */ readonly queueChanges: readonly QueueCountChange[];
     readonly fences: readonly ReassignmentFence[];
     readonly cursors: readonly CopyCursor[];
-    readonly openTransactions: number;
+    /** Pending or parked. */ readonly openTransactions: number;
     readonly readers: readonly ReaderOffsets[];
-    readonly lastPositions: readonly number[];
+    /** With with_offsets: the log position of each queue's newest message; -1 if it has none. */ readonly lastPositions: readonly number[];
   }
-  interface TopicReader {
-    readonly topic: string;
-    readonly group: string;
-  }
+  interface TopicReader { readonly topic: string; readonly group: string; }
   interface TopicStats {
     readonly topic: Topic | null;
-    readonly queues: readonly QueueStats[];
-    readonly minReadQueues: number;
+    /** Queues with an ID of topic.queues or more accept no messages, and are removed once consumed. */ readonly queues: readonly QueueStats[];
+    /** RocketMQ's readQueueNums if it is above topic.queues, else 0. That many queues remain, even if they are consumed. */ readonly minReadQueues: number;
   }
   interface TopicStorage {
     readonly result: AdminResult | null;
-    readonly sizeBytes: number;
-    readonly sizeEstimated: boolean;
-    readonly retentionMs: number;
+    /** Of its messages as they are stored. */ readonly sizeBytes: number;
+    /** The size comes from samples. */ readonly sizeEstimated: boolean;
+    /** 0 = no limit of its own. */ readonly retentionMs: number;
     readonly retentionBytes: number;
   }
   interface TopicSummary {
     readonly topic: Topic | null;
     readonly messages: number;
-    readonly sizeBytes: number;
+    /** -1 = not measured yet. */ readonly sizeBytes: number;
     readonly sizeEstimated: boolean;
     readonly inRate: number;
     readonly inBytesRate: number;
     readonly outRate: number;
     readonly readers: readonly GroupLag[];
-    readonly queues: readonly QueueStats[];
+    /** These three only for a single topic. */ readonly queues: readonly QueueStats[];
     readonly retentionMs: number;
     readonly retentionBytes: number;
   }
-  interface TopicTags {
-    readonly topic: string;
-    readonly tags: readonly string[];
-  }
+  interface TopicTags { readonly topic: string; readonly tags: readonly string[]; }
   interface TraceEvent {
     readonly timestamp: number;
-    readonly what: string;
+    /** DELIVERED, ACKED, INVISIBLE_CHANGED, DEAD_LETTERED; COMMITTED, ROLLED_BACK, DISCARDED of a half message. */ readonly what: string;
     readonly group: string;
-    readonly clientId: string;
-    readonly leaseId: number;
-    readonly invisibleMs: number;
-    readonly suspended: boolean;
+    /** The client that received the message. */ readonly clientId: string;
+    /** The lease that the client presented. */ readonly leaseId: number;
+    /** The invisible time that starts with this event. */ readonly invisibleMs: number;
+    /** The next delivery does not count as one more attempt. */ readonly suspended: boolean;
     readonly position: number;
   }
   interface TraceMessageRequest {
-    readonly position: number;
-    readonly fromPosition: number;
+    /** Of a message that was found. */ readonly position: number;
+    /** The next_position of the previous response; 0 in the first request. */ readonly fromPosition: number;
   }
   interface TraceMessageResponse {
     readonly result: AdminResult | null;
     readonly message: FoundMessage | null;
-    readonly events: readonly TraceEvent[];
-    readonly groups: readonly GroupConsumeStatus[];
-    readonly nextPosition: number;
+    /** In the order of the log. */ readonly events: readonly TraceEvent[];
+    /** The current state of the message for each consumer group of the topic. */ readonly groups: readonly GroupConsumeStatus[];
+    /** The trace goes on here; 0 = it is complete. */ readonly nextPosition: number;
     readonly missingBytes: number;
-    readonly committedOffsets: readonly number[];
+    /** Of each entry of groups, in the message's queue. Pull consumers leave no other record. */ readonly committedOffsets: readonly number[];
   }
   interface Transaction {
     readonly transactionId: string;
     readonly topic: string;
-    readonly state: string;
-    readonly clientId: string;
+    /** pending, parked, committed, rolled-back, discarded (parked, and given up at the limit). */ readonly state: string;
+    /** Who sent the message. */ readonly clientId: string;
     readonly bodySizeBytes: number;
-    readonly storedAtMs: number;
-    readonly checks: number;
+    /** Times are Unix milliseconds, 0 = none. */ readonly storedAtMs: number;
+    /** The number of transaction checks so far. */ readonly checks: number;
     readonly nextCheckAtMs: number;
     readonly parkedAtMs: number;
     readonly decidedAtMs: number;
-    readonly decidedByCheck: boolean;
-    readonly message: TransactionMessage | null;
+    /** Whether the decision was the response to a transaction check. */ readonly decidedByCheck: boolean;
+    /** Of open transactions, and only from GetTransaction. */ readonly message: TransactionMessage | null;
   }
   interface TransactionMessage {
     readonly tag: string;
     readonly keys: readonly string[];
-    readonly userProperties: {[key: string]: string};
+    readonly userProperties: Record<string, string>;
     readonly messageGroup: string;
     readonly bornTimestampMs: number;
     readonly bornHost: string;
     readonly body: Buffer;
   }
-  interface TransactionsResponse {
-    readonly result: AdminResult | null;
-    readonly transactions: readonly Transaction[];
-  }
+  interface TransactionsResponse { readonly result: AdminResult | null; readonly transactions: readonly Transaction[]; }
   interface TransferLeadershipRequest {
-    readonly target: number;
+    /** -1 = the most advanced follower. */ readonly target: number;
   }
   interface User {
     readonly name: string;
-    readonly type: string;
+    /** Normal or Super. */ readonly type: string;
     readonly enabled: boolean;
     readonly createdAtMs: number;
     readonly passwordChangedAtMs: number;
-    readonly passwordReadable: boolean;
+    /** False if no cluster secret of the leader decrypts the password, so the user cannot log in. */ readonly passwordReadable: boolean;
     readonly aclEntries: number;
   }
-  interface UserAcl {
-    readonly user: string;
-    readonly entries: readonly AclEntry[];
-  }
+  interface UserAcl { readonly user: string; readonly entries: readonly AclEntry[]; }
   interface VerifyMessageRequest {
-    readonly messageId: string;
-    readonly topic: string;
+    /** The client's message id, or RocketMQ's offset message id. */ readonly messageId: string;
+    /** Only there; empty = anywhere. */ readonly topic: string;
     readonly group: string;
-    readonly clientId: string;
-    readonly timeoutMs: number;
+    /** If empty, the broker prefers a member that supports the request. */ readonly clientId: string;
+    /** For the client, 1 .. 50000. */ readonly timeoutMs: number;
   }
   interface VerifyMessageResponse {
     readonly result: AdminResult | null;
-    readonly clientId: string;
-    readonly consumed: boolean;
-    readonly reason: string;
-    readonly clientIds: readonly string[];
+    /** The member that processed the message. */ readonly clientId: string;
+    /** False = the client's listener failed. */ readonly consumed: boolean;
+    /** The failure as the client describes it; usually empty. */ readonly reason: string;
+    /** Connected members, some of them if they are many. */ readonly clientIds: readonly string[];
   }
-  interface WhoAmIRequest {
-  }
+  interface WhoAmIRequest { }
   interface WhoAmIResponse {
-    readonly mode: string;
+    /** off, audit or enforce. */ readonly mode: string;
     readonly hasUsers: boolean;
-    readonly name: string;
-    readonly type: string;
-    readonly readOnly: boolean;
-    readonly restricted: boolean;
-    readonly revision: number;
+    /** Empty if the caller is not authenticated, which is always the case in mode off. */ readonly name: string;
+    /** Normal or Super. */ readonly type: string;
+    /** The mode is enforce, and the caller's ACL allows no action other than Get and List. */ readonly readOnly: boolean;
+    /** The mode is enforce, and the caller lacks Get on the cluster. */ readonly restricted: boolean;
+    /** Increases when the caller's status, type or password is set; 0 without a user. */ readonly revision: number;
   }
-  type BlockerKind = 0 | 1 | 2 | 3;
-  type ResetOffsetRequest_Target = 0 | 1 | 2 | 3;
 }

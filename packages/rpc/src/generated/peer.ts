@@ -1,214 +1,194 @@
-// Generated from proto/raftmq/peer/v1/peer.proto by `npm run generate:proto`. Do not edit.
+// Generated from proto/ by `npm run generate:proto`. Do not edit.
 export declare namespace peerProto {
-  interface Cluster {
-    SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
-  }
-  interface Peer {
-    AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
-    AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
-    AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
-    AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
-    AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
-    ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
-    FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
-    FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
-    FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
-    ForwardCalls: { kind: 'serverStream'; request: ForwardCallsRequest; response: ForwardCallsResponse };
-    GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
-    HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
-    ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
-    NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
-    NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
-    ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
-  }
   interface AskClientRequest {
     readonly clientId: string;
-    readonly nonce: string;
-    readonly command: Buffer;
+    /** The nonce of the command, which the client's response repeats. */ readonly nonce: string;
+    /** An encoded apache.rocketmq.v2.TelemetryCommand. */ readonly command: Buffer;
     readonly timeoutMs: number;
   }
   interface AskClientResponse {
-    readonly error: string;
-    readonly code: number;
-    readonly text: string;
+    /** The error code if the client did not respond, with the message in `text`; otherwise empty. */ readonly error: string;
+    /** The status code of the client's response. */ readonly code: number;
+    /** The text of the client's response. */ readonly text: string;
   }
   interface AskRemotingClientRequest {
     readonly connectionId: string;
     readonly frame: Buffer;
-    readonly timeoutMs: number;
+    /** 0 means a one-way request; success then means that the request was written. */ readonly timeoutMs: number;
   }
   interface AttachSlaveRequest {
     readonly cluster: string;
     readonly brokerGroup: string;
-    readonly replica: string;
-    readonly hasLog: boolean;
-    readonly offsets: readonly SlaveOffset[];
+    /** id@raftHost:raftPort@grpcHost:grpcPort */ readonly replica: string;
+    /** Whether the caller has log entries. */ readonly hasLog: boolean;
+    /** What consumers committed at the slave while the master was down. */ readonly offsets: readonly SlaveOffset[];
   }
   interface AttachSlaveResponse {
-    readonly refused: string;
+    /** Empty if accepted; otherwise the reason and the remedy. */ readonly refused: string;
   }
-  interface AwaitAppliedRequest {
-    readonly index: number;
-  }
+  interface AwaitAppliedRequest { readonly index: number; }
   interface AwaitAppliedResponse {
     readonly appliedIndex: number;
-    readonly hasUsers: boolean;
+    /** Whether the state at that index has the current users of the cluster. */ readonly hasUsers: boolean;
   }
   interface BundledCall {
-    readonly headers: {[key: string]: string};
-    readonly ageMs: number;
+    /** The headers of a forwarded call. Empty: those of the previous call. */ readonly headers: Record<string, string>;
+    /** The time that the call has spent on the forwarding replica. */ readonly ageMs: number;
     readonly request: Buffer;
   }
   interface BundledResult {
-    readonly index: number;
-    readonly status: number;
-    readonly content: Buffer;
+    /** The position of the call in the request. */ readonly index: number;
+    /** A gRPC status code. */ readonly status: number;
+    /** The response if the status is OK, otherwise the error text. */ readonly content: Buffer;
   }
-  interface ClientsLostRequest {
-    readonly clientIds: readonly string[];
-  }
-  interface ClientsLostResponse {
+  interface ClientsLostRequest { readonly clientIds: readonly string[]; }
+  interface ClientsLostResponse { }
+  /** Calls between broker groups, on their gRPC ports. Followers forward them to their leader. */
+  interface Cluster {
+    /** Synchronizes topics and consumer groups between two broker groups (docs/internals/adr/0014). */ SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
   }
   interface FindMembersRequest {
-    readonly group: string;
+    /** Full name. */ readonly group: string;
     readonly countMax: number;
   }
-  interface FindMembersResponse {
-    readonly members: readonly Member[];
-  }
+  interface FindMembersResponse { readonly members: readonly Member[]; }
   interface FindProducersRequest {
-    readonly topic: string;
+    /** Full name. */ readonly topic: string;
     readonly countMax: number;
   }
-  interface FindProducersResponse {
-    readonly clientIds: readonly string[];
-  }
+  interface FindProducersResponse { readonly clientIds: readonly string[]; }
   interface FindRemotingClientsRequest {
-    readonly kind: string;
+    /** "consumer" or "producer": the name is that of a group, or empty for all. "client": it is a client id. "requester": it identifies a request message, and the client is the one that waits for its reply. */ readonly kind: string;
     readonly name: string;
-    readonly publishesTo: string;
+    /** If set, only clients whose user may publish to this topic. */ readonly publishesTo: string;
   }
-  interface FindRemotingClientsResponse {
-    readonly clients: readonly RemotingClientInfo[];
-  }
+  interface FindRemotingClientsResponse { readonly clients: readonly RemotingClientInfo[]; }
   interface ForwardCallsRequest {
-    readonly path: string;
-    readonly calls: readonly BundledCall[];
+    /** The method of all calls: /package.Service/Method. */ readonly path: string;
+    /** At most 512. */ readonly calls: readonly BundledCall[];
   }
-  interface ForwardCallsResponse {
-    readonly results: readonly BundledResult[];
-  }
-  interface GetFeaturesRequest {
-  }
+  interface ForwardCallsResponse { readonly results: readonly BundledResult[]; }
+  interface GetFeaturesRequest { }
   interface GetFeaturesResponse {
-    readonly features: readonly string[];
-    readonly version: string;
-    readonly formatVersionMax: number;
-    readonly dataFormatVersion: number;
+    /** The parts of format version 1, for leaders from before format versions. The list is final. */ readonly features: readonly string[];
+    /** Builds from before format versions leave out the following fields. */ readonly version: string;
+    /** The newest format version that the build supports. */ readonly formatVersionMax: number;
+    /** The format version that the data directory is marked with. */ readonly dataFormatVersion: number;
   }
   interface GroupMember {
     readonly group: string;
     readonly clientId: string;
-    readonly connectionId: string;
+    /** Of a remoting member, which holds leases under this name. */ readonly connectionId: string;
   }
   interface HandCommandRequest {
     readonly clientId: string;
-    readonly command: Buffer;
+    /** An encoded apache.rocketmq.v2.TelemetryCommand. */ readonly command: Buffer;
   }
   interface HandCommandResponse {
-    readonly written: boolean;
+    /** False when the client has no stream here, or does not read it. */ readonly written: boolean;
   }
-  interface ListMembersRequest {
-  }
-  interface ListMembersResponse {
-    readonly members: readonly GroupMember[];
-  }
+  interface ListMembersRequest { }
+  interface ListMembersResponse { readonly members: readonly GroupMember[]; }
   interface Member {
     readonly clientId: string;
-    readonly clientType: number;
-    readonly language: string;
+    /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
+    /** JAVA, NODE_JS, RAFTMQ and so on. */ readonly language: string;
   }
   interface MetadataRecord {
-    readonly key: string;
+    /** Kind and name: topic/orders. */ readonly key: string;
     readonly version: MetadataVersion | null;
-    readonly deletion: MetadataVersion | null;
+    /** The last deletion that it came after; left out = none is known. */ readonly deletion: MetadataVersion | null;
     readonly deleted: boolean;
-    readonly value: Buffer;
+    /** docs/internals/formats/commands.md. */ readonly value: Buffer;
   }
-  interface MetadataVersion {
-    readonly counter: number;
-    readonly brokerGroup: string;
-  }
+  interface MetadataVersion { readonly counter: number; readonly brokerGroup: string; }
   interface NoteQueueOwnerRequest {
     readonly group: string;
     readonly clientId: string;
-    readonly queues: readonly string[];
+    /** Each "topic/queueId". */ readonly queues: readonly string[];
     readonly owns: boolean;
   }
-  interface NoteQueueOwnerResponse {
-  }
+  interface NoteQueueOwnerResponse { }
   interface NoteRemotingGroupsRequest {
     readonly nodeId: number;
-    readonly groups: readonly string[];
-    readonly changed: readonly string[];
+    /** All consumer groups with members in CLUSTERING mode. The list expires after 6 s. */ readonly groups: readonly string[];
+    /** The consumer groups whose members must rebalance. */ readonly changed: readonly string[];
   }
-  interface NoteRemotingGroupsResponse {
+  interface NoteRemotingGroupsResponse { }
+  /** Calls between the replicas of one broker group outside Raft, on their gRPC ports. They are not forwarded: each call concerns the replica that receives it. */
+  interface Peer {
+    /** Producers with an open Telemetry stream at this replica that declared a topic. */ FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
+    /** Writes a command to the Telemetry stream of a client of this replica. */ HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
+    /** Members of a consumer group with an open Telemetry stream at this replica. */ FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
+    /** The members of all consumer groups, of both protocols, that are connected to this replica. */ ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
+    /** Writes a command to the Telemetry stream of a local client, and waits for the response. */ AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
+    /** To the leader: the connections of these clients to the calling replica broke after a silence. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
+    /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
+    /** Waits up to 500 ms until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
+    /** To the leader: executes a forwarded remoting request. Fails with UNAVAILABLE on a follower. */ AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
+    /** To the leader: executes forwarded unary calls, and streams their results as they finish. */ ForwardCalls: { kind: 'serverStream'; request: ForwardCallsRequest; response: ForwardCallsResponse };
+    /** The remoting clients that are connected to this replica. */ FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
+    /** Writes a request to a remoting client of this replica. */ AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
+    /** From the leader: a remoting consumer locked or unlocked queues. */ NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
+    /** The consumer groups with remoting members at the caller, if all replicas share one address. */ NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
+    /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
+    /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
   }
+  /** A client as the member of one group. */
   interface RemotingClientInfo {
-    readonly connectionId: string;
+    /** Identifies its connection: host:port/suffix. Older versions send host:port. */ readonly connectionId: string;
     readonly clientId: string;
     readonly language: string;
     readonly version: number;
     readonly group: string;
-    readonly consumeType: string;
+    /** Of consumers, as their heartbeats spell them. */ readonly consumeType: string;
     readonly messageModel: string;
     readonly consumeFromWhere: string;
     readonly subscriptions: readonly RemotingSubscription[];
-    readonly seenAtMs: number;
+    /** Its last heartbeat, Unix milliseconds. */ readonly seenAtMs: number;
   }
   interface RemotingFrame {
-    readonly frame: Buffer;
+    /** A frame as in docs/internals/formats/remoting.md; empty if there was no response. */ readonly frame: Buffer;
   }
   interface RemotingSubscription {
     readonly topic: string;
-    readonly expressionType: string;
+    /** TAG or SQL92. */ readonly expressionType: string;
     readonly subString: string;
     readonly subVersion: number;
   }
   interface ReportDiskRequest {
     readonly nodeId: number;
-    readonly isFull: boolean;
-    readonly isLog: boolean;
+    /** Disk usage is above diskRefusePercent. */ readonly isFull: boolean;
+    /** The commit log takes at least half of the used space. */ readonly isLog: boolean;
   }
-  interface ReportDiskResponse {
-  }
+  interface ReportDiskResponse { }
   interface SlaveOffset {
     readonly group: string;
     readonly topic: string;
     readonly queueId: number;
     readonly offset: number;
-    readonly baseOffset: number;
+    /** The replicated offset that this one follows; -1 = none. */ readonly baseOffset: number;
   }
   interface SyncMetadataRequest {
-    readonly cluster: string;
+    /** Of the caller. */ readonly cluster: string;
     readonly brokerGroup: string;
-    readonly checksums: Buffer;
-    readonly fromBucket: number;
-    readonly records: readonly MetadataRecord[];
-    readonly forgotten: number;
-    readonly awaitFollowers: boolean;
+    /** The checksums of the 256 record buckets: two unsigned big-endian 32-bit numbers each. */ readonly checksums: Buffer;
+    /** Buckets before this one are done. */ readonly fromBucket: number;
+    /** The records that the callee lacked, according to its previous response. */ readonly records: readonly MetadataRecord[];
+    /** Deletions up to this counter are forgotten. */ readonly forgotten: number;
+    /** Respond when the callee's followers have applied the records too. */ readonly awaitFollowers: boolean;
   }
   interface SyncMetadataResponse {
     readonly result: SyncResult | null;
-    readonly open: boolean;
-    readonly joined: boolean;
-    readonly buckets: readonly number[];
-    readonly records: readonly MetadataRecord[];
+    /** False if the callee keeps no records yet, because some of its replicas cannot read them. */ readonly open: boolean;
+    /** Whether the callee has received the cluster's metadata. */ readonly joined: boolean;
+    /** The buckets that differ, in ascending order. Later buckets may differ too. */ readonly buckets: readonly number[];
+    /** All records in them. */ readonly records: readonly MetadataRecord[];
     readonly forgotten: number;
-    readonly formatVersion: number;
+    /** The callee's format version, or its initial one if it has not joined. Left out = 1. */ readonly formatVersion: number;
   }
   interface SyncResult {
-    readonly code: number;
+    /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;
     readonly message: string;
   }
 }
