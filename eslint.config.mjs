@@ -48,6 +48,11 @@ export default tseslint.config(
     },
   },
   {
+    // Decoders compare the numbers that they read with the generated enums of protobuf tags.
+    files: ['packages/protocol/src/grpc/*.ts'],
+    rules: { '@typescript-eslint/no-unsafe-enum-comparison': 'off' },
+  },
+  {
     // The console shows message bodies, which must never become markup.
     files: ['packages/console/web/**/*.{ts,tsx}'],
     rules: {

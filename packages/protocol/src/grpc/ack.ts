@@ -1,7 +1,8 @@
 import { MqError } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { consumeLimits } from '../model/limits.js';
 import { type Resource } from '../model/message.js';
-import { OK_STATUS, readStatus, type Status, writeStatus } from './status.js';
+import { NO_STATUS, OK_STATUS, readStatus, type Status, writeStatus } from './status.js';
 import { commonStatus } from './send-response.js';
 import { NO_RESOURCE, readResource, writeResource } from './shared.js';
 import { WireReader, WireWriter } from './wire.js';
@@ -45,7 +46,7 @@ export function decodeAckMessageRequest(frame: Buffer): AckRequest {
   let topic = NO_RESOURCE;
   const entries: AckEntry[] = [];
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 26) {
+    if (tag === tags.AckMessageRequest.entries) {
       if (entries.length === consumeLimits.ackEntriesMax) {
         throw new MqError(
           'PAYLOAD_TOO_LARGE',
@@ -53,8 +54,9 @@ export function decodeAckMessageRequest(frame: Buffer): AckRequest {
         );
       }
       entries.push(readAckEntry(reader));
-    } else if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 18) topic = readResource(reader, 'ILLEGAL_TOPIC');
+    } else if (tag === tags.AckMessageRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.AckMessageRequest.topic) topic = readResource(reader, 'ILLEGAL_TOPIC');
     else reader.skip(tag);
   }
   return { group, topic, entries };
@@ -66,9 +68,10 @@ function readAckEntry(reader: WireReader): AckEntry {
   let receiptHandle = '';
   let liteTopic: string | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) messageId = reader.text('ILLEGAL_MESSAGE_ID');
-    else if (tag === 18) receiptHandle = reader.text('INVALID_RECEIPT_HANDLE');
-    else if (tag === 26) liteTopic = reader.text('ILLEGAL_TOPIC');
+    if (tag === tags.AckMessageEntry.messageId) messageId = reader.text('ILLEGAL_MESSAGE_ID');
+    else if (tag === tags.AckMessageEntry.receiptHandle)
+      receiptHandle = reader.text('INVALID_RECEIPT_HANDLE');
+    else if (tag === tags.AckMessageEntry.liteTopic) liteTopic = reader.text('ILLEGAL_TOPIC');
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -81,13 +84,14 @@ export function encodeAckMessageRequest(request: AckRequest): Buffer {
   for (let i = request.entries.length - 1; i >= 0; i--) {
     const entry = request.entries[i]!;
     const mark = writer.size;
-    if (entry.liteTopic !== null) writer.presentText(3, entry.liteTopic);
-    writer.text(2, entry.receiptHandle);
-    writer.text(1, entry.messageId);
-    writer.message(3, mark);
+    if (entry.liteTopic !== null)
+      writer.presentText(tags.AckMessageEntry.liteTopic, entry.liteTopic);
+    writer.text(tags.AckMessageEntry.receiptHandle, entry.receiptHandle);
+    writer.text(tags.AckMessageEntry.messageId, entry.messageId);
+    writer.message(tags.AckMessageRequest.entries, mark);
   }
-  writeResource(writer, 2, request.topic);
-  writeResource(writer, 1, request.group);
+  writeResource(writer, tags.AckMessageRequest.topic, request.topic);
+  writeResource(writer, tags.AckMessageRequest.group, request.group);
   return writer.finish();
 }
 
@@ -107,14 +111,14 @@ export function encodeAckMessageResponse(
     const mark = writer.size;
     const outcome = outcomes[i] ?? OK_STATUS;
     allOk &&= outcome === OK_STATUS;
-    writeStatus(writer, 3, outcome);
-    writer.text(2, entries[i]!.receiptHandle);
-    writer.text(1, entries[i]!.messageId);
-    writer.message(2, mark);
+    writeStatus(writer, tags.AckMessageResultEntry.status, outcome);
+    writer.text(tags.AckMessageResultEntry.receiptHandle, entries[i]!.receiptHandle);
+    writer.text(tags.AckMessageResultEntry.messageId, entries[i]!.messageId);
+    writer.message(tags.AckMessageResponse.entries, mark);
   }
   writeStatus(
     writer,
-    1,
+    tags.AckMessageResponse.status,
     allOk ? OK_STATUS : commonStatus(outcomes.map((outcome) => outcome ?? OK_STATUS)),
   );
   return writer.finish();
@@ -123,11 +127,11 @@ export function encodeAckMessageResponse(
 /** Decodes an AckMessageResponse. @throws MqError BAD_REQUEST on malformed bytes */
 export function decodeAckMessageResponse(frame: Buffer): AckResponse {
   const reader = new WireReader(frame);
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   const entries: AckResult[] = [];
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
-    else if (tag === 18) entries.push(readAckResult(reader));
+    if (tag === tags.AckMessageResponse.status) status = readStatus(reader);
+    else if (tag === tags.AckMessageResponse.entries) entries.push(readAckResult(reader));
     else reader.skip(tag);
   }
   return { status, entries };
@@ -137,11 +141,11 @@ function readAckResult(reader: WireReader): AckResult {
   const outer = reader.enter();
   let messageId = '';
   let receiptHandle = '';
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) messageId = reader.text();
-    else if (tag === 18) receiptHandle = reader.text();
-    else if (tag === 26) status = readStatus(reader);
+    if (tag === tags.AckMessageResultEntry.messageId) messageId = reader.text();
+    else if (tag === tags.AckMessageResultEntry.receiptHandle) receiptHandle = reader.text();
+    else if (tag === tags.AckMessageResultEntry.status) status = readStatus(reader);
     else reader.skip(tag);
   }
   reader.leave(outer);

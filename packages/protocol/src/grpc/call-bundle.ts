@@ -4,6 +4,7 @@
  */
 
 import { MqError } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { WireReader, WireWriter } from './wire.js';
 
 /** The most calls in one bundle. */
@@ -42,19 +43,19 @@ export function encodeCallBundle({ path, calls }: CallBundle): Buffer {
   for (let i = calls.length - 1; i >= 0; i--) {
     const { headers, ageMs, request } = calls[i]!;
     const mark = writer.size;
-    writer.bytes(3, request);
-    writer.int(2, ageMs);
+    writer.bytes(tags.BundledCall.request, request);
+    writer.int(tags.BundledCall.ageMs, ageMs);
     if (headers !== calls[i - 1]?.headers) {
       for (const [name, value] of headers) {
         const headerMark = writer.size;
-        writer.text(2, value);
-        writer.text(1, name);
-        writer.message(1, headerMark);
+        writer.text(tags.MapEntry.value, value);
+        writer.text(tags.MapEntry.key, name);
+        writer.message(tags.BundledCall.headers, headerMark);
       }
     }
-    writer.message(2, mark);
+    writer.message(tags.ForwardCallsRequest.calls, mark);
   }
-  writer.text(1, path);
+  writer.text(tags.ForwardCallsRequest.path, path);
   return writer.finish();
 }
 
@@ -67,8 +68,8 @@ export function decodeCallBundle(bytes: Buffer): CallBundle {
   const calls: BundledCall[] = [];
   let path = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) path = reader.cachedText();
-    else if (tag !== 18) reader.skip(tag);
+    if (tag === tags.ForwardCallsRequest.path) path = reader.cachedText();
+    else if (tag !== tags.ForwardCallsRequest.calls) reader.skip(tag);
     else if (calls.push(readCall(reader, calls.at(-1)?.headers)) > BUNDLE_CALLS_MAX)
       throw new MqError('BAD_REQUEST', `a bundle has more than ${BUNDLE_CALLS_MAX} calls`);
   }
@@ -83,9 +84,9 @@ function readCall(reader: WireReader, previous?: BundledCall['headers']): Bundle
   let request: Buffer = EMPTY;
   const outer = reader.enter();
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) readHeader(reader, (own ??= new Map<string, string>()));
-    else if (tag === 16) ageMs = reader.int32();
-    else if (tag === 26) request = reader.bytes();
+    if (tag === tags.BundledCall.headers) readHeader(reader, (own ??= new Map<string, string>()));
+    else if (tag === tags.BundledCall.ageMs) ageMs = reader.int32();
+    else if (tag === tags.BundledCall.request) request = reader.bytes();
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -100,8 +101,8 @@ function readHeader(reader: WireReader, headers: Map<string, string>): void {
   let value = '';
   const outer = reader.enter();
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) name = reader.cachedText();
-    else if (tag === 18) value = reader.cachedText();
+    if (tag === tags.MapEntry.key) name = reader.cachedText();
+    else if (tag === tags.MapEntry.value) value = reader.cachedText();
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -115,10 +116,10 @@ export function encodeBundledResults(results: readonly BundledResult[]): Buffer 
   for (let i = results.length - 1; i >= 0; i--) {
     const { index, status, content } = results[i]!;
     const mark = writer.size;
-    writer.bytes(3, content);
-    writer.int(2, status);
-    writer.int(1, index);
-    writer.message(1, mark);
+    writer.bytes(tags.BundledResult.content, content);
+    writer.int(tags.BundledResult.status, status);
+    writer.int(tags.BundledResult.index, index);
+    writer.message(tags.ForwardCallsResponse.results, mark);
   }
   return writer.finish();
 }
@@ -131,7 +132,7 @@ export function decodeBundledResults(bytes: Buffer): BundledResult[] {
   const reader = new WireReader(bytes);
   const results: BundledResult[] = [];
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) results.push(readResult(reader));
+    if (tag === tags.ForwardCallsResponse.results) results.push(readResult(reader));
     else reader.skip(tag);
   }
   return results;
@@ -141,9 +142,9 @@ function readResult(reader: WireReader): BundledResult {
   const result = { index: 0, status: 0, content: EMPTY as Buffer };
   const outer = reader.enter();
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) result.index = reader.int32();
-    else if (tag === 16) result.status = reader.int32();
-    else if (tag === 26) result.content = reader.bytes();
+    if (tag === tags.BundledResult.index) result.index = reader.int32();
+    else if (tag === tags.BundledResult.status) result.status = reader.int32();
+    else if (tag === tags.BundledResult.content) result.content = reader.bytes();
     else reader.skip(tag);
   }
   reader.leave(outer);

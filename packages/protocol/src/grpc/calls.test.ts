@@ -23,6 +23,7 @@ import {
   encodeChangeInvisibleDurationResponse,
   encodeForwardToDeadLetterRequest,
 } from './consumer-calls.js';
+import { decodeSyncLiteSubscriptionRequest } from './lite-subscription.js';
 import {
   decodeRecallMessageRequest,
   decodeRecallMessageResponse,
@@ -165,6 +166,24 @@ test('RecallMessage', () => {
   }
 });
 
+test.each<[string, string, (frame: Buffer) => unknown, string]>([
+  ['route topic', 'ILLEGAL_TOPIC', decodeQueryRouteRequest, '0a031201ff'],
+  ['route namespace', 'ILLEGAL_TOPIC', decodeQueryRouteRequest, '0a030a01ff'],
+  ['topic with an overlong "a"', 'ILLEGAL_TOPIC', decodeQueryRouteRequest, '0a041202c1a1'],
+  ['consumer group', 'ILLEGAL_CONSUMER_GROUP', decodeQueryAssignmentRequest, '12031201ff'],
+  ['heartbeat group', 'ILLEGAL_CONSUMER_GROUP', decodeHeartbeatRequest, '0a031201ff'],
+  ['recall handle', 'RECALL_FAILED', decodeRecallMessageRequest, '1201ff'],
+  ['lite topic', 'ILLEGAL_LITE_TOPIC', decodeSyncLiteSubscriptionRequest, '2201ff'],
+])('a %s that is not UTF-8 fails with %s', (_field, code, decode, hex) => {
+  expect(() => decode(Buffer.from(hex, 'hex'))).toThrow(expect.objectContaining({ code }));
+});
+
+test('a name that is longer than its Resource is rejected, not truncated', () => {
+  expect(() => decodeQueryRouteRequest(Buffer.from('0a03120561', 'hex'))).toThrow(
+    expect.objectContaining({ code: 'BAD_REQUEST' }),
+  );
+});
+
 test('ForwardMessageToDeadLetterQueue', () => {
   const request = {
     group,
@@ -261,14 +280,14 @@ describe('QueryRoute and QueryAssignment', () => {
   test('requests', () => {
     const route = encodeQueryRouteRequest(topic, endpoints);
     expect(generic('QueryRouteRequest').decode(route)).toEqual({ topic: wireTopic, endpoints });
-    expect(decodeQueryRouteRequest(route)).toMatchObject({ topic, endpoints });
+    expect(decodeQueryRouteRequest(route)).toEqual({ topic });
     const assignment = encodeQueryAssignmentRequest({ topic, group, endpoints });
     expect(generic('QueryAssignmentRequest').decode(assignment)).toEqual({
       topic: wireTopic,
       group: wireGroup,
       endpoints,
     });
-    expect(decodeQueryAssignmentRequest(assignment)).toEqual({ topic, group, endpoints });
+    expect(decodeQueryAssignmentRequest(assignment)).toEqual({ topic, group });
   });
 
   test('responses', () => {

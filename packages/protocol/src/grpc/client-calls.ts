@@ -1,5 +1,6 @@
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
-import { readStatus, type Status } from './status.js';
+import { NO_STATUS, readStatus, type Status } from './status.js';
 import { readResource, writeResource } from './shared.js';
 import { WireReader, WireWriter } from './wire.js';
 
@@ -28,8 +29,8 @@ export function decodeHeartbeatRequest(frame: Buffer): HeartbeatRequest {
   let group: Resource | null = null;
   let type = 0;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 16) type = reader.int32();
+    if (tag === tags.HeartbeatRequest.group) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.HeartbeatRequest.clientType) type = reader.int32();
     else reader.skip(tag);
   }
   return { group, clientType: type };
@@ -38,13 +39,13 @@ export function decodeHeartbeatRequest(frame: Buffer): HeartbeatRequest {
 /** Encodes a HeartbeatRequest. */
 export function encodeHeartbeatRequest(request: HeartbeatRequest): Buffer {
   const writer = new WireWriter(64);
-  writer.int(2, request.clientType);
-  if (request.group !== null) writeResource(writer, 1, request.group);
+  writer.int(tags.HeartbeatRequest.clientType, request.clientType);
+  if (request.group !== null) writeResource(writer, tags.HeartbeatRequest.group, request.group);
   return writer.finish();
 }
 
 /**
- * Reads the group of a NotifyClientTerminationRequest; null when the client is no consumer.
+ * Reads the group of a NotifyClientTerminationRequest; null when the client is not a consumer.
  *
  * @throws MqError as {@link decodeHeartbeatRequest}
  */
@@ -60,9 +61,9 @@ export function encodeNotifyClientTerminationRequest(group: Resource | null): Bu
 /** Reads the status of a response that has nothing else, or whose rest does not matter. */
 export function decodeStatusResponse(frame: Buffer): Status {
   const reader = new WireReader(frame);
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
+    if (tag === tags.SendMessageResponse.status) status = readStatus(reader);
     else reader.skip(tag);
   }
   return status;

@@ -1,5 +1,6 @@
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
-import { readStatus, type Status, writeStatus } from './status.js';
+import { NO_STATUS, readStatus, type Status, writeStatus } from './status.js';
 import { NO_RESOURCE, readResource, writeResource } from './shared.js';
 import { WireReader, WireWriter } from './wire.js';
 
@@ -46,13 +47,19 @@ export function decodeChangeInvisibleDurationRequest(frame: Buffer): ChangeInvis
   let liteTopic: string | null = null;
   let suspend = false;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 18) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === 26) receiptHandle = reader.text('INVALID_RECEIPT_HANDLE');
-    else if (tag === 34) invisibleMs = reader.timeMs();
-    else if (tag === 42) messageId = reader.text('ILLEGAL_MESSAGE_ID');
-    else if (tag === 50) liteTopic = reader.text('ILLEGAL_TOPIC');
-    else if (tag === 56) suspend = reader.bool();
+    if (tag === tags.ChangeInvisibleDurationRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.ChangeInvisibleDurationRequest.topic)
+      topic = readResource(reader, 'ILLEGAL_TOPIC');
+    else if (tag === tags.ChangeInvisibleDurationRequest.receiptHandle)
+      receiptHandle = reader.text('INVALID_RECEIPT_HANDLE');
+    else if (tag === tags.ChangeInvisibleDurationRequest.invisibleDuration)
+      invisibleMs = reader.timeMs();
+    else if (tag === tags.ChangeInvisibleDurationRequest.messageId)
+      messageId = reader.text('ILLEGAL_MESSAGE_ID');
+    else if (tag === tags.ChangeInvisibleDurationRequest.liteTopic)
+      liteTopic = reader.text('ILLEGAL_TOPIC');
+    else if (tag === tags.ChangeInvisibleDurationRequest.suspend) suspend = reader.bool();
     else reader.skip(tag);
   }
   return { group, topic, receiptHandle, invisibleMs, messageId, liteTopic, suspend };
@@ -61,32 +68,34 @@ export function decodeChangeInvisibleDurationRequest(frame: Buffer): ChangeInvis
 /** Encodes a ChangeInvisibleDurationRequest. */
 export function encodeChangeInvisibleDurationRequest(request: ChangeInvisibleRequest): Buffer {
   const writer = new WireWriter(256);
-  writer.bool(7, request.suspend);
-  if (request.liteTopic !== null) writer.presentText(6, request.liteTopic);
-  writer.text(5, request.messageId);
-  writer.timeMs(4, request.invisibleMs);
-  writer.text(3, request.receiptHandle);
-  writeResource(writer, 2, request.topic);
-  writeResource(writer, 1, request.group);
+  writer.bool(tags.ChangeInvisibleDurationRequest.suspend, request.suspend);
+  if (request.liteTopic !== null)
+    writer.presentText(tags.ChangeInvisibleDurationRequest.liteTopic, request.liteTopic);
+  writer.text(tags.ChangeInvisibleDurationRequest.messageId, request.messageId);
+  writer.timeMs(tags.ChangeInvisibleDurationRequest.invisibleDuration, request.invisibleMs);
+  writer.text(tags.ChangeInvisibleDurationRequest.receiptHandle, request.receiptHandle);
+  writeResource(writer, tags.ChangeInvisibleDurationRequest.topic, request.topic);
+  writeResource(writer, tags.ChangeInvisibleDurationRequest.group, request.group);
   return writer.finish();
 }
 
 /** Encodes a ChangeInvisibleDurationResponse. */
 export function encodeChangeInvisibleDurationResponse(response: ChangeInvisibleResponse): Buffer {
   const writer = new WireWriter(160);
-  writer.text(2, response.receiptHandle);
-  writeStatus(writer, 1, response.status);
+  writer.text(tags.ChangeInvisibleDurationResponse.receiptHandle, response.receiptHandle);
+  writeStatus(writer, tags.ChangeInvisibleDurationResponse.status, response.status);
   return writer.finish();
 }
 
 /** Decodes a ChangeInvisibleDurationResponse. @throws MqError BAD_REQUEST on malformed bytes */
 export function decodeChangeInvisibleDurationResponse(frame: Buffer): ChangeInvisibleResponse {
   const reader = new WireReader(frame);
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   let receiptHandle = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
-    else if (tag === 18) receiptHandle = reader.text();
+    if (tag === tags.ChangeInvisibleDurationResponse.status) status = readStatus(reader);
+    else if (tag === tags.ChangeInvisibleDurationResponse.receiptHandle)
+      receiptHandle = reader.text();
     else reader.skip(tag);
   }
   return { status, receiptHandle };
@@ -103,13 +112,20 @@ export function decodeForwardToDeadLetterRequest(frame: Buffer): ForwardToDeadLe
   let maxDeliveryAttempts = 0;
   let liteTopic: string | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 18) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === 26) receiptHandle = reader.text('INVALID_RECEIPT_HANDLE');
-    else if (tag === 34) messageId = reader.text('ILLEGAL_MESSAGE_ID');
-    else if (tag === 40) deliveryAttempt = reader.int32();
-    else if (tag === 48) maxDeliveryAttempts = reader.int32();
-    else if (tag === 58) liteTopic = reader.text('ILLEGAL_TOPIC');
+    if (tag === tags.ForwardMessageToDeadLetterQueueRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.ForwardMessageToDeadLetterQueueRequest.topic)
+      topic = readResource(reader, 'ILLEGAL_TOPIC');
+    else if (tag === tags.ForwardMessageToDeadLetterQueueRequest.receiptHandle)
+      receiptHandle = reader.text('INVALID_RECEIPT_HANDLE');
+    else if (tag === tags.ForwardMessageToDeadLetterQueueRequest.messageId)
+      messageId = reader.text('ILLEGAL_MESSAGE_ID');
+    else if (tag === tags.ForwardMessageToDeadLetterQueueRequest.deliveryAttempt)
+      deliveryAttempt = reader.int32();
+    else if (tag === tags.ForwardMessageToDeadLetterQueueRequest.maxDeliveryAttempts)
+      maxDeliveryAttempts = reader.int32();
+    else if (tag === tags.ForwardMessageToDeadLetterQueueRequest.liteTopic)
+      liteTopic = reader.text('ILLEGAL_TOPIC');
     else reader.skip(tag);
   }
   return {
@@ -126,12 +142,16 @@ export function decodeForwardToDeadLetterRequest(frame: Buffer): ForwardToDeadLe
 /** Encodes a ForwardMessageToDeadLetterQueueRequest. Its response has nothing but a status. */
 export function encodeForwardToDeadLetterRequest(request: ForwardToDeadLetterRequest): Buffer {
   const writer = new WireWriter(256);
-  if (request.liteTopic !== null) writer.presentText(7, request.liteTopic);
-  writer.int(6, request.maxDeliveryAttempts);
-  writer.int(5, request.deliveryAttempt);
-  writer.text(4, request.messageId);
-  writer.text(3, request.receiptHandle);
-  writeResource(writer, 2, request.topic);
-  writeResource(writer, 1, request.group);
+  if (request.liteTopic !== null)
+    writer.presentText(tags.ForwardMessageToDeadLetterQueueRequest.liteTopic, request.liteTopic);
+  writer.int(
+    tags.ForwardMessageToDeadLetterQueueRequest.maxDeliveryAttempts,
+    request.maxDeliveryAttempts,
+  );
+  writer.int(tags.ForwardMessageToDeadLetterQueueRequest.deliveryAttempt, request.deliveryAttempt);
+  writer.text(tags.ForwardMessageToDeadLetterQueueRequest.messageId, request.messageId);
+  writer.text(tags.ForwardMessageToDeadLetterQueueRequest.receiptHandle, request.receiptHandle);
+  writeResource(writer, tags.ForwardMessageToDeadLetterQueueRequest.topic, request.topic);
+  writeResource(writer, tags.ForwardMessageToDeadLetterQueueRequest.group, request.group);
   return writer.finish();
 }

@@ -1,5 +1,6 @@
 import { hash } from 'node:crypto';
 import { crc32OfRange } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { bodyEncoding, digestType, type Resource } from '../model/message.js';
 import { messageType, type MessageType } from '../model/topic.js';
 import { splitFullName } from '../model/names.js';
@@ -31,7 +32,7 @@ import { WireWriter } from './wire.js';
 export interface Delivery {
   /** The record in the stored layout, with a body that the client can decompress; read only. */
   readonly record: Buffer;
-  /** ASCII. Empty if the message is only shown; the delivery fields are then omitted. */
+  /** ASCII. Empty if the message is not leased; the delivery fields are then omitted. */
   readonly receiptHandle: string;
   /** From 1. */
   readonly deliveryAttempt: number;
@@ -172,7 +173,7 @@ function find(cursor: PropertyCursor): KnownName | null {
 /** The properties of the record that was scanned last. */
 export const ranges = new PropertyRanges();
 
-/** The bytes of a topic's Resource as {@link encodeReceiveMessagePart} wants them. */
+/** The bytes of a topic's Resource as {@link encodeReceiveMessagePart} expects them. */
 export function encodeTopicResource(topic: Resource): Buffer {
   return encodeResource(topic);
 }
@@ -194,7 +195,7 @@ export function encodeReceiveMessagePart(
   const writer = new WireWriter(
     delivery.record.length + delivery.receiptHandle.length + 288 + ranges.userCount * 12,
   );
-  writeMessage(writer, 2, delivery, topicResource, null, digest);
+  writeMessage(writer, tags.ReceiveMessageResponse.message, delivery, topicResource, null, digest);
   return writer.finish();
 }
 
@@ -209,8 +210,8 @@ export function encodePullMessagePart(
 ): Buffer {
   ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 288 + ranges.userCount * 12);
-  const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
-  writeMessage(writer, 2, shown, topicResource, null, digest);
+  const unleased: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
+  writeMessage(writer, tags.PullMessageResponse.message, unleased, topicResource, null, digest);
   return writer.finish();
 }
 
@@ -229,10 +230,10 @@ export function encodeRecoverOrphanedTransaction(
   ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 320 + ranges.userCount * 12);
   const mark = writer.size;
-  writer.text(2, transactionId);
-  const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
-  writeMessage(writer, 1, shown, null, recoveryMs);
-  writer.message(5, mark);
+  writer.text(tags.RecoverOrphanedTransactionCommand.transactionId, transactionId);
+  const unleased: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
+  writeMessage(writer, tags.RecoverOrphanedTransactionCommand.message, unleased, null, recoveryMs);
+  writer.message(tags.TelemetryCommand.recoverOrphanedTransactionCommand, mark);
   return writer.finish();
 }
 
@@ -246,17 +247,17 @@ export function encodeVerifyMessage(record: Buffer, nonce: string): Buffer {
   ranges.scan(storedProperties(record));
   const writer = new WireWriter(record.length + 320 + nonce.length + ranges.userCount * 12);
   const mark = writer.size;
-  const shown: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
-  writeMessage(writer, 2, shown, null, null);
-  writer.text(1, nonce);
-  writer.message(7, mark);
+  const unleased: Delivery = { record, receiptHandle: '', deliveryAttempt: 0, invisibleMs: 0 };
+  writeMessage(writer, tags.VerifyMessageCommand.message, unleased, null, null);
+  writer.text(tags.VerifyMessageCommand.nonce, nonce);
+  writer.message(tags.TelemetryCommand.verifyMessageCommand, mark);
   return writer.finish();
 }
 
-/** Writes a Message as field `field`; the ranges of its record are scanned. */
+/** Writes a Message; the ranges of its record are scanned. */
 function writeMessage(
   writer: WireWriter,
-  field: number,
+  tag: number,
   delivery: Delivery,
   topicResource: Buffer | null,
   recoveryMs: number | null,
@@ -265,15 +266,18 @@ function writeMessage(
   const record = delivery.record;
   const mark = writer.size;
   const body = storedBody(record);
-  writer.range(4, body, 0, body.length);
+  writer.range(tags.Message.body, body, 0, body.length);
   const systemMark = writer.size;
   writeDeliveryFields(writer, delivery, recoveryMs);
   writeStoreFields(writer, record, delivery.receiptHandle);
   writeSenderFields(writer, record, digest, body);
-  writer.message(3, systemMark);
+  writer.message(tags.Message.systemProperties, systemMark);
   writeUserProperties(writer, record);
-  writer.bytes(1, topicResource ?? encodeResource(splitFullName(storedTopic(record))));
-  writer.message(field, mark);
+  writer.bytes(
+    tags.Message.topic,
+    topicResource ?? encodeResource(splitFullName(storedTopic(record))),
+  );
+  writer.message(tag, mark);
 }
 
 /** Fields 22 down to 15: what is rare, and what belongs to this delivery. */
@@ -284,31 +288,35 @@ function writeDeliveryFields(
 ): void {
   const record = delivery.record;
   if (ranges.has(slot.PRIORITY))
-    writer.presentInt(22, Number(ranges.text(slot.PRIORITY, record)) | 0);
-  writeSlot(writer, 21, slot.LITE, record);
+    writer.presentInt(
+      tags.SystemProperties.priority,
+      Number(ranges.text(slot.PRIORITY, record)) | 0,
+    );
+  writeSlot(writer, tags.SystemProperties.liteTopic, slot.LITE, record);
   if (ranges.has(slot.DLQ_TOPIC)) {
     const mark = writer.size;
-    writeSlot(writer, 2, slot.DLQ_ID, record);
-    writeSlot(writer, 1, slot.DLQ_TOPIC, record);
-    writer.message(20, mark);
+    writeSlot(writer, tags.DeadLetterQueue.messageId, slot.DLQ_ID, record);
+    writeSlot(writer, tags.DeadLetterQueue.topic, slot.DLQ_TOPIC, record);
+    writer.message(tags.SystemProperties.deadLetterQueue, mark);
   }
-  if (recoveryMs !== null) writer.timeMs(19, recoveryMs);
-  writeSlot(writer, 18, slot.TRACE, record);
-  writeSlot(writer, 17, slot.GROUP, record);
+  if (recoveryMs !== null)
+    writer.timeMs(tags.SystemProperties.orphanedTransactionRecoveryDuration, recoveryMs);
+  writeSlot(writer, tags.SystemProperties.traceContext, slot.TRACE, record);
+  writeSlot(writer, tags.SystemProperties.messageGroup, slot.GROUP, record);
   if (delivery.receiptHandle === '') return;
-  writer.presentInt(16, delivery.deliveryAttempt);
-  writer.timeMs(15, delivery.invisibleMs);
+  writer.presentInt(tags.SystemProperties.deliveryAttempt, delivery.deliveryAttempt);
+  writer.timeMs(tags.SystemProperties.invisibleDuration, delivery.invisibleMs);
 }
 
 /** Fields 14 down to 9. */
 function writeStoreFields(writer: WireWriter, record: Buffer, receiptHandle: string): void {
-  writer.presentInt(14, storedQueueOffset(record));
-  writer.int(13, storedQueueId(record));
-  writer.text(12, receiptHandle);
+  writer.presentInt(tags.SystemProperties.queueOffset, storedQueueOffset(record));
+  writer.int(tags.SystemProperties.queueId, storedQueueId(record));
+  writer.text(tags.SystemProperties.receiptHandle, receiptHandle);
   const dueMs = ranges.has(slot.TIMER) ? Number(ranges.text(slot.TIMER, record)) : NaN;
-  if (Number.isSafeInteger(dueMs)) writer.timeMs(11, dueMs);
-  writer.text(10, storedStoreHost(record));
-  writer.timeMs(9, storedStoreTimestampMs(record));
+  if (Number.isSafeInteger(dueMs)) writer.timeMs(tags.SystemProperties.deliveryTimestamp, dueMs);
+  writer.text(tags.SystemProperties.storeHost, storedStoreHost(record));
+  writer.timeMs(tags.SystemProperties.storeTimestamp, storedStoreTimestampMs(record));
 }
 
 /** Fields 8 down to 1. */
@@ -318,23 +326,27 @@ function writeSenderFields(
   digest: BodyDigestName,
   body: Buffer,
 ): void {
-  if (ranges.has(slot.BORN_HOST)) writeSlot(writer, 8, slot.BORN_HOST, record);
-  else writer.text(8, storedBornHost(record));
-  writer.timeMs(7, storedBornTimestampMs(record));
+  if (ranges.has(slot.BORN_HOST))
+    writeSlot(writer, tags.SystemProperties.bornHost, slot.BORN_HOST, record);
+  else writer.text(tags.SystemProperties.bornHost, storedBornHost(record));
+  writer.timeMs(tags.SystemProperties.bornTimestamp, storedBornTimestampMs(record));
   const flags = storedSysFlag(record);
-  writer.int(6, deliveredType(flags));
-  writer.int(5, (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
+  writer.int(tags.SystemProperties.messageType, deliveredType(flags));
+  writer.int(
+    tags.SystemProperties.bodyEncoding,
+    (flags & sysFlag.COMPRESSED) === 0 ? bodyEncoding.IDENTITY : bodyEncoding.GZIP,
+  );
   const digestMark = writer.size;
   const checksum = bodyDigest(digest, record, body);
-  if (typeof checksum === 'string') writer.text(2, checksum);
-  else writer.hexText(2, checksum);
-  writer.int(1, digestType[digest]);
-  writer.message(4, digestMark);
-  writeSlot(writer, 3, slot.MESSAGE_ID, record);
+  if (typeof checksum === 'string') writer.text(tags.Digest.checksum, checksum);
+  else writer.hexText(tags.Digest.checksum, checksum);
+  writer.int(tags.Digest.type, digestType[digest]);
+  writer.message(tags.SystemProperties.bodyDigest, digestMark);
+  writeSlot(writer, tags.SystemProperties.messageId, slot.MESSAGE_ID, record);
   if (ranges.has(slot.EXACT_KEYS))
     writeKeys(writer, record, slot.EXACT_KEYS, KEY_SEPARATOR.charCodeAt(0));
   else if (ranges.has(slot.KEYS)) writeKeys(writer, record, slot.KEYS, 0x20);
-  writeSlot(writer, 1, slot.TAG, record);
+  writeSlot(writer, tags.SystemProperties.tag, slot.TAG, record);
 }
 
 /** The digest of a record's body: an MD5 in upper-case hexadecimal, or a CRC as a number. */
@@ -357,8 +369,8 @@ export function deliveredType(flags: number): MessageType {
   return ranges.has(slot.PRIORITY) ? messageType.PRIORITY : messageType.NORMAL;
 }
 
-function writeSlot(writer: WireWriter, field: number, index: number, record: Buffer): void {
-  if (ranges.has(index)) writer.range(field, record, ranges.starts[index]!, ranges.ends[index]!);
+function writeSlot(writer: WireWriter, tag: number, index: number, record: Buffer): void {
+  if (ranges.has(index)) writer.range(tag, record, ranges.starts[index]!, ranges.ends[index]!);
 }
 
 /** Writes the parts between separators, the last one first; empty ones do not count. */
@@ -367,7 +379,7 @@ function writeKeys(writer: WireWriter, record: Buffer, index: number, separator:
   let end = ranges.ends[index]!;
   for (let at = end - 1; at >= start - 1; at--) {
     if (at >= start && record[at] !== separator) continue;
-    if (end > at + 1) writer.range(2, record, at + 1, end);
+    if (end > at + 1) writer.range(tags.SystemProperties.keys, record, at + 1, end);
     end = at;
   }
 }
@@ -376,8 +388,8 @@ function writeUserProperties(writer: WireWriter, record: Buffer): void {
   const user = ranges.user;
   for (let at = (ranges.userCount - 1) * 4; at >= 0; at -= 4) {
     const mark = writer.size;
-    writer.range(2, record, user[at + 2]!, user[at + 3]!);
-    writer.range(1, record, user[at]!, user[at + 1]!);
-    writer.message(2, mark);
+    writer.range(tags.MapEntry.value, record, user[at + 2]!, user[at + 3]!);
+    writer.range(tags.MapEntry.key, record, user[at]!, user[at + 1]!);
+    writer.message(tags.Message.userProperties, mark);
   }
 }

@@ -1,3 +1,4 @@
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
 import { NO_RESOURCE, readResource, writeResource } from './shared.js';
 import { WireReader, WireWriter } from './wire.js';
@@ -31,12 +32,14 @@ export function decodeEndTransactionRequest(frame: Buffer): EndTransactionReques
   let source = 0;
   let traceContext = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === 18) messageId = reader.text('ILLEGAL_MESSAGE_ID');
-    else if (tag === 26) transactionId = reader.text('INVALID_TRANSACTION_ID');
-    else if (tag === 32) resolution = reader.int32();
-    else if (tag === 40) source = reader.int32();
-    else if (tag === 50) traceContext = reader.text();
+    if (tag === tags.EndTransactionRequest.topic) topic = readResource(reader, 'ILLEGAL_TOPIC');
+    else if (tag === tags.EndTransactionRequest.messageId)
+      messageId = reader.text('ILLEGAL_MESSAGE_ID');
+    else if (tag === tags.EndTransactionRequest.transactionId)
+      transactionId = reader.text('INVALID_TRANSACTION_ID');
+    else if (tag === tags.EndTransactionRequest.resolution) resolution = reader.int32();
+    else if (tag === tags.EndTransactionRequest.source) source = reader.int32();
+    else if (tag === tags.EndTransactionRequest.traceContext) traceContext = reader.text();
     else reader.skip(tag);
   }
   return { topic, messageId, transactionId, resolution, source, traceContext };
@@ -45,11 +48,11 @@ export function decodeEndTransactionRequest(frame: Buffer): EndTransactionReques
 /** Encodes an EndTransactionRequest. Its response has nothing but a status. */
 export function encodeEndTransactionRequest(request: EndTransactionRequest): Buffer {
   const writer = new WireWriter(192);
-  writer.text(6, request.traceContext);
-  writer.int(5, request.source);
-  writer.int(4, request.resolution);
-  writer.text(3, request.transactionId);
-  writer.text(2, request.messageId);
-  writeResource(writer, 1, request.topic);
+  writer.text(tags.EndTransactionRequest.traceContext, request.traceContext);
+  writer.int(tags.EndTransactionRequest.source, request.source);
+  writer.int(tags.EndTransactionRequest.resolution, request.resolution);
+  writer.text(tags.EndTransactionRequest.transactionId, request.transactionId);
+  writer.text(tags.EndTransactionRequest.messageId, request.messageId);
+  writeResource(writer, tags.EndTransactionRequest.topic, request.topic);
   return writer.finish();
 }

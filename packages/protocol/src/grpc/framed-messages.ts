@@ -9,6 +9,7 @@
  */
 
 import { varintSizeBytes, writeVarint } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { bodyEncoding, digestType } from '../model/message.js';
 import { sysFlag } from '../stored/stored-message.js';
 import {
@@ -49,10 +50,6 @@ const stored = {
   STORE_HOST: 64,
   BODY: 88,
 } as const;
-
-/** The tags of varint fields and length-delimited fields are these plus 8 times the number. */
-const VARINT = 0;
-const LENGTH = 2;
 
 /** The properties that need to be converted, as bits of `PropertyRanges.present`. */
 const UNUSUAL_SLOTS =
@@ -141,44 +138,70 @@ function writePart(
 ): number {
   const body = record.subarray(stored.BODY, stored.BODY + view.getInt32(stored.BODY - WORD_BYTES));
   memory.set(body, end - body.length);
-  const systemEnd = writeHead(end - body.length, 4, end);
+  const systemEnd = writeHead(end - body.length, tags.Message.body, end);
   let at = systemEnd;
-  if (ranges.has(slot.LITE)) at = writeSlot(at, 21, slot.LITE);
-  if (ranges.has(slot.TRACE)) at = writeSlot(at, 18, slot.TRACE);
-  if (ranges.has(slot.GROUP)) at = writeSlot(at, 17, slot.GROUP);
+  if (ranges.has(slot.LITE)) at = writeSlot(at, tags.SystemProperties.liteTopic, slot.LITE);
+  if (ranges.has(slot.TRACE)) at = writeSlot(at, tags.SystemProperties.traceContext, slot.TRACE);
+  if (ranges.has(slot.GROUP)) at = writeSlot(at, tags.SystemProperties.messageGroup, slot.GROUP);
   if (delivery !== null)
-    at = writeTime(writeInt(at, 16, delivery.deliveryAttempt), 15, delivery.invisibleMs);
-  at = writeInt(at, 14, storedNumber(stored.QUEUE_OFFSET));
+    at = writeTime(
+      writeInt(at, tags.SystemProperties.deliveryAttempt, delivery.deliveryAttempt),
+      tags.SystemProperties.invisibleDuration,
+      delivery.invisibleMs,
+    );
+  at = writeInt(at, tags.SystemProperties.queueOffset, storedNumber(stored.QUEUE_OFFSET));
   const queueId = view.getInt32(stored.QUEUE_ID);
-  if (queueId !== 0) at = writeInt(at, 13, queueId);
-  if (delivery !== null) at = writeAscii(at, 12, delivery.receiptHandle);
-  at = writeTime(writeStoreHost(at), 9, storedNumber(stored.STORE_TIMESTAMP));
+  if (queueId !== 0) at = writeInt(at, tags.SystemProperties.queueId, queueId);
+  if (delivery !== null)
+    at = writeAscii(at, tags.SystemProperties.receiptHandle, delivery.receiptHandle);
+  at = writeTime(
+    writeStoreHost(at),
+    tags.SystemProperties.storeTimestamp,
+    storedNumber(stored.STORE_TIMESTAMP),
+  );
   at = writeSenderFields(at, digest, bodyDigest(digest, record, body));
-  at = writeHead(at, 3, systemEnd);
+  at = writeHead(at, tags.Message.systemProperties, systemEnd);
   const { user } = ranges;
   for (let i = (ranges.userCount - 1) * 4; i >= 0; i -= 4) {
-    const valueAt = writeRange(at, 2, user[i + 2]!, user[i + 3]!);
-    at = writeHead(writeRange(valueAt, 1, user[i]!, user[i + 1]!), 2, at);
+    const valueAt = writeRange(at, tags.MapEntry.value, user[i + 2]!, user[i + 3]!);
+    at = writeHead(
+      writeRange(valueAt, tags.MapEntry.key, user[i]!, user[i + 1]!),
+      tags.Message.userProperties,
+      at,
+    );
   }
-  return writeHead(writeRange(at, 1, TOPIC_AT, topicEnd), 2, end);
+  return writeHead(
+    writeRange(at, tags.Message.topic, TOPIC_AT, topicEnd),
+    tags.ReceiveMessageResponse.message,
+    end,
+  );
 }
 
 /** The system properties 8 down to 1. */
 function writeSenderFields(end: number, digest: BodyDigestName, checksum: string | number): number {
   let at = ranges.has(slot.BORN_HOST)
-    ? writeSlot(end, 8, slot.BORN_HOST)
-    : writeHost(end, 8, stored.BORN_HOST);
-  at = writeTime(at, 7, storedNumber(stored.BORN_TIMESTAMP));
+    ? writeSlot(end, tags.SystemProperties.bornHost, slot.BORN_HOST)
+    : writeHost(end, tags.SystemProperties.bornHost, stored.BORN_HOST);
+  at = writeTime(at, tags.SystemProperties.bornTimestamp, storedNumber(stored.BORN_TIMESTAMP));
   const flags = view.getInt32(stored.SYS_FLAG);
-  at = writeInt(at, 6, deliveredType(flags));
+  at = writeInt(at, tags.SystemProperties.messageType, deliveredType(flags));
   const isPlain = (flags & sysFlag.COMPRESSED) === 0;
-  const digestEnd = writeInt(at, 5, isPlain ? bodyEncoding.IDENTITY : bodyEncoding.GZIP);
-  if (typeof checksum === 'string') at = writeAscii(digestEnd, 2, checksum);
-  else at = writeHead(writeHex(digestEnd, checksum | 0), 2, digestEnd);
-  at = writeHead(writeInt(at, 1, digestType[digest]), 4, digestEnd);
-  if (ranges.has(slot.MESSAGE_ID)) at = writeSlot(at, 3, slot.MESSAGE_ID);
+  const digestEnd = writeInt(
+    at,
+    tags.SystemProperties.bodyEncoding,
+    isPlain ? bodyEncoding.IDENTITY : bodyEncoding.GZIP,
+  );
+  if (typeof checksum === 'string') at = writeAscii(digestEnd, tags.Digest.checksum, checksum);
+  else at = writeHead(writeHex(digestEnd, checksum | 0), tags.Digest.checksum, digestEnd);
+  at = writeHead(
+    writeInt(at, tags.Digest.type, digestType[digest]),
+    tags.SystemProperties.bodyDigest,
+    digestEnd,
+  );
+  if (ranges.has(slot.MESSAGE_ID))
+    at = writeSlot(at, tags.SystemProperties.messageId, slot.MESSAGE_ID);
   if (ranges.has(slot.KEYS)) at = writeKeys(at);
-  return ranges.has(slot.TAG) ? writeSlot(at, 1, slot.TAG) : at;
+  return ranges.has(slot.TAG) ? writeSlot(at, tags.SystemProperties.tag, slot.TAG) : at;
 }
 
 function writeKeys(at: number): number {
@@ -186,7 +209,7 @@ function writeKeys(at: number): number {
   for (let keyEnd = ranges.ends[slot.KEYS]!; keyEnd > start;) {
     let keyAt = keyEnd;
     while (keyAt > start && memory[keyAt - 1] !== SPACE) keyAt--;
-    if (keyAt < keyEnd) at = writeRange(at, 2, keyAt, keyEnd);
+    if (keyAt < keyEnd) at = writeRange(at, tags.SystemProperties.keys, keyAt, keyEnd);
     keyEnd = keyAt - 1;
   }
   return at;
@@ -196,18 +219,18 @@ function storedNumber(at: number): number {
   return view.getInt32(at) * 0x1_0000_0000 + view.getUint32(at + WORD_BYTES);
 }
 
-function writeSlot(end: number, field: number, index: number): number {
-  return writeRange(end, field, ranges.starts[index]!, ranges.ends[index]!);
+function writeSlot(end: number, tag: number, index: number): number {
+  return writeRange(end, tag, ranges.starts[index]!, ranges.ends[index]!);
 }
 
-function writeRange(end: number, field: number, fromAt: number, fromEnd: number): number {
-  return writeHead(copy(end, fromAt, fromEnd), field, end);
+function writeRange(end: number, tag: number, fromAt: number, fromEnd: number): number {
+  return writeHead(copy(end, fromAt, fromEnd), tag, end);
 }
 
-function writeAscii(end: number, field: number, text: string): number {
+function writeAscii(end: number, tag: number, text: string): number {
   const at = end - text.length;
   for (let i = 0; i < text.length; i++) memory[at + i] = text.charCodeAt(i);
-  return writeHead(at, field, end);
+  return writeHead(at, tag, end);
 }
 
 /** Nearly all records have the same store host. */
@@ -215,46 +238,46 @@ function writeStoreHost(end: number): number {
   const address = view.getInt32(stored.STORE_HOST);
   const port = view.getInt32(stored.STORE_HOST + WORD_BYTES);
   if (address !== lastHost.address || port !== lastHost.port || lastHost.at === HOST_END)
-    Object.assign(lastHost, { address, port, at: writeHost(HOST_END, 10, stored.STORE_HOST) });
+    Object.assign(lastHost, {
+      address,
+      port,
+      at: writeHost(HOST_END, tags.SystemProperties.storeHost, stored.STORE_HOST),
+    });
   return copy(end, lastHost.at, HOST_END);
 }
 
 /** An IPv4 host as `1.2.3.4:10911`. */
-function writeHost(end: number, field: number, from: number): number {
+function writeHost(end: number, tag: number, from: number): number {
   let at = writeDecimal(end, view.getUint32(from + WORD_BYTES));
   for (let i = 3; i >= 0; i--) {
     memory[--at] = i === 3 ? 0x3a : 0x2e;
     at = writeDecimal(at, memory[from + i]!);
   }
-  return writeHead(at, field, end);
+  return writeHead(at, tag, end);
 }
 
 /** A Timestamp or Duration. */
-function writeTime(end: number, field: number, timeMs: number): number {
+function writeTime(end: number, tag: number, timeMs: number): number {
   const seconds = Math.floor(timeMs / 1000);
   const nanos = ((timeMs - seconds * 1000) * 1_000_000) | 0;
-  let at = nanos === 0 ? end : writeInt(end, 2, nanos);
-  if (seconds !== 0) at = writeInt(at, 1, seconds);
-  return writeHead(at, field, end);
-}
-
-function writeInt(end: number, field: number, value: number): number {
-  return writeTagged(end, 8 * field + VARINT, value);
+  let at = nanos === 0 ? end : writeInt(end, tags.Timestamp.nanos, nanos);
+  if (seconds !== 0) at = writeInt(at, tags.Timestamp.seconds, seconds);
+  return writeHead(at, tag, end);
 }
 
 /** The tag and length of the field whose content is `[at, end)`. */
-function writeHead(at: number, field: number, end: number): number {
-  return writeTagged(at, 8 * field + LENGTH, end - at);
+function writeHead(at: number, tag: number, end: number): number {
+  return writeInt(at, tag, end - at);
 }
 
 /** A tag, then a number. Most take one byte each. */
-function writeTagged(end: number, tag: number, value: number): number {
-  if (tag >= 0x80 || value >= 0x80) return writeLongTagged(end, tag, value);
+function writeInt(end: number, tag: number, value: number): number {
+  if (tag >= 0x80 || value >= 0x80) return writeLongInt(end, tag, value);
   view.setUint16(end - 2, (tag << 8) | value);
   return end - 2;
 }
 
-function writeLongTagged(end: number, tag: number, value: number): number {
+function writeLongInt(end: number, tag: number, value: number): number {
   const at = end - varintSizeBytes(value) - (tag < 0x80 ? 1 : 2);
   writeVarint(memory, value, writeVarint(memory, tag, at));
   return at;

@@ -170,7 +170,7 @@ describe.each(decoders)('%s', (_name, decode) => {
     expect([...seen].sort()).toEqual(['read', 'refused']);
   });
 
-  test('reads ten thousand nested fields without going down', () => {
+  test('reads ten thousand nested fields without a stack overflow', () => {
     expect(outcome(decode, tenThousandDeep)).toBe('read');
   });
 

@@ -24,12 +24,12 @@ describe('SyncLiteSubscription', () => {
     { kind: 'offset', offset: 0 },
     { kind: 'tail', count: 12 },
     { kind: 'time', timestampMs: 1_700_000_000_000 },
-  ])('comes back as it was, beginning at %j', (start) => {
+  ])('round-trips with the start position %j', (start) => {
     const bytes = encodeSyncLiteSubscriptionRequest({ ...request, start });
     expect(decodeSyncLiteSubscriptionRequest(bytes)).toEqual({ ...request, start });
   });
 
-  test('bytes, as the schema has them', () => {
+  test('encodes the bytes that the schema defines', () => {
     const bytes = encodeSyncLiteSubscriptionRequest({
       ...request,
       topic: { namespace: '', name: 'p' },
@@ -42,7 +42,7 @@ describe('SyncLiteSubscription', () => {
     );
   });
 
-  test('an empty request is one without names', () => {
+  test('an empty request decodes to default values', () => {
     expect(decodeSyncLiteSubscriptionRequest(Buffer.alloc(0))).toEqual({
       action: 0,
       topic: { namespace: '', name: '' },

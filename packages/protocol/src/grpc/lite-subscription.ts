@@ -1,3 +1,4 @@
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
 import { NO_RESOURCE, readResource, writeResource } from './shared.js';
 import { WireReader, WireWriter } from './wire.js';
@@ -27,7 +28,7 @@ export interface LiteSubscriptionRequest {
   readonly liteTopics: readonly string[];
   /** 0 when absent. */
   readonly version: number;
-  /** null when not told. */
+  /** Null when absent. */
   readonly start: LiteStart | null;
 }
 
@@ -43,12 +44,15 @@ export function decodeSyncLiteSubscriptionRequest(frame: Buffer): LiteSubscripti
   let version = 0;
   let start: LiteStart | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 34) liteTopics.push(reader.text('ILLEGAL_LITE_TOPIC'));
-    else if (tag === 8) action = reader.int32();
-    else if (tag === 18) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === 26) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 40) version = reader.int64();
-    else if (tag === 50) start = readStart(reader);
+    if (tag === tags.SyncLiteSubscriptionRequest.liteTopicSet)
+      liteTopics.push(reader.text('ILLEGAL_LITE_TOPIC'));
+    else if (tag === tags.SyncLiteSubscriptionRequest.action) action = reader.int32();
+    else if (tag === tags.SyncLiteSubscriptionRequest.topic)
+      topic = readResource(reader, 'ILLEGAL_TOPIC');
+    else if (tag === tags.SyncLiteSubscriptionRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.SyncLiteSubscriptionRequest.version) version = reader.int64();
+    else if (tag === tags.SyncLiteSubscriptionRequest.offsetOption) start = readStart(reader);
     else reader.skip(tag);
   }
   return { action, topic, group, liteTopics, version, start };
@@ -58,10 +62,11 @@ function readStart(reader: WireReader): LiteStart | null {
   const outer = reader.enter();
   let start: LiteStart | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) start = startPolicies[reader.int32()] ?? null;
-    else if (tag === 16) start = { kind: 'offset', offset: reader.int64() };
-    else if (tag === 24) start = { kind: 'tail', count: reader.int64() };
-    else if (tag === 32) start = { kind: 'time', timestampMs: reader.int64() };
+    if (tag === tags.OffsetOption.policy) start = startPolicies[reader.int32()] ?? null;
+    else if (tag === tags.OffsetOption.offset) start = { kind: 'offset', offset: reader.int64() };
+    else if (tag === tags.OffsetOption.tailN) start = { kind: 'tail', count: reader.int64() };
+    else if (tag === tags.OffsetOption.timestamp)
+      start = { kind: 'time', timestampMs: reader.int64() };
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -74,31 +79,32 @@ export function encodeSyncLiteSubscriptionRequest(request: LiteSubscriptionReque
   if (request.start !== null) {
     const mark = writer.size;
     writeStart(writer, request.start);
-    writer.message(6, mark);
+    writer.message(tags.SyncLiteSubscriptionRequest.offsetOption, mark);
   }
-  if (request.version !== 0) writer.presentInt(5, request.version);
+  if (request.version !== 0)
+    writer.presentInt(tags.SyncLiteSubscriptionRequest.version, request.version);
   for (let i = request.liteTopics.length - 1; i >= 0; i--) {
-    writer.presentText(4, request.liteTopics[i]!);
+    writer.presentText(tags.SyncLiteSubscriptionRequest.liteTopicSet, request.liteTopics[i]!);
   }
-  writeResource(writer, 3, request.group);
-  writeResource(writer, 2, request.topic);
-  writer.int(1, request.action);
+  writeResource(writer, tags.SyncLiteSubscriptionRequest.group, request.group);
+  writeResource(writer, tags.SyncLiteSubscriptionRequest.topic, request.topic);
+  writer.int(tags.SyncLiteSubscriptionRequest.action, request.action);
   return writer.finish();
 }
 
 function writeStart(writer: WireWriter, start: LiteStart): void {
   switch (start.kind) {
     case 'last':
-      return writer.presentInt(1, 0);
+      return writer.presentInt(tags.OffsetOption.policy, 0);
     case 'min':
-      return writer.presentInt(1, 1);
+      return writer.presentInt(tags.OffsetOption.policy, 1);
     case 'max':
-      return writer.presentInt(1, 2);
+      return writer.presentInt(tags.OffsetOption.policy, 2);
     case 'offset':
-      return writer.presentInt(2, start.offset);
+      return writer.presentInt(tags.OffsetOption.offset, start.offset);
     case 'tail':
-      return writer.presentInt(3, start.count);
+      return writer.presentInt(tags.OffsetOption.tailN, start.count);
     case 'time':
-      return writer.presentInt(4, start.timestampMs);
+      return writer.presentInt(tags.OffsetOption.timestamp, start.timestampMs);
   }
 }

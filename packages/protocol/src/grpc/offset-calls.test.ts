@@ -102,7 +102,7 @@ describe('calls of the offset family, against the generic codec', () => {
     ).toEqual(ours);
   });
 
-  test('PullMessageResponse: a message without receipt, and where to go on, also at 0', () => {
+  test('PullMessageResponse: a message without a receipt handle, and the next offset even if it is 0', () => {
     const codec = generic('PullMessageResponse');
     const prepared = prepareStoredMessage(
       {

@@ -1,7 +1,8 @@
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
-import { readStatus, type Status, writeStatus } from './status.js';
+import { NO_STATUS, readStatus, type Status, writeStatus } from './status.js';
 import {
-  type FilterName,
+  type FilterExpression,
   type QueueName,
   readFilter,
   readQueueName,
@@ -52,7 +53,7 @@ interface OffsetResponse {
 }
 
 const NO_QUEUE: QueueName = { topic: NO_RESOURCE, queueId: 0, brokerName: '' };
-const NO_FILTER: FilterName = { type: 0, expression: '' };
+const NO_FILTER: FilterExpression = { type: 0, expression: '' };
 
 /** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is not UTF-8 */
 export function decodePullMessageRequest(frame: Buffer): PullMessageRequest {
@@ -64,12 +65,13 @@ export function decodePullMessageRequest(frame: Buffer): PullMessageRequest {
   let batchSize = 0;
   let longPollingMs: number | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 18) queue = readQueueName(reader);
-    else if (tag === 24) offset = reader.int64();
-    else if (tag === 32) batchSize = reader.int32();
-    else if (tag === 42) filter = readFilter(reader);
-    else if (tag === 50) longPollingMs = reader.timeMs();
+    if (tag === tags.PullMessageRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.PullMessageRequest.messageQueue) queue = readQueueName(reader);
+    else if (tag === tags.PullMessageRequest.offset) offset = reader.int64();
+    else if (tag === tags.PullMessageRequest.batchSize) batchSize = reader.int32();
+    else if (tag === tags.PullMessageRequest.filterExpression) filter = readFilter(reader);
+    else if (tag === tags.PullMessageRequest.longPollingTimeout) longPollingMs = reader.timeMs();
     else reader.skip(tag);
   }
   return {
@@ -88,12 +90,16 @@ export function decodePullMessageRequest(frame: Buffer): PullMessageRequest {
 /** Encodes a PullMessageRequest. */
 export function encodePullMessageRequest(request: PullMessageRequest): Buffer {
   const writer = new WireWriter(160);
-  if (request.longPollingMs !== null) writer.timeMs(6, request.longPollingMs);
-  writeFilter(writer, 5, { type: request.filterType, expression: request.filterExpression });
-  writer.int(4, request.batchSize);
-  writer.int(3, request.offset);
-  writeQueueName(writer, 2, request);
-  writeResource(writer, 1, request.group);
+  if (request.longPollingMs !== null)
+    writer.timeMs(tags.PullMessageRequest.longPollingTimeout, request.longPollingMs);
+  writeFilter(writer, tags.PullMessageRequest.filterExpression, {
+    type: request.filterType,
+    expression: request.filterExpression,
+  });
+  writer.int(tags.PullMessageRequest.batchSize, request.batchSize);
+  writer.int(tags.PullMessageRequest.offset, request.offset);
+  writeQueueName(writer, tags.PullMessageRequest.messageQueue, request);
+  writeResource(writer, tags.PullMessageRequest.group, request.group);
   return writer.finish();
 }
 
@@ -104,9 +110,10 @@ export function decodeGroupOffsetRequest(frame: Buffer): GroupOffsetRequest {
   let queue = NO_QUEUE;
   let offset = 0;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 18) queue = readQueueName(reader);
-    else if (tag === 24) offset = reader.int64();
+    if (tag === tags.UpdateOffsetRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.UpdateOffsetRequest.messageQueue) queue = readQueueName(reader);
+    else if (tag === tags.UpdateOffsetRequest.offset) offset = reader.int64();
     else reader.skip(tag);
   }
   const { topic, queueId, brokerName } = queue;
@@ -116,9 +123,9 @@ export function decodeGroupOffsetRequest(frame: Buffer): GroupOffsetRequest {
 /** Encodes an UpdateOffsetRequest; with offset 0 the bytes are those of a GetOffsetRequest, too. */
 export function encodeGroupOffsetRequest(request: GroupOffsetRequest): Buffer {
   const writer = new WireWriter(128);
-  writer.int(3, request.offset);
-  writeQueueName(writer, 2, request);
-  writeResource(writer, 1, request.group);
+  writer.int(tags.UpdateOffsetRequest.offset, request.offset);
+  writeQueueName(writer, tags.UpdateOffsetRequest.messageQueue, request);
+  writeResource(writer, tags.UpdateOffsetRequest.group, request.group);
   return writer.finish();
 }
 
@@ -129,9 +136,9 @@ export function decodeQueryOffsetRequest(frame: Buffer): QueryOffsetRequest {
   let policy = 0;
   let timestampMs: number | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) queue = readQueueName(reader);
-    else if (tag === 16) policy = reader.int32();
-    else if (tag === 26) timestampMs = reader.timeMs();
+    if (tag === tags.QueryOffsetRequest.messageQueue) queue = readQueueName(reader);
+    else if (tag === tags.QueryOffsetRequest.queryOffsetPolicy) policy = reader.int32();
+    else if (tag === tags.QueryOffsetRequest.timestamp) timestampMs = reader.timeMs();
     else reader.skip(tag);
   }
   const { topic, queueId, brokerName } = queue;
@@ -141,28 +148,29 @@ export function decodeQueryOffsetRequest(frame: Buffer): QueryOffsetRequest {
 /** Encodes a QueryOffsetRequest. */
 export function encodeQueryOffsetRequest(request: QueryOffsetRequest): Buffer {
   const writer = new WireWriter(96);
-  if (request.timestampMs !== null) writer.timeMs(3, request.timestampMs);
-  writer.int(2, request.policy);
-  writeQueueName(writer, 1, request);
+  if (request.timestampMs !== null)
+    writer.timeMs(tags.QueryOffsetRequest.timestamp, request.timestampMs);
+  writer.int(tags.QueryOffsetRequest.queryOffsetPolicy, request.policy);
+  writeQueueName(writer, tags.QueryOffsetRequest.messageQueue, request);
   return writer.finish();
 }
 
 /** Encodes a GetOffsetResponse or a QueryOffsetResponse. */
 export function encodeOffsetResponse(response: OffsetResponse): Buffer {
   const writer = new WireWriter(64);
-  writer.int(2, response.offset);
-  writeStatus(writer, 1, response.status);
+  writer.int(tags.GetOffsetResponse.offset, response.offset);
+  writeStatus(writer, tags.GetOffsetResponse.status, response.status);
   return writer.finish();
 }
 
 /** Decodes a GetOffsetResponse or a QueryOffsetResponse. @throws MqError BAD_REQUEST on malformed bytes */
 export function decodeOffsetResponse(frame: Buffer): OffsetResponse {
   const reader = new WireReader(frame);
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   let offset = 0;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
-    else if (tag === 16) offset = reader.int64();
+    if (tag === tags.GetOffsetResponse.status) status = readStatus(reader);
+    else if (tag === tags.GetOffsetResponse.offset) offset = reader.int64();
     else reader.skip(tag);
   }
   return { status, offset };
@@ -171,6 +179,6 @@ export function decodeOffsetResponse(frame: Buffer): OffsetResponse {
 /** Encodes the part of a PullMessage response that has the next offset, even if it is 0. */
 export function encodePullNextOffset(nextOffset: number): Buffer {
   const writer = new WireWriter(12);
-  writer.presentInt(3, nextOffset);
+  writer.presentInt(tags.PullMessageResponse.nextOffset, nextOffset);
   return writer.finish();
 }

@@ -5,6 +5,7 @@
  * Invariant: the fields and the response equal those of `ack.ts`, which handles all other requests.
  */
 
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
 import { readResource } from './shared.js';
 import { OK_STATUS, writeStatus } from './status.js';
@@ -19,25 +20,17 @@ interface PlainAck {
   readonly success: Buffer;
 }
 
-const tag = {
-  GROUP: 10,
-  TOPIC: 18,
-  REQUEST_ENTRY: 26,
-  RESPONSE_ENTRY: 18,
-  MESSAGE_ID: 10,
-  RECEIPT_HANDLE: 18,
-} as const;
 /** The largest ASCII character, and the largest length that takes one byte. */
 const SEVEN_BITS = 0x7f;
 /** A tag and a length of one byte each. */
 const HEAD_BYTES = 2;
 
-const responseStatus = okStatusField(1);
-const entryStatus = okStatusField(3);
+const responseStatus = okStatusField(tags.AckMessageResponse.status);
+const entryStatus = okStatusField(tags.AckMessageResultEntry.status);
 
-function okStatusField(field: number): Buffer {
+function okStatusField(tag: number): Buffer {
   const writer = new WireWriter(16);
-  writeStatus(writer, field, OK_STATUS);
+  writeStatus(writer, tag, OK_STATUS);
   return Buffer.from(writer.finish());
 }
 
@@ -47,9 +40,9 @@ function okStatusField(field: number): Buffer {
  */
 export function readPlainAck(frame: Buffer): PlainAck | null {
   const reader = new WireReader(frame);
-  if (reader.tag() !== tag.GROUP) return null;
+  if (reader.tag() !== tags.AckMessageRequest.group) return null;
   const group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-  if (reader.tag() !== tag.TOPIC) return null;
+  if (reader.tag() !== tags.AckMessageRequest.topic) return null;
   const topic = readResource(reader, 'ILLEGAL_TOPIC');
   const entryAt = reader.position + HEAD_BYTES;
   const handleAt = findHandle(frame, entryAt);
@@ -67,10 +60,10 @@ function findHandle(frame: Buffer, entryAt: number): number {
   const isPlain =
     idBytes > 0 &&
     handleAt < end &&
-    frame[entryAt - 2] === tag.REQUEST_ENTRY &&
+    frame[entryAt - 2] === tags.AckMessageRequest.entries &&
     frame[entryAt - 1] === end - entryAt &&
-    frame[entryAt] === tag.MESSAGE_ID &&
-    frame[handleAt - 2] === tag.RECEIPT_HANDLE &&
+    frame[entryAt] === tags.AckMessageEntry.messageId &&
+    frame[handleAt - 2] === tags.AckMessageEntry.receiptHandle &&
     frame[handleAt - 1] === end - handleAt;
   return isPlain ? handleAt : -1;
 }
@@ -81,7 +74,7 @@ function successOf(frame: Buffer, entryAt: number): Buffer | null {
   const response = Buffer.allocUnsafe(responseStatus.length + HEAD_BYTES + entryBytes);
   let at = 0;
   for (let i = 0; i < responseStatus.length; i++) response[at++] = responseStatus[i]!;
-  response[at++] = tag.RESPONSE_ENTRY;
+  response[at++] = tags.AckMessageResponse.entries;
   response[at++] = entryBytes;
   let bits = 0;
   for (let i = entryAt; i < frame.length; i++) bits |= response[at++] = frame[i]!;

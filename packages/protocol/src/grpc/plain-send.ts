@@ -8,6 +8,7 @@
  */
 
 import { isMqError, varintSizeBytes, writeVarint } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { bodyMatchesDigest } from '../model/body-digest.js';
 import { type SendLimits } from '../model/limits.js';
 import {
@@ -106,7 +107,8 @@ class Planner {
     this.#topic = null;
     let keys = 0;
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-      if (tag !== 10 || plans.count === limits.messagesPerSendMax) return null;
+      if (tag !== tags.SendMessageRequest.messages || plans.count === limits.messagesPerSendMax)
+        return null;
       if (!this.#readMessage(reader, request, limits)) return null;
       if ((keys += this.#keyCount) > limits.keysPerSendMax) return null;
     }
@@ -125,10 +127,12 @@ class Planner {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
       let isPlain = true;
-      if (tag === 10) isPlain = hasTopic = this.#readTopic(reader, request);
-      else if (tag === 18) isPlain = this.#readUserProperty(reader, request);
-      else if (tag === 26) isPlain = this.#readSystemProperties(reader, request);
-      else if (tag === 34) {
+      if (tag === tags.Message.topic) isPlain = hasTopic = this.#readTopic(reader, request);
+      else if (tag === tags.Message.userProperties)
+        isPlain = this.#readUserProperty(reader, request);
+      else if (tag === tags.Message.systemProperties)
+        isPlain = this.#readSystemProperties(reader, request);
+      else if (tag === tags.Message.body) {
         bodyStart = reader.skipBytes();
         bodyEnd = reader.position;
       } else isPlain = false;
@@ -199,10 +203,10 @@ class Planner {
     const ranges = this.#ranges;
     const at = USERS_AT + 4 * this.#userCount++;
     const outer = reader.enter();
-    if (reader.tag() !== 10) return false;
+    if (reader.tag() !== tags.MapEntry.key) return false;
     const start = (ranges[at] = reader.skipBytes());
     const end = (ranges[at + 1] = reader.position);
-    if (!isOrdinaryName(request, start, end) || reader.tag() !== 18) return false;
+    if (!isOrdinaryName(request, start, end) || reader.tag() !== tags.MapEntry.value) return false;
     if (!this.#readText(reader, request, at + 2, 0) || !reader.done) return false;
     reader.leave(outer);
     for (let other = USERS_AT; other < at; other += 4)
@@ -220,36 +224,36 @@ class Planner {
 
   #readSystemProperty(reader: WireReader, request: Buffer, tag: number): boolean {
     switch (tag) {
-      case 10:
+      case tags.SystemProperties.tag:
         return this.#readText(reader, request, TAG_AT, BAR);
-      case 18: {
+      case tags.SystemProperties.keys: {
         if (this.#keyCount === PLAIN_LIST_MAX) return false;
         const at = KEYS_AT + 2 * this.#keyCount++;
         return this.#readText(reader, request, at, SPACE) && this.#sizeBytes(at) > 0;
       }
-      case 26:
+      case tags.SystemProperties.messageId:
         return this.#readText(reader, request, ID_AT, 0);
-      case 34:
+      case tags.SystemProperties.bodyDigest:
         this.#digest = readDigest(reader);
         return true;
-      case 40:
+      case tags.SystemProperties.bodyEncoding:
         return reader.int32() !== bodyEncoding.GZIP;
-      case 48:
+      case tags.SystemProperties.messageType:
         return reader.int32() !== messageType.TRANSACTION;
-      case 58:
+      case tags.SystemProperties.bornTimestamp:
         this.#bornMs = reader.timeMs();
         return true;
-      case 66:
+      case tags.SystemProperties.bornHost:
         // An address with a port is stored in the fixed part of the record.
         return this.#readText(reader, request, HOST_AT, COLON);
-      case 104:
+      case tags.SystemProperties.queueId:
         // The broker selects the queue.
         reader.skip(tag);
         return true;
-      case 138:
+      case tags.SystemProperties.messageGroup:
         // An empty message group is none.
         return reader.skipBytes() === reader.position;
-      case 146:
+      case tags.SystemProperties.traceContext:
         return this.#readText(reader, request, TRACE_AT, 0);
       default:
         return false;
@@ -267,8 +271,12 @@ class Planner {
   }
 }
 
-/** The status OK as field 1. */
-const STATUS_FIELD = Buffer.from([10, okStatusBytes.length, ...okStatusBytes]);
+/** The status OK. It has the same tag in a response and in each of its entries. */
+const STATUS_FIELD = Buffer.from([
+  tags.SendMessageResponse.status,
+  okStatusBytes.length,
+  ...okStatusBytes,
+]);
 
 /** Adds up the size of a response from its message ids. */
 class ResponseSize implements RangeSink {
@@ -301,17 +309,17 @@ class ResponseWriter implements RangeSink {
     const { response } = this;
     const idBytes = end - start;
     const offset = this.#offset++;
-    response[this.#at] = 18;
+    response[this.#at] = tags.SendMessageResponse.entries;
     let at = writeVarint(response, entrySizeBytes(idBytes, offset), this.#at + 1);
     at = writeStatusField(response, at);
-    // Field 2 is the message id, and field 3, the transaction id, repeats it.
+    // The transaction id repeats the message id.
     const second = at + fieldSizeBytes(idBytes);
-    response[at] = 18;
-    response[second] = 26;
+    response[at] = tags.SendResultEntry.messageId;
+    response[second] = tags.SendResultEntry.transactionId;
     const firstId = writeVarint(response, idBytes, at + 1);
     at = writeVarint(response, idBytes, second + 1);
     for (let j = 0; j < idBytes; j++) response[firstId + j] = response[at++] = request[start + j]!;
-    if (offset > 0) response[at] = 32;
+    if (offset > 0) response[at] = tags.SendResultEntry.offset;
     this.#at = offset > 0 ? writeVarint(response, offset, at + 1) : at;
   }
 }

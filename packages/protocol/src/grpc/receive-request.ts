@@ -1,8 +1,9 @@
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
 import { NO_RESOURCE, readResource, writeResource } from './shared.js';
 import { WireReader, WireWriter } from './wire.js';
 
-/** A ReceiveMessageRequest as it came: nothing is checked, absent numbers are null or 0. */
+/** An unvalidated ReceiveMessageRequest. Absent numbers are null or 0. */
 export interface ReceiveMessageRequest {
   readonly group: Resource;
   /** Topic of the message queue, as the client spelled it. */
@@ -35,21 +36,22 @@ export function decodeReceiveMessageRequest(frame: Buffer): ReceiveMessageReques
   const reader = new WireReader(frame);
   let group = NO_RESOURCE;
   let queue: QueueName = { topic: NO_RESOURCE, queueId: 0, brokerName: '' };
-  let filter: FilterName = { type: 0, expression: '' };
+  let filter: FilterExpression = { type: 0, expression: '' };
   let batchSize = 0;
   let invisibleMs: number | null = null;
   let autoRenew = false;
   let longPollingMs: number | null = null;
   let attemptId: string | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
-    else if (tag === 18) queue = readQueueName(reader);
-    else if (tag === 26) filter = readFilter(reader);
-    else if (tag === 32) batchSize = reader.int32();
-    else if (tag === 42) invisibleMs = reader.timeMs();
-    else if (tag === 48) autoRenew = reader.bool();
-    else if (tag === 58) longPollingMs = reader.timeMs();
-    else if (tag === 66) attemptId = reader.text();
+    if (tag === tags.ReceiveMessageRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    else if (tag === tags.ReceiveMessageRequest.messageQueue) queue = readQueueName(reader);
+    else if (tag === tags.ReceiveMessageRequest.filterExpression) filter = readFilter(reader);
+    else if (tag === tags.ReceiveMessageRequest.batchSize) batchSize = reader.int32();
+    else if (tag === tags.ReceiveMessageRequest.invisibleDuration) invisibleMs = reader.timeMs();
+    else if (tag === tags.ReceiveMessageRequest.autoRenew) autoRenew = reader.bool();
+    else if (tag === tags.ReceiveMessageRequest.longPollingTimeout) longPollingMs = reader.timeMs();
+    else if (tag === tags.ReceiveMessageRequest.attemptId) attemptId = reader.text();
     else reader.skip(tag);
   }
   return {
@@ -70,14 +72,20 @@ export function decodeReceiveMessageRequest(frame: Buffer): ReceiveMessageReques
 /** Encodes a ReceiveMessageRequest. */
 export function encodeReceiveMessageRequest(request: ReceiveMessageRequest): Buffer {
   const writer = new WireWriter(192);
-  if (request.attemptId !== null) writer.presentText(8, request.attemptId);
-  if (request.longPollingMs !== null) writer.timeMs(7, request.longPollingMs);
-  writer.bool(6, request.autoRenew);
-  if (request.invisibleMs !== null) writer.timeMs(5, request.invisibleMs);
-  writer.int(4, request.batchSize);
-  writeFilter(writer, 3, { type: request.filterType, expression: request.filterExpression });
-  writeQueueName(writer, 2, request);
-  writeResource(writer, 1, request.group);
+  if (request.attemptId !== null)
+    writer.presentText(tags.ReceiveMessageRequest.attemptId, request.attemptId);
+  if (request.longPollingMs !== null)
+    writer.timeMs(tags.ReceiveMessageRequest.longPollingTimeout, request.longPollingMs);
+  writer.bool(tags.ReceiveMessageRequest.autoRenew, request.autoRenew);
+  if (request.invisibleMs !== null)
+    writer.timeMs(tags.ReceiveMessageRequest.invisibleDuration, request.invisibleMs);
+  writer.int(tags.ReceiveMessageRequest.batchSize, request.batchSize);
+  writeFilter(writer, tags.ReceiveMessageRequest.filterExpression, {
+    type: request.filterType,
+    expression: request.filterExpression,
+  });
+  writeQueueName(writer, tags.ReceiveMessageRequest.messageQueue, request);
+  writeResource(writer, tags.ReceiveMessageRequest.group, request.group);
   return writer.finish();
 }
 
@@ -88,9 +96,9 @@ export function readQueueName(reader: WireReader): QueueName {
   let queueId = 0;
   let brokerName = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === 16) queueId = reader.int32();
-    else if (tag === 34) brokerName = readBrokerName(reader);
+    if (tag === tags.MessageQueue.topic) topic = readResource(reader, 'ILLEGAL_TOPIC');
+    else if (tag === tags.MessageQueue.id) queueId = reader.int32();
+    else if (tag === tags.MessageQueue.broker) brokerName = readBrokerName(reader);
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -98,20 +106,20 @@ export function readQueueName(reader: WireReader): QueueName {
 }
 
 /** Writes a MessageQueue with nothing but its name. */
-export function writeQueueName(writer: WireWriter, field: number, queue: QueueName): void {
+export function writeQueueName(writer: WireWriter, tag: number, queue: QueueName): void {
   const mark = writer.size;
-  writer.text(1, queue.brokerName);
-  writer.message(4, mark);
-  writer.int(2, queue.queueId);
-  writeResource(writer, 1, queue.topic);
-  writer.message(field, mark);
+  writer.text(tags.Broker.name, queue.brokerName);
+  writer.message(tags.MessageQueue.broker, mark);
+  writer.int(tags.MessageQueue.id, queue.queueId);
+  writeResource(writer, tags.MessageQueue.topic, queue.topic);
+  writer.message(tag, mark);
 }
 
 function readBrokerName(reader: WireReader): string {
   const outer = reader.enter();
   let name = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) name = reader.text();
+    if (tag === tags.Broker.name) name = reader.text();
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -119,28 +127,29 @@ function readBrokerName(reader: WireReader): string {
 }
 
 /** A FilterExpression. */
-export interface FilterName {
+export interface FilterExpression {
   /** A `filterType`, or an unknown number. */
   readonly type: number;
   readonly expression: string;
 }
 
 /** Writes a FilterExpression. */
-export function writeFilter(writer: WireWriter, field: number, filter: FilterName): void {
+export function writeFilter(writer: WireWriter, tag: number, filter: FilterExpression): void {
   const mark = writer.size;
-  writer.text(2, filter.expression);
-  writer.int(1, filter.type);
-  writer.message(field, mark);
+  writer.text(tags.FilterExpression.expression, filter.expression);
+  writer.int(tags.FilterExpression.type, filter.type);
+  writer.message(tag, mark);
 }
 
 /** Reads a FilterExpression. */
-export function readFilter(reader: WireReader): FilterName {
+export function readFilter(reader: WireReader): FilterExpression {
   const outer = reader.enter();
   let type = 0;
   let expression = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) type = reader.int32();
-    else if (tag === 18) expression = reader.text('ILLEGAL_FILTER_EXPRESSION');
+    if (tag === tags.FilterExpression.type) type = reader.int32();
+    else if (tag === tags.FilterExpression.expression)
+      expression = reader.text('ILLEGAL_FILTER_EXPRESSION');
     else reader.skip(tag);
   }
   reader.leave(outer);

@@ -1,3 +1,4 @@
+import * as tags from '../generated/tags.js';
 import { bodyEncoding, type BodyDigest, type Resource } from '../model/message.js';
 import { readStatus, type Status } from './status.js';
 import { NO_RESOURCE, readResource } from './shared.js';
@@ -47,7 +48,7 @@ interface ReceivePart {
 /** Encodes the last part of every ReceiveMessage response: the time at which it was sent. */
 export function encodeReceiveDeliveryTimestamp(nowMs: number): Buffer {
   const writer = new WireWriter(24);
-  writer.timeMs(3, nowMs);
+  writer.timeMs(tags.ReceiveMessageResponse.deliveryTimestamp, nowMs);
   return writer.finish();
 }
 
@@ -63,9 +64,10 @@ export function decodeReceiveMessageResponse(frame: Buffer): ReceivePart {
   let message: ReceivedMessage | null = null;
   let deliveryTimestampMs: number | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 18) message = new ReceivedFields().read(reader);
-    else if (tag === 10) status = readStatus(reader);
-    else if (tag === 26) deliveryTimestampMs = reader.timeMs();
+    if (tag === tags.ReceiveMessageResponse.message) message = new ReceivedFields().read(reader);
+    else if (tag === tags.ReceiveMessageResponse.status) status = readStatus(reader);
+    else if (tag === tags.ReceiveMessageResponse.deliveryTimestamp)
+      deliveryTimestampMs = reader.timeMs();
     else reader.skip(tag);
   }
   return { status, message, deliveryTimestampMs };
@@ -78,16 +80,11 @@ export function decodeReceiveMessageResponse(frame: Buffer): ReceivePart {
  */
 export function readReceiptHandle(frame: Buffer): string | null {
   const reader = new WireReader(frame);
-  // Message, its system properties, their receipt handle.
-  for (const wanted of [18, 26, 98]) {
-    let tag = reader.tag();
-    for (; tag !== wanted; tag = reader.tag()) {
-      if (tag === 0) return null;
-      reader.skip(tag);
-    }
-    if (wanted !== 98) reader.enter();
-  }
-  return reader.text();
+  if (!reader.seek(tags.ReceiveMessageResponse.message)) return null;
+  reader.enter();
+  if (!reader.seek(tags.Message.systemProperties)) return null;
+  reader.enter();
+  return reader.seek(tags.SystemProperties.receiptHandle) ? reader.text() : null;
 }
 
 /** A transaction check: the broker asks a producer about a transaction that was never ended. */
@@ -103,7 +100,12 @@ export interface OrphanedTransaction {
  * @throws MqError BAD_REQUEST on malformed bytes
  */
 export function decodeRecoverOrphanedTransaction(frame: Buffer): OrphanedTransaction | null {
-  const found = readMessageCommand(frame, 42, 10, 18);
+  const found = readMessageCommand(
+    frame,
+    tags.TelemetryCommand.recoverOrphanedTransactionCommand,
+    tags.RecoverOrphanedTransactionCommand.message,
+    tags.RecoverOrphanedTransactionCommand.transactionId,
+  );
   return found === null ? null : { message: found.message, transactionId: found.text };
 }
 
@@ -116,7 +118,12 @@ export interface MessageTrial {
 
 /** Reads the VerifyMessageCommand out of a TelemetryCommand; as {@link decodeRecoverOrphanedTransaction}. */
 export function decodeVerifyMessage(frame: Buffer): MessageTrial | null {
-  const found = readMessageCommand(frame, 58, 18, 10);
+  const found = readMessageCommand(
+    frame,
+    tags.TelemetryCommand.verifyMessageCommand,
+    tags.VerifyMessageCommand.message,
+    tags.VerifyMessageCommand.nonce,
+  );
   return found === null ? null : { message: found.message, nonce: found.text };
 }
 
@@ -161,9 +168,9 @@ export function decodePullMessageResponse(frame: Buffer): PullPart {
   let message: ReceivedMessage | null = null;
   let nextOffset: number | null = null;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 18) message = new ReceivedFields().read(reader);
-    else if (tag === 10) status = readStatus(reader);
-    else if (tag === 24) nextOffset = reader.int64();
+    if (tag === tags.PullMessageResponse.message) message = new ReceivedFields().read(reader);
+    else if (tag === tags.PullMessageResponse.status) status = readStatus(reader);
+    else if (tag === tags.PullMessageResponse.nextOffset) nextOffset = reader.int64();
     else reader.skip(tag);
   }
   return { status, message, nextOffset };
@@ -201,10 +208,10 @@ class ReceivedFields implements ReceivedMessage {
   read(reader: WireReader): this {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-      if (tag === 26) this.#readSystem(reader);
-      else if (tag === 34) this.body = reader.bytes();
-      else if (tag === 10) this.topic = readResource(reader, 'BAD_REQUEST');
-      else if (tag === 18) this.userProperties.push(...readPair(reader));
+      if (tag === tags.Message.systemProperties) this.#readSystem(reader);
+      else if (tag === tags.Message.body) this.body = reader.bytes();
+      else if (tag === tags.Message.topic) this.topic = readResource(reader, 'BAD_REQUEST');
+      else if (tag === tags.Message.userProperties) this.userProperties.push(...readPair(reader));
       else reader.skip(tag);
     }
     reader.leave(outer);
@@ -214,57 +221,59 @@ class ReceivedFields implements ReceivedMessage {
   #readSystem(reader: WireReader): void {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-      if (tag <= 66) this.#readSenderField(reader, tag);
-      else if (tag <= 128) this.#readStoreField(reader, tag);
+      if (tag <= tags.SystemProperties.bornHost) this.#readSenderField(reader, tag);
+      else if (tag <= tags.SystemProperties.deliveryAttempt) this.#readStoreField(reader, tag);
       else this.#readRareField(reader, tag);
     }
     reader.leave(outer);
   }
 
   #readSenderField(reader: WireReader, tag: number): void {
-    if (tag === 10) this.tag = reader.cachedText();
-    else if (tag === 18) this.keys.push(reader.text());
-    else if (tag === 26) this.messageId = reader.text();
-    else if (tag === 34) this.bodyDigest = readDigestFields(reader);
-    else if (tag === 40) this.gzip = reader.int32() === bodyEncoding.GZIP;
-    else if (tag === 48) this.messageType = reader.int32();
-    else if (tag === 58) this.bornTimestampMs = reader.timeMs();
-    else if (tag === 66) this.bornHost = reader.cachedText();
+    if (tag === tags.SystemProperties.tag) this.tag = reader.cachedText();
+    else if (tag === tags.SystemProperties.keys) this.keys.push(reader.text());
+    else if (tag === tags.SystemProperties.messageId) this.messageId = reader.text();
+    else if (tag === tags.SystemProperties.bodyDigest) this.bodyDigest = readDigestFields(reader);
+    else if (tag === tags.SystemProperties.bodyEncoding)
+      this.gzip = reader.int32() === bodyEncoding.GZIP;
+    else if (tag === tags.SystemProperties.messageType) this.messageType = reader.int32();
+    else if (tag === tags.SystemProperties.bornTimestamp) this.bornTimestampMs = reader.timeMs();
+    else if (tag === tags.SystemProperties.bornHost) this.bornHost = reader.cachedText();
     else reader.skip(tag);
   }
 
   #readStoreField(reader: WireReader, tag: number): void {
-    if (tag === 74) this.storeTimestampMs = reader.timeMs();
-    else if (tag === 82) this.storeHost = reader.cachedText();
-    else if (tag === 90) this.deliveryTimestampMs = reader.timeMs();
-    else if (tag === 98) this.receiptHandle = reader.text();
-    else if (tag === 104) this.queueId = reader.int32();
-    else if (tag === 112) this.queueOffset = reader.int64();
-    else if (tag === 122) this.invisibleMs = reader.timeMs();
-    else if (tag === 128) this.deliveryAttempt = reader.int32();
+    if (tag === tags.SystemProperties.storeTimestamp) this.storeTimestampMs = reader.timeMs();
+    else if (tag === tags.SystemProperties.storeHost) this.storeHost = reader.cachedText();
+    else if (tag === tags.SystemProperties.deliveryTimestamp)
+      this.deliveryTimestampMs = reader.timeMs();
+    else if (tag === tags.SystemProperties.receiptHandle) this.receiptHandle = reader.text();
+    else if (tag === tags.SystemProperties.queueId) this.queueId = reader.int32();
+    else if (tag === tags.SystemProperties.queueOffset) this.queueOffset = reader.int64();
+    else if (tag === tags.SystemProperties.invisibleDuration) this.invisibleMs = reader.timeMs();
+    else if (tag === tags.SystemProperties.deliveryAttempt) this.deliveryAttempt = reader.int32();
     else reader.skip(tag);
   }
 
   #readRareField(reader: WireReader, tag: number): void {
-    if (tag === 138) this.messageGroup = reader.text();
-    else if (tag === 146) this.traceContext = reader.text();
-    else if (tag === 162) {
+    if (tag === tags.SystemProperties.messageGroup) this.messageGroup = reader.text();
+    else if (tag === tags.SystemProperties.traceContext) this.traceContext = reader.text();
+    else if (tag === tags.SystemProperties.deadLetterQueue) {
       const [topic, messageId] = readPair(reader);
       this.deadLetter = { topic, messageId };
-    } else if (tag === 170) this.liteTopic = reader.text();
-    else if (tag === 176) this.priority = reader.int32();
+    } else if (tag === tags.SystemProperties.liteTopic) this.liteTopic = reader.text();
+    else if (tag === tags.SystemProperties.priority) this.priority = reader.int32();
     else reader.skip(tag);
   }
 }
 
-/** Reads a message whose fields 1 and 2 are texts: a map entry, a DeadLetterQueue. */
+/** Reads a map entry, or a DeadLetterQueue, which has the same tags. */
 function readPair(reader: WireReader): [string, string] {
   const outer = reader.enter();
   let first = '';
   let second = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) first = reader.text();
-    else if (tag === 18) second = reader.text();
+    if (tag === tags.MapEntry.key) first = reader.text();
+    else if (tag === tags.MapEntry.value) second = reader.text();
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -276,8 +285,8 @@ function readDigestFields(reader: WireReader): BodyDigest {
   let type = 0;
   let checksum = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) type = reader.int32();
-    else if (tag === 18) checksum = reader.text();
+    if (tag === tags.Digest.type) type = reader.int32();
+    else if (tag === tags.Digest.checksum) checksum = reader.text();
     else reader.skip(tag);
   }
   reader.leave(outer);

@@ -121,7 +121,7 @@ describe('ReceiveMessageResponse, message part', () => {
     expect(decoded['systemProperties']).toMatchObject({ messageGroup: 'g', messageType: 2 });
   });
 
-  test('properties of the broker stay inside', () => {
+  test('internal properties of the broker are not delivered', () => {
     const brokerProperties = [
       'TRAN_MSG',
       'true',

@@ -1,7 +1,19 @@
+/*
+ * Routes and assignments are outside the message path, so they use the generic codec. Only the
+ * requests are decoded by hand: the generic codec would truncate a malformed name, or replace its
+ * invalid UTF-8, instead of rejecting it.
+ */
+
+import { errorText, MqError } from '@raftmq/base';
+import { loadMessage } from '@raftmq/rpc';
+import { type routeProto } from '../generated/route.js';
+import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
-import { readStatus, type Status, writeStatus } from './status.js';
-import { NO_RESOURCE, readResource, writeResource } from './shared.js';
-import { WireReader, WireWriter } from './wire.js';
+import { NO_RESOURCE, readResource } from './shared.js';
+import { NO_STATUS, type Status } from './status.js';
+import { WireReader } from './wire.js';
+
+type Messages = routeProto.Messages;
 
 /** Numbers of the wire enum AddressScheme. */
 export const addressScheme = { UNSPECIFIED: 0, IPV4: 1, IPV6: 2, DOMAIN_NAME: 3 } as const;
@@ -16,10 +28,7 @@ export const queuePermission = {
 } as const;
 
 /** Addresses that lead to one broker. DOMAIN_NAME has exactly one. */
-export interface Endpoints {
-  readonly scheme: number;
-  readonly addresses: readonly { readonly host: string; readonly port: number }[];
-}
+export type Endpoints = routeProto.Endpoints;
 
 /** One queue of a route or an assignment. */
 export interface RouteQueue {
@@ -36,11 +45,11 @@ export interface RouteQueue {
   readonly acceptMessageTypes: readonly number[];
 }
 
-/** A QueryRouteRequest, or a QueryAssignmentRequest with its group. */
+/** A QueryAssignmentRequest. */
 interface RouteRequest {
   readonly topic: Resource;
   readonly group: Resource;
-  /** What the client was configured with. */
+  /** The addresses that the client was configured with. Brokers ignore them. */
   readonly endpoints: Endpoints;
 }
 
@@ -53,201 +62,97 @@ interface RouteResponse {
 const NO_ENDPOINTS: Endpoints = { scheme: addressScheme.UNSPECIFIED, addresses: [] };
 
 /** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_TOPIC for a name that is not UTF-8 */
-export function decodeQueryRouteRequest(frame: Buffer): RouteRequest {
-  return decodeRequest(frame, 18, 0);
+export function decodeQueryRouteRequest(frame: Buffer): Pick<RouteRequest, 'topic'> {
+  const reader = new WireReader(frame);
+  let topic = NO_RESOURCE;
+  while (reader.seek(tags.QueryRouteRequest.topic)) topic = readResource(reader, 'ILLEGAL_TOPIC');
+  return { topic };
 }
 
 /** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_… for a name that is not UTF-8 */
-export function decodeQueryAssignmentRequest(frame: Buffer): RouteRequest {
-  return decodeRequest(frame, 26, 18);
-}
-
-function decodeRequest(frame: Buffer, endpointsTag: number, groupTag: number): RouteRequest {
+export function decodeQueryAssignmentRequest(frame: Buffer): Omit<RouteRequest, 'endpoints'> {
   const reader = new WireReader(frame);
   let topic = NO_RESOURCE;
   let group = NO_RESOURCE;
-  let endpoints = NO_ENDPOINTS;
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === endpointsTag) endpoints = readEndpoints(reader);
-    else if (tag === groupTag) group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
+    if (tag === tags.QueryAssignmentRequest.topic) topic = readResource(reader, 'ILLEGAL_TOPIC');
+    else if (tag === tags.QueryAssignmentRequest.group)
+      group = readResource(reader, 'ILLEGAL_CONSUMER_GROUP');
     else reader.skip(tag);
   }
-  return { topic, group, endpoints };
+  return { topic, group };
 }
 
 /** Encodes a QueryRouteRequest. */
 export function encodeQueryRouteRequest(topic: Resource, endpoints: Endpoints): Buffer {
-  const writer = new WireWriter(192);
-  writeEndpoints(writer, 2, endpoints);
-  writeResource(writer, 1, topic);
-  return writer.finish();
+  return encode('QueryRouteRequest', { topic: resourceMessage(topic), endpoints });
 }
 
 /** Encodes a QueryAssignmentRequest. */
-export function encodeQueryAssignmentRequest(request: RouteRequest): Buffer {
-  const writer = new WireWriter(192);
-  writeEndpoints(writer, 3, request.endpoints);
-  writeResource(writer, 2, request.group);
-  writeResource(writer, 1, request.topic);
-  return writer.finish();
+export function encodeQueryAssignmentRequest({ topic, group, endpoints }: RouteRequest): Buffer {
+  const message = { topic: resourceMessage(topic), group: resourceMessage(group), endpoints };
+  return encode('QueryAssignmentRequest', message);
 }
 
 /** Encodes a QueryRouteResponse; queues keep their order. */
-export function encodeQueryRouteResponse(response: RouteResponse): Buffer {
-  const writer = new WireWriter(64 + response.queues.length * 128);
-  for (let i = response.queues.length - 1; i >= 0; i--) writeQueue(writer, 2, response.queues[i]!);
-  writeStatus(writer, 1, response.status);
-  return writer.finish();
+export function encodeQueryRouteResponse({ status, queues }: RouteResponse): Buffer {
+  return encode('QueryRouteResponse', { status, messageQueues: queues.map(queueMessage) });
 }
 
 /** Encodes a QueryAssignmentResponse; queues keep their order. */
-export function encodeQueryAssignmentResponse(response: RouteResponse): Buffer {
-  const writer = new WireWriter(64 + response.queues.length * 128);
-  for (let i = response.queues.length - 1; i >= 0; i--) {
-    const mark = writer.size;
-    writeQueue(writer, 1, response.queues[i]!);
-    writer.message(2, mark);
-  }
-  writeStatus(writer, 1, response.status);
-  return writer.finish();
+export function encodeQueryAssignmentResponse({ status, queues }: RouteResponse): Buffer {
+  const assignments = queues.map((queue) => ({ messageQueue: queueMessage(queue) }));
+  return encode('QueryAssignmentResponse', { status, assignments });
 }
 
 /** Decodes a QueryRouteResponse. @throws MqError BAD_REQUEST on malformed bytes */
 export function decodeQueryRouteResponse(frame: Buffer): RouteResponse {
-  return decodeResponse(frame, false);
+  const { status, messageQueues } = decode('QueryRouteResponse', frame);
+  return { status: status ?? NO_STATUS, queues: messageQueues.map(queueOf) };
 }
 
 /** Decodes a QueryAssignmentResponse. @throws MqError BAD_REQUEST on malformed bytes */
 export function decodeQueryAssignmentResponse(frame: Buffer): RouteResponse {
-  return decodeResponse(frame, true);
+  const { status, assignments } = decode('QueryAssignmentResponse', frame);
+  const queues = assignments.map(({ messageQueue }) => queueOf(messageQueue));
+  return { status: status ?? NO_STATUS, queues };
 }
 
-function decodeResponse(frame: Buffer, assignments: boolean): RouteResponse {
-  const reader = new WireReader(frame);
-  let status: Status = { code: 0, message: '' };
-  const queues: RouteQueue[] = [];
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
-    else if (tag === 18) queues.push(assignments ? readAssignment(reader) : readQueue(reader));
-    else reader.skip(tag);
+function encode<N extends keyof Messages>(name: N, message: Messages[N]): Buffer {
+  return loadMessage(`apache.rocketmq.v2.${name}`).encode(message);
+}
+
+function decode<N extends keyof Messages>(name: N, frame: Buffer): Messages[N] {
+  const codec = loadMessage<Messages[N]>(`apache.rocketmq.v2.${name}`);
+  try {
+    return codec.decode(frame);
+  } catch (error) {
+    throw new MqError('BAD_REQUEST', `the ${name} is not a valid message: ${errorText(error)}`);
   }
-  return { status, queues };
 }
 
-function readAssignment(reader: WireReader): RouteQueue {
-  const outer = reader.enter();
-  let queue: RouteQueue = {
-    topic: NO_RESOURCE,
-    queueId: 0,
-    permission: 0,
-    brokerName: '',
-    brokerId: 0,
-    endpoints: NO_ENDPOINTS,
-    acceptMessageTypes: [],
+function resourceMessage({ namespace, name }: Resource): routeProto.Resource {
+  return { resourceNamespace: namespace, name };
+}
+
+function queueMessage(queue: RouteQueue): routeProto.MessageQueue {
+  return {
+    topic: resourceMessage(queue.topic),
+    id: queue.queueId,
+    permission: queue.permission,
+    broker: { name: queue.brokerName, id: queue.brokerId, endpoints: queue.endpoints },
+    acceptMessageTypes: queue.acceptMessageTypes,
   };
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) queue = readQueue(reader);
-    else reader.skip(tag);
-  }
-  reader.leave(outer);
-  return queue;
 }
 
-function writeQueue(writer: WireWriter, field: number, queue: RouteQueue): void {
-  const mark = writer.size;
-  if (queue.acceptMessageTypes.length > 0) writer.bytes(5, Buffer.from(queue.acceptMessageTypes));
-  const brokerMark = writer.size;
-  writeEndpoints(writer, 3, queue.endpoints);
-  writer.int(2, queue.brokerId);
-  writer.text(1, queue.brokerName);
-  writer.message(4, brokerMark);
-  writer.int(3, queue.permission);
-  writer.int(2, queue.queueId);
-  writeResource(writer, 1, queue.topic);
-  writer.message(field, mark);
-}
-
-function readQueue(reader: WireReader): RouteQueue {
-  const outer = reader.enter();
-  let topic = NO_RESOURCE;
-  let queueId = 0;
-  let permission = 0;
-  let broker = { brokerName: '', brokerId: 0, endpoints: NO_ENDPOINTS };
-  const acceptMessageTypes: number[] = [];
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) topic = readResource(reader, 'ILLEGAL_TOPIC');
-    else if (tag === 16) queueId = reader.int32();
-    else if (tag === 24) permission = reader.int32();
-    else if (tag === 34) broker = readBroker(reader);
-    else if (tag === 40) acceptMessageTypes.push(reader.int32());
-    else if (tag === 42) readPacked(reader, acceptMessageTypes);
-    else reader.skip(tag);
-  }
-  reader.leave(outer);
-  return { topic, queueId, permission, ...broker, acceptMessageTypes };
-}
-
-function readPacked(reader: WireReader, into: number[]): void {
-  const outer = reader.enter();
-  while (!reader.done) into.push(reader.int32());
-  reader.leave(outer);
-}
-
-function readBroker(reader: WireReader): {
-  brokerName: string;
-  brokerId: number;
-  endpoints: Endpoints;
-} {
-  const outer = reader.enter();
-  let brokerName = '';
-  let brokerId = 0;
-  let endpoints = NO_ENDPOINTS;
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) brokerName = reader.text();
-    else if (tag === 16) brokerId = reader.int32();
-    else if (tag === 26) endpoints = readEndpoints(reader);
-    else reader.skip(tag);
-  }
-  reader.leave(outer);
-  return { brokerName, brokerId, endpoints };
-}
-
-function writeEndpoints(writer: WireWriter, field: number, endpoints: Endpoints): void {
-  const mark = writer.size;
-  for (let i = endpoints.addresses.length - 1; i >= 0; i--) {
-    const address = endpoints.addresses[i]!;
-    const addressMark = writer.size;
-    writer.int(2, address.port);
-    writer.text(1, address.host);
-    writer.message(2, addressMark);
-  }
-  writer.int(1, endpoints.scheme);
-  writer.message(field, mark);
-}
-
-function readEndpoints(reader: WireReader): Endpoints {
-  const outer = reader.enter();
-  let scheme = 0;
-  const addresses: { host: string; port: number }[] = [];
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) scheme = reader.int32();
-    else if (tag === 18) addresses.push(readAddress(reader));
-    else reader.skip(tag);
-  }
-  reader.leave(outer);
-  return { scheme, addresses };
-}
-
-function readAddress(reader: WireReader): { host: string; port: number } {
-  const outer = reader.enter();
-  let host = '';
-  let port = 0;
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) host = reader.text();
-    else if (tag === 16) port = reader.int32();
-    else reader.skip(tag);
-  }
-  reader.leave(outer);
-  return { host, port };
+function queueOf(message: routeProto.MessageQueue | null): RouteQueue {
+  return {
+    topic: { namespace: message?.topic?.resourceNamespace ?? '', name: message?.topic?.name ?? '' },
+    queueId: message?.id ?? 0,
+    permission: message?.permission ?? queuePermission.UNSPECIFIED,
+    brokerName: message?.broker?.name ?? '',
+    brokerId: message?.broker?.id ?? 0,
+    endpoints: message?.broker?.endpoints ?? NO_ENDPOINTS,
+    acceptMessageTypes: message?.acceptMessageTypes ?? [],
+  };
 }

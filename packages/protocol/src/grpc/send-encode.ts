@@ -1,3 +1,4 @@
+import * as tags from '../generated/tags.js';
 import { bodyEncoding, type PublishMessage, type Resource } from '../model/message.js';
 import { type MessageType } from '../model/topic.js';
 import { encodeResource } from './shared.js';
@@ -35,30 +36,39 @@ export function encodeSendMessageRequest(
 
 function writeMessage(writer: WireWriter, topicBytes: Buffer, message: OutgoingMessage): void {
   const mark = writer.size;
-  writer.bytes(4, message.body);
+  writer.bytes(tags.Message.body, message.body);
   const systemMark = writer.size;
-  if (message.priority !== null) writer.presentInt(22, message.priority);
-  if (message.liteTopic !== null) writer.text(21, message.liteTopic);
+  if (message.priority !== null)
+    writer.presentInt(tags.SystemProperties.priority, message.priority);
+  if (message.liteTopic !== null) writer.text(tags.SystemProperties.liteTopic, message.liteTopic);
   const recoveryMs = message.transactionRecoveryMs ?? null;
-  if (recoveryMs !== null) writer.timeMs(19, recoveryMs);
-  if (message.traceContext !== null) writer.text(18, message.traceContext);
-  if (message.messageGroup !== null) writer.text(17, message.messageGroup);
-  if (message.deliveryTimestampMs !== null) writer.timeMs(11, message.deliveryTimestampMs);
-  writer.text(8, message.bornHost);
-  writer.timeMs(7, message.bornTimestampMs);
-  writer.int(6, message.messageType);
-  writer.int(5, message.gzip ? bodyEncoding.GZIP : bodyEncoding.IDENTITY);
-  writer.text(3, message.messageId);
-  for (let i = message.keys.length - 1; i >= 0; i--) writer.presentText(2, message.keys[i]!);
-  if (message.tag !== null) writer.text(1, message.tag);
-  writer.message(3, systemMark);
+  if (recoveryMs !== null)
+    writer.timeMs(tags.SystemProperties.orphanedTransactionRecoveryDuration, recoveryMs);
+  if (message.traceContext !== null)
+    writer.text(tags.SystemProperties.traceContext, message.traceContext);
+  if (message.messageGroup !== null)
+    writer.text(tags.SystemProperties.messageGroup, message.messageGroup);
+  if (message.deliveryTimestampMs !== null)
+    writer.timeMs(tags.SystemProperties.deliveryTimestamp, message.deliveryTimestampMs);
+  writer.text(tags.SystemProperties.bornHost, message.bornHost);
+  writer.timeMs(tags.SystemProperties.bornTimestamp, message.bornTimestampMs);
+  writer.int(tags.SystemProperties.messageType, message.messageType);
+  writer.int(
+    tags.SystemProperties.bodyEncoding,
+    message.gzip ? bodyEncoding.GZIP : bodyEncoding.IDENTITY,
+  );
+  writer.text(tags.SystemProperties.messageId, message.messageId);
+  for (let i = message.keys.length - 1; i >= 0; i--)
+    writer.presentText(tags.SystemProperties.keys, message.keys[i]!);
+  if (message.tag !== null) writer.text(tags.SystemProperties.tag, message.tag);
+  writer.message(tags.Message.systemProperties, systemMark);
   const properties = message.userProperties;
   for (let i = properties.length - 2; i >= 0; i -= 2) {
     const propertyMark = writer.size;
-    writer.presentText(2, properties[i + 1]!);
-    writer.presentText(1, properties[i]!);
-    writer.message(2, propertyMark);
+    writer.presentText(tags.MapEntry.value, properties[i + 1]!);
+    writer.presentText(tags.MapEntry.key, properties[i]!);
+    writer.message(tags.Message.userProperties, propertyMark);
   }
-  writer.bytes(1, topicBytes);
-  writer.message(1, mark);
+  writer.bytes(tags.Message.topic, topicBytes);
+  writer.message(tags.SendMessageRequest.messages, mark);
 }

@@ -1,4 +1,5 @@
 import { MqError } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { protocolLimits } from '../model/limits.js';
 import {
   bodyEncoding,
@@ -47,11 +48,7 @@ export function decodeSendMessageRequest(frame: Buffer, context: SendContext): S
   const reader = new WireReader(frame);
   const fields = new MessageFields(frame);
   const messages: DecodedMessage[] = [];
-  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag !== 10) {
-      reader.skip(tag);
-      continue;
-    }
+  while (reader.seek(tags.SendMessageRequest.messages)) {
     if (messages.length === protocolLimits.messagesPerSendMax) {
       throw new MqError(
         'PAYLOAD_TOO_LARGE',
@@ -81,16 +78,9 @@ export function decodeSendMessageRequest(frame: Buffer, context: SendContext): S
  */
 export function peekSendTopic(frame: Buffer): Resource {
   const reader = new WireReader(frame);
-  const findsFirstField = (): boolean => {
-    for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-      if (tag === 10) return true;
-      reader.skip(tag);
-    }
-    return false;
-  };
-  if (!findsFirstField()) return NO_RESOURCE;
+  if (!reader.seek(tags.SendMessageRequest.messages)) return NO_RESOURCE;
   reader.enter();
-  return findsFirstField() ? readResource(reader, 'ILLEGAL_TOPIC') : NO_RESOURCE;
+  return reader.seek(tags.Message.topic) ? readResource(reader, 'ILLEGAL_TOPIC') : NO_RESOURCE;
 }
 
 /** Copies a request with only the messages whose index `wanted` accepts, in their order. */
@@ -100,7 +90,8 @@ export function partOfSendRequest(frame: Buffer, wanted: (i: number) => boolean)
   let count = 0;
   for (let from = 0, tag = reader.tag(); tag !== 0; from = reader.position, tag = reader.tag()) {
     reader.skip(tag);
-    if (tag === 10 && wanted(count++)) parts.push(frame.subarray(from, reader.position));
+    if (tag === tags.SendMessageRequest.messages && wanted(count++))
+      parts.push(frame.subarray(from, reader.position));
   }
   return Buffer.concat(parts);
 }
@@ -164,16 +155,16 @@ class MessageFields {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
       switch (tag) {
-        case 10:
+        case tags.Message.topic:
           this.#readTopic(reader);
           break;
-        case 18:
+        case tags.Message.userProperties:
           this.#readProperty(reader);
           break;
-        case 26:
+        case tags.Message.systemProperties:
           this.#readSystemProperties(reader);
           break;
-        case 34:
+        case tags.Message.body:
           this.#body = reader.bytes();
           break;
         default:
@@ -235,7 +226,7 @@ class MessageFields {
     if (size === 0 || start + size > frame.length) return false;
     for (let i = 0; i < size; i++)
       if (frame[start + i] !== frame[this.#topicStart + i]) return false;
-    reader.skip(10);
+    reader.skip(tags.Message.topic);
     return true;
   }
 
@@ -250,8 +241,8 @@ class MessageFields {
     let name = '';
     let value = '';
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-      if (tag === 10) name = reader.cachedText('ILLEGAL_MESSAGE_PROPERTY_KEY');
-      else if (tag === 18) value = reader.text('ILLEGAL_MESSAGE_PROPERTY_KEY');
+      if (tag === tags.MapEntry.key) name = reader.cachedText('ILLEGAL_MESSAGE_PROPERTY_KEY');
+      else if (tag === tags.MapEntry.value) value = reader.text('ILLEGAL_MESSAGE_PROPERTY_KEY');
       else reader.skip(tag);
     }
     reader.leave(outer);
@@ -271,31 +262,31 @@ class MessageFields {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
       switch (tag) {
-        case 10:
+        case tags.SystemProperties.tag:
           this.#tag = textOrNull(reader.cachedText('ILLEGAL_MESSAGE_TAG'));
           break;
-        case 18:
+        case tags.SystemProperties.keys:
           (this.#keys ??= []).push(reader.text('ILLEGAL_MESSAGE_KEY'));
           break;
-        case 26:
+        case tags.SystemProperties.messageId:
           this.#messageId = reader.text('ILLEGAL_MESSAGE_ID');
           break;
-        case 34:
+        case tags.SystemProperties.bodyDigest:
           this.#digest = readDigest(reader);
           break;
-        case 40:
+        case tags.SystemProperties.bodyEncoding:
           this.#encoding = reader.int32();
           break;
-        case 48:
+        case tags.SystemProperties.messageType:
           this.#wireType = reader.int32();
           break;
-        case 58:
+        case tags.SystemProperties.bornTimestamp:
           this.#bornTimestampMs = reader.timeMs();
           break;
-        case 66:
+        case tags.SystemProperties.bornHost:
           this.#bornHost = reader.cachedText();
           break;
-        case 138:
+        case tags.SystemProperties.messageGroup:
           this.#messageGroup = textOrNull(reader.text('ILLEGAL_MESSAGE_GROUP'));
           break;
         default:
@@ -307,19 +298,19 @@ class MessageFields {
 
   #readRareSystemProperty(reader: WireReader, tag: number): void {
     switch (tag) {
-      case 90:
+      case tags.SystemProperties.deliveryTimestamp:
         this.#deliveryTimestampMs = reader.timeMs();
         return;
-      case 146:
+      case tags.SystemProperties.traceContext:
         this.#traceContext = textOrNull(reader.text());
         return;
-      case 154:
+      case tags.SystemProperties.orphanedTransactionRecoveryDuration:
         this.#transactionRecoveryMs = reader.timeMs();
         return;
-      case 170:
+      case tags.SystemProperties.liteTopic:
         this.#liteTopic = textOrNull(reader.text('ILLEGAL_TOPIC'));
         return;
-      case 176:
+      case tags.SystemProperties.priority:
         this.#priority = reader.int32();
         return;
       default:
@@ -335,14 +326,14 @@ function textOrNull(text: string): string | null {
   return text === '' ? null : text;
 }
 
-/** Reads a Digest { 1 type, 2 checksum }; one without both is none. */
+/** Reads a Digest. Returns null if it has neither a type nor a checksum. */
 export function readDigest(reader: WireReader): BodyDigest | null {
   const outer = reader.enter();
   let type: number = digestType.UNSPECIFIED;
   let checksum = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) type = reader.int32();
-    else if (tag === 18) checksum = reader.text('MESSAGE_CORRUPTED');
+    if (tag === tags.Digest.type) type = reader.int32();
+    else if (tag === tags.Digest.checksum) checksum = reader.text('MESSAGE_CORRUPTED');
     else reader.skip(tag);
   }
   reader.leave(outer);

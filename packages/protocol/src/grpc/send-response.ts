@@ -1,5 +1,13 @@
+import * as tags from '../generated/tags.js';
 import { statusCode } from '../model/codes.js';
-import { OK_STATUS, readStatus, type Status, statusWithName, writeStatus } from './status.js';
+import {
+  NO_STATUS,
+  OK_STATUS,
+  readStatus,
+  type Status,
+  statusWithName,
+  writeStatus,
+} from './status.js';
 import { WireReader, WireWriter } from './wire.js';
 
 /** Outcome of one message of a SendMessage call. */
@@ -37,13 +45,13 @@ export function encodeSendOkResponse(
   for (let i = messages.length - 1; i >= 0; i--) {
     const mark = writer.size;
     const messageId = messages[i]!.messageId;
-    writer.int(4, firstQueueOffset + i);
-    writer.text(3, messageId);
-    writer.text(2, messageId);
-    writeStatus(writer, 1, OK_STATUS);
-    writer.message(2, mark);
+    writer.int(tags.SendResultEntry.offset, firstQueueOffset + i);
+    writer.text(tags.SendResultEntry.transactionId, messageId);
+    writer.text(tags.SendResultEntry.messageId, messageId);
+    writeStatus(writer, tags.SendResultEntry.status, OK_STATUS);
+    writer.message(tags.SendMessageResponse.entries, mark);
   }
-  writeStatus(writer, 1, OK_STATUS);
+  writeStatus(writer, tags.SendMessageResponse.status, OK_STATUS);
   return writer.finish();
 }
 
@@ -53,14 +61,14 @@ export function encodeSendMessageResponse(response: SendResponse): Buffer {
   for (let i = response.entries.length - 1; i >= 0; i--) {
     const entry = response.entries[i]!;
     const mark = writer.size;
-    writer.text(5, entry.recallHandle);
-    writer.int(4, entry.offset);
-    writer.text(3, entry.transactionId);
-    writer.text(2, entry.messageId);
-    writeStatus(writer, 1, entry.status);
-    writer.message(2, mark);
+    writer.text(tags.SendResultEntry.recallHandle, entry.recallHandle);
+    writer.int(tags.SendResultEntry.offset, entry.offset);
+    writer.text(tags.SendResultEntry.transactionId, entry.transactionId);
+    writer.text(tags.SendResultEntry.messageId, entry.messageId);
+    writeStatus(writer, tags.SendResultEntry.status, entry.status);
+    writer.message(tags.SendMessageResponse.entries, mark);
   }
-  writeStatus(writer, 1, response.status);
+  writeStatus(writer, tags.SendMessageResponse.status, response.status);
   return writer.finish();
 }
 
@@ -80,11 +88,11 @@ export function commonStatus(statuses: readonly Status[]): Status {
 /** Decodes a SendMessageResponse. @throws MqError BAD_REQUEST on malformed bytes */
 export function decodeSendMessageResponse(bytes: Buffer): SendResponse {
   const reader = new WireReader(bytes);
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   const entries: SendResultEntry[] = [];
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
-    else if (tag === 18) entries.push(readEntry(reader));
+    if (tag === tags.SendMessageResponse.status) status = readStatus(reader);
+    else if (tag === tags.SendMessageResponse.entries) entries.push(readEntry(reader));
     else reader.skip(tag);
   }
   return { status, entries };
@@ -92,17 +100,17 @@ export function decodeSendMessageResponse(bytes: Buffer): SendResponse {
 
 function readEntry(reader: WireReader): SendResultEntry {
   const outer = reader.enter();
-  let status: Status = { code: 0, message: '' };
+  let status = NO_STATUS;
   let messageId = '';
   let transactionId = '';
   let offset = 0;
   let recallHandle = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 10) status = readStatus(reader);
-    else if (tag === 18) messageId = reader.text();
-    else if (tag === 26) transactionId = reader.text();
-    else if (tag === 32) offset = reader.int64();
-    else if (tag === 42) recallHandle = reader.text();
+    if (tag === tags.SendResultEntry.status) status = readStatus(reader);
+    else if (tag === tags.SendResultEntry.messageId) messageId = reader.text();
+    else if (tag === tags.SendResultEntry.transactionId) transactionId = reader.text();
+    else if (tag === tags.SendResultEntry.offset) offset = reader.int64();
+    else if (tag === tags.SendResultEntry.recallHandle) recallHandle = reader.text();
     else reader.skip(tag);
   }
   reader.leave(outer);

@@ -48,7 +48,7 @@ describe('the reply to a producer', () => {
     expect(reply.subscription).toBeUndefined();
   });
 
-  test('speaks the milliseconds of the Node.js client', () => {
+  test('puts milliseconds in the seconds field for the Node.js SDK', () => {
     expect(
       mergeSettings(producer, { language: 'NODE_JS', group: null }).backoffPolicy
         ?.exponentialBackoff,

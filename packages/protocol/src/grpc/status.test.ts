@@ -40,7 +40,7 @@ describe('codes', () => {
 });
 
 describe('statusOf', () => {
-  test('an expected failure keeps its code and words', () => {
+  test('an expected failure keeps its code and message', () => {
     expect(statusOf(new MqError('TOPIC_NOT_FOUND', 'no such topic'), 'RUST')).toEqual({
       code: 40402,
       message: 'no such topic',

@@ -1,4 +1,5 @@
 import { isMqError } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 import { type ClientLanguage } from '../model/language.js';
 import { statusCode, statusCodeName } from '../model/codes.js';
 import { type WireReader, WireWriter } from './wire.js';
@@ -9,7 +10,10 @@ export interface Status {
   readonly message: string;
 }
 
-/** Everything went well. */
+/** The status of a response that has none. */
+export const NO_STATUS: Status = { code: 0, message: '' };
+
+/** Success. */
 export const OK_STATUS: Status = { code: statusCode.OK, message: 'OK' };
 
 /**
@@ -45,16 +49,16 @@ const rustSubstitutes: ReadonlyMap<number, number> = new Map([
   [statusCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, statusCode.TOO_MANY_REQUESTS],
 ]);
 
-/** Writes a Status { 1 code, 2 message } as field `field`. */
-export function writeStatus(writer: WireWriter, field: number, status: Status): void {
+/** Writes a Status. */
+export function writeStatus(writer: WireWriter, tag: number, status: Status): void {
   if (status === OK_STATUS) {
-    writer.bytes(field, okStatusBytes);
+    writer.bytes(tag, okStatusBytes);
     return;
   }
   const mark = writer.size;
-  writer.text(2, status.message);
-  writer.int(1, status.code);
-  writer.message(field, mark);
+  writer.text(tags.Status.message, status.message);
+  writer.int(tags.Status.code, status.code);
+  writer.message(tag, mark);
 }
 
 /** Reads a Status. */
@@ -63,8 +67,8 @@ export function readStatus(reader: WireReader): Status {
   let code = 0;
   let message = '';
   for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
-    if (tag === 8) code = reader.int32();
-    else if (tag === 18) message = reader.cachedText();
+    if (tag === tags.Status.code) code = reader.int32();
+    else if (tag === tags.Status.message) message = reader.cachedText();
     else reader.skip(tag);
   }
   reader.leave(outer);
@@ -84,9 +88,9 @@ export function encodeStatusResponse(status: Status): Buffer {
 function encodeStatus(status: Status): Buffer {
   const writer = new WireWriter(status.message.length + 16);
   const mark = writer.size;
-  writer.text(2, status.message);
-  writer.int(1, status.code);
-  writer.message(1, mark);
+  writer.text(tags.Status.message, status.message);
+  writer.int(tags.Status.code, status.code);
+  writer.message(tags.SendMessageResponse.status, mark);
   return writer.finish();
 }
 
@@ -101,11 +105,11 @@ export const okStatusBytes = okResponseBytes.subarray(2);
  * @returns null if the bytes do not start with a status, as in most parts of a stream
  */
 export function peekStatusCode(response: Buffer): number | null {
-  if (response.length < 2 || response[0] !== 0x0a) return null;
+  if (response.length < 2 || response[0] !== tags.SendMessageResponse.status) return null;
   let at = 1;
   while (at < response.length && response[at]! >= 0x80) at++;
   at++;
-  if (response[at] !== 0x08) return null;
+  if (response[at] !== tags.Status.code) return null;
   let code = 0;
   let factor = 1;
   for (let i = at + 1; i < response.length && i < at + 6; i++) {

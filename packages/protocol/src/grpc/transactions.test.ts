@@ -47,7 +47,7 @@ describe('EndTransactionRequest', () => {
     expect(decodeEndTransactionRequest(bytes)).toEqual(request);
   });
 
-  test('texts that are none are refused by the code of their field', () => {
+  test('invalid UTF-8 is rejected with the error code of its field', () => {
     const refused = (bytes: number[], code: string): void => {
       let thrown: unknown = null;
       try {
@@ -153,7 +153,7 @@ describe('RecoverOrphanedTransactionCommand', () => {
   });
 });
 
-test('a producer says when to ask first', () => {
+test('a producer can set the delay of the first transaction check', () => {
   const outgoing = {
     ...message,
     messageType: 4,

@@ -41,7 +41,7 @@ describe('numbers', () => {
       Number(BigInt.asIntN(32, BigInt(value))),
     );
     const writer = new WireWriter(1);
-    writer.presentInt(1, value);
+    writer.presentInt(8, value);
     expect(writer.finish()).toEqual(Buffer.concat([Buffer.from([8]), varint(BigInt(value))]));
   });
 
@@ -99,7 +99,7 @@ describe('fields', () => {
     expect(() => reader.skip(reader.tag())).toThrow(malformed);
   });
 
-  test('a nested message ends where it says', () => {
+  test('a nested message ends at its declared length', () => {
     const reader = hex('0a02 0805 1003');
     expect(reader.tag()).toBe(10);
     const outer = reader.enter();
@@ -123,13 +123,13 @@ describe('fields', () => {
 });
 
 describe('texts', () => {
-  test('a replacement character that stands there by right is kept', () => {
+  test('a correctly encoded replacement character is kept', () => {
     const text = 'a\ufffdb';
     const bytes = Buffer.from(text);
     expect(new WireReader(Buffer.concat([Buffer.from([bytes.length]), bytes])).text()).toBe(text);
   });
 
-  test.each(['01ff', '02c080', '03eda080', '01c3', '04f4908080'])('%s is no UTF-8', (text) => {
+  test.each(['01ff', '02c080', '03eda080', '01c3', '04f4908080'])('%s is invalid UTF-8', (text) => {
     expect(() => hex(text).text('ILLEGAL_TOPIC')).toThrow(
       expect.objectContaining({ code: 'ILLEGAL_TOPIC' }),
     );
@@ -140,7 +140,7 @@ describe('texts', () => {
       for (let count = 0; count < 60; count++) {
         const text = unit.repeat(count);
         const writer = new WireWriter(4);
-        writer.presentText(1, text);
+        writer.presentText(10, text);
         const bytes = writer.finish();
         expect(bytes).toEqual(
           Buffer.concat([
@@ -157,7 +157,7 @@ describe('texts', () => {
 describe('times', () => {
   test.each([0, 1, 999, 1000, 1_700_000_000_123, -1, -1500])('%d ms', (timeMs) => {
     const writer = new WireWriter(1);
-    writer.timeMs(1, timeMs);
+    writer.timeMs(10, timeMs);
     const reader = new WireReader(writer.finish());
     expect(reader.tag()).toBe(10);
     expect(reader.timeMs()).toBe(timeMs);
@@ -166,17 +166,17 @@ describe('times', () => {
 
 test('defaults are not written', () => {
   const writer = new WireWriter(8);
-  writer.int(1, 0);
-  writer.text(2, '');
-  writer.bool(3, false);
+  writer.int(8, 0);
+  writer.text(18, '');
+  writer.bool(24, false);
   expect(writer.finish()).toHaveLength(0);
   const present = new WireWriter(1);
-  present.bool(3, true);
-  present.message(2, present.size);
+  present.bool(24, true);
+  present.message(18, present.size);
   expect(present.finish().toString('hex')).toBe('12001801');
 });
 
-test('a usual text is read as any other, whatever was read before', () => {
+test('a cached string is read correctly regardless of earlier strings', () => {
   const texts = [
     '',
     'a-1',
@@ -190,7 +190,7 @@ test('a usual text is read as any other, whatever was read before', () => {
     'a-1',
   ];
   const writer = new WireWriter(0);
-  for (const text of texts.toReversed()) writer.presentText(1, text);
+  for (const text of texts.toReversed()) writer.presentText(10, text);
   const reader = new WireReader(writer.finish());
   expect(texts.map(() => [reader.tag(), reader.cachedText()][1])).toEqual(texts);
   expect(() => hex('03 61 2d').cachedText()).toThrow('longer than its message');
@@ -199,6 +199,6 @@ test('a usual text is read as any other, whatever was read before', () => {
 
 test.each([0, 9, 10, 0x0abc_def0, 0xffff_ffff])('%i as hexadecimal text', (value) => {
   const writer = new WireWriter(0);
-  writer.hexText(1, value);
+  writer.hexText(10, value);
   expect(writer.finish().toString('latin1', 2)).toBe(value.toString(16).toUpperCase());
 });

@@ -3,9 +3,11 @@
  * which brokers and the client use on the message hot path instead of the generic codec.
  *
  * The reader checks every length against its buffer, and returns bodies as views without copying.
+ * Reader and writer identify fields by the constants in `generated/tags.ts`, which the build inlines.
  */
 
 import { varintSizeBytes, writeVarint, type ErrorCode, MqError } from '@raftmq/base';
+import * as tags from '../generated/tags.js';
 
 /** Wire types. The groups of proto2 (3 and 4) are rejected. */
 const wireType = { VARINT: 0, FIXED64: 1, LENGTH: 2, FIXED32: 5 } as const;
@@ -65,6 +67,15 @@ export class WireReader {
     return tag;
   }
 
+  /** Skips to the next field with this tag. Returns false at the end of the message. */
+  seek(wanted: number): boolean {
+    for (let tag = this.tag(); tag !== 0; tag = this.tag()) {
+      if (tag === wanted) return true;
+      this.skip(tag);
+    }
+    return false;
+  }
+
   /** Enters a nested message. Pass the result to {@link leave} after {@link tag} returns 0. */
   enter(): number {
     const size = this.#length();
@@ -73,7 +84,7 @@ export class WireReader {
     return outer;
   }
 
-  /** Steps out again, past whatever was not read. */
+  /** Leaves a nested message, and skips its unread fields. */
   leave(outer: number): void {
     this.#at = this.#end;
     this.#end = outer;
@@ -108,9 +119,9 @@ export class WireReader {
   }
 
   /**
-   * A string. Bytes that are no UTF-8 are refused, never replaced: two clients would see two names.
+   * A string. Invalid UTF-8 is rejected, never replaced, so that all clients see the same name.
    *
-   * @param code the error for a wrong string
+   * @param code the error for invalid UTF-8
    */
   text(code: ErrorCode = 'BAD_REQUEST'): string {
     const size = this.#length();
@@ -137,13 +148,13 @@ export class WireReader {
     const size = buffer[this.#at] ?? 0;
     if (size > SHORT_TEXT_LENGTH || start + size > this.#end) return this.text(code);
     const slot = (size * 31 + buffer[start + size - 1]!) & 0xff;
-    const usual = cachedTexts[slot]!;
+    const cached = cachedTexts[slot]!;
     let same = 0;
-    if (usual.length === size) {
-      while (same < size && buffer[start + same] === usual.charCodeAt(same)) same++;
+    if (cached.length === size) {
+      while (same < size && buffer[start + same] === cached.charCodeAt(same)) same++;
       if (same === size) {
         this.#at = start + size;
-        return usual;
+        return cached;
       }
     }
     const text = this.text(code);
@@ -157,8 +168,8 @@ export class WireReader {
     let seconds = 0;
     let nanos = 0;
     for (let tag = this.tag(); tag !== 0; tag = this.tag()) {
-      if (tag === 8) seconds = this.int64();
-      else if (tag === 16) nanos = this.int32();
+      if (tag === tags.Timestamp.seconds) seconds = this.int64();
+      else if (tag === tags.Timestamp.nanos) nanos = this.int32();
       else this.skip(tag);
     }
     this.leave(outer);
@@ -277,42 +288,42 @@ export class WireWriter {
   /**
    * Wraps everything written since `mark`, an earlier {@link size}, as a message, even if empty.
    */
-  message(field: number, mark: number): void {
+  message(tag: number, mark: number): void {
     this.#varint(this.size - mark);
-    this.#varint(field * 8 + wireType.LENGTH);
+    this.#varint(tag);
   }
 
   /** A number of up to 53 bits and sign; 0 is not written. Also for enums. */
-  int(field: number, value: number): void {
-    if (value !== 0) this.presentInt(field, value);
+  int(tag: number, value: number): void {
+    if (value !== 0) this.presentInt(tag, value);
   }
 
   /** A number that is written even when it is 0: `optional` fields, and members of a oneof. */
-  presentInt(field: number, value: number): void {
+  presentInt(tag: number, value: number): void {
     this.#varint(value);
-    this.#varint(field * 8 + wireType.VARINT);
+    this.#varint(tag);
   }
 
-  bool(field: number, value: boolean): void {
-    if (value) this.presentInt(field, 1);
+  bool(tag: number, value: boolean): void {
+    if (value) this.presentInt(tag, 1);
   }
 
   /** An empty text is not written. */
-  text(field: number, value: string): void {
-    if (value !== '') this.presentText(field, value);
+  text(tag: number, value: string): void {
+    if (value !== '') this.presentText(tag, value);
   }
 
   /**
    * Writes a string even if it is empty. Lone surrogates become U+FFFD, so validate names first.
    */
-  presentText(field: number, value: string): void {
+  presentText(tag: number, value: string): void {
     const mark = this.size;
     this.#characters(value);
-    this.message(field, mark);
+    this.message(tag, mark);
   }
 
   /** A number of 32 bits as a text of hexadecimal digits, in upper case and without leading zeros. */
-  hexText(field: number, value: number): void {
+  hexText(tag: number, value: number): void {
     const mark = this.size;
     this.#reserve(8);
     do {
@@ -320,19 +331,19 @@ export class WireWriter {
       this.#buffer[--this.#at] = digit + (digit < 10 ? 0x30 : 0x37);
       value >>>= 4;
     } while (value !== 0);
-    this.message(field, mark);
+    this.message(tag, mark);
   }
 
   /** Length-delimited bytes, also when empty. */
-  bytes(field: number, value: Buffer): void {
-    this.range(field, value, 0, value.length);
+  bytes(tag: number, value: Buffer): void {
+    this.range(tag, value, 0, value.length);
   }
 
   /** The bytes `from[start, end)` as a length-delimited field, also when empty. */
-  range(field: number, from: Buffer, start: number, end: number): void {
+  range(tag: number, from: Buffer, start: number, end: number): void {
     this.raw(from, start, end);
     this.#varint(end - start);
-    this.#varint(field * 8 + wireType.LENGTH);
+    this.#varint(tag);
   }
 
   /** Bytes without tag and length: parts of a message that were encoded before. */
@@ -347,12 +358,12 @@ export class WireWriter {
   }
 
   /** A google.protobuf.Timestamp or Duration. */
-  timeMs(field: number, timeMs: number): void {
+  timeMs(tag: number, timeMs: number): void {
     const mark = this.size;
     const seconds = Math.floor(timeMs / 1000);
-    this.int(2, (timeMs - seconds * 1000) * 1_000_000);
-    this.int(1, seconds);
-    this.message(field, mark);
+    this.int(tags.Timestamp.nanos, (timeMs - seconds * 1000) * 1_000_000);
+    this.int(tags.Timestamp.seconds, seconds);
+    this.message(tag, mark);
   }
 
   #characters(value: string): void {
