@@ -37,7 +37,7 @@ function list(): string {
   return lines.join('\n');
 }
 
-test('the list of environment variables is that of the tables', () => {
+test('the list of environment variables matches the settings tables', () => {
   const source = readFileSync(path, 'utf8');
   const [, written = ''] = /const NAMES = `\n([^`]*)`/.exec(source)!;
   const names = `${list()}\n`;

@@ -16,14 +16,14 @@ describe('known seeds with remoting clients', () => {
 });
 
 describe('determinism', () => {
-  it('a seed with remoting clients gives the same world twice', async () => {
+  it('a seed with remoting clients is deterministic', async () => {
     const first = await expectClean('broker', 15, true);
     expect(first.remotingSends).toBeGreaterThan(0);
     expect(first.remotingDeliveries).toBeGreaterThan(0);
     expect(await expectClean('broker', 15, true)).toEqual(first);
   });
 
-  it.each([1, 3, 7, 11])('seed %i gives the same world twice', async (seed) => {
+  it.each([1, 3, 7, 11])('seed %i is deterministic', async (seed) => {
     const [first, second] = [await expectClean('broker', seed), await expectClean('broker', seed)];
     expect(second).toEqual(first);
     expect((await expectClean('broker', seed + 1)).hash).not.toBe(first.hash);

@@ -22,7 +22,7 @@ describe(`fresh seeds from ${baseSeed} (repeat with RAFTMQ_SIM_SEED=${baseSeed})
     }
   });
 
-  it('really did something', () => {
+  it('the runs include enough faults and traffic', () => {
     expect(totals.faults).toBeGreaterThan(FRESH_SEEDS);
     expect(totals.entries).toBeGreaterThan(FRESH_SEEDS * 50);
     expect(totals.sent).toBeGreaterThan(FRESH_SEEDS * 20);

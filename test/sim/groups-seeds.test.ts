@@ -9,7 +9,7 @@ describe('known seeds', () => {
 });
 
 describe('determinism', () => {
-  it.each([1, 3])('seed %i gives the same world twice', async (seed) => {
+  it.each([1, 3])('seed %i is deterministic', async (seed) => {
     const [first, second] = [await expectClean('groups', seed), await expectClean('groups', seed)];
     expect(second).toEqual(first);
   });

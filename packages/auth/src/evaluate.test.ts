@@ -51,7 +51,7 @@ describe('a send to acl-t, as RocketMQ 5.5.0 decides it', () => {
   });
 });
 
-test('an entry fits only callers from its addresses', () => {
+test('an entry matches only callers from its addresses', () => {
   const user = ann('Allow Topic:acl-t Pub 10.0.0.0/8 2001:db8::/32; Deny Topic:*');
   const from = (address: string): boolean =>
     may(user, SEND, { ...ORIGIN, sourceIp: sourceIpOf(address) });
@@ -99,7 +99,7 @@ test("a refusal starts with RocketMQ's text, and says what is missing", () => {
   expect(evaluate(ann(''), onTopic("a'b", 'Pub'), ORIGIN).text).not.toContain('raftmq');
 });
 
-test('words are read in any case, and names keep theirs', () => {
+test('keywords are case-insensitive, and names keep their case', () => {
   expect(entries('aLLow topic:Orders* pub,SUB,Pub')).toEqual([
     { decision: 'Allow', resource: 'Topic:Orders*', actions: ['Pub', 'Sub'], sourceIps: [] },
   ]);

@@ -49,7 +49,7 @@ describe('64-bit integers', () => {
     2 ** 53 - 1,
     -(2 ** 53) + 1,
   ];
-  test.each(values)('%d survives, in the layout of writeBigInt64BE', (value) => {
+  test.each(values)('%d round-trips in the layout of writeBigInt64BE', (value) => {
     const buffer = Buffer.alloc(8);
     expect(writeInt64(buffer, value, 0)).toBe(8);
     expect(buffer.readBigInt64BE(0)).toBe(BigInt(value));
@@ -78,7 +78,7 @@ test('a varint has a byte for every seven bits, on both sides of each power of t
   }
 });
 
-test('varints have the bytes that protobuf says', () => {
+test('varints match the protobuf encoding', () => {
   const cases: [number, string][] = [
     [0, '00'],
     [127, '7f'],
@@ -96,7 +96,7 @@ test('varints have the bytes that protobuf says', () => {
 });
 
 describe('createPrng', () => {
-  test('same seed, same draws; another seed, others', () => {
+  test('the same seed gives the same numbers, and another seed gives different ones', () => {
     const draw = (seed: number): number[] => {
       const random = createPrng(seed);
       return Array.from({ length: 20 }, () => random.next());

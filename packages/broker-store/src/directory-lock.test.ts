@@ -21,7 +21,7 @@ async function listener(path: string): Promise<ChildProcessByStdio<null, Readabl
 }
 
 describe('lockDataDirectory', () => {
-  it('lets one in, names it to the second, and lets the next in after release', async () => {
+  it('grants the lock once, names the holder to others, and grants it again after release', async () => {
     const lock = await lockDataDirectory(directory);
     await expect(lockDataDirectory(directory)).rejects.toMatchObject({
       code: 'DATA_DIRECTORY_LOCKED',
@@ -42,7 +42,7 @@ describe('lockDataDirectory', () => {
     });
   });
 
-  it('lets exactly one of many in that start together', async () => {
+  it('grants the lock to exactly one of many concurrent callers', async () => {
     const outcomes = await Promise.allSettled(
       Array.from({ length: 8 }, () => lockDataDirectory(directory)),
     );
@@ -75,7 +75,7 @@ describe('lockDataDirectory', () => {
     await (await lockDataDirectory(deep)).release();
   });
 
-  it('replaces a file of that name that is no socket, and may be released twice', async () => {
+  it('replaces a lock file that is not a socket, and can be released twice', async () => {
     writeFileSync(join(directory, 'lock.sock'), 'x');
     const lock = await lockDataDirectory(directory);
     await lock.release();

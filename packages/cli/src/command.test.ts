@@ -64,7 +64,7 @@ describe('parseCommandLine', () => {
     expect(() => parse(words)).toThrow(text);
   });
 
-  test('--help wins over everything that is missing', () => {
+  test('--help works even if required arguments are missing', () => {
     expect(parseCommandLine(command, ['--help'], {}).kind).toBe('print');
     expect(parseCommandLine(command, ['a', 'b', 'c', '--help'], {}).kind).toBe('print');
   });

@@ -24,7 +24,7 @@ const broken = group('unknown', 'follower', 'unknown');
 const text =
   'broker group broker-a has no leader: 1 of its 3 replicas respond, 2 are needed; start replicas 0, 2 again';
 
-test('the trouble of a cluster is what keeps a group from having a leader', () => {
+test('the diagnosis says why a broker group has no leader', () => {
   expect(describeLeaderless([group('leader', 'follower', 'unknown')])).toBeNull();
   expect(describeLeaderless([group('leader'), broken])).toBe(text);
   expect(describeLeaderless([group('candidate', 'follower', 'unknown')])).toContain(
@@ -48,7 +48,7 @@ test('a command that waits for a majority says so while it waits, and when it gi
   expect(output.noteLines).toEqual([`waiting: ${text}`]);
 });
 
-test('a refusal, and a failure of which the cluster knows nothing, stay as they are', async () => {
+test('a refusal, and a failure that the cluster state does not explain, are unchanged', async () => {
   const output = new MemoryOutput();
   let asked = 0;
   const status = (): Promise<never> => {

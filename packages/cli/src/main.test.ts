@@ -164,11 +164,11 @@ const topicStatus = (brokerGroup: string): TopicStatus => ({
 });
 
 describe('usage', () => {
-  test('--version says which one this is', async () => {
+  test('--version prints the version', async () => {
     expect(await run('--version')).toEqual({ code: 0, data: 'raftmq 0.1.0', notes: '' });
   });
 
-  test('the overview lists all commands; alone it is wrong usage', async () => {
+  test('the overview lists all commands, and a missing command is a usage error', async () => {
     expect((await run('')).code).toBe(2);
     const help = await run('--help');
     expect(help.code).toBe(0);
@@ -307,7 +307,7 @@ describe('administration', () => {
     ]);
   });
 
-  test('topic create changes only what it names of a topic that exists', async () => {
+  test('topic create changes only the given fields of an existing topic', async () => {
     fake.topics = [topicStatus('broker-a')];
     await run('topic create t --queues 9');
     fake.topics = [];

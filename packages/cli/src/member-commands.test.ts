@@ -39,7 +39,7 @@ beforeEach(() => {
 });
 
 describe('message verify', () => {
-  test('says who consumed the message, and whom else to ask', async () => {
+  test('prints the member that consumed the message, and the other members', async () => {
     const { code, data, notes } = await run('message verify M1 --group g --timeout 2s --topic t');
     expect([code, data]).toEqual([0, 'client c1 consumed the message']);
     expect(notes).toContain('use --client for another one: c2');
@@ -48,7 +48,7 @@ describe('message verify', () => {
     ]);
   });
 
-  test('ends with 1 when the listener failed, with its words', async () => {
+  test('exits with code 1 and prints the error when the listener fails', async () => {
     fake.verified = { ...fake.verified!, consumed: false, reason: 'no\nstock' };
     expect(await run('message verify M1 --group g --client c1')).toMatchObject({
       code: 1,

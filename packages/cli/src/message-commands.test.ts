@@ -91,7 +91,7 @@ describe('message get', () => {
     expect(messages[0]!.queueOffset).toBe(7);
   });
 
-  test('ends with 1 when there is none, and says when the search was not complete', async () => {
+  test('exits with code 1 if nothing is found, and reports an incomplete search', async () => {
     fake.found = { messages: [], more: false, missingBytes: 9 };
     const { code, notes } = await run('message get M1');
     expect(code).toBe(1);
@@ -101,7 +101,7 @@ describe('message get', () => {
 });
 
 describe('message query and list', () => {
-  test('ask with what the flags say', async () => {
+  test('build the request from the flags', async () => {
     fake.found = { messages: [message, binary], more: true, missingBytes: 5 };
     const { data, notes } = await run(
       'message query --topic orders --key k1 --from 2026-01-01 --through 2026-01-02T00:00:00Z --count 3',
@@ -143,7 +143,7 @@ describe('message query and list', () => {
 describe('message trace', () => {
   const event = { clientId: '', leaseId: 0, invisibleMs: 0, attempt: 1, position: 1, group: 'g' };
 
-  test('tells the story of a message', async () => {
+  test('prints the history of a message', async () => {
     const timestamp = 1_700_000_001_000;
     fake.traces = [
       {
@@ -174,7 +174,7 @@ describe('message trace', () => {
   });
 });
 
-test('times are points or durations', () => {
+test('times are timestamps or durations', () => {
   expect(parseTime('from', '10m', 1_000_000)).toBe(400_000);
   expect(parseTime('from', '-1.5s', 10_000)).toBe(8_500);
   expect(parseTime('from', '9d', 1)).toBe(0);

@@ -27,7 +27,7 @@ afterEach(async () => {
 });
 
 describe('ClientCore', () => {
-  test('takes over the settings of the server before start is done', async () => {
+  test('applies the server settings before start resolves', async () => {
     broker.settings = { backoffPolicy: { maxAttempts: 9 } };
     core = new ClientCore({ endpoints: broker.endpoints }, role, defaultProducerSettings);
     await core.start(['topic']);
@@ -45,7 +45,7 @@ describe('ClientCore', () => {
     expect((await core.routes.get('topic')).writable).toHaveLength(1);
   });
 
-  test('learns routes from brokers that it was not told of, when all others are gone', async () => {
+  test('gets routes from discovered brokers when all configured endpoints are down', async () => {
     const later = new FakeBroker();
     await later.start();
     broker.routeAddresses = [{ host: '127.0.0.1', port: later.port }];
@@ -58,7 +58,7 @@ describe('ClientCore', () => {
     await later.stop();
   });
 
-  test('asks once for a route that many want', async () => {
+  test('concurrent lookups of a route share one query', async () => {
     core = new ClientCore({ endpoints: broker.endpoints }, role, defaultProducerSettings);
     await core.start([]);
     await Promise.all([1, 2, 3].map(() => core.routes.get('topic')));
@@ -75,7 +75,7 @@ describe('ClientCore', () => {
     expect((await core.routes.get('new')).topic).toBe('new');
   });
 
-  test('opens its stream again, at the other address, when the broker goes', async () => {
+  test('reopens its stream at another address when the broker stops', async () => {
     const other = new FakeBroker();
     await other.start();
     broker.routeAddresses = [

@@ -37,7 +37,7 @@ describe('parseEndpoints', () => {
     },
   );
 
-  test('takes the prefix off that is made for another client', () => {
+  test('strips the scheme prefix that is meant for the Node.js SDK', () => {
     const endpoints = { scheme: 1, addresses: [{ host: 'ipv4:127.0.0.1', port: 1 }] };
     expect(addressesOf(endpoints)).toEqual(['127.0.0.1:1']);
   });
@@ -99,7 +99,7 @@ describe('CallHeaders', () => {
 });
 
 describe('server settings', () => {
-  test('an exponential policy becomes a list of pauses', () => {
+  test('an exponential policy becomes a list of delays', () => {
     const settings = readServerSettings(defaultProducerSettings, {
       backoffPolicy: {
         maxAttempts: 7,
@@ -121,7 +121,7 @@ describe('server settings', () => {
     ]);
   });
 
-  test('a list of pauses is taken as it is', () => {
+  test('a list of delays is used unchanged', () => {
     const settings = readServerSettings(defaultConsumerSettings, {
       backoffPolicy: { customizedBackoff: { next: [{ seconds: 1, nanos: 0 }] } },
       subscription: {
@@ -139,7 +139,7 @@ describe('server settings', () => {
     });
   });
 
-  test('absent and senseless values change nothing', () => {
+  test('absent and invalid values change nothing', () => {
     expect(readServerSettings(defaultConsumerSettings, {})).toEqual(defaultConsumerSettings);
     const senseless = readServerSettings(defaultConsumerSettings, {
       backoffPolicy: { maxAttempts: 0, exponentialBackoff: { initial: null, multiplier: 0 } },
@@ -171,7 +171,7 @@ describe('compileRoute', () => {
     ]);
   });
 
-  test('permission and mastership decide what a queue is for', () => {
+  test('permission and master role decide whether a queue is readable or writable', () => {
     const route = compileRoute('t', [
       queue('r', 1, { permission: 2 }),
       queue('w', 2, { permission: 3 }),

@@ -129,8 +129,8 @@ const falsified: readonly (readonly [string, Facts])[] = [
 const check = (id: string, facts: Facts, killed: boolean): readonly string[] =>
   scenarios.find((scenario) => scenario.id === id)!.check(facts, { killed });
 
-describe('an SDK that cannot do all', () => {
-  test('has a program for the part that it can do', () => {
+describe('an SDK that lacks features', () => {
+  test('has a program for the features that it supports', () => {
     const part = { kinds: ['left'], again: again.slice(0, 1) };
     expect(check('simple', { ...good['simple'], ...part }, false)).toEqual([]);
     expect(check('topics', { expected: 3, simple: 3, strays: [] }, false)).toEqual([]);
@@ -138,7 +138,7 @@ describe('an SDK that cannot do all', () => {
 });
 
 describe.each([false, true])('with the leader killed: %s', (killed) => {
-  test.each(scenarios.map(({ id }) => id))('%s: good facts', (id) => {
+  test.each(scenarios.map(({ id }) => id))('%s: correct results pass', (id) => {
     expect(check(id, good[id]!, killed)).toEqual([]);
   });
 

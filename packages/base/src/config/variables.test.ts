@@ -16,7 +16,7 @@ test('a mistyped variable is named with the one that was probably meant', () => 
   ]);
 });
 
-test('what Kubernetes makes for services named raftmq and raftmq-broker is not meant for us', () => {
+test('variables that Kubernetes sets for services named raftmq and raftmq-broker are ignored', () => {
   const environment = {
     RAFTMQ_SERVICE_HOST: '10.0.0.1',
     RAFTMQ_BROKER_SERVICE_PORT_GRPC: '8081',

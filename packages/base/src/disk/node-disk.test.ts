@@ -65,7 +65,7 @@ describe('nodeDisk', () => {
     await other.close();
   });
 
-  it('rejects with the code of the system', async () => {
+  it('rejects with the system error code', async () => {
     await expect(nodeDisk.open(join(directory, 'none'), { create: false })).rejects.toMatchObject({
       code: 'ENOENT',
     });

@@ -143,7 +143,7 @@ const grow = (replica: FakeReplica, count: number, term = 1): void => {
   replica.log = [...replica.log, ...makeEntriesBehind(replica.log.at(-1)!, { count, term })];
 };
 
-test('a replica that begins with a backup has the log and the state as of the cut', async () => {
+test('a replica restored from a backup has the log and the state as of the backup', async () => {
   const replica = new FakeReplica(makeEntries({ count: 2_000 }));
   grow(replica, 10, 3);
   await backup(replica);
@@ -167,7 +167,7 @@ test('a replica that begins with a backup has the log and the state as of the cu
   await expect(readRestoredBackupId(nodeDisk, join(root, 'a'), other)).rejects.toThrow(/group "g"/);
 });
 
-test('an interrupted backup is incomplete, and goes on where it was', async () => {
+test('an interrupted backup is incomplete, and resumes where it stopped', async () => {
   const replica = new FakeReplica(makeEntries({ count: 2_000 }));
   replica.readsLeft = 3;
   await expect(backup(replica)).rejects.toThrow('the connection broke');
@@ -180,7 +180,7 @@ test('an interrupted backup is incomplete, and goes on where it was', async () =
   expect((await opened('a')).frames.length).toBe(2_000);
 });
 
-test('a later backup takes what is new; until it is complete the earlier one stands', async () => {
+test('a later backup is incremental, and the earlier one stays valid until it completes', async () => {
   const replica = new FakeReplica(makeEntries({ count: 1_000 }));
   await backup(replica);
   grow(replica, 1_000);

@@ -55,7 +55,7 @@ describe('CommitLog', () => {
     await again.close();
   });
 
-  it('gives entries by any byte of theirs, from memory and from disk', async () => {
+  it('finds an entry by any position within it, in memory and on disk', async () => {
     const entries = makeEntries({ count: 3_000 });
     const log = await fixture.open({ cacheBytes: '1048576' });
     await log.append(entries);
@@ -89,7 +89,7 @@ describe('CommitLog', () => {
     await log.close();
   });
 
-  it('resolves an append only after its sync, and shows it before', async () => {
+  it('resolves an append only after its sync, but makes it readable earlier', async () => {
     const disk = new RecordingDisk();
     const log = await fixture.open({}, disk);
     const entries = makeEntries({ count: 3 });
@@ -172,7 +172,7 @@ describe('CommitLog', () => {
     await log.close();
   });
 
-  it('reads a part of a large entry by itself once it has seen all of it, and still finds damage', async () => {
+  it('reads only part of a large entry after one full read, and still detects damage', async () => {
     const entries = makeEntries({ count: 6, payloadBytes: 200_001 });
     const log = await fixture.open({ cacheBytes: '65536', segmentSizeBytes: '4000000' });
     await log.append(entries);
@@ -199,7 +199,7 @@ describe('CommitLog', () => {
     await log.close();
   });
 
-  it('leaves the reading of parts to threads for a while after the disk was slow', async () => {
+  it('moves partial reads to the thread pool for a while after a slow read', async () => {
     const entries = makeEntries({ count: 6, payloadBytes: 200_001 });
     const disk = new RecordingDisk();
     const log = await fixture.open({ cacheBytes: '65536', segmentSizeBytes: '4000000' }, disk);
@@ -222,7 +222,7 @@ describe('CommitLog', () => {
     await log.close();
   });
 
-  it('says that an index is damaged when no record lies at its position', async () => {
+  it('reports a damaged index when no record starts at its position', async () => {
     const entries = makeEntries({ count: 2 });
     const log = await fixture.open();
     await log.append(entries);
@@ -235,7 +235,7 @@ describe('CommitLog', () => {
     await log.close();
   });
 
-  it('reads while it appends, rolls and cuts', async () => {
+  it('reads during appends, rolls and truncations', async () => {
     const log = await fixture.open({ cacheBytes: '65536' });
     const random = createPrng(11);
     let state = makeEntries({ count: 50, payloadBytes: 400 });
@@ -272,7 +272,7 @@ describe('CommitLog', () => {
     await again.close();
   });
 
-  it('forgets nothing that is not written yet', async () => {
+  it('evicts no entry before it is written', async () => {
     const disk = new RecordingDisk();
     const log = await fixture.open({ cacheBytes: '65536' }, disk);
     disk.holdSyncs();
@@ -370,7 +370,7 @@ describe('ASYNC_FLUSH', () => {
     await log.close();
   });
 
-  it('tells those who asked for a sync that it failed, and those who ask later', async () => {
+  it('reports a failed sync to current and later callers', async () => {
     const disk = new RecordingDisk();
     const log = await fixture.open(flags, disk);
     disk.failAt = (note) => note === 'sync 0';

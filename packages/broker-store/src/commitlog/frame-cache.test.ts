@@ -6,7 +6,7 @@ import { FrameCache } from './frame-cache.js';
 const MIB = 1024 * 1024;
 const LIMIT_BYTES = 512 * 1024;
 
-test.each([1, 2, 3])('seed %i: it agrees with a list, and what it gave out stays', (seed) => {
+test.each([1, 2, 3])('seed %i: matches a list, and returned buffers stay unchanged', (seed) => {
   const prng = createPrng(seed);
   const cache = new FrameCache(LIMIT_BYTES, 1);
   const log: Entry[] = [];

@@ -14,8 +14,8 @@ beforeEach(() => {
 });
 afterEach(() => fixture.remove());
 
-describe('cutting a tail', () => {
-  it('lowers the mark, cuts, and appends, each after the sync of the step before', async () => {
+describe('truncating the tail', () => {
+  it('lowers the mark, truncates and appends, with a sync after each step', async () => {
     const log = await fixture.open({}, disk);
     const old = makeEntries({ count: 10 });
     await log.append(old);
@@ -66,7 +66,7 @@ describe('cutting a tail', () => {
     await again.close();
   });
 
-  it('may cut what is still waiting to be written', async () => {
+  it('can truncate entries that are not written yet', async () => {
     const log = await fixture.open({}, disk);
     disk.holdSyncs();
     const a = makeEntries({ count: 12, payloadBytes: 12_000 });
@@ -132,7 +132,7 @@ describe('a disk that fails', () => {
     expect(changesOfTheLog()).toEqual(before);
   });
 
-  it('rejects all that waits, and readers go on', async () => {
+  it('rejects all pending writes, but still serves reads', async () => {
     const log = await fixture.open({}, disk);
     const entries = makeEntries({ count: 20 });
     disk.failAt = (note) => note === 'sync 0';
@@ -143,7 +143,7 @@ describe('a disk that fails', () => {
     await log.close();
   });
 
-  it('treats a full disk alike: the watermark has to refuse earlier', async () => {
+  it('treats a full disk as a failure: the watermark must refuse writes earlier', async () => {
     const log = await fixture.open({}, disk);
     disk.failCode = 'ENOSPC';
     disk.failAt = (note) => note === 'write 0';
@@ -153,7 +153,7 @@ describe('a disk that fails', () => {
     await log.close();
   });
 
-  it('only costs a longer start when it refuses an index file', async () => {
+  it('loses no entry when only an index file cannot be written', async () => {
     const log = await fixture.open({}, disk);
     disk.failAt = (note) => note.includes('.idx');
     const entries = makeEntries({ count: 2000, payloadBytes: 24 });

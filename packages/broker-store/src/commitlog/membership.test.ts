@@ -34,7 +34,7 @@ function naming(last: Entry, count: number, before: Membership | null): Entry {
   });
 }
 
-describe('who the replicas of the group are', () => {
+describe('the group membership', () => {
   it('is known after a restart and when retention has deleted the entry, and after a snapshot install', async () => {
     const log = await fixture.open();
     expect(log.membership).toBeNull();
@@ -67,7 +67,7 @@ describe('who the replicas of the group are', () => {
     await installed.close();
   });
 
-  it('is as before when the entry is cut off, also after a restart and in an earlier file', async () => {
+  it('reverts when its entry is truncated, also after a restart and in an earlier file', async () => {
     const log = await fixture.open();
     const [first] = makeEntries({ count: 1 });
     const second = naming(first!, 3, null);

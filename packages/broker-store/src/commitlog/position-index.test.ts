@@ -53,7 +53,7 @@ describe('PositionIndex', () => {
   });
 
   it.each([0, 1, BLOCK_ENTRIES - 1, BLOCK_ENTRIES, BLOCK_ENTRIES + 1, COUNT])(
-    'grows again after a cut to %i entries, sealed or not',
+    'grows again after truncation to %i entries, sealed or not',
     (count) => {
       for (const index of [grown(new BlockCache(2)), sealedCopy(new BlockCache(2)).index]) {
         index.at(COUNT - 1);

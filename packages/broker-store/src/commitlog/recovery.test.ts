@@ -45,7 +45,7 @@ const refused = (what: string) => ({
 });
 
 describe('a torn tail', () => {
-  it('is cut wherever the last batch was torn, at each 512-byte boundary and around it', async () => {
+  it('is truncated wherever the last batch was torn, at and around each 512-byte boundary', async () => {
     const old = makeEntries({ count: 3, payloadBytes: 333 });
     const last = makeEntriesBehind(old[2]!, { count: 4, payloadBytes: 900 });
     const bytes = await interrupted(old, last);
@@ -69,7 +69,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('is cut before good entries of the same batch: sectors reach the disk in any order', async () => {
+  it('is truncated before intact entries of the same batch: sectors are written in any order', async () => {
     const old = makeEntries({ count: 2 });
     const last = makeEntriesBehind(old[1]!, { count: 4, payloadBytes: 600 });
     const bytes = await interrupted(old, last);
@@ -78,7 +78,7 @@ describe('a torn tail', () => {
     expect(frames(await openedEntries())).toEqual(frames([...old, last[0]!]));
   });
 
-  it('can be appended to after the cut', async () => {
+  it('can be appended to after the truncation', async () => {
     const old = makeEntries({ count: 3 });
     const bytes = await interrupted(old.slice(0, 2), old.slice(2));
     fs.writeFileSync(fixture.segment(0), bytes.subarray(0, bytes.length - 1));
@@ -90,7 +90,7 @@ describe('a torn tail', () => {
     expect(frames(await openedEntries())).toEqual(frames([...old.slice(0, 2), ...fresh]));
   });
 
-  it('is cut, and the header and what follows the mark are written again and synced, before the new mark', async () => {
+  it('is truncated, and the header and the data after the mark are rewritten and synced before the new mark', async () => {
     const old = makeEntries({ count: 3 });
     const last = makeEntriesBehind(old[2]!, { count: 2 });
     const bytes = await interrupted(old, last);
@@ -213,7 +213,7 @@ describe('files of the directory', () => {
     return { entries, starts };
   }
 
-  it('are complained about when the first, the middle or the last one is missing', async () => {
+  it('are rejected when the first, a middle or the last one is missing', async () => {
     const { entries, starts } = await threeSegments();
     const take = (start: number): (() => void) => {
       const bytes = fs.readFileSync(fixture.segment(start));
@@ -242,7 +242,7 @@ describe('files of the directory', () => {
     await log.close();
   });
 
-  it('are complained about under another name, cut short, too long, or from a newer version', async () => {
+  it('are rejected when renamed, truncated, too long, or from a newer version', async () => {
     const { starts } = await threeSegments();
     const path = fixture.segment(starts[1]!);
     const bytes = fs.readFileSync(path);
@@ -306,7 +306,7 @@ describe('files of the directory', () => {
 });
 
 describe('index files of finished segments', () => {
-  it('spare reading the segments, and are made again when missing or damaged', async () => {
+  it('avoid a scan of the segments, and are rebuilt when missing or damaged', async () => {
     const entries = makeEntries({ count: 3000, payloadBytes: 24 });
     await written(entries);
     const path = `${fixture.segment(0)}.idx`;
@@ -337,7 +337,7 @@ describe('index files of finished segments', () => {
     expect(fs.readFileSync(path).equals(good)).toBe(true);
   });
 
-  it('are walked around when a block is damaged', async () => {
+  it('are bypassed when a block is damaged', async () => {
     const entries = makeEntries({ count: 2000, payloadBytes: 24 });
     await written(entries);
     const path = `${fixture.segment(0)}.idx`;
@@ -351,7 +351,7 @@ describe('index files of finished segments', () => {
     await log.close();
   });
 
-  it('do not outlive a cut into their segment', async () => {
+  it('are discarded when their segment is truncated', async () => {
     const entries = makeEntries({ count: 2000, payloadBytes: 24 });
     await written(entries);
     const log = await fixture.open();

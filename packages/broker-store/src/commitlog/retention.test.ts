@@ -28,13 +28,13 @@ describe('RetentionGuard', () => {
     ...more,
   });
 
-  it('lets a segment go when it is older than the limit, to the millisecond', () => {
+  it('expires a segment when it is older than the limit, to the millisecond', () => {
     const guard = new RetentionGuard(WALL, 0);
     expect(ask(guard, 3 * DAY, WALL + 3 * DAY)).toBeNull();
     expect(ask(guard, 3 * DAY + 1, WALL + 3 * DAY + 1)).toBe('age');
   });
 
-  it('counts a stop of days as soon as the clock of the machine has had the time to be set', () => {
+  it('counts days of downtime once the system clock has had time to synchronize', () => {
     const stopped = (machineAheadMs: (uptimeMs: number) => number) => {
       const guard = new RetentionGuard(WALL + DAY, 0);
       return [0, START_GUARD_MS - 1, START_GUARD_MS, DAY].map((ms) =>
@@ -47,20 +47,20 @@ describe('RetentionGuard', () => {
     expect(stopped((ms) => (ms === DAY ? 400 : 1) * DAY)).toEqual([null, null, null, null]);
   });
 
-  it('tells the time that this replica has lived, without the stop before its start', () => {
+  it('excludes the downtime before the start from the active time', () => {
     const asked = request(DAY, WALL + 9 * DAY);
     expect(new RetentionGuard(WALL, 0).activeTimeMs(asked)).toBe(WALL + DAY);
     expect(new RetentionGuard(0, 0).activeTimeMs(asked)).toBe(WALL + 9 * DAY);
   });
 
-  it('counts only time that the process has seen pass since the last entry, whatever clock it starts with', () => {
+  it('counts only uptime since the last entry, whatever the clock shows at startup', () => {
     const guard = new RetentionGuard(WALL, 0);
     expect(ask(guard, 0, WALL + 400 * DAY)).toBeNull();
     expect(ask(guard, 3 * DAY, WALL + 403 * DAY)).toBeNull();
     expect(ask(guard, 3 * DAY + 1, WALL + 403 * DAY + 1)).toBe('age');
   });
 
-  it('counts what lay between a segment and the end of the log at the start', () => {
+  it('counts the time between a segment and the last entry at startup', () => {
     const guard = new RetentionGuard(WALL + 2 * DAY, 0);
     expect(ask(guard, DAY, WALL + 400 * DAY)).toBeNull();
     expect(ask(guard, DAY + 1, WALL + 400 * DAY)).toBe('age');
@@ -72,7 +72,7 @@ describe('RetentionGuard', () => {
     expect(ask(guard, 4 * DAY + 1, WALL + 3 * DAY + 1)).toBe('age');
   });
 
-  it('keeps what is still needed, and goes by size without asking a clock', () => {
+  it('keeps needed segments, and applies the size limit without the clock', () => {
     const guard = new RetentionGuard(WALL, 0);
     expect(ask(guard, 9 * DAY, WALL + 9 * DAY, { keepFromIndex: 10 })).toBeNull();
     expect(ask(guard, 0, WALL + 400 * DAY, { maxTotalBytes: 999 })).toBe('size');
@@ -106,7 +106,7 @@ describe('CommitLog.retain', () => {
       nowMonotonicMs: fixture.clock.monotonicMs(),
     });
 
-  it('deletes one whole segment a call, index file included, and never the one that grows', async () => {
+  it('deletes one segment and its index file per call, and never the active segment', async () => {
     expect(await retain(1)).toBe('size');
     expect(log.firstIndex).toBe(6);
     expect(existsSync(fixture.segment(0))).toBe(false);
@@ -130,7 +130,7 @@ describe('CommitLog.retain', () => {
     expect(log.firstIndex).toBe(6);
   });
 
-  it('asks whether what is due is needed all the same, and says so', async () => {
+  it('keeps an expired segment that is still needed, and reports that', async () => {
     const needed = entries[7]!.position;
     expect(await retain(1, 99, needed)).toBe('size');
     expect([await retain(1, 99, needed), log.firstIndex, log.holdsOldFiles]).toEqual([

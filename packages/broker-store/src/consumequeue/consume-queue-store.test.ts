@@ -28,7 +28,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }));
 const open = (entriesPerFile = 8, openFilesMax = 2): Promise<FileConsumeQueueStore> =>
   FileConsumeQueueStore.open({ disk: nodeDisk, directory, entriesPerFile, openFilesMax });
 
-test('a queue whose messages are all gone keeps its place over restarts', async () => {
+test('a queue whose messages are all deleted keeps its offset across restarts', async () => {
   for (const offset of [1, 8, 9, 20]) {
     const index = await open();
     index.startAt(`T${offset}`, 0, offset);
@@ -111,7 +111,7 @@ describe('FileConsumeQueueStore', () => {
     await reopened.close();
   });
 
-  test('is cut back at recovery and ignores what is replayed twice', async () => {
+  test('is truncated at recovery, and ignores entries that are replayed twice', async () => {
     const index = await open();
     fill(index, 'T', 0, 0, 30);
     await index.flush();
@@ -159,7 +159,7 @@ describe('FileConsumeQueueStore', () => {
     await index.close();
   });
 
-  test('uses nothing behind a damaged file header or a torn entry', async () => {
+  test('ignores data after a damaged file header or a torn entry', async () => {
     const index = await open();
     fill(index, 'T', 0, 0, 24);
     await index.flush();

@@ -57,7 +57,7 @@ describe.each([
     await kv.close();
   });
 
-  test('a snapshot stays as it is', async () => {
+  test('a snapshot does not see later writes', async () => {
     const kv = await openEngine();
     const value = text('old');
     await kv.write({
@@ -81,7 +81,7 @@ describe.each([
     await kv.close();
   });
 
-  test('a saved state can be given away, and take the place of another one', async () => {
+  test('a saved state can be exported, and can replace another state', async () => {
     const kv = await openEngine();
     const store = new KvStateStore(kv);
     const rows = (count: number, table: string): Map<string, Buffer> =>

@@ -31,7 +31,7 @@ const ways: Record<string, (engine: KvEngine) => Promise<unknown>> = {
 };
 
 test.each(Object.keys(ways))(
-  'damage that a %s meets is named, and known at the next start',
+  'damage found by a %s is reported, and remembered at the next start',
   async (way) => {
     path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
     const first = await openRocksDb(path);

@@ -213,7 +213,7 @@ describe('MessageIndex', () => {
     await again.close();
   });
 
-  test('lets files go with their messages', async () => {
+  test('deletes index files together with their messages', async () => {
     const index = await log.open(directory, 0, small);
     fill(index, 300);
     await index.idle();
@@ -269,7 +269,7 @@ describe('MessageIndex', () => {
     await index.close();
   });
 
-  test('works on a real log: segments that retention takes, and records read back from disk', async () => {
+  test('works on a real log, with retention and with records read from disk', async () => {
     const fixture = new LogFixture();
     let real = await fixture.open({ cacheBytes: '1048576' });
     const { collect } = log;

@@ -152,7 +152,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 }
 
 describe('send, receive, ack', () => {
-  test('a message goes once round', async () => {
+  test('a message is sent, received and acknowledged', async () => {
     expect(await service.sends.send(topic.name, [message('a'), message('b')])).toEqual({
       queueId: 0,
       firstQueueOffset: 0,
@@ -177,7 +177,7 @@ describe('send, receive, ack', () => {
     expect(service.probe.messagesAcked).toBe(4);
   });
 
-  test('a call with several messages gives each its place in the log', async () => {
+  test('each message of a call gets its own log position', async () => {
     await service.sends.send(topic.name, [message('a'), message('b')]);
     const [a, b] = await service.consumers.receive(request());
     expect(
@@ -213,7 +213,7 @@ describe('send, receive, ack', () => {
     expect(service.probe.messagesSent).toBe(4);
   });
 
-  test('message groups keep their queue; others go round', async () => {
+  test('message groups keep their queue; other messages are spread round-robin', async () => {
     const wide = { ...topic, queues: 8 };
     await service.metadata.putTopic(wide);
     const one = await service.sends.send(wide.name, [message('1', { messageGroup: 'order-7' })]);
@@ -353,7 +353,7 @@ test('of a backlog, messages with a higher priority go out first', async () => {
 });
 
 describe('queue locks', () => {
-  test('one delivery of a queue is on its way at a time; who comes second gets the rest', async () => {
+  test('a queue has one delivery in flight at a time, and the next call gets the rest', async () => {
     await sendAll('a', 'b', 'c', 'd');
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 5 });
     node.hold = true;
@@ -380,7 +380,7 @@ describe('queue locks', () => {
     expect(await first).toHaveLength(1);
   });
 
-  test('what failed shares a batch with what is new', async () => {
+  test('retried and new messages share a batch', async () => {
     await sendAll('a', 'b', 'c', 'd');
     for (const { handle } of await receive()) {
       await service.receipts.changeInvisible('g', 'T', target(handle), 0, false);
@@ -416,7 +416,7 @@ describe('long polls', () => {
     expect((await poll)[0]).toMatchObject({ body: 'a', attempt: 2 });
   });
 
-  test('an earlier invisible time wakes a poll that looked at a later one', async () => {
+  test('a shortened invisible time wakes a poll that waited for the original time', async () => {
     await sendAll('a');
     const [first] = await receive();
     const poll = receive({ pollingMs: 20_000 });
@@ -444,7 +444,7 @@ describe('long polls', () => {
     expect(service.waitingPolls).toBe(0);
   });
 
-  test('a caller that goes away while its lease is written gives the messages back, without a lost attempt', async () => {
+  test('a call canceled while its lease is written releases the messages without using an attempt', async () => {
     await sendAll('a');
     await receive({ group: 'warm' });
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 5 });
@@ -461,7 +461,7 @@ describe('long polls', () => {
     expect((await receive())[0]).toMatchObject({ body: 'a', attempt: 1 });
   });
 
-  test('a lease that is written after its caller was told "unknown" gives the messages back', async () => {
+  test('a lease that commits after an unknown outcome releases its messages', async () => {
     await sendAll('a');
     await receive({ group: 'warm' });
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 5 });
@@ -627,7 +627,7 @@ describe('ordered groups', () => {
     expect(await ack('og', first[0]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
   });
 
-  test('a poisonous message goes to the dead-letter queue and the queue moves on', async () => {
+  test('a poison message goes to the dead-letter queue and unblocks its queue', async () => {
     await sendAll('1', '2');
     for (let attempt = 1; attempt <= 3; attempt++) {
       const [got] = await receive({ group: 'og', batchSize: 1 });
@@ -640,7 +640,7 @@ describe('ordered groups', () => {
     expect(consumeQueues.maxOffset('%DLQ%og', 0)).toBe(1);
   });
 
-  test('one behind messages that the filter refuses does so too', async () => {
+  test('a poison message after filtered messages also goes to the dead-letter queue', async () => {
     for (const [body, tag] of [
       ['a1', 'A'],
       ['b2', 'B'],
@@ -667,7 +667,7 @@ describe('ordered groups', () => {
   });
 });
 
-test('changed groups are told on followers too', async () => {
+test('group changes are reported on followers too', async () => {
   const told: string[] = [];
   service.watchGroups((groups) => told.push(...groups));
   await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 3 });
@@ -696,7 +696,7 @@ describe('auto-renew', () => {
     expect((await receive({ clientId: 'other' }))[0]).toMatchObject({ body: 'a', attempt: 2 });
   });
 
-  test('a goodbye makes what the client held visible after a second', async () => {
+  test('the messages of a client that unregisters become visible after a second', async () => {
     await sendAll('a');
     const [got] = await receive({ autoRenew: true, invisibleMs: 60_000 });
     const poll = receive({ clientId: 'other', pollingMs: 5_000 });
@@ -757,7 +757,7 @@ describe('limits and failures', () => {
     expect((await receive()).map((m) => m.body)).toEqual(['c']);
   });
 
-  test('offsets of a lost entry are given out again in the next term', async () => {
+  test('offsets of a lost entry are reused in the next term', async () => {
     await sendAll('a');
     node.hold = true;
     const lost = codeOf(service.sends.send(topic.name, [message('b')]));
@@ -788,7 +788,7 @@ describe('limits and failures', () => {
     expect(await ack('g', old[0]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
   });
 
-  test('unknown things have their own errors', async () => {
+  test('each kind of unknown resource has its own error', async () => {
     const nowhere = { ...topic, name: 'nowhere' };
     expect(await codeOf(service.sends.send(nowhere.name, [message('a')]))).toBe('TOPIC_NOT_FOUND');
     expect(await codeOf(receive({ topic: 'nowhere' }))).toBe('TOPIC_NOT_FOUND');
@@ -798,7 +798,7 @@ describe('limits and failures', () => {
     expect(await codeOf(receive())).toBe('CONSUMER_GROUP_NOT_FOUND');
   });
 
-  test('groups are created on first use up to a number', async () => {
+  test('groups are created on first use up to a limit', async () => {
     service.stop();
     await start({ maxAutoCreatedGroups: [...service.metadata.groups()].length + 1 });
     await sendAll('a');

@@ -37,7 +37,7 @@ function check(mib: number): void {
   tuner.check();
 }
 
-test('a small heap may grow to a multiple of itself, a large one by a part', () => {
+test('a small heap may grow by a multiple of its size, and a large one by a fraction', () => {
   check(20);
   check(30);
   check(104);
@@ -53,8 +53,8 @@ test('the young generation is collected after each 8 MiB of log', () => {
   expect(youngCollections).toBe(2);
 });
 
-describe('what a burst took is given back', () => {
-  test('after two quiet looks, once', () => {
+describe('the memory of a burst is released', () => {
+  test('once, after two idle checks', () => {
     check(60);
     totalMib = 80;
     check(61);
@@ -82,7 +82,7 @@ describe('what a burst took is given back', () => {
     expect(collections).toBe(0);
   });
 
-  test('not while the process works, however alike the heap looks', () => {
+  test('not while the process is busy, even if the heap size is steady', () => {
     totalMib = 100;
     for (; busyMs < 9_000; check(30)) busyMs += 1_000;
     expect(collections).toBe(0);
@@ -94,7 +94,7 @@ describe('what a burst took is given back', () => {
     expect(collections).toBe(1);
   });
 
-  test('not when there is next to nothing to give', () => {
+  test('not when there is little to release', () => {
     totalMib = 16;
     for (let i = 0; i < 10; i++) check(10);
     expect(collections).toBe(0);

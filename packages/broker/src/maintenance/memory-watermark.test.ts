@@ -66,7 +66,7 @@ test('under twice the load that it can carry, accepted sends complete soon; late
   for (let i = 0; i < 50; i++) memory.enter(MIB);
 });
 
-test('a process that takes too much refuses sends until it has room, and says so once', async () => {
+test('a process over its memory limit refuses sends until memory is free, and logs that once', async () => {
   [residentMib, buffersMib] = [420, 300];
   await clock.advance(200);
   for (let i = 0; i < 5; i++)
@@ -94,7 +94,7 @@ test('garbage is collected before anything is refused, and not all the time', as
   expect(collections).toBeLessThanOrEqual(11);
 });
 
-test('what the allocator keeps refuses nothing; a heap that is nearly full does', async () => {
+test('memory cached by the allocator causes no refusal, but a nearly full heap does', async () => {
   residentMib = 500;
   await clock.advance(5_000);
   memory.enter(1);

@@ -19,7 +19,7 @@ const unexpected = (error: unknown): never => {
   throw error;
 };
 
-it('counts by topic go with their topics', () => {
+it('per-topic counts are deleted with their topics', () => {
   const api = new ApiProbe({ wallMs: () => 0 });
   for (const topic of ['kept', 'gone']) {
     api.sent(topic, 1, 10);
@@ -70,7 +70,7 @@ describe('the disk watermark', () => {
     expect([disk.refusal, disk.usedPercent, disk.freeBytes]).toEqual([null, 88, 12]);
   });
 
-  it('keeps its last judgement while the usage cannot be read, and stops when closed', async () => {
+  it('keeps its last state while the usage cannot be read, and stops when closed', async () => {
     percent = 95;
     await clock.advance(3_000);
     failing = true;
@@ -111,7 +111,7 @@ describe('readiness', () => {
   });
   const reasons = () => readiness.reasons().map(({ reason }) => reason);
 
-  it('comes with a leader and a first catching up, and goes with each reason against it', () => {
+  it('needs a leader and an initial catch-up, and is lost for each unready reason', () => {
     role = { ...follower, leaderId: null };
     expect(reasons()).toEqual(['no-leader', 'catching-up']);
     role = follower;
@@ -136,7 +136,7 @@ describe('readiness', () => {
     expect(reasons()).toEqual([]);
   });
 
-  it('tells how far the state has come that is taken over, or why it does not come', () => {
+  it('reports the progress of a snapshot install, or what blocks it', () => {
     installedBytes = 4096;
     expect(readiness.reasons()).toEqual([
       { reason: 'installing', detail: expect.stringContaining('4096 bytes') },
@@ -149,7 +149,7 @@ describe('readiness', () => {
     [installedBytes, installObstacle] = [null, null];
   });
 
-  it('tells what a recovering replica waits for', () => {
+  it('reports what a recovering replica waits for', () => {
     const [known, details] = [role, () => readiness.reasons().map(({ detail }) => detail)];
     recovery = 'log-unverified';
     role = follower;
@@ -269,7 +269,7 @@ describe('retention', () => {
     await loop.close();
   });
 
-  it('has rows saved when the log is too large, as often as it has grown by an eighth of its limit', async () => {
+  it('requests a checkpoint each time an oversized log grows by an eighth of its limit', async () => {
     const clock = new FakeClock();
     const log = { ...positions, endPosition: 800, retain: async () => null };
     let saves = 0;

@@ -8,7 +8,7 @@ import { brokerSettings } from '../config/settings.js';
 import { FakeClock } from '../testing/api-fixture.js';
 import { FakeMessaging } from '../testing/fake-messaging.js';
 
-test('a client that calls at another replica by now keeps what it works on', async () => {
+test('a client that has moved to another replica keeps its in-flight messages', async () => {
   const clock = new FakeClock();
   const messaging = new FakeMessaging();
   const lifecycle = new Lifecycle(silentLogger);

@@ -11,7 +11,7 @@ const path = join(directory, 'boot_id');
 afterAll(() => rmSync(directory, { recursive: true }));
 
 describe('the boot id', () => {
-  it('is what the file says, without what surrounds it', async () => {
+  it('is the trimmed content of the file', async () => {
     writeFileSync(path, ' 2f7a-11\n');
     expect(await readBootId(path, silentLogger)).toBe('2f7a-11');
     writeFileSync(path, 'x'.repeat(5000));

@@ -26,7 +26,7 @@ test.each([
   ['damaged', (path: string) => writeFileSync(path, 'no manifest at all')],
   ['missing', (path: string) => rmSync(path)],
 ])(
-  'a state with a file that is %s is put aside, where others can give theirs',
+  'a state with a file that is %s is set aside if other replicas can send a snapshot',
   async (_, spoil) => {
     await save();
     const manifest = readdirSync(join(dataDir, 'state')).find((name) =>

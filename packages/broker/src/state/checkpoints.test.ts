@@ -57,7 +57,7 @@ function changeAll(): void {
   }
 }
 
-test('a large row is written in many turns of the event loop, as it was in the beginning', async () => {
+test('a large row is written over many event loop iterations, as of the start of the checkpoint', async () => {
   const saved = checkpoints.save();
   await settle();
   expect(stateStore.appliedIndex).toBe(0);

@@ -57,7 +57,7 @@ describe('RecentSends', () => {
     expect(places(recent, 'a', 1_062_000)).toEqual([]);
   });
 
-  test('takes more memory only while many are within the window, and never more than its limit', () => {
+  test('grows only while the window holds many sends, and never beyond its limit', () => {
     const recent = new RecentSends(
       { sendDedupWindowMs: 60_000, maxSendDedupEntries: 10_000 },
       seed,
@@ -77,7 +77,7 @@ describe('RecentSends', () => {
     expect(recent.sizeBytes).toBe(16_384 * 42);
   });
 
-  test('gives memory back when a burst is out of time, and nothing before', () => {
+  test('releases memory when a burst leaves the window, and not earlier', () => {
     const recent = new RecentSends(
       { sendDedupWindowMs: 60_000, maxSendDedupEntries: 100_000 },
       seed,

@@ -265,7 +265,7 @@ describe('the state machine', () => {
     expect(await digestOf(10)).not.toBe(await digestOf(11));
   });
 
-  test('lists of topics can be compared between replicas, and news for NameServers are told', async () => {
+  test('topic list versions are comparable between replicas, and route changes are reported', async () => {
     const load = await Load.start(1);
     const { state } = load.leader;
     let told = 0;
@@ -302,7 +302,7 @@ describe('the state machine', () => {
     expect(record.readBigInt64BE(28)).toBe(BigInt(slice.positions[1]!));
   });
 
-  test('queue files that are gone are filled again from the log', async () => {
+  test('missing queue files are rebuilt from the log', async () => {
     const load = await Load.start(21);
     for (let i = 0; i < 200; i++) load.step();
     const { log } = load.node;
@@ -314,7 +314,7 @@ describe('the state machine', () => {
     expect(contents(again.consumeQueues)).not.toBe('[]');
   });
 
-  test('a queue that has lost its first file is filled again from the log', async () => {
+  test('a queue that has lost its first file is rebuilt from the log', async () => {
     const load = await Load.start(7);
     const topic = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };
     load.command({ kind: 'put-topic', topic, ifMissing: false });
@@ -327,7 +327,7 @@ describe('the state machine', () => {
     expect(consumeQueues.read('T', 0, 0, 9)).toMatchObject({ fromOffset: 0, count: 3 });
   });
 
-  test('queue files that reach beyond the rows are cut back, those of unknown topics removed', async () => {
+  test('queue files ahead of the rows are truncated, and those of unknown topics are removed', async () => {
     const load = await Load.start(7);
     const config = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };
     load.command({ kind: 'put-topic', topic: config, ifMissing: false });
@@ -426,7 +426,7 @@ describe('the state machine', () => {
     expect([state.appliedIndex, state.tables.topics.size]).toEqual([0, 0]);
   });
 
-  test('rows of another replica are the state at once; the log brings the messages that it still has', async () => {
+  test('a snapshot takes effect at once, and retained messages are indexed from the log', async () => {
     let skipped = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const load = await Load.start(seed);
@@ -465,7 +465,7 @@ describe('the state machine', () => {
     expect(skipped).toBeGreaterThan(0);
   });
 
-  test('rows of another replica are all there is when the log begins right behind them', async () => {
+  test('a snapshot is the whole state when the log starts right after it', async () => {
     const load = await Load.start(6);
     for (let i = 0; i < 100; i++) load.step();
     const { leader, node, clock } = load;
@@ -488,7 +488,7 @@ describe('the state machine', () => {
       );
   });
 
-  test('rows of another replica that belong to another log are noticed', async () => {
+  test('a snapshot that belongs to another log is detected', async () => {
     const load = await Load.start(5);
     for (let i = 0; i < 20; i++) load.step();
     await load.leader.checkpoints.save();
@@ -499,7 +499,7 @@ describe('the state machine', () => {
     expect(() => catchUp(state, log)).toThrow('of term 77');
   });
 
-  test('checkpoints come by time, only when something changed, and one at the end', async () => {
+  test('checkpoints are periodic, skipped without changes, and written at shutdown', async () => {
     const load = await Load.start(5);
     const { stateStore, checkpoints, consumeQueues } = load.leader;
     const clock = new ManualClock();
@@ -536,7 +536,7 @@ describe('the state machine', () => {
     expect(checkpoints.savedIndex).toBe(0);
   });
 
-  test('rows go out only when the log that they come from is durable', async () => {
+  test('rows are saved only after their log entries are durable', async () => {
     const load = await Load.start(7);
     load.step();
     const { stateStore, checkpoints } = load.leader;
@@ -583,7 +583,7 @@ describe('the state machine', () => {
     expect(state.probe).toMatchObject({ checkpoints: 1, checkpointsEarly: 1 });
   });
 
-  test('a record of the future stops the replica', async () => {
+  test('a record of a newer version stops the replica', async () => {
     const load = await Load.start(6);
     const record = Buffer.alloc(12);
     record.writeUInt32BE(12, 0);

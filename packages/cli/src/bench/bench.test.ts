@@ -33,7 +33,7 @@ describe('SendTemplate', () => {
     expect(second.topicName).toBe('bench');
   });
 
-  test('a request that comes back is used again, with ids and a stamp of its own', () => {
+  test('a released request is reused with new ids and a new stamp', () => {
     const template = new SendTemplate('bench', 2, 100, '01'.padEnd(26, 'A'));
     const idsOf = (bytes: Buffer): string[] =>
       decodeSendMessageRequest(bytes, context).messages.map(({ messageId }) => messageId);
@@ -65,7 +65,7 @@ describe('runLoad', () => {
     jest.useRealTimers();
   });
 
-  test('keeps the places full in a closed loop', async () => {
+  test('keeps the concurrency constant in a closed loop', async () => {
     let running = 0;
     let most = 0;
     let done = 0;
@@ -121,7 +121,7 @@ describe('runLoad', () => {
     expect(await load).toBe(597);
   });
 
-  test('ends early when told so', async () => {
+  test('ends early when stopped', async () => {
     const controller = new AbortController();
     const load = runLoad(
       { concurrency: 1, requestsPerSecond: 0, durationMs: 3_600_000, signal: controller.signal },
@@ -151,7 +151,7 @@ describe('LoadRecorder', () => {
     expect(output.noteLines).toEqual(['first failure: no leader']);
   });
 
-  test('counts a batch as its messages, and cuts what is longer than its range', () => {
+  test('counts each message of a batch, and clamps latencies to the histogram range', () => {
     const recorder = new LoadRecorder(1);
     recorder.succeeded(10, 1e9);
     recorder.succeeded(1, 0);
@@ -159,14 +159,14 @@ describe('LoadRecorder', () => {
     expect(recorder.result(1_000).latencyMs.max).toBeCloseTo(600_000, -3);
   });
 
-  test('nothing done is a failure', () => {
+  test('a run without completed operations fails', () => {
     const recorder = new LoadRecorder(1);
     const output = new MemoryOutput();
     expect(printResult(output, recorder, 0, false)).toBe(1);
     expect(output.dataLines[0]).toBe('0 messages done, 0 failed');
   });
 
-  test('progress tells of the time since the last line', () => {
+  test('a progress line covers the time since the previous one', () => {
     const recorder = new LoadRecorder(1);
     recorder.succeeded(2_500, 4);
     expect(recorder.progress(1_000, 1_000)).toBe('   1 s       2,500 msg/s  p99 4.00 ms  failed 0');

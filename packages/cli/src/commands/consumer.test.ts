@@ -212,7 +212,7 @@ describe('group flags', () => {
     expect(notes).toContain(text);
   });
 
-  test('update leaves what no flag names', async () => {
+  test('update keeps the fields that have no flag', async () => {
     expect((await run('group', 'update', 'g', '--consume-enable', 'false')).code).toBe(0);
     expect(fake.calls[1]).toEqual([
       'createOrUpdate',
@@ -224,7 +224,7 @@ describe('group flags', () => {
 });
 
 describe('dlq', () => {
-  test('list: where from, why, and which were sent again', async () => {
+  test('list shows the origin, the reason, and whether each was resent', async () => {
     const { data } = await run('dlq', 'list', 'g');
     expect(data).toMatch(
       /m0 +broker-a +0 +orders 2\/40 +17 +2023-11-14T22:13:20.000Z +no +attempts/,
@@ -266,7 +266,7 @@ describe('dlq', () => {
     expect(none.notes).toContain('no dead letter of group g matches');
   });
 
-  test('a failure is told, the rest goes on, and the exit code is 1', async () => {
+  test('a failure is reported, the rest continues, and the exit code is 1', async () => {
     fake.resend = (queueOffset) => ({
       queueOffset,
       error: queueOffset === 1 ? new MqError('TOPIC_NOT_FOUND', 'orders is gone') : null,

@@ -60,7 +60,7 @@ beforeEach(() => {
 });
 
 describe('raftmq transaction', () => {
-  test('get shows everything there is, the body when asked', async () => {
+  test('get shows all fields, and the body on request', async () => {
     const { code, data } = await run('transaction get id-1 --body');
     expect(code).toBe(0);
     expect(data.split('\n')).toEqual([
@@ -95,7 +95,7 @@ describe('raftmq transaction', () => {
     expect((await run('transaction list --state gone')).code).toBe(2);
   });
 
-  test('resume wants to know which', async () => {
+  test('resume requires a selection', async () => {
     expect((await run('transaction resume')).notes).toContain('needs ID, --topic TOPIC or --all');
     expect((await run('transaction resume id-1')).data).toBe('resumed checks for 1 transactions');
     expect((await run('transaction resume --topic orders --json')).data).toBe('{"resumed":1}');

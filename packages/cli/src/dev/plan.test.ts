@@ -91,7 +91,7 @@ describe('planCluster', () => {
     await expect(plan).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
   });
 
-  test('says so when nothing is free', async () => {
+  test('reports that no ports are free', async () => {
     const none = new PortAllocator(
       () => Promise.resolve(false),
       () => 0.5,
@@ -103,7 +103,7 @@ describe('planCluster', () => {
 });
 
 describe('loopbackPortIsFree', () => {
-  test('tells a port that is listened on from one that is not', async () => {
+  test('distinguishes a port in use from a free one', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;

@@ -140,7 +140,7 @@ describe('Supervisor', () => {
     expect(readFileSync(join(dataDir, 'malloc'), 'utf8')).toBe(settings);
   });
 
-  test('starts a killed node again and tells the new pid', async () => {
+  test('restarts a killed node and reports the new pid', async () => {
     const cluster = await makeSupervisor();
     await cluster.start(never);
     const before = readyFile().nodes[1]!.pid;
@@ -153,7 +153,7 @@ describe('Supervisor', () => {
     expect(notes.some((note) => note.includes('SIGKILL'))).toBe(true);
   });
 
-  test('leaves a killed node down when told so', async () => {
+  test('leaves a killed node down if restarts are off', async () => {
     const cluster = await makeSupervisor({ restart: false });
     await cluster.start(never);
     const before = readFileSync(join(directory, 'ready.json'), 'utf8');
@@ -167,7 +167,7 @@ describe('Supervisor', () => {
     [3, false],
     [2, true],
   ])(
-    'a node that fails to start fails the cluster, with its last words: exit code %i',
+    'a node that fails to start fails the cluster, with its last output: exit code %i',
     async (exitCode, wrongUsage) => {
       const cluster = await makeSupervisor();
       mkdirSync(join(directory, 'broker-a-0'), { recursive: true });
@@ -206,7 +206,7 @@ describe('Supervisor', () => {
     await expect(cluster.start(never)).rejects.toThrow('was not ready within 50 ms');
   });
 
-  test('waits as long as brokers get on with their logs, and no longer', async () => {
+  test('waits only while brokers make progress on their logs', async () => {
     let entries = 30;
     const cluster = await makeSupervisor({
       serves: () => Promise.resolve(false),

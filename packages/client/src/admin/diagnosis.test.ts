@@ -24,7 +24,7 @@ const change = {
   leaderlessMs: 1,
 };
 
-test('the old leader knows why, the new one when, and one that was away knows neither', () => {
+test('a leader change takes its cause from the old leader and its time from the new one', () => {
   const seen = [
     change,
     { ...change, cause: 'no-majority', electedAtMs: 900 },
@@ -45,7 +45,7 @@ test.each([
   expect(diagnose([[replica(0, { leaderChanges, nowMs })]]).verdict).toBe(verdict);
 });
 
-test('the gravest comes first, and once; a replica that does not say how it is is not well', () => {
+test('findings are deduplicated and sorted by severity; a replica without a health report is unhealthy', () => {
   const full = (failing: boolean): Partial<adminProto.GetHealthResponse> => ({
     findings: [{ code: 'disk-full', what: 'full', remedy: '', parameters: {}, failing }],
   });

@@ -40,7 +40,7 @@ const wire = (messageId: string, storeTimestamp: number, fields: object = {}): o
 const ids = (found: { readonly messages: readonly { readonly messageId: string }[] }): string[] =>
   found.messages.map(({ messageId }) => messageId);
 
-test('a query by key goes on page by page in every group, and merges them, newest first', async () => {
+test('a query by key reads all pages of every group, and merges them, newest first', async () => {
   const { admin, asked } = adminOf(({ method, request }, group) => {
     if (method === 'ListTopics') return {};
     const { beforePosition } = request;
@@ -141,7 +141,7 @@ test('a trace goes on until it is complete, and counts attempts by group', async
   expect(trace).toMatchObject({ complete: true, groups: [{ group: 'g', status: 'CONSUMED' }] });
 });
 
-test('not found is said as honestly as it can be', async () => {
+test('the not-found error says whether the search was complete', async () => {
   const { admin } = adminOf(() => ({ messages: [], missingBytes: 5 }));
   await expect(admin.trace('m', { topic: 't' })).rejects.toThrow(
     '10 bytes of the log could not be searched',

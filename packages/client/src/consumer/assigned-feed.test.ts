@@ -33,7 +33,7 @@ test('a poll that follows its broker to other addresses is the same attempt', as
   expect(moved.received[0]!.attemptId).toBe(broker.received[0]!.attemptId);
 });
 
-test('the last poll of a queue that was taken away brings its messages', async () => {
+test('the last poll of an unassigned queue still delivers its messages', async () => {
   broker.onRoute = () => encodeQueryAssignmentResponse({ status: OK_STATUS, queues: [] });
   await waitFor(() => broker.calls('queryAssignment') > 1);
   await new Promise((resolve) => setTimeout(resolve, 200));

@@ -51,7 +51,7 @@ function nothing(): void {
 const ackedIds = (): string[] => broker.acked.map(({ messageId }) => messageId).sort();
 
 describe('closing', () => {
-  test('finishes and acknowledges what is worked on, gives the rest back at once, uncounted', async () => {
+  test('finishes and acknowledges running messages, and releases the rest without using an attempt', async () => {
     let release = (): void => undefined;
     const gate = new Promise<void>((resolve) => (release = resolve));
     const begun: string[] = [];
@@ -77,7 +77,7 @@ describe('closing', () => {
     expect(broker.terminated).toHaveLength(1);
   });
 
-  test('an ordered group gives back what waits for its next attempt, too', async () => {
+  test('an ordered group also releases messages that wait for a retry', async () => {
     broker.settings = {
       fifo: true,
       backoffPolicy: { maxAttempts: 9, customizedBackoff: { next: [{ seconds: 60, nanos: 0 }] } },
@@ -98,7 +98,7 @@ describe('closing', () => {
     expect(failed).toBe(1);
   });
 
-  test('does not wait longer than it was told', async () => {
+  test('waits no longer than its timeout', async () => {
     broker.offer('topic', fakeMessage('slow'));
     let working = false;
     let release = (): void => undefined;
@@ -117,7 +117,7 @@ describe('closing', () => {
 });
 
 describe('batches', () => {
-  test('hold what a poll brought, up to the maximum, and succeed together', async () => {
+  test('hold the messages of one poll, up to the maximum, and succeed together', async () => {
     const sizes: number[] = [];
     for (let i = 0; i < 7; i++) broker.offer('topic', fakeMessage(`m${i}`));
     await start({
@@ -166,7 +166,7 @@ describe('batches', () => {
     [{}, 'set exactly one of listener'],
     [{ listener: nothing, batchListener: nothing }, 'exactly one of listener and batchListener'],
     [{ listener: nothing, messageModel: 'broadcasting', liteTopics: true }, 'lite topics cannot'],
-  ] as const)('options that do not go together: %#', async (options, text) => {
+  ] as const)('incompatible options: %#', async (options, text) => {
     await start({ listener: (): void => undefined });
     expect(
       () =>

@@ -19,7 +19,7 @@ const common = (): { endpoints: string; group: string; subscriptions: { topic: '
   subscriptions: { topic: '*' },
 });
 
-test('a lite consumer tells what it takes from, first as a whole, then every change', async () => {
+test('a lite consumer sends its whole subscription first, and then each change', async () => {
   const consumer = new SimpleConsumer({ ...common(), liteTopics: true });
   await consumer.start();
   await consumer.lite.subscribe(['a', 'b'], { kind: 'max' });
@@ -34,7 +34,7 @@ test('a lite consumer tells what it takes from, first as a whole, then every cha
   await consumer.close();
 });
 
-test('what the server refuses is not subscribed', async () => {
+test('a lite topic that the server refuses is not subscribed', async () => {
   const consumer = new PushConsumer({ ...common(), liteTopics: true, listener: () => undefined });
   await consumer.start();
   broker.liteStatus = statusWithName(statusCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED);
@@ -48,7 +48,7 @@ test('what the server refuses is not subscribed', async () => {
   await consumer.close(1);
 });
 
-test('lite topics belong to one topic, and only to consumers made for them', () => {
+test('lite subscriptions need a lite consumer, and belong to one topic', () => {
   const plain = new SimpleConsumer(common());
   expect(() => plain.lite).toThrow(/liteTopics/);
   const two = { topic: '*', other: '*' } as const;

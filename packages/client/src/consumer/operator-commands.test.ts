@@ -71,7 +71,7 @@ async function stack(): Promise<string> {
   return response.threadStackTrace!.threadStackTrace;
 }
 
-describe('a message to try', () => {
+describe('a message to verify', () => {
   test('goes to the listener, and the broker receives only the response', async () => {
     const seen: string[] = [];
     await consume((message) => {
@@ -87,7 +87,7 @@ describe('a message to try', () => {
     expect([broker.acked, broker.changed]).toEqual([[], []]);
   });
 
-  test('is refused by a consumer in order, and by a producer', async () => {
+  test('is refused by a FIFO consumer and by a producer', async () => {
     broker.settings = { fifo: true };
     await consume(() => {
       throw new Error('out of turn');

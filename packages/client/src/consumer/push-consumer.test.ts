@@ -41,7 +41,7 @@ const policy = (maxAttempts: number, ...stepsMs: number[]): object => ({
 const ackedIds = (): string[] => broker.acked.map((entry) => entry.messageId);
 
 describe('PushConsumer of a plain group', () => {
-  test('delivers, acknowledges, and asks with its subscription', async () => {
+  test('polls with its subscription, delivers and acknowledges', async () => {
     const seen: MessageView[] = [];
     broker.offer('topic', fakeMessage('m1', { userProperties: ['a', '1'], keys: ['k'] }));
     await start((message) => void seen.push(message));
@@ -62,7 +62,7 @@ describe('PushConsumer of a plain group', () => {
     });
   });
 
-  test('a failed message is put off by the pause of its attempt', async () => {
+  test('a failed message is delayed by the backoff of its attempt', async () => {
     broker.settings = { backoffPolicy: policy(17, 100, 200, 300) };
     broker.offer('topic', fakeMessage('first'), 1);
     broker.offer('topic', fakeMessage('second'), 2);
@@ -78,7 +78,7 @@ describe('PushConsumer of a plain group', () => {
     expect(broker.acked).toEqual([]);
   });
 
-  test('works on as many messages at a time as it may, not more', async () => {
+  test('processes messages up to its concurrency limit', async () => {
     let running = 0;
     let most = 0;
     const waiting: (() => void)[] = [];
@@ -99,7 +99,7 @@ describe('PushConsumer of a plain group', () => {
     expect(most).toBe(3);
   });
 
-  test('a listener that never ends fails its message, and keeps no others from theirs', async () => {
+  test('a hung listener fails its message, and blocks no other message', async () => {
     broker.settings = { backoffPolicy: policy(17, 100) };
     for (const id of ['endless', 'm1', 'm2']) broker.offer('topic', fakeMessage(id));
     const endless = new Promise<void>(() => undefined);
@@ -152,7 +152,7 @@ describe('PushConsumer of a plain group', () => {
     expect(broker.changed[0]!.messageId).toBe('bad');
   });
 
-  test('close finishes what it holds, then says goodbye', async () => {
+  test('close finishes the cached messages, then unregisters', async () => {
     const waiting: (() => void)[] = [];
     broker.offer('topic', fakeMessage('m1'));
     broker.offer('topic', fakeMessage('m2'));
@@ -169,8 +169,8 @@ describe('PushConsumer of a plain group', () => {
   });
 });
 
-describe('PushConsumer of a group in order mode', () => {
-  test('keeps the order of a message group and works on groups side by side', async () => {
+describe('PushConsumer of a FIFO group', () => {
+  test('keeps the order within a message group, and processes groups concurrently', async () => {
     broker.settings = { fifo: true };
     const seen: string[] = [];
     const waiting = new Map<string, () => void>();
@@ -192,7 +192,7 @@ describe('PushConsumer of a group in order mode', () => {
     expect(ackedIds().filter((id) => id.startsWith('a'))).toEqual(['a1', 'a2', 'a3']);
   });
 
-  test('repeats a failed message before its successor, then gives it up', async () => {
+  test('retries a failed message before the next one, until its attempts are used up', async () => {
     broker.settings = { fifo: true, backoffPolicy: policy(3, 1, 2) };
     const seen: string[] = [];
     broker.offer('topic', fakeMessage('bad', { messageGroup: 'g' }));
@@ -210,7 +210,7 @@ describe('PushConsumer of a group in order mode', () => {
   });
 });
 
-test('a message is acknowledged where its broker is now, when the replica that gave it is gone', async () => {
+test('a message is acknowledged at another replica when the one that delivered it is gone', async () => {
   const removed = new FakeBroker();
   await removed.start();
   broker.routeAddresses = [{ host: '127.0.0.1', port: removed.port }];

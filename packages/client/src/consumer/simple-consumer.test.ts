@@ -51,7 +51,7 @@ describe('SimpleConsumer', () => {
     expect(await consumer.ackAll([])).toEqual([]);
   });
 
-  test('nothing to receive is an empty list', async () => {
+  test('returns an empty list when there are no messages', async () => {
     await start();
     expect(await consumer.receive(1, 15_000, 5)).toEqual([]);
   });
@@ -82,7 +82,7 @@ describe('SimpleConsumer', () => {
     ]);
   });
 
-  test('takes its topics in turn', async () => {
+  test('polls its topics in turn', async () => {
     broker.topics.add('other');
     await start({ subscriptions: { topic: 'A', other: { sql: 'a > 1' } } });
     for (let i = 0; i < 4; i++) await consumer.receive(1, 15_000, 1);
@@ -110,7 +110,7 @@ describe('SimpleConsumer', () => {
     });
   });
 
-  test('unpacks a body that the sender compressed', async () => {
+  test('decompresses a body that the sender compressed', async () => {
     broker.offer('topic', fakeMessage('m', { body: gzipSync('plain text'), gzip: true }));
     broker.offer('topic', fakeMessage('broken', { body: Buffer.from('no gzip'), gzip: true }));
     await start();

@@ -50,7 +50,7 @@ function gate(): { readonly opened: Promise<null>; open: () => void } {
 }
 
 describe('Producer', () => {
-  test('sends a message with everything on it', async () => {
+  test('sends a message with all fields set', async () => {
     await start();
     const receipt = await producer.send({
       topic: 'topic',
@@ -104,7 +104,7 @@ describe('Producer', () => {
     }
   });
 
-  test('bytes limit a request, too; a larger message travels alone', async () => {
+  test('a request is also limited in bytes, and a larger message is sent alone', async () => {
     await start({ batchBytesMax: 3_000 });
     await Promise.all(
       [1_000, 1_000, 1_000, 5_000].map((size) =>
@@ -114,7 +114,7 @@ describe('Producer', () => {
     expect(broker.batches).toEqual([2, 1, 1]);
   });
 
-  test('lingers for company, but not when the batch is full', async () => {
+  test('waits for the linger time unless the batch is full', async () => {
     await start({ lingerMs: 60_000, batchMessagesMax: 2 });
     const first = producer.send({ topic: 'topic', body: '1' });
     await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
@@ -129,7 +129,7 @@ describe('Producer', () => {
     expect(broker.batches).toEqual([1]);
   });
 
-  test('sendBatch travels in one request and alone', async () => {
+  test('sendBatch uses one request of its own', async () => {
     await start();
     const [receipts] = await Promise.all([
       producer.sendBatch([
@@ -188,7 +188,7 @@ describe('Producer', () => {
     expect(bodies()).toEqual(['0', '1', '2', '3']);
   });
 
-  test('repeats with the same message id, and not for ever', async () => {
+  test('retries with the same message id, a limited number of times', async () => {
     const ids: string[] = [];
     broker.onSend = (messages) => {
       ids.push(messages[0]!.messageId);
@@ -201,7 +201,7 @@ describe('Producer', () => {
     expect(new Set(ids).size).toBe(1);
   });
 
-  test('does not repeat what the server refuses for good', async () => {
+  test('does not retry a permanent refusal', async () => {
     broker.onSend = () => encodeStatusResponse(statusWithName(statusCode.ILLEGAL_MESSAGE_TAG));
     await start();
     expect(await codeOf(producer.send({ topic: 'topic', body: 'x' }))).toBe('ILLEGAL_MESSAGE_TAG');
@@ -279,7 +279,7 @@ describe('Producer', () => {
     expect((failure as MqError).message).toContain('FORBIDDEN');
   });
 
-  test('a server that was never reached leaves nothing open', async () => {
+  test('a send that never reached a server fails with a known outcome', async () => {
     await start({ attemptsMax: 2 });
     await broker.stop();
     await waitFor(() => true);
@@ -328,7 +328,7 @@ describe('Producer', () => {
     expect(broker.calls('sendMessage')).toBe(0);
   });
 
-  test('close sends what waits and then refuses', async () => {
+  test('close sends pending messages, and refuses new ones', async () => {
     await start({ lingerMs: 20 });
     const sent = producer.send({ topic: 'topic', body: 'last' });
     await producer.close();
@@ -338,7 +338,7 @@ describe('Producer', () => {
     expect(await codeOf(producer.send({ topic: 'topic', body: 'x' }))).toBe('PRECONDITION_FAILED');
   });
 
-  test('close gives up on what does not get through in time', async () => {
+  test('close fails the messages that are not sent in time', async () => {
     const { opened, open } = gate();
     broker.onSend = () => opened;
     await start({ inFlightMax: 1, batchMessagesMax: 1 });

@@ -30,7 +30,7 @@ describe('deliveryTimeMs', () => {
     expect(at({ delayLevel: 0 })).toBeNull();
   });
 
-  test('refuses what is no time, and several', async () => {
+  test('refuses an invalid time, and more than one time option', async () => {
     for (const input of [
       { delayMs: NaN },
       { deliverAt: new Date('never') },

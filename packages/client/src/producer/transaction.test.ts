@@ -74,7 +74,7 @@ function orphan(id: string): Buffer {
 }
 
 describe('transactions', () => {
-  test('a message, then its decision', async () => {
+  test('sends a half message, and then its decision', async () => {
     await start();
     const transaction = producer.beginTransaction({ recoveryMs: 60_000 });
     const receipt = await producer.send({ topic: 'topic', body: 'hello' }, transaction);
@@ -103,7 +103,7 @@ describe('transactions', () => {
     expect(broker.batches).toEqual([1, 1, 1, 1]);
   });
 
-  test('is used in the one right way', async () => {
+  test('refuses calls in the wrong state', async () => {
     await start();
     const transaction = producer.beginTransaction();
     expect(await codeOf(() => transaction.commit())).toBe('PRECONDITION_FAILED');
@@ -141,7 +141,7 @@ describe('transactions', () => {
   });
 });
 
-describe('questions of brokers', () => {
+describe('transaction checks', () => {
   test('are resolved by the checker', async () => {
     await start();
     broker.push(orphan('a'));

@@ -52,7 +52,7 @@ function store(group: number, messages: readonly DecodedMessage[]): void {
 
 const refusal = (code: number): Buffer => encodeStatusResponse(statusWithName(code));
 
-test('what one broker group may have stored is stored at no other one', async () => {
+test('a send with an unknown outcome is not retried at another broker group', async () => {
   const lost = new Set<string>();
   groups.forEach((group, at) => {
     group.onSend = (messages, call) => {
@@ -81,7 +81,7 @@ test('what one broker group may have stored is stored at no other one', async ()
   expect(missing).toEqual([]);
 });
 
-test('what a broker group refused goes to the other one', async () => {
+test('a refused send is retried at the other broker group', async () => {
   groups[0]!.onSend = () => refusal(statusCode.HA_NOT_AVAILABLE);
   await Promise.all(
     Array.from({ length: 8 }, (_, n) => producer.sendBatch([{ topic: 'topic', body: `${n}` }])),
@@ -89,7 +89,7 @@ test('what a broker group refused goes to the other one', async () => {
   expect(groups[1]!.stored).toHaveLength(8);
 });
 
-test('a broker group that stays silent leaves the outcome open', async () => {
+test('an unresponsive broker group leaves the outcome unknown', async () => {
   groups.forEach((group, at) => {
     group.onSend = (messages) => {
       store(at, messages);

@@ -155,7 +155,7 @@ describe('a message with properties', () => {
     expect(compileSqlFilter(expression).matches(message)).toBe(false);
   });
 
-  test('a filter keeps nothing of the message before', () => {
+  test('a filter keeps no state from the previous message', () => {
     const filter = compileSqlFilter('a = 5 AND price > 1');
     expect(filter.matches(message)).toBe(true);
     expect(filter.matches(stored({ a: '5' }))).toBe(false);
@@ -439,7 +439,7 @@ test('agrees with a naive interpreter on random expressions and messages', () =>
   }
 });
 
-test('random text is taken or refused as a filter expression, never anything else', () => {
+test('random text either compiles or is refused as an invalid filter', () => {
   const pieces = [
     ...["'", "''", '(', ')', ',', '=', '<>', '<', '>=', '-', '--', '/*', '*/', '+', ' ', '\n', '.'],
     ...[

@@ -185,7 +185,7 @@ describe('SendMessageRequest', () => {
     );
   });
 
-  test('cut off at any byte it is refused', () => {
+  test('is refused when truncated at any byte', () => {
     const frame = request.encode({ messages: [full] });
     for (let end = 1; end < frame.length; end++) {
       expect(() => decodeSendMessageRequest(frame.subarray(0, end), context)).toThrow(

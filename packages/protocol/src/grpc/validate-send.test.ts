@@ -118,7 +118,7 @@ describe('properties', () => {
     '__proto__',
     'constructor',
     'a b',
-  ])('%s is not', (name) => {
+  ])('%s is not reserved', (name) => {
     const userProperties: Record<string, string> = Object.create(null) as Record<string, string>;
     userProperties[name] = 'x';
     expect(() => validate([one({ userProperties })])).not.toThrow();
@@ -147,7 +147,7 @@ describe('properties', () => {
   });
 });
 
-test('other limits count, but none lets properties get lost', () => {
+test('custom limits apply, but never cause properties to be dropped', () => {
   const check = (limits: Partial<SendLimits>, overrides: Overrides) => () =>
     validateSend(
       decodeSendMessageRequest(request.encode({ messages: [one(overrides)] }), {
@@ -204,11 +204,11 @@ describe('times', () => {
     const late = one({ system: { deliveryTimestamp: seconds(nowMs + 2 ** 40) } });
     expect(() => validate([late], 'DELAY')).toThrow(/3456000000 ms \(40 days\)/);
   });
-  test('a message of a message group has none', () => {
+  test('a FIFO message cannot have a delivery time', () => {
     const system = { messageGroup: 'g', deliveryTimestamp: seconds(nowMs + 1000) };
     expectCode('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', [one({ system })], 'MIXED');
   });
-  test('a transactional message has none', () => {
+  test('a transactional message cannot have a delivery time', () => {
     const system = { messageType: 4, messageGroup: 'g', deliveryTimestamp: seconds(nowMs) };
     expectCode('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', [one({ system })], 'MIXED');
   });

@@ -4,7 +4,7 @@ import { peekRecallHandle, RecallHandles } from './recall-handle.js';
 const handles = new RecallHandles(Buffer.alloc(32, 7), 'broker-ä');
 const timer = { dueMs: 1_700_000_000_123, timerId: 2 ** 40 + 1, messageId: '01ABCé' };
 
-test('a handle comes back as it was made', () => {
+test('a handle round-trips', () => {
   const text = handles.make('ns%T', timer);
   expect(text).toMatch(/^[A-Za-z0-9_-]+$/);
   expect(handles.parse(text, 'ns%T')).toEqual(timer);
@@ -14,7 +14,7 @@ test('a handle comes back as it was made', () => {
   expect(wide.parse(wide.make('T', longest), 'T')).toEqual(longest);
 });
 
-test('it holds for its topic, group and secret only', () => {
+test('a handle is valid only for its topic, group and secret', () => {
   const text = handles.make('T', timer);
   expect(handles.parse(text, 'U')).toBeNull();
   expect(new RecallHandles(Buffer.alloc(32, 8), 'broker-ä').parse(text, 'T')).toBeNull();
@@ -35,7 +35,7 @@ test('no bit can be changed, no byte taken away or added', () => {
   expect(handles.parse(longer, 'T')).toBeNull();
 });
 
-test.each(['', 'x', '!!', 'v1 topic broker', 'A'.repeat(4_000)])('%j is no handle', (text) => {
+test.each(['', 'x', '!!', 'v1 topic broker', 'A'.repeat(4_000)])('%j is not a handle', (text) => {
   expect(handles.parse(text, 'T')).toBeNull();
   expect(peekRecallHandle(text)).toBeNull();
 });

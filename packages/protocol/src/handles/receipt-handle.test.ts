@@ -8,7 +8,7 @@ const handles = new ReceiptHandles(secret, 'broker-a');
 describe('receipt handle', () => {
   const text = handles.lease('g', 't', 3, 1234).handle(77, 2);
 
-  test('comes back', () => {
+  test('round-trips', () => {
     const said = { queueId: 3, queueOffset: 77, leaseId: 1234, attempt: 2 };
     expect(handles.parse(text, 'g', 't')).toEqual(said);
     expect(handles.parse(text, 'g', 't')).toEqual(said);
@@ -16,7 +16,7 @@ describe('receipt handle', () => {
     expect(new ReceiptHandles(secret, 'broker-a').parse(text, 'g', 't')).toEqual(said);
   });
 
-  test('has one text, so that every version reads it', () => {
+  test('has a fixed encoding, so that every version reads it', () => {
     expect(text).toMatchInlineSnapshot(`"AQhicm9rZXItYQAAAAMAAAAAAATSAAAAAAAATQAAAt0Fuyrvli9Y"`);
   });
 
@@ -37,7 +37,7 @@ describe('receipt handle', () => {
     }
   });
 
-  test('is good for its own group, topic, broker group and secret only', () => {
+  test('is valid only for its own group, topic, broker group and secret', () => {
     expect(handles.parse(text, 'other', 't')).toBeNull();
     expect(handles.parse(text, 'g', 'other')).toBeNull();
     expect(handles.parse(text, 't', 'g')).toBeNull();
@@ -45,7 +45,7 @@ describe('receipt handle', () => {
     expect(new ReceiptHandles(Buffer.alloc(32, 8), 'broker-a').parse(text, 'g', 't')).toBeNull();
   });
 
-  test('is not taken for another group or topic after it was good for its own', () => {
+  test('is refused for another group or topic after a successful verification', () => {
     const own = handles.parse(text, 'g', 't');
     expect(own).not.toBeNull();
     expect(handles.parse(text, 'other', 't')).toBeNull();
@@ -56,7 +56,7 @@ describe('receipt handle', () => {
     expect(handles.parse(text, 'g', 't')).toEqual(own);
   });
 
-  test('with any bit changed is no handle', () => {
+  test('is refused with any bit changed', () => {
     const bytes = Buffer.from(text, 'base64url');
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const forged = Buffer.from(bytes);
@@ -73,7 +73,7 @@ describe('receipt handle', () => {
     },
   );
 
-  test('in another spelling is no handle', () => {
+  test('is refused in a non-canonical encoding', () => {
     for (const other of [
       `${text}=`,
       ` ${text}`,
@@ -87,7 +87,7 @@ describe('receipt handle', () => {
     }
   });
 
-  test('keys of more leases than are remembered still work', () => {
+  test('works with more leases than the key cache holds', () => {
     const texts = Array.from({ length: 3000 }, (_, i) =>
       handles.lease('g', 't', 0, i).handle(i, 1),
     );
@@ -96,7 +96,7 @@ describe('receipt handle', () => {
     expect(handles.parse(texts[0]!, 'g', 't')).toMatchObject({ leaseId: 0 });
   });
 
-  test('asserts what it cannot write', () => {
+  test('asserts that its values can be encoded', () => {
     const lease = handles.lease('g', 't', 0, 0);
     expect(() => lease.handle(-1, 1)).toThrow(/not negative/);
     expect(() => lease.handle(2 ** 53, 1)).toThrow(/safe integer/);
@@ -110,7 +110,7 @@ describe('receipt handle', () => {
 });
 
 describe('SipHash-2-4', () => {
-  test('gives the value that its authors publish for 16 bytes', () => {
+  test('matches the published test vector for 16 bytes', () => {
     const sip = new SipHash(sipHash128Key(Buffer.from(Array.from({ length: 16 }, (_, i) => i))));
     for (let again = 0; again < 2; again++) {
       sip.hash(0x03020100, 0x07060504, 0x0b0a0908, 0x0f0e0d0c);

@@ -28,10 +28,10 @@ test('level 0 is no delay, and a level above the last is the last', () => {
 });
 
 test.each(['', '1', '1s 0s', '1s,2s', '-1s', '1.5h', '1S', Array(65).fill('1s').join(' ')])(
-  '%j is no list of levels',
+  '%j is not a list of levels',
   (text) => expect(codeOf(() => parseDelayLevels(text))).toBe('CONFIG_INVALID'),
 );
 
-test.each([-1, 1.5, NaN])('%d is no level', (level) =>
+test.each([-1, 1.5, NaN])('%d is not a level', (level) =>
   expect(codeOf(() => delayOfLevel([1_000], level))).toBe('ILLEGAL_DELIVERY_TIME'),
 );

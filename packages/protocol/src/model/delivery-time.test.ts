@@ -5,7 +5,7 @@ const NOW_MS = 1_700_000_000_000;
 const HOUR_MS = 3_600_000;
 
 test.each([0, 1, -CLOCKS_DIFFER_MS, CLOCKS_DIFFER_MS])(
-  'a time of day counts as it is while the clocks are %i ms apart',
+  'an absolute time is unchanged while the clocks are %i ms apart',
   (apartMs) => {
     const message = { bornTimestampMs: NOW_MS + apartMs };
     expect(deliveryDelayMs(message, NOW_MS + 2_000, NOW_MS)).toBe(2_000);
@@ -13,7 +13,7 @@ test.each([0, 1, -CLOCKS_DIFFER_MS, CLOCKS_DIFFER_MS])(
 );
 
 test.each([HOUR_MS, -HOUR_MS, CLOCKS_DIFFER_MS + 1])(
-  'a client whose clock is %i ms ahead gets the wait that it meant',
+  'a client whose clock is %i ms ahead gets the intended delay',
   (aheadMs) => {
     const message = { bornTimestampMs: NOW_MS + aheadMs };
     expect(deliveryDelayMs(message, NOW_MS + aheadMs + 2_000, NOW_MS)).toBe(2_000);

@@ -41,7 +41,7 @@ describe('jumpConsistentHash', () => {
     }
   });
 
-  test('refuses no buckets', () =>
+  test('refuses zero buckets', () =>
     expect(() => jumpConsistentHash(1n, 0)).toThrow(/at least one bucket/));
 });
 
@@ -56,7 +56,7 @@ describe('the broker group of a message group', () => {
   const names = ['broker-a', 'broker-b', 'broker-c', 'broker-d'];
   const groups = Array.from({ length: 12_000 }, (_, i) => `order-${i}`);
 
-  test('is the same for every order of the names, and a new one only takes', () => {
+  test('does not depend on the order of the names, and moves only to a new broker group', () => {
     for (const group of groups.slice(0, 1_000)) {
       const before = fifoBrokerGroup(group, names.slice(0, 3));
       const now = fifoBrokerGroup(group, names);

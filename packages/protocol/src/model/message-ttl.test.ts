@@ -14,7 +14,7 @@ test.each([
 });
 
 test.each(['', '2', 's', '2 s', '-1s', '1.5s', '2S', '2s ', '1000000000s', '2w'])(
-  '%j is no time to live',
+  '%j is not a time to live',
   (text) => {
     expect(parseTtlMs(text)).toBeNull();
   },

@@ -43,7 +43,7 @@ describe('topic names', () => {
     expect(() => checkTopicName(name)).not.toThrow();
   });
   test.each([...wrong, 'x'.repeat(128), 'TBW102', 'BenchmarkTest', 'rmq_sys_anything'])(
-    '%j is not',
+    '%j is illegal',
     (name) => {
       expect(() => checkTopicName(name)).toThrow(illegalTopic);
     },
@@ -55,7 +55,7 @@ describe('group names', () => {
     expect(() => checkGroupName(name)).not.toThrow();
   });
   test.each([...wrong, 'x'.repeat(121), 'TOOLS_CONSUMER', 'CID_RMQ_SYS_TRANS'])(
-    '%j is not',
+    '%j is illegal',
     (name) => {
       expect(() => checkGroupName(name)).toThrow(illegalGroup);
     },
@@ -121,7 +121,7 @@ describe('measureText', () => {
       expect(measureText(text)).toBe(Buffer.byteLength(text));
     }
   });
-  test('is -1 with control characters or half a pair', () => {
+  test('is -1 with control characters or a lone surrogate', () => {
     for (const text of [
       '\0',
       'a\n',

@@ -16,7 +16,7 @@ const growing: RetryPolicy = {
 };
 
 describe('retry policies', () => {
-  test('the default is RocketMQ’s list, its last wait holds on', () => {
+  test('the default is RocketMQ’s list, whose last delay repeats', () => {
     expect(retryWaitMs(defaultRetryPolicy, 1)).toBe(1_000);
     expect(retryWaitMs(defaultRetryPolicy, 4)).toBe(30_000);
     expect(retryWaitMs(defaultRetryPolicy, 18)).toBe(7_200_000);

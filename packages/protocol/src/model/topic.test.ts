@@ -8,7 +8,7 @@ import {
   topicTypes,
 } from './topic.js';
 
-test('a route never lists an unspecified type, and never none', () => {
+test('a route lists at least one type, and never the unspecified one', () => {
   for (const type of topicTypes) {
     expect(acceptedMessageTypes(type).length).toBeGreaterThan(0);
     expect(acceptedMessageTypes(type)).not.toContain(0);

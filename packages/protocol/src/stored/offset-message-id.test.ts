@@ -18,7 +18,7 @@ test('an offset message id is the store host and the position', () => {
 });
 
 test.each(['', 'xyz', 'C0A8010200002A9F00000000000123', '01'.repeat(17), 'F'.repeat(32)])(
-  '"%s" is none',
+  '"%s" is not an offset message id',
   (text) => {
     expect(decodeOffsetMessageId(text)).toBeNull();
   },

@@ -95,7 +95,7 @@ describe('stored message', () => {
     expect(storedProperty(bytes, 'KEYS')).toBeNull();
   });
 
-  test('comes back as it was sent, with every field in use', () => {
+  test('round-trips with every field set', () => {
     const message: PublishMessage = {
       messageId: 'id-ü',
       body: Buffer.from([0, 1, 2, 255]),
@@ -137,7 +137,7 @@ describe('stored message', () => {
     );
   });
 
-  test('refuses what its length fields cannot say', () => {
+  test('refuses values that overflow their length fields', () => {
     expect(() => record({ ...plain, userProperties: ['p', 'x'.repeat(32_767)] })).toThrow(
       /limit is 32767/,
     );
@@ -191,7 +191,7 @@ test.each([
   ['IPv4 hosts', plain, {}],
   ['an IPv6 store host', plain, { storeHost: parseStoredHost('[::1]:10911') }],
   ['a born host that is a name', { ...plain, bornHost: 'host:1' }, {}],
-])('a copy gets a place of its own: %s', (_name, message, options) => {
+])('a copy gets its own placement: %s', (_name, message, options) => {
   const waiting = record(message, 'T', options);
   const there = { queueId: 7, queueOffset: 2 ** 33, physicalOffset: 2 ** 40, storeTimestampMs: 42 };
   const target = Buffer.alloc(waiting.length + 20, 0xee);
@@ -203,7 +203,7 @@ test.each([
   expect(target.subarray(7 + waiting.length)).toEqual(Buffer.alloc(13, 0xee));
 });
 
-test('a time to live is found wherever it stands, and only by its own name', () => {
+test('a time to live is found at any position, and only by its exact name', () => {
   const expiryMs = (...userProperties: string[]): number =>
     storedExpiryMs(record({ ...plain, userProperties })) - placement.storeTimestampMs;
   for (let length = 1; length < 25; length++) {

@@ -81,7 +81,7 @@ describe('StoredView', () => {
     }
   });
 
-  test('tells topics apart that share a beginning', () => {
+  test('distinguishes topics with a common prefix', () => {
     const view = new StoredView();
     const { bytes, at, sizeBytes } = placed(plain, 'orders', 3);
     view.read(bytes, at, sizeBytes);
@@ -91,7 +91,7 @@ describe('StoredView', () => {
     }
   });
 
-  test('forgets the message before', () => {
+  test('keeps no state from the previous message', () => {
     const view = new StoredView();
     const rich = { ...plain, tag: 't', keys: ['a b', 'c'], liteTopic: 'l' };
     for (const message of [rich, { ...plain, messageId: '' }]) {
@@ -112,7 +112,7 @@ describe('StoredView', () => {
     expect(text(view, view.tagStart, view.tagEnd)).toBe('second');
   });
 
-  test('a record whose parts do not fit is a broken promise of the log', () => {
+  test('a record with inconsistent lengths violates an invariant of the log', () => {
     const { bytes, at, sizeBytes } = placed(plain, 'T', 0);
     const view = new StoredView();
     expect(() => view.read(bytes, at, sizeBytes - 20)).toThrow('inside the record');

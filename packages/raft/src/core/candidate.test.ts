@@ -53,7 +53,7 @@ function becomeCandidate(): Effects {
 }
 
 describe('pre-candidate', () => {
-  test('asks for the next term without entering it', () => {
+  test('requests pre-votes for the next term without entering it', () => {
     const effects = tickUntil('pre-candidate');
     expect(effects.hardState).toBeNull();
     expect(effects.sendNow).toHaveLength(4);
@@ -63,7 +63,7 @@ describe('pre-candidate', () => {
     expect([core.term, core.leaderId]).toEqual([1, null]);
   });
 
-  test('campaigns with a majority, its own word included', () => {
+  test('campaigns with a majority that includes its own pre-vote', () => {
     tickUntil('pre-candidate');
     respond(2, {});
     respond(2, {});
@@ -106,13 +106,13 @@ describe('pre-candidate', () => {
 describe('candidate', () => {
   beforeEach(() => void becomeCandidate());
 
-  test('late pre-votes are no votes', () => {
+  test('late pre-votes do not count as votes', () => {
     respond(4, {});
     respond(5, {});
     expect(core.role).toBe('candidate');
   });
 
-  test('late refusals of the pre-vote are no refusals of the vote', () => {
+  test('late pre-vote refusals do not count as vote refusals', () => {
     respond(4, { granted: false });
     respond(5, { granted: false });
     respond(4, { pre: false });
@@ -132,7 +132,7 @@ describe('candidate', () => {
     expect(effects.sendNow[0]).toMatchObject({ kind: 'append-request', entries: effects.appends });
   });
 
-  test('a refusal stays a refusal', () => {
+  test('a voter cannot change its refusal', () => {
     respond(4, { pre: false, granted: false });
     respond(4, { pre: false });
     respond(5, { pre: false });
@@ -161,7 +161,7 @@ describe('candidate', () => {
   });
 });
 
-test('the first timeouts are short, then, without success for a while, ordinary', () => {
+test('the first timeouts are short, and become normal after a while without success', () => {
   const asked: number[] = [];
   for (nowMs = 0; nowMs <= 20_000; nowMs++) {
     const effects = core.step({ kind: 'tick' }, nowMs, 0);
@@ -206,10 +206,10 @@ test('a broken connection to the leader: within 50 ms, again every 50 to 100 ms,
   expect(asked.length).toBeGreaterThan(15);
 });
 
-describe('voters that may have forgotten something (R23)', () => {
+describe('voters with an unverified log (R23)', () => {
   const logUnverified = { logUnverified: true, wallMs: 1.7e12 } as const;
 
-  test('make no majority', () => {
+  test('do not count toward a majority', () => {
     tickUntil('pre-candidate');
     respond(2, logUnverified);
     respond(3, logUnverified);
@@ -219,7 +219,7 @@ describe('voters that may have forgotten something (R23)', () => {
     expect(core.role).toBe('follower');
   });
 
-  test('elect a leader together with all others, who knows what that means', () => {
+  test('elect a leader only together with all others, and the leader records that', () => {
     tickUntil('pre-candidate');
     for (const from of [2, 3, 4, 5]) respond(from, from === 5 ? {} : logUnverified);
     expect(core.role).toBe('candidate');
@@ -230,7 +230,7 @@ describe('voters that may have forgotten something (R23)', () => {
     expect(core.electedByAll).toBe(true);
   });
 
-  test('are not needed where a majority has forgotten nothing', () => {
+  test('are not needed if a majority has verified logs', () => {
     becomeCandidate();
     respond(2, { pre: false });
     respond(4, { ...logUnverified, pre: false });

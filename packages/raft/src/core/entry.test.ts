@@ -72,6 +72,6 @@ describe('damage', () => {
   });
 });
 
-test('a frame without space for its header is impossible', () => {
+test('a frame without space for its header fails an assertion', () => {
   expect(() => sealEntry(Buffer.alloc(55), meta)).toThrow('space for its header');
 });

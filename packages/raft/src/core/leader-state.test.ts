@@ -10,7 +10,7 @@ beforeEach(() => {
   leader = new LeaderState(members(1, 2, 3), 1, 11, 5000, 70, raftCoreConfig());
 });
 
-test('starts with a probe behind the old end for each peer, and a whole lease', () => {
+test('starts with a probe after the last entry for each peer, and a full lease', () => {
   expect(leader.progress.map((peer) => peer.id)).toEqual([2, 3]);
   for (const peer of leader.progress) {
     expect(peer).toMatchObject({ state: 'probe', nextIndex: 11, matchIndex: 0, contactMs: 70 });

@@ -24,13 +24,13 @@ test.each([
   [12_500, 1],
   [2_500, 80],
   [12_500, 300],
-])('finds what a link of %d bytes/ms and %d ms carries in time', (bytesPerMs, wayMs) => {
+])('converges on the capacity of a link of %d bytes/ms and %d ms', (bytesPerMs, wayMs) => {
   const limitBytes = settle(new LinkWindow(options), bytesPerMs, wayMs);
   expect(limitBytes).toBeGreaterThan(bytesPerMs * 150);
   expect(limitBytes).toBeLessThan(bytesPerMs * 250);
 });
 
-test('a fast link ends at the upper limit, a hopeless one at the lower', () => {
+test('a fast link reaches the upper limit, and a very slow one the lower', () => {
   expect(settle(new LinkWindow(options), 1e6, 0.1)).toBe(options.maxBytes);
   expect(settle(new LinkWindow(options), 1, 0.5)).toBe(options.minBytes);
 });
@@ -50,7 +50,7 @@ test('a slow disk is not a slow link: only responses to requests without entries
   expect(window.limitBytes).toBe(limitBytes);
 });
 
-test('has no room until something arrives, whether it is durable or not', () => {
+test('stays full until data arrives, whether it is durable or not', () => {
   const window = new LinkWindow(options);
   window.sent(options.minBytes - 1);
   expect(window.hasCapacity).toBe(true);

@@ -49,7 +49,7 @@ describe('with a replaced tail', () => {
     expect(view.firstIndexOfTermAt(2)).toBe(1);
   });
 
-  test('a read stops where storage and pending entries meet, and goes on behind', () => {
+  test('a read stops at the boundary of stored and pending entries, and the next one continues there', () => {
     expect(view.read(3, 7, 1e6).map((entry) => entry.index)).toEqual([3, 4]);
     expect(view.read(5, 7, 1e6)).toEqual(fresh);
     expect(view.read(6, 6, 1e6)).toEqual([fresh[1]]);
@@ -62,7 +62,7 @@ describe('with a replaced tail', () => {
     expect(view.read(5, 7, 3 * size - 1)).toEqual(fresh.slice(0, 2));
   });
 
-  test('the next step needs the storage to have taken them', () => {
+  test('the next step requires the pending entries to be in the storage', () => {
     expect(() => view.begin([])).toThrow('took the appends');
     log.append(pending);
     view.begin([]);
@@ -76,7 +76,7 @@ test('a run of one term may reach from pending entries into the storage', () => 
   expect(view.firstIndexOfTermAt(7)).toBe(4);
 });
 
-test('a log whose beginning was forgotten knows the term before it', () => {
+test('a compacted log knows the term before its first entry', () => {
   log.compactThrough(4);
   view.begin([]);
   expect([view.firstIndex, view.lastIndex]).toEqual([5, 6]);
@@ -101,7 +101,7 @@ describe('refuses', () => {
     expect(() => view.append(moved)).toThrow('starts where');
   });
 
-  test('terms and entries behind the end', () => {
+  test('terms and entries past the end', () => {
     expect(() => view.termAt(7)).toThrow('within the log');
     expect(() => view.read(6, 7, 100)).toThrow('end of the log');
     expect(() => view.read(4, 3, 100)).toThrow('at least one entry');

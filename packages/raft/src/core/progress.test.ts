@@ -21,7 +21,7 @@ function replicating(): void {
 }
 
 describe('probe', () => {
-  test('one request at a time, without moving on', () => {
+  test('sends one request at a time, without advancing', () => {
     expect(progress.hasCapacity).toBe(true);
     progress.sent(12, 50);
     expect(progress.hasCapacity).toBe(false);
@@ -30,14 +30,14 @@ describe('probe', () => {
     expect(() => progress.sent(12, 50)).toThrow('window has capacity');
   });
 
-  test('a refusal moves down and allows the next one', () => {
+  test('a refusal lowers the next index and allows another probe', () => {
     progress.sent(10, 0);
     progress.rejected(10, 7);
     expect(progress.nextIndex).toBe(7);
     expect(progress.hasCapacity).toBe(true);
   });
 
-  test('a refusal of another probe is late, and so is one behind what is durable there', () => {
+  test('ignores stale refusals: of another probe, or of entries that are durable at the follower', () => {
     expect(progress.isStaleRejection(9)).toBe(true);
     expect(progress.isStaleRejection(10)).toBe(false);
     expect(() => progress.rejected(9, 3)).toThrow('late refusal');
@@ -47,12 +47,12 @@ describe('probe', () => {
     expect(progress.isStaleRejection(10)).toBe(true);
   });
 
-  test('never asks above what was refused, whatever the hint', () => {
+  test('never probes above the refused index, whatever the hint', () => {
     progress.rejected(10, 99);
     expect(progress.nextIndex).toBe(10);
   });
 
-  test('a success starts sending ahead, from where the probe was', () => {
+  test('a success starts pipelining from the probed index', () => {
     progress.sent(10, 0);
     expect(progress.accepted(4, 1)).toBe(true);
     expect(progress.state).toBe('replicate');
@@ -64,7 +64,7 @@ describe('probe', () => {
 describe('replicate', () => {
   beforeEach(replicating);
 
-  test('moves on with each request until the count is reached', () => {
+  test('advances with each request up to the in-flight limit', () => {
     progress.sent(11, 1);
     progress.sent(12, 1);
     progress.sent(15, 1);
@@ -76,7 +76,7 @@ describe('replicate', () => {
     expect(progress.hasCapacity).toBe(true);
   });
 
-  test('stops at the bytes, which the last request may exceed', () => {
+  test('stops at the byte limit, which the last request may exceed', () => {
     progress.sent(11, 99);
     expect(progress.hasCapacity).toBe(true);
     progress.sent(12, 500);
@@ -123,7 +123,7 @@ describe('replicate', () => {
     expect(progress.inflightAppends).toBe(0);
   });
 
-  test('a lost connection starts again behind the match', () => {
+  test('a lost connection restarts after the match index', () => {
     progress.sent(14, 10);
     progress.connectionLost();
     expect(progress.state).toBe('probe');
@@ -141,7 +141,7 @@ describe('replicate', () => {
 });
 
 describe('needs-install', () => {
-  test('sends nothing until the follower has what comes before the log', () => {
+  test('sends nothing until the follower has the compacted entries', () => {
     progress.needsInstall();
     expect(progress.hasCapacity).toBe(false);
     expect(progress.isStaleRejection(10)).toBe(true);

@@ -47,7 +47,7 @@ describe('quorumValue', () => {
     }
   });
 
-  test('takes voters that were never heard as infinitely old', () => {
+  test('treats voters that never responded as infinitely old', () => {
     expect(quorumValue(Float64Array.of(-Infinity, 5, -Infinity))).toBe(-Infinity);
     expect(quorumValue(Float64Array.of(-Infinity, 5, 9))).toBe(5);
   });
@@ -76,7 +76,7 @@ describe('voteResult', () => {
     }
   });
 
-  test('a vote of one who may have forgotten something counts only where all voted', () => {
+  test('a vote with an unverified log counts only if all replicas voted', () => {
     for (let voters = 1; voters <= 7; voters++) {
       for (let yes = 0; yes <= voters; yes++) {
         for (let logUnverified = 1; yes + logUnverified <= voters; logUnverified++) {

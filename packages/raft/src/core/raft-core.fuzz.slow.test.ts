@@ -209,7 +209,7 @@ const seedCount = Number(process.env['FUZZ_SEEDS'] ?? 120);
 const firstSeed = Number(process.env['FUZZ_FROM'] ?? 1);
 
 describe('random schedules', () => {
-  test(`keep every promise, and converge after healing (${seedCount} seeds)`, () => {
+  test(`keep every invariant, and converge after healing (${seedCount} seeds)`, () => {
     const coverage: Coverage = {
       commits: 0,
       cuts: 0,

@@ -50,7 +50,7 @@ function append(changes: Partial<Message & { kind: 'append-request' }>): Message
 }
 
 describe('construction', () => {
-  test('shows what it was given', () => {
+  test('exposes its initial state', () => {
     const core = newCore([1, 1, 2], 5, 2);
     expect(core).toMatchObject({ id: 1, voters: [1, 2, 3], role: 'follower', term: 5 });
     expect(core).toMatchObject({ votedFor: null, leaderId: null, commitIndex: 2, lastIndex: 3 });
@@ -58,7 +58,7 @@ describe('construction', () => {
     expect(core).toMatchObject({ canPropose: false, uncommittedBytes: 0, progress: [] });
   });
 
-  test('refuses a state that cannot be', () => {
+  test('refuses an inconsistent state', () => {
     expect(() => newCore([1, 2], 2, 3)).toThrow('still in the log');
   });
 
@@ -70,7 +70,7 @@ describe('construction', () => {
     expect(core.step({ kind: 'tick' }, 0, 0).hardState).toBeNull();
   });
 
-  test('what the log has forgotten is committed', () => {
+  test('compacted entries count as committed', () => {
     const log = new MemoryLog(entriesOfTerms([1, 1, 1]));
     log.compactThrough(2);
     const options = { id: 1, voters: [1], config: raftCoreConfig(), random: createPrng(1) };
@@ -91,7 +91,7 @@ describe('construction', () => {
 });
 
 describe('proposals', () => {
-  test('are taken by the leader only, and not asked for in vain', () => {
+  test('are accepted only by the leader, as canPropose reports', () => {
     const cluster = newCluster(3);
     const leader = leaderOf(cluster);
     for (const id of cluster.nodes.keys()) expect(cluster.core(id).canPropose).toBe(id === leader);
@@ -115,7 +115,7 @@ describe('proposals', () => {
     expect(cluster.core(leader).canPropose).toBe(true);
   });
 
-  test('one that was promised before a pause is appended; the next step gives leadership up', () => {
+  test('a proposal accepted before a pause is appended, and the leader then steps down', () => {
     const cluster = newCluster(3);
     const leader = leaderOf(cluster);
     cluster.nowMs += 5000;
@@ -208,7 +208,7 @@ test('reads beyond the limit are refused at once (R30)', () => {
 });
 
 describe('messages', () => {
-  test('of this replica itself, and those meant for others, change nothing', () => {
+  test('from this replica itself, or addressed to others, change nothing', () => {
     const core = newCore([1], 1);
     for (const [from, to] of [
       [2, 3],

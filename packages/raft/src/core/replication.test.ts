@@ -41,7 +41,7 @@ function range(from: number, through: number, step: number, times: number): numb
 }
 
 describe('fast back-up (R16)', () => {
-  test('50 diverging terms take at most 51 rounds; the cluster checks that nothing that matches is cut', () => {
+  test('50 diverging terms take at most 51 rounds, and no matching entry is truncated', () => {
     const common = [1, 1, 1, 1, 1];
     const leader = [...common, ...range(3, 101, 2, 3)];
     const follower = [...common, ...range(2, 100, 2, 3)];
@@ -82,7 +82,7 @@ describe('fast back-up (R16)', () => {
 test.each([
   ['a voter with each response', 0, [64]],
   ['a newcomer when it has stored the last ones', 1, []],
-])('far behind, a few entries a step are given to %s', (_, recovery, meanwhile) => {
+])('when far behind, a few entries per step are sent to %s', (_, recovery, meanwhile) => {
   const count = 200;
   const entries = Array.from({ length: count }, (_, i) =>
     sealEntry(Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), {

@@ -90,7 +90,7 @@ describe('a vote', () => {
     expect(responseIn(effects)).toMatchObject({ granted: false, term: 9 });
   });
 
-  test('ends an own pre-vote, so that the candidate is left in peace', () => {
+  test('ends the pre-vote of the voter, so that it does not disrupt the candidate', () => {
     const voter = newVoter();
     voter.step({ kind: 'tick' }, 0, 0);
     voter.step({ kind: 'tick' }, 1000, 0);
@@ -132,7 +132,7 @@ describe('in contact with a leader (R09)', () => {
     expect(responseIn(ask(voter, {}, 1100))?.granted).toBe(true);
   });
 
-  test('a vote by order of the leader is given', () => {
+  test('a vote for a leadership transfer is granted', () => {
     const voter = newVoter();
     hearLeader(voter, 100);
     expect(responseIn(ask(voter, { transfer: true }, 101))?.granted).toBe(true);
@@ -149,7 +149,7 @@ describe('in contact with a leader (R09)', () => {
     expect(responseIn(ask(voter, { pre: true }, 101))?.granted).toBe(true);
   });
 
-  test('the leader of the same term gets no rival', () => {
+  test('no other candidate gets a vote in the term of the leader', () => {
     const voter = newVoter();
     hearLeader(voter, 100);
     expect(responseIn(ask(voter, { term: 4 }, 5000))?.granted).toBe(false);

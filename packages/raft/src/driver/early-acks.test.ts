@@ -36,7 +36,7 @@ test('by default nothing is acknowledged before the commit', async () => {
   expect(await (await ahead({})).propose()).toMatchObject({ ackedCount: 0, outcome: 'open' });
 });
 
-test('a proposal is told once, when the disk of the leader has it, and applied when a majority has', async () => {
+test('a proposal is acknowledged once, when durable at the leader, and applied when committed', async () => {
   const { group, leader, propose, catchUp } = await ahead();
   leader.log.disk.open = false;
   const proposal = await propose();

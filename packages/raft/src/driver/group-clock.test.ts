@@ -54,7 +54,7 @@ test.each([HOUR_MS, -HOUR_MS])('a second with a clock that is off by %d ms', (er
   expect(clock.jumps).toBe(2);
 });
 
-test('goes on while the machine sleeps, and only then', () => {
+test('jumps ahead only for the time that the machine was suspended', () => {
   pass(1_000);
   wallErrorMs += 8 * HOUR_MS;
   sleptMs += 8 * HOUR_MS - 600;
@@ -67,7 +67,7 @@ test('goes on while the machine sleeps, and only then', () => {
   expect(clock.jumps).toBe(1);
 });
 
-test('comes closer to a clock that stays where it is', () => {
+test('converges on a wall clock that keeps its offset', () => {
   wallErrorMs = 5_000;
   pass(2_500_000, 1_000);
   expect(clock.differenceMs).toBeGreaterThan(2_000);
@@ -75,7 +75,7 @@ test('comes closer to a clock that stays where it is', () => {
   expect(clock.differenceMs).toBe(0);
 });
 
-test('a follower has the time of its leader, and goes on from there', () => {
+test('a follower adopts the time of its leader, and continues from there', () => {
   clock.heard(START_MS - HOUR_MS);
   expect(clock.wallMs()).toBe(START_MS - HOUR_MS);
   pass(2_000);
@@ -83,7 +83,7 @@ test('a follower has the time of its leader, and goes on from there', () => {
   expect(aheadMs).toBeLessThanOrEqual(2_000 * SLEW_MAX);
 });
 
-test('a request that was held up does not set a follower back, and clocks that drift apart do not matter', () => {
+test('a delayed request does not set a follower back, and clock drift has no effect', () => {
   clock.heard(START_MS);
   pass(200);
   clock.heard(START_MS - 700);
@@ -104,7 +104,7 @@ test('the first report of a leader is adopted in full: group time may have resta
   expect(clock.wallMs()).toBe(START_MS - 700);
 });
 
-test('is never behind the log, and does not wait there', () => {
+test('is never behind the log, and keeps advancing', () => {
   clock.advanceTo(START_MS + HOUR_MS);
   pass(1_000);
   expect(clock.wallMs()).toBeGreaterThanOrEqual(START_MS + HOUR_MS + 1_000 * (1 - SLEW_MAX) - 1);

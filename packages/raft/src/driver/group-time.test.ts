@@ -26,7 +26,7 @@ test.each([
   ['those who follow', -HOUR_MS, [1, 2]],
   ['all', HOUR_MS, [0, 1, 2]],
   ['all', -HOUR_MS, [0, 1, 2]],
-])('the clock of %s jumps by %i ms, and the time of the group goes on', async (_, jumpMs, who) => {
+])('the clock of %s jumps by %i ms, and group time is unaffected', async (_, jumpMs, who) => {
   const group = new Group(3);
   const leader = await group.startAndElect();
   const first = group.members.indexOf(leader);
@@ -39,7 +39,7 @@ test.each([
   expect(Math.abs(await errorMs(group, next))).toBeLessThan(50);
 });
 
-test('a new leader goes on with the time of the one before, whatever its own clock said from the start', async () => {
+test('a new leader continues the time of the previous one, whatever its own clock shows', async () => {
   const group = new Group(3, {}, undefined, [], [], [0, HOUR_MS, -HOUR_MS]);
   const leader = await group.startAndElect();
   const beforeMs = await errorMs(group, leader);
@@ -47,7 +47,7 @@ test('a new leader goes on with the time of the one before, whatever its own clo
   expect(Math.abs((await errorMs(group, next)) - beforeMs)).toBeLessThan(50);
 });
 
-test('a replica that starts with a wrong clock and is elected at once takes over the time of those who vote', async () => {
+test('a replica that starts with a wrong clock and is elected at once adopts the time of its voters', async () => {
   const group = new Group(3, {}, undefined, [], [], [0, 0, HOUR_MS]);
   const [a, b, c] = group.members as [Member, Member, Member];
   await a.driver.start();

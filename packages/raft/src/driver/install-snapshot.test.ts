@@ -132,8 +132,8 @@ async function pass(steps: number): Promise<void> {
   }
 }
 
-describe('a state on its way', () => {
-  test('comes block by block, once, and the reader is closed when requests stop', async () => {
+describe('a snapshot transfer', () => {
+  test('sends each block once, and closes the reader when requests stop', async () => {
     expect(taker.receivedBytes).toBeNull();
     askForState();
     askForState();
@@ -147,7 +147,7 @@ describe('a state on its way', () => {
     expect([nowMs, source.opened, source.closed]).toEqual([30 * RETRY_MS, 1, 1]);
   });
 
-  test('comes whole through a network that loses and doubles', async () => {
+  test('completes over a network that drops and duplicates messages', async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const random = createPrng(seed);
       copies = () => random.pick([0, 0, 1, 1, 2]);
@@ -166,21 +166,18 @@ describe('a state on its way', () => {
     ['1.2 Mbit/s', 150, 500],
     ['20 Mbit/s', 2_500, 260],
     ['1 Gbit/s', 125_000, 260],
-  ])(
-    'crosses a link of %s, and heartbeats behind it come in time',
-    async (_, carries, inTimeMs) => {
-      bytesPerMs = carries;
-      const row = 'r'.repeat(4_000_000);
-      source.blocks = ['head', 'a'.repeat(262_144), row, 'b'.repeat(262_144), 'end'];
-      askForState();
-      for (let steps = 0; steps < 500 && !inbox.whole; steps++) await pass(1);
-      expect(inbox.whole).toBe(true);
-      expect(inbox.blocks.every((block, i) => block === source.blocks[i])).toBe(true);
-      const sizeBytes = source.blocks.reduce((sum, { length }) => sum + length, 0);
-      expect(nowMs).toBeLessThan((1.2 * sizeBytes) / carries + 1);
-      expect(waitMaxMs).toBeLessThan(inTimeMs);
-    },
-  );
+  ])('crosses a link of %s without making heartbeats late', async (_, carries, inTimeMs) => {
+    bytesPerMs = carries;
+    const row = 'r'.repeat(4_000_000);
+    source.blocks = ['head', 'a'.repeat(262_144), row, 'b'.repeat(262_144), 'end'];
+    askForState();
+    for (let steps = 0; steps < 500 && !inbox.whole; steps++) await pass(1);
+    expect(inbox.whole).toBe(true);
+    expect(inbox.blocks.every((block, i) => block === source.blocks[i])).toBe(true);
+    const sizeBytes = source.blocks.reduce((sum, { length }) => sum + length, 0);
+    expect(nowMs).toBeLessThan((1.2 * sizeBytes) / carries + 1);
+    expect(waitMaxMs).toBeLessThan(inTimeMs);
+  });
 
   test('restarts with a sender that does not know the transfer, or whose blocks are damaged', async () => {
     copies = (message) => (message.kind === 'state-request' && message.block === 2 ? 0 : 1);
@@ -220,7 +217,7 @@ describe('a state on its way', () => {
     expect(taker.receivedBytes).toBeNull();
   });
 
-  test('waits for room on the disk, longer each time, and says so once', async () => {
+  test('waits for disk space with a growing backoff, and logs that once', async () => {
     inbox.full = true;
     const beganAtMs: number[] = [];
     for (; nowMs < 3_600_000; nowMs += 500) {
@@ -251,7 +248,7 @@ describe('a state on its way', () => {
     expect(failures).toEqual([inbox.failure]);
   });
 
-  test('is asked for at any leader by a replica without one', () => {
+  test('is requested from any leader by a replica without a state', () => {
     taker = member(1, true);
     taker.stepped({ id: 1, leaderId: 1 }, { needsInstall: false });
     taker.stepped({ id: 1, leaderId: null }, { needsInstall: false });

@@ -34,7 +34,7 @@ test.each<[string, number, Input, number, number]>([
   ]);
 });
 
-test('a leader that is found again is no change, and old changes are forgotten', () => {
+test('the same leader is not recorded twice, and old changes are dropped', () => {
   const history = following(1);
   history.stepped(tick, { term: 1, leaderId: null }, 200);
   history.stepped(tick, { term: 1, leaderId: 1 }, 300);

@@ -42,7 +42,7 @@ describe('links that carry less than producers send', () => {
     ['64 messages of 256 KiB at a time on 100 Mbit/s', 12_500, 64, 262_144],
     ['messages of 4 MB, one after the other, on 20 Mbit/s', 2_500, 1, 4_000_000],
     ['messages of 1 MB, one after the other, on 2 Mbit/s', 250, 1, 1_000_000],
-  ])('keep their leader and are used: %s', async (_, bytesPerMs, senders, sizeBytes) => {
+  ])('keep their leader and make progress: %s', async (_, bytesPerMs, senders, sizeBytes) => {
     const { group, leader } = await narrowGroup(bytesPerMs);
     const { term } = leader.driver.role;
     const lengthMs = 12_000;
@@ -53,7 +53,7 @@ describe('links that carry less than producers send', () => {
     expect(committedBytes + sizeBytes).toBeGreaterThan(0.8 * bytesPerMs * lengthMs);
   });
 
-  it('bound what waits for a follower whose link stalls, and the others go on', async () => {
+  it('limit the backlog of a follower whose link stalls, while the others continue', async () => {
     const { group, leader } = await narrowGroup(12_500);
     const load = { senders: 8, sizeBytes: 262_144, lengthMs: 3_000 };
     await produce(group, leader, load);

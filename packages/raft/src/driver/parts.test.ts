@@ -107,7 +107,7 @@ describe('ProposalQueue', () => {
     ]);
   });
 
-  it('expires what has waited for the timeout, and nothing younger than it', () => {
+  it('expires only proposals that have reached the timeout', () => {
     const queue = new ProposalQueue(limits);
     const old = new TestProposal();
     queue.push(old);
@@ -161,7 +161,7 @@ describe('WaitingEntries', () => {
     expect([old.outcome, own.outcome]).toEqual(['committed', 'open']);
   });
 
-  it('gives up on the oldest first', () => {
+  it('expires the oldest first', () => {
     const waiting = new WaitingEntries();
     const [a, b] = [new TestProposal(), new TestProposal()];
     waiting.add(entry(1, 1), [a], 10);
@@ -170,7 +170,7 @@ describe('WaitingEntries', () => {
     expect([a.outcome, b.outcome]).toEqual(['unknown', 'open']);
   });
 
-  it('tells those who asked for it when an entry commits after they were told "unknown"', () => {
+  it('reports a late commit to proposals that requested it after an unknown outcome', () => {
     const waiting = new WaitingEntries();
     const late: unknown[][] = [];
     class Curious extends TestProposal {
@@ -256,7 +256,7 @@ describe('ReadRequests', () => {
 });
 
 describe('raftDriverConfig', () => {
-  it('lays overrides over the defaults of the table', () => {
+  it('applies overrides to the default settings', () => {
     const config = raftDriverConfig({ tickMs: 5 });
     expect(config.tickMs).toBe(5);
     expect(config.maxBatchBytes).toBe(raftDriverSettings.maxBatchBytes.default);

@@ -185,7 +185,7 @@ describe('RaftDriver: proposals', () => {
     expect([next.outcome, late.length, leader.fatals]).toEqual(['committed', 1, []]);
   });
 
-  it('seals no more than it can tell of, however long a majority stalls', async () => {
+  it('limits uncommitted entries so that it can report every outcome, however long a majority stalls', async () => {
     const late: unknown[][] = [];
     const group = new Group(3, { proposalTimeoutMs: 3000, maxUncommittedEntries: 1500 });
     const leader = await group.startAndElect();
@@ -215,7 +215,7 @@ describe('RaftDriver: proposals', () => {
 });
 
 describe('RaftDriver: the disk', () => {
-  it('lets no vote leave before it is durable', async () => {
+  it('sends no vote before it is durable', async () => {
     const group = new Group(3);
     await group.start();
     for (const member of group.members) member.votes.open = false;
@@ -230,7 +230,7 @@ describe('RaftDriver: the disk', () => {
     await group.until(() => group.members.some((member) => member.driver.role.writable));
   });
 
-  it('lets no acknowledgement leave before the entries are durable', async () => {
+  it('sends no acknowledgment before the entries are durable', async () => {
     const group = new Group(3);
     const leader = await group.startAndElect();
     const followers = group.members.filter((member) => member !== leader);
@@ -471,7 +471,7 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(leader.fatals).toEqual([]);
   });
 
-  it('hands leadership over, and says when it cannot', async () => {
+  it('transfers leadership, and reports a failed transfer', async () => {
     const group = new Group(3);
     const leader = await group.startAndElect();
     const target = group.members.find((member) => member !== leader)!;
@@ -485,7 +485,7 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(await codeOf(driver.transferLeadership(null))).toBe('PRECONDITION_FAILED');
   });
 
-  it('leads on when the target of a transfer is gone', async () => {
+  it('stays leader when the target of a transfer is gone', async () => {
     const group = new Group(3);
     const leader = await group.startAndElect();
     const target = group.members.find((member) => member !== leader)!.driver.status().id;
@@ -618,7 +618,7 @@ describe('RaftDriver: after a power loss', () => {
     expect(byAll(group)).toEqual([0, 0, 0]);
   });
 
-  it('a majority of them waits for the last replica, and what that may have cost is counted', async () => {
+  it('a log-unverified majority waits for the last replica, and the possible loss is counted', async () => {
     const [group, memories] = await start([true, true, false]);
     group.cut.add(2);
     await group.pass(10_000);

@@ -37,7 +37,7 @@ async function run(changes: Partial<BootManifestOptions>, end: End): Promise<[st
 }
 
 describe('the last run', () => {
-  it('is none in a new data directory, which has forgotten nothing', async () => {
+  it('is absent in a new data directory, whose log counts as verified', async () => {
     expect(await run({ isKnown: false }, 'kill')).toEqual(['none', false]);
   });
 
@@ -103,7 +103,7 @@ describe('the last run', () => {
     expect(await run({}, 'kill')).toEqual(['same-boot', true]);
   });
 
-  it('notes a failed disk even where no file can be made', async () => {
+  it('records a disk failure even if no file can be created', async () => {
     const full = (): never => {
       throw new Error('ENOSPC');
     };
@@ -112,7 +112,7 @@ describe('the last run', () => {
   });
 });
 
-describe('what was forgotten', () => {
+describe('a log that may have lost entries', () => {
   it('stays unverified across clean stops, until the log is verified', async () => {
     await run({ isKnown: false }, 'kill');
     await run({ bootId: 'boot-2' }, 'clean');
@@ -124,7 +124,7 @@ describe('what was forgotten', () => {
     expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);
   });
 
-  it('is not asked for when the operator trusts the log', async () => {
+  it('needs no verification when the operator trusts it', async () => {
     await run({ isKnown: false }, 'kill');
     expect(await run({ bootId: 'boot-2', trustLog: true }, 'kill')).toEqual(['power-loss', false]);
     expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);

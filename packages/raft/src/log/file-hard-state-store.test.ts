@@ -100,7 +100,7 @@ describe('FileHardStateStore', () => {
     }
   });
 
-  it('reads the other slot when one ends within its sum', async () => {
+  it('reads the other slot when one is truncated within its checksum', async () => {
     await saved({ term: 5, votedFor: 2 });
     const path = join(directory, 'vote-b');
     writeFileSync(path, readFileSync(path).subarray(0, -3));
@@ -131,7 +131,7 @@ describe('FileHardStateStore', () => {
     },
   );
 
-  it('takes an empty b beside a bad a for an interrupted first save, unless the caller knows better', async () => {
+  it('treats an empty slot b and a bad slot a as an interrupted first save, unless a state must exist', async () => {
     const interrupt = async () => {
       await saved({ term: 3, votedFor: 1 });
       writeFileSync(join(directory, 'vote-a'), Buffer.alloc(32));

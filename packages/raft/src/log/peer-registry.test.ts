@@ -102,7 +102,7 @@ async function aMoment(): Promise<void> {
 
 const peerEpoch: PeerEpoch = { incarnation: 'first', admittedAt: 0, starts: 3, session: 's3' };
 
-test('a group keeps the replicas that it began with, unless an operator gives some up', async () => {
+test('a group keeps its initial replicas unless an operator removes some', async () => {
   await (await open({ peers: [1, 2] })).close();
   const withMore = await open({ peers: [1, 2, 3, 4], mustExist: true });
   expect(withMore.founders).toEqual([1, 2]);
@@ -118,8 +118,8 @@ test('a group keeps the replicas that it began with, unless an operator gives so
   );
 });
 
-describe('a peer is known as', () => {
-  test('what it was, over a restart of this replica', async () => {
+describe('the identity of a peer', () => {
+  test('survives a restart of this replica', async () => {
     let peerRegistry = await open();
     expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
     peerRegistry = await again(peerRegistry);
@@ -129,7 +129,7 @@ describe('a peer is known as', () => {
     await peerRegistry.close();
   });
 
-  test('the same when its process was started again; as another when it is an old copy', async () => {
+  test('is the same after the peer restarts, but differs for an old copy of its data', async () => {
     let peerRegistry = await open();
     expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
     expect(await meets(peerRegistry, 1, { ...peerEpoch, starts: 4, session: 's4' })).toBe(true);
@@ -142,7 +142,7 @@ describe('a peer is known as', () => {
     await peerRegistry.close();
   });
 
-  test('another until it was admitted; from then on the one before is another', async () => {
+  test('changes only with an admission, after which the previous one no longer matches', async () => {
     let peerRegistry = await open();
     const second: PeerEpoch = { incarnation: 'second', admittedAt: 0, starts: 1, session: 't1' };
     expect(await meets(peerRegistry, 1, peerEpoch)).toBe(true);
@@ -157,7 +157,7 @@ describe('a peer is known as', () => {
 });
 
 describe('this replica', () => {
-  test('takes part when all peers know it, over a restart too; some are not enough', async () => {
+  test('participates only when all peers know it, also after a restart', async () => {
     const peerRegistry = await open();
     expect(peerRegistry.participates).toBe(false);
     expect(await told(peerRegistry, [{ id: 1 }, { id: 1 }])).toEqual([]);
@@ -179,7 +179,7 @@ describe('this replica', () => {
     expect(await told(peerRegistry, [{ id: 1 }, { id: 2 }])).toEqual([]);
   });
 
-  test('stops to take part when a peer knows it as another, until a leader admits it', async () => {
+  test('stops participating when a peer reports an identity mismatch, until a leader admits it', async () => {
     expect(await told(await open(), [{ id: 1 }, { id: 2, hasLog: false }])).toEqual([true]);
     const old = await open({ mustExist: true });
     expect(
@@ -209,7 +209,7 @@ describe('this replica', () => {
     await next.close();
   });
 
-  test('takes part from the beginning when it has no peers', async () => {
+  test('participates from the start when it has no peers', async () => {
     const peerRegistry = await open({ peers: [] });
     expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
@@ -217,7 +217,7 @@ describe('this replica', () => {
 });
 
 describe('while the disk is busy', () => {
-  test('a peer that calls again is not known before its first call is on disk', async () => {
+  test('a peer that reconnects is not known until its first registration is durable', async () => {
     const held = new HeldDisk();
     const peerRegistry = await open({ disk: held.disk });
     held.hold();
@@ -234,7 +234,7 @@ describe('while the disk is busy', () => {
     await peerRegistry.close();
   });
 
-  test('one that a peer knows as another by then does not begin to take part', async () => {
+  test('a replica does not start to participate if a peer reports an identity mismatch meanwhile', async () => {
     const held = new HeldDisk();
     const peerRegistry = await open({ disk: held.disk });
     const heard: boolean[] = [];
@@ -281,7 +281,7 @@ describe('a copy of the data directory', () => {
     return open({ mustExist: true, ...options });
   };
 
-  test('takes no part until a leader admits it, also after a restart; from then on it is the original', async () => {
+  test('does not participate until a leader admits it, even after a restart, and then counts as the original', async () => {
     let peerRegistry = await open();
     await told(peerRegistry, all);
     peerRegistry = await open({ mustExist: true });
@@ -297,7 +297,7 @@ describe('a copy of the data directory', () => {
     await peerRegistry.close();
   });
 
-  test('takes part when an operator says that nothing is missing, and in a group of one', async () => {
+  test('participates if an operator confirms that nothing is missing, or as a single replica', async () => {
     await told(await open(), all);
     let peerRegistry = await openCopy({ trustCopy: true });
     expect(peerRegistry.participates).toBe(true);
@@ -347,7 +347,7 @@ describe('a copy of the data directory', () => {
     await peerRegistry.close();
   });
 
-  test('is known by the time at which its files were made, should their inodes be equal', async () => {
+  test('is detected by file creation times if the inodes are equal', async () => {
     await told(await open(), all);
     await (await open({ mustExist: true })).close();
     const origin: Disk['origin'] = async (path) => ({

@@ -164,7 +164,7 @@ function decode(bytes: Buffer, pieceBytes = bytes.length): PeerMessage[] {
 describe.each(messages.map((message, i) => [`${i} ${message.kind}`, message] as const))(
   '%s',
   (_name, message) => {
-    test('comes back as it went, in as many bytes as announced', () => {
+    test('round-trips with the announced size', () => {
       const bytes = encode(message);
       expect(bytes.length).toBe(messageSizeBytes(message));
       expect(decode(bytes)).toEqual([message]);
@@ -181,7 +181,7 @@ describe.each(messages.map((message, i) => [`${i} ${message.kind}`, message] as 
   },
 );
 
-test('of an older version, which neither counts what travels, nor takes parts, nor tells its time', () => {
+test('of an older version, without flow control, partial entries or a timestamp', () => {
   const shortened = (message: PeerMessage, bySizeBytes: number): Buffer => {
     const head = encodeHead(message);
     const old = newFrame(head[2]!, head.length - 16 - bySizeBytes, 0);
@@ -196,7 +196,7 @@ test('of an older version, which neither counts what travels, nor takes parts, n
   expect(decode(shortened(heartbeat, 16))).toEqual([{ ...heartbeat, sentBytes: 0, wallMs: 0 }]);
 });
 
-test('a stream is cut into its messages, wherever the pieces begin and end', () => {
+test('a stream is split into messages at any chunk boundaries', () => {
   const stream = Buffer.concat(messages.map(encode));
   for (const pieceBytes of [1, 2, 3, 7, 15, 16, 17, 61, 1000, 4096, stream.length])
     expect(decode(stream, pieceBytes)).toEqual(messages);
@@ -213,7 +213,7 @@ test('the body is a Buffer of its own: chunks may be reused', () => {
   expect(bodies[0]!.equals(bytes.subarray(bytes.length - bodies[0]!.length))).toBe(true);
 });
 
-test('nothing is passed on after the end, even from the same chunk', () => {
+test('no message is emitted after the end, even from the same chunk', () => {
   let frames = 0;
   const decoder: FrameDecoder = new FrameDecoder(() => {
     frames++;
@@ -266,7 +266,7 @@ describe('refuses', () => {
     );
   });
 
-  test('bytes behind the last entry, and fewer or far too many entries', () => {
+  test('trailing bytes, and too few or far too many entries', () => {
     expect(refusal(withEntries([Buffer.concat([good[0]!, Buffer.alloc(1)])]))).toContain(
       'trailing bytes',
     );
@@ -293,7 +293,7 @@ describe('refuses', () => {
     );
   });
 
-  test('numbers beyond 2^53, below 0, and times that are none', () => {
+  test('numbers above 2^53 or below 0, and invalid times', () => {
     const head = encodeHead(messages[0]!);
     expect(refusal(resealed(head, (bytes) => void bytes.fill(0xff, 24, 32)))).toContain('2^53');
     expect(refusal(resealed(head, (bytes) => void (bytes[25] = 0x20)))).toContain('2^53');
@@ -304,7 +304,7 @@ describe('refuses', () => {
     );
   });
 
-  test('kinds that it does not know, as a matter of version', () => {
+  test('unknown kinds, as a version mismatch', () => {
     expect(refusal(sealFrame(newFrame(99, 0, 0)))).toMatch(/^VERSION_UNSUPPORTED: message kind 99/);
   });
 
@@ -325,7 +325,7 @@ describe('refuses', () => {
     expect(refusal(sealFrame(newFrame(frameKind['timeout-now'], 15, 0)))).toContain('ends early');
   });
 
-  test('sizes over the limits, before anything is gathered', () => {
+  test('sizes over the limits, before anything is buffered', () => {
     const body = newFrame(frameKind['append-request'], 0, 100_001);
     expect(refusal(body)).toContain('over the limit of 100000');
     const control = newFrame(frameKind['timeout-now'], 0, 0);
@@ -333,7 +333,7 @@ describe('refuses', () => {
     expect(refusal(control)).toContain('too large');
   });
 
-  test('every changed bit: of the head by its sum, of entries by theirs', () => {
+  test('every flipped bit, by the checksum of the head or of the entry', () => {
     const bytes = encode({ ...append, entries: [entry(41, 6, 20)] });
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const bent = Buffer.from(bytes);
@@ -351,7 +351,7 @@ describe('refuses', () => {
   });
 });
 
-test('random damage under a right sum is refused or read, and nothing else happens', () => {
+test('random damage with a valid checksum is either refused or decoded', () => {
   const prng = createPrng(20);
   let refused = 0;
   for (let round = 0; round < 3_000; round++) {

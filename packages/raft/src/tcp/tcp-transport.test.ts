@@ -165,7 +165,7 @@ describe('two replicas', () => {
     expect(b.transport.probes.get(0)?.receivedBytes).toBe(a.transport.probes.get(1)?.sentBytes);
   });
 
-  test('hear at once that the other is gone, drop meanwhile, and connect again when it is back', async () => {
+  test('detect a disconnect at once, drop messages meanwhile, and reconnect', async () => {
     const { a, b, addresses } = await startPair();
     await b.transport.stop();
     await waitFor(() => a.events.includes('-1'), 'a heard of it');
@@ -310,7 +310,7 @@ describe('a hello is refused with the reason, and no message behind it is read:'
   });
 });
 
-test('the same process may call again: its newer connection counts', async () => {
+test('the same process may reconnect, and its newer connection is used', async () => {
   const node = await alone();
   const first = unknownPeer(node);
   first.connection.send(encodeHello(peer, 0), []);
@@ -377,7 +377,7 @@ describe('a connection is closed at', () => {
   });
 });
 
-test('a peer that calls with a new session makes us leave the connection to its old process', async () => {
+test('a new session of a peer closes the connection to its old process', async () => {
   // Node 1 does not call back, so that only our own connection to it stands.
   const old = await startNode(1, new Map([[0, '127.0.0.1:1']]));
   const node = await startNode(0, new Map([[1, address(old)]]));
@@ -392,7 +392,7 @@ test('a peer that calls with a new session makes us leave the connection to its 
   expect(restarted.responses.map((response) => response.refused)).toEqual(['']);
 });
 
-test('peers know where clients reach each other, and one of an older version does not say', async () => {
+test('peers exchange their client addresses, which an older version omits', async () => {
   const told: string[] = [];
   const listen = { clientAddressOf: (id: NodeId, at: string) => void told.push(`${id} ${at}`) };
   const { a } = await startPair({ ...listen, clientAddress: () => 'mq.example.org:443' });
@@ -403,7 +403,7 @@ test('peers know where clients reach each other, and one of an older version doe
   expect(decodeHello(frameKind.hello, older)).toMatchObject({ session: 's1', clientAddress: '' });
 });
 
-describe('who is known as what (R22):', () => {
+describe('replica identity (R22):', () => {
   const hello = async (node: Node, peerEpoch: Partial<Identity>): Promise<HelloResponse> => {
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello({ ...peer, ...peerEpoch }, 0), []);
@@ -413,7 +413,7 @@ describe('who is known as what (R22):', () => {
     return responses[0]!;
   };
 
-  test('another data directory under the same node id is accepted, and told that it is another', async () => {
+  test('another data directory with the same node id is accepted, and notified of the mismatch', async () => {
     const node = await alone();
     expect(await hello(node, {})).toMatchObject({ refused: '', known: true, hasLog: false });
     const other = { incarnation: 'disk-new', session: 's2' };

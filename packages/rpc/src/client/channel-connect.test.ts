@@ -111,7 +111,7 @@ describe('an address', () => {
 });
 
 describe('TLS', () => {
-  test('with a certificate that is not trusted fails calls before anything is said', async () => {
+  test('with an untrusted certificate fails calls before any data is sent', async () => {
     const directory = tlsDirectory();
     const port = await rpcServer('127.0.0.1', directory);
     const channel = opened.channelTo(`localhost:${port}`, { tls: { verify: true } });
@@ -125,7 +125,7 @@ describe('TLS', () => {
     expect((await trusting.unary('/t/Echo', Buffer.from('x'), open)).toString()).toBe('x');
   });
 
-  test('reads the file of its roots for each connection, and a broken one changes nothing', async () => {
+  test('reads its CA file for each connection, and ignores a broken update', async () => {
     const [first, second] = [tlsDirectory(), tlsDirectory()];
     const file = join(tlsDirectory(), 'roots.pem');
     const trust = (directory: string): void =>
@@ -150,7 +150,7 @@ describe('TLS', () => {
     }
   });
 
-  test('with roots that are none fails calls', async () => {
+  test('with invalid CA certificates fails calls', async () => {
     const port = await rpcServer('127.0.0.1', tlsDirectory());
     const tls = { verify: true, rootCertificates: Buffer.from('-----BEGIN CERTIFICATE-----\nx') };
     const failure = await failureOf(

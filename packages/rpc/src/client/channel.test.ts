@@ -43,7 +43,7 @@ describe('after a failed attempt', () => {
     jest.restoreAllMocks();
   });
 
-  test('calls fail at once with its reason, until it is time for the next; pauses grow', async () => {
+  test('calls fail at once with its error until the next attempt, with a growing backoff', async () => {
     let nowMs = 1_000_000;
     jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
     jest.spyOn(Math, 'random').mockReturnValue(0.5);
@@ -87,7 +87,7 @@ describe('after a failed attempt', () => {
   }
 });
 
-test('a signal is followed as long as the call lasts, and no longer', async () => {
+test('a signal is observed only while its call runs', async () => {
   const raw = await opened.rawServer();
   const channel = opened.channelTo(raw.address);
   const { signal } = new AbortController();
@@ -139,7 +139,7 @@ describe('closing a channel', () => {
     await peer.until('the end', () => peer.closed);
   });
 
-  test('twice, and within the end of a call', async () => {
+  test('twice, and from the end callback of a call', async () => {
     const raw = await opened.rawServer();
     responding(raw);
     const channel = opened.channelTo(raw.address);
@@ -188,7 +188,7 @@ test('a channel without calls keeps no process alive, one with calls does', asyn
 describe('listeners', () => {
   const silent: StreamListener<Buffer> = { message: () => undefined, closed: () => undefined };
 
-  test('that fail when their call ends harm no other call', async () => {
+  test('that throw when their call ends affect no other call', async () => {
     const warning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     opened.add(() => warning.mockRestore());
     const raw = await opened.rawServer();
@@ -220,7 +220,7 @@ describe('listeners', () => {
     expect(await failureOf(late)).toMatchObject({ status: 'DEADLINE_EXCEEDED' });
   });
 
-  test('may begin calls when theirs ends, and those keep their deadlines', async () => {
+  test('may start calls when theirs ends, and those keep their deadlines', async () => {
     const raw = await opened.rawServer();
     const channel = opened.channelTo(raw.address);
     const ends: string[] = [];
@@ -237,7 +237,7 @@ describe('listeners', () => {
     expect(new Set(ends)).toEqual(new Set(['DEADLINE_EXCEEDED']));
   });
 
-  test('may give up other calls, begin some, and close the channel, within messages and ends', async () => {
+  test('may cancel calls, start calls and close the channel from their callbacks', async () => {
     const raw = await opened.rawServer();
     raw.greeting = settingsFrame([[setting.MAX_CONCURRENT_STREAMS, 2]]);
     const channel = opened.channelTo(raw.address);
@@ -278,7 +278,7 @@ describe('listeners', () => {
     expect(last).toBeDefined();
   });
 
-  test('that come when the call is over hear of it, and not within their own call', async () => {
+  test('that are attached after the call has ended are notified asynchronously', async () => {
     const raw = await opened.rawServer();
     const channel = opened.channelTo(raw.address);
     const abort = new AbortController();
@@ -325,7 +325,7 @@ describe('as time passes', () => {
     });
   });
 
-  test('a server that is silent is asked while there are calls, and no other', async () => {
+  test('a silent server is pinged only while there are calls', async () => {
     const made = connections();
     const raw = await opened.rawServer();
     responding(raw);
@@ -346,7 +346,7 @@ describe('as time passes', () => {
     await call;
   });
 
-  test('a server that accepts and never speaks is a failed attempt', async () => {
+  test('a server that accepts but never responds counts as a failed attempt', async () => {
     const made = connections();
     const raw = await opened.rawServer();
     raw.greeting = NOTHING;

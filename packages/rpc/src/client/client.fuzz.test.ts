@@ -161,7 +161,7 @@ afterEach(() => {
   jest.restoreAllMocks();
 });
 
-test('whatever a server says, each call ends once, and nothing is left of it', async () => {
+test('whatever a server sends, each call ends once and leaks nothing', async () => {
   const connections: Connection[] = [];
   const join = channelHost.joined.bind(channelHost);
   jest.spyOn(channelHost, 'joined').mockImplementation((connection, nowMs) => {

@@ -82,7 +82,7 @@ test('calls begin in the order of their ids, and no more than the server allows'
   expect(bodies.map(String)).toEqual(['1', '3', '5', '7']);
 });
 
-test('a call that waits for its turn takes one place, however often it has something to send', async () => {
+test('a waiting call is queued once, however often it writes', async () => {
   const { server, channel } = await opened.rawPair(
     settingsFrame([[setting.MAX_CONCURRENT_STREAMS, 2]]),
   );
@@ -118,7 +118,7 @@ test('a call that waits for its turn takes one place, however often it has somet
   expect(ends).toEqual([null]);
 });
 
-test('calls that are given up while they wait leave no trace', async () => {
+test('calls that are canceled while queued leave no state', async () => {
   const { server, channel } = await opened.rawPair(
     settingsFrame([[setting.MAX_CONCURRENT_STREAMS, 0]]),
   );
@@ -156,7 +156,7 @@ test.each([
   expect(await peer.goAway()).toBe('PROTOCOL_ERROR');
 });
 
-test('GOAWAY: calls behind the last stream never began, the others end, new ones go elsewhere', async () => {
+test('GOAWAY: calls after the last stream never began, the others finish, and new ones use a new connection', async () => {
   const { server, channel } = await opened.rawPair();
   const kept = rawCall(channel);
   const lost = failureOf(rawCall(channel));
@@ -175,7 +175,7 @@ test('GOAWAY: calls behind the last stream never began, the others end, new ones
   await peer.until('the client hung up', () => peer.closed);
 });
 
-test('GOAWAY as a warning: calls that wait do not begin there, nor after it', async () => {
+test('after a graceful GOAWAY, queued calls do not start on that connection', async () => {
   const { server, channel } = await opened.rawPair(
     settingsFrame([[setting.MAX_CONCURRENT_STREAMS, 1]]),
   );
@@ -193,7 +193,7 @@ test('GOAWAY as a warning: calls that wait do not begin there, nor after it', as
   expect(callIds(peer)).toEqual([1]);
 });
 
-test('a call whose deadline has passed does not leave', async () => {
+test('a call whose deadline has passed is not sent', async () => {
   const { server, channel } = await opened.rawPair();
   const failure = failureOf(channel.unary('/t/Echo', NOTHING, { deadlineMs: Date.now() - 1 }));
   const next = rawCall(channel);
@@ -205,7 +205,7 @@ test('a call whose deadline has passed does not leave', async () => {
   await next;
 });
 
-test('the server stops listening: the response still comes, and nothing more is sent', async () => {
+test('when the server stops reading, the response still arrives and nothing more is sent', async () => {
   const { server, channel } = await opened.rawPair();
   const heard: string[] = [];
   const stream = channel.bidi('/t/Talk', { deadlineMs: null });
@@ -230,7 +230,7 @@ test('the server stops listening: the response still comes, and nothing more is 
   expect(heard).toEqual(['b', 'ok']);
 });
 
-test('responses whose reader waits do not stop those of other calls', async () => {
+test('a slow reader does not block the responses of other calls', async () => {
   const { server, channel } = await opened.rawPair();
   const stream = channel.bidi('/t/Talk', { deadlineMs: null });
   let heard = 0;

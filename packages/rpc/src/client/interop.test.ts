@@ -141,7 +141,7 @@ test('grpc-js serves calls of all kinds, large ones, and many at once', async ()
   expect(await told(stream)).toEqual(['a', '', 'c', 'ok']);
 });
 
-test('grpc-js says how calls fail', async () => {
+test('errors from grpc-js are reported', async () => {
   const channel = channelTo(await grpcServer());
   expect(await failureOf(channel.unary('/t/Fail', Buffer.alloc(0), open))).toMatchObject({
     status: 'ABORTED',
@@ -158,7 +158,7 @@ test('grpc-js says how calls fail', async () => {
   expect(await told(stream)).toEqual(['first', 'no']);
 });
 
-test('header fields arrive at grpc-js as they are, however often they come', async () => {
+test('header fields arrive at grpc-js unchanged, also when repeated', async () => {
   const channel = channelTo(await grpcServer());
   const prng = createPrng(7541);
   const names = Array.from({ length: 40 }, (_, i) => `x-${i}`);
@@ -174,14 +174,14 @@ test('header fields arrive at grpc-js as they are, however often they come', asy
   }
 });
 
-test('blanks at the ends of a header value do not travel', async () => {
+test('whitespace around a header value is trimmed', async () => {
   const channel = channelTo(await grpcServer());
   const headers = { 'x-blanks': '  a b ' };
   const response = await channel.unary('/t/Headers', Buffer.alloc(0), { ...open, headers });
   expect(JSON.parse(response.toString())).toMatchObject({ 'x-blanks': 'a b' });
 });
 
-test('a server that asks clients to go every few milliseconds loses no call', async () => {
+test('no call is lost when a server sends GOAWAY every few milliseconds', async () => {
   const port = await grpcServer({
     'grpc.max_connection_age_ms': 60,
     'grpc.max_connection_age_grace_ms': 10_000,
@@ -280,7 +280,7 @@ test.each<[string, Settings]>([
   expect(sessions.length).toBe(1);
 });
 
-test('a server may change its mind about the header table at any time', async () => {
+test('a server may resize the header table at any time', async () => {
   const { channel, sessions } = await nodeServer({}, (stream, _request, headers) =>
     respond(stream, grpcMessage(JSON.stringify([headers['x-a'], headers['x-b'], headers['x-c']]))),
   );
@@ -341,7 +341,7 @@ test('a response that cannot be decompressed fails its call', async () => {
   expect(sessions.length).toBe(1);
 });
 
-test('32 MiB go out and come back', async () => {
+test('32 MiB are sent and received', async () => {
   const { channel } = await nodeServer({}, (stream, request) => respond(stream, request));
   const body = Buffer.alloc(32 * MIB, 'raft');
   expect((await channel.unary('/t/Echo', body, open)).equals(body)).toBe(true);
@@ -376,7 +376,7 @@ test('GOAWAY under load: each call gets its response, or was never started', asy
   expect(sessions.length).toBeGreaterThan(5);
 });
 
-test('a session that is torn down fails its calls, and the next has another', async () => {
+test('a destroyed session fails its calls, and the next call opens a new one', async () => {
   const { channel, sessions } = await nodeServer({}, (stream, request, headers) => {
     if (headers[':path'] === '/t/Echo') respond(stream, request);
   });

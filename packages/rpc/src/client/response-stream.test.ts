@@ -24,7 +24,7 @@ beforeEach(() => {
 
 const done = { value: undefined, done: true };
 
-test('messages wait for their reader, in order, and then the end', async () => {
+test('messages are buffered for the reader, in order, followed by the end', async () => {
   responses.message(Buffer.from('a'));
   responses.message(Buffer.alloc(0));
   expect((await responses.next()).value?.toString()).toBe('a');
@@ -39,7 +39,7 @@ test('messages wait for their reader, in order, and then the end', async () => {
   expect(said).toEqual([]);
 });
 
-test('a failure comes behind what was received, and once', async () => {
+test('a failure is reported once, after the received messages', async () => {
   responses.message(Buffer.from('a'));
   responses.closed(new RpcError('ABORTED', 'no'));
   expect((await responses.next()).value?.toString()).toBe('a');
@@ -47,13 +47,13 @@ test('a failure comes behind what was received, and once', async () => {
   expect(await responses.next()).toEqual(done);
 });
 
-test('a reader that waits hears of a failure', async () => {
+test('a waiting reader is notified of a failure', async () => {
   const next = responses.next();
   responses.closed(new RpcError('ABORTED', 'no'));
   await expect(next).rejects.toMatchObject({ status: 'ABORTED' });
 });
 
-test('a server that is faster than the reader is stopped at 1 MiB, and goes on at half of it', async () => {
+test('backpressure pauses a fast server at 1 MiB, and resumes it at half of that', async () => {
   let count = 0;
   while (said.length === 0) {
     responses.message(Buffer.alloc(64 * KIB));
@@ -70,7 +70,7 @@ test('a server that is faster than the reader is stopped at 1 MiB, and goes on a
   expect(said).toEqual(['pause', 'resume']);
 });
 
-test('messages without content are not for nothing', () => {
+test('empty messages count toward the buffer limit', () => {
   let count = 0;
   while (said.length === 0 && count < 1_000_000) {
     responses.message(Buffer.alloc(0));
@@ -79,7 +79,7 @@ test('messages without content are not for nothing', () => {
   expect(count).toBeLessThan(10_000);
 });
 
-test('a loop that is left early gives the call up, and is over', async () => {
+test('leaving the loop early cancels the call and ends the iterator', async () => {
   responses.message(Buffer.from('a'));
   responses.message(Buffer.from('b'));
   for await (const message of responses) {

@@ -87,7 +87,7 @@ test.each<[string, Buffer]>([
   ['another frame than SETTINGS', rawFrame(PING, 0, 0, Buffer.alloc(8))],
   ['an acknowledgement', rawFrame(SETTINGS, ACK, 0, NOTHING)],
   ['TLS', Buffer.from([0x15, 0x03, 0x01, 0x00, 0x02, 0x02, 0x46, 0, 0, 0, 0, 0])],
-])('a server that begins with %s is none', async (_what, greeting) => {
+])('a server that begins with %s is rejected', async (_what, greeting) => {
   const { channel, server } = await opened.rawPair(greeting);
   const first = await failureOf(rawCall(channel));
   expect(first).toMatchObject({ status: 'UNAVAILABLE', neverBegun: true });
@@ -102,7 +102,7 @@ test.each<[string, Buffer]>([
   expect(server.peers.length).toBe(1);
 });
 
-test('a server that hangs up at once is none either', async () => {
+test('a server that disconnects at once is rejected', async () => {
   const { server, channel } = await opened.rawPair(NOTHING);
   server.welcome = (peer) => peer.socket.end();
   expect(await failureOf(rawCall(channel))).toMatchObject({
@@ -285,7 +285,7 @@ test.each<[string, Buffer[], string, string]>([
   expect(peer.frames.some(({ type }) => type === RST_STREAM)).toBe(false);
 });
 
-test('padding, priorities, unknown frames, 1xx and pieces of header blocks are all right', async () => {
+test('padding, priorities, unknown frames, 1xx and split header blocks are accepted', async () => {
   const { server, channel } = await opened.rawPair();
   const response = rawCall(channel);
   const peer = await server.peer(0);

@@ -37,7 +37,7 @@ function start(): { clock: ConnectionClock; ticker: Ticker } {
   return { clock, ticker };
 }
 
-test('ticks at its rest while there is a connection, and has no timer otherwise', () => {
+test('ticks at its interval while there is a connection, and has no timer otherwise', () => {
   const { clock, ticker } = start();
   expect(jest.getTimerCount()).toBe(1);
   jest.advanceTimersByTime(3_000);
@@ -53,7 +53,7 @@ test('ticks at its rest while there is a connection, and has no timer otherwise'
   expect([second.ticks, second.elapsedMs]).toEqual([[4_500], 1_000]);
 });
 
-test('keeps deadlines to its grain, earlier ones first', () => {
+test('meets deadlines within its resolution, earliest first', () => {
   const { clock, ticker } = start();
   ticker.call(clock, 300);
   ticker.call(clock, 100);
@@ -71,7 +71,7 @@ test('keeps deadlines to its grain, earlier ones first', () => {
   expect(ticker.ticks).toEqual([100, 105, 1_105]);
 });
 
-test('many calls with the same deadline are one timer', () => {
+test('many calls with the same deadline share one timer', () => {
   const { clock, ticker } = start();
   for (let i = 0; i < 1_000; i++) ticker.call(clock, 200 + i);
   expect(jest.getTimerCount()).toBe(1);
@@ -79,7 +79,7 @@ test('many calls with the same deadline are one timer', () => {
   expect(ticker.ticks).toEqual([200]);
 });
 
-test('calls and connections that begin within a tick have their time too', () => {
+test('calls and connections that start during a tick are scheduled too', () => {
   const { clock, ticker } = start();
   const other = new Ticker();
   clock.add(other, 0);

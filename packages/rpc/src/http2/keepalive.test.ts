@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { rpcServerLimits } from '../server/server.js';
 import { Keepalive } from './keepalive.js';
 
-test('after silence the peer is asked, and given up when nothing comes', () => {
+test('a silent peer is pinged, and declared dead if it does not respond', () => {
   const keepalive = new Keepalive(1_000, 500, 0);
   expect(keepalive.check(1_000, true)).toBe('well');
   expect(keepalive.check(1_001, true)).toBe('ask');
@@ -44,7 +44,7 @@ test('a paused process reads pending data before it declares the peer dead', () 
   expect(keepalive.check(62_800, true)).toBe('dead');
 });
 
-test('a client whose machine vanished is given up by a server within 30 s', () => {
+test('a server disconnects a vanished client within 30 s', () => {
   const { keepaliveMs, keepaliveTimeoutMs } = rpcServerLimits;
   const keepalive = new Keepalive(keepaliveMs, keepaliveTimeoutMs, 0);
   // Its last word came right after a look.

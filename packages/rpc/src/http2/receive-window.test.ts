@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { ReceiveWindow } from './receive-window.js';
 
-test('takes its size and no more, and gives back when half of it was used', () => {
+test('accepts up to its size, and is replenished when half is consumed', () => {
   const window = new ReceiveWindow(100);
   expect(window.take(100)).toBe(true);
   expect(window.take(1)).toBe(false);
@@ -13,13 +13,13 @@ test('takes its size and no more, and gives back when half of it was used', () =
   expect(window.take(50)).toBe(true);
 });
 
-test('what is refused is not counted', () => {
+test('refused bytes are not counted', () => {
   const window = new ReceiveWindow(100);
   expect(window.take(101)).toBe(false);
   expect(window.take(100)).toBe(true);
 });
 
-test('may begin larger than it is: the peer goes by the default until it knows better', () => {
+test('may start above its size, because the peer uses the default until it gets the settings', () => {
   const window = new ReceiveWindow(10, 65_535);
   expect(window.take(65_535)).toBe(true);
   expect(window.consumed(5)).toBe(5);
@@ -27,7 +27,7 @@ test('may begin larger than it is: the peer goes by the default until it knows b
   expect(window.take(1)).toBe(false);
 });
 
-test('the peer is never told of more than the size, and never starves', () => {
+test('the peer is never granted more than the size, and never starves', () => {
   const prng = createPrng(9113);
   for (const sizeBytes of [1, 2, 13, 1_000]) {
     const window = new ReceiveWindow(sizeBytes);

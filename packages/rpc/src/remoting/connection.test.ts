@@ -107,7 +107,7 @@ test('frames come a byte at a time; a one-way request has no response', async ()
   expect(written).toMatchObject([{ ...content, opaque: -2, flag: frameFlag.RESPONSE }]);
 });
 
-test('one request too many is told so', async () => {
+test('a request beyond the limit gets an error response', async () => {
   const { connection, written } = open(() => new Promise(() => undefined));
   for (const opaque of [1, 2, 3]) connection.received(request(opaque));
   await setImmediate();
@@ -125,7 +125,7 @@ test.each([
   expect([ends, host.partialMemory.usedBytes]).toEqual([[reason], 0]);
 });
 
-test('a client that reads nothing is hung up on', () => {
+test('a client that reads nothing is disconnected', () => {
   const { connection, ends, host } = open(() => new Promise(() => undefined), false);
   for (let i = 0; i < 20_000; i++) connection.received(request(i));
   expect([ends, host.pendingBytes]).toEqual([['unread'], 0]);

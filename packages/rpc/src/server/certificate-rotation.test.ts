@@ -85,7 +85,7 @@ test('new connections get a renewed certificate', async () => {
   expect(lines).toEqual([expect.stringContaining('TLS certificate reloaded')]);
 });
 
-test('the old one stays while the new one lacks its key, and the log says so once', async () => {
+test('the old certificate stays while the new one lacks its key, which is logged once', async () => {
   await renew('new', 180, ['cert']);
   expect(await shown()).toBe('old');
   // The key may be written a moment later.
@@ -96,25 +96,25 @@ test('the old one stays while the new one lacks its key, and the log says so onc
   ]);
 });
 
-test('the old one stays when the new one has ended already', async () => {
+test('the old certificate stays if the new one has expired', async () => {
   await renew('new', -1);
   for (let times = 0; times < 2; times++) expect(await shown()).toBe('old');
   expect(lines).toEqual([expect.stringMatching(/keeping the old certificate.*is valid only from/)]);
 });
 
-test('the old one stays while the files are gone', async () => {
+test('the old certificate stays while the files are missing', async () => {
   rmSync(at('cert'));
   for (let times = 0; times < 2; times++) expect(await shown()).toBe('old');
   expect(lines).toEqual([expect.stringMatching(/keeping the old certificate.*ENOENT/)]);
 });
 
-test('a certificate that should have been renewed is mentioned once a day', async () => {
+test('a certificate that is due for renewal is logged once a day', async () => {
   await renew('late', 6);
   for (let times = 0; times < 3; times++) expect(await shown()).toBe('late');
   expect(lines.slice(1)).toEqual([expect.stringContaining('TLS certificate expires soon')]);
 });
 
-test('a server that is closed looks at its files no more', async () => {
+test('a closed server stops checking its certificate files', async () => {
   const fire = look!;
   look = null;
   fire();

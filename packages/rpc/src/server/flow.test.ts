@@ -70,7 +70,7 @@ async function settle(peer: RawPeer): Promise<void> {
 const NO_WINDOW = [[setting.INITIAL_WINDOW_SIZE, 0]] as const;
 const update = (id: number, size: number): Buffer => rawFrame(WINDOW_UPDATE, 0, id, uint32(size));
 
-test('a response comes as far as the window of its stream goes', async () => {
+test('a response is sent only up to the window of its stream', async () => {
   const peer = await start({}, NO_WINDOW);
   const message = grpcMessage(Buffer.from('0123456789'));
   peer.request(1, '/t/Echo', Buffer.from('0123456789'));
@@ -102,7 +102,7 @@ test('a smaller window for new streams makes those of open ones negative', async
   await peer.ended(1);
 });
 
-test('a closed window of the connection holds back DATA alone, and is shared when it opens', async () => {
+test('an exhausted connection window blocks only DATA, and is shared when it opens', async () => {
   const peer = await start();
   // The default window of the connection is 65,535; the streams' own are large.
   peer.send(settingsFrame([[setting.INITIAL_WINDOW_SIZE, 1_000_000]]));
@@ -155,7 +155,7 @@ test('a frame is no larger than the peer allows', async () => {
   expect(Math.max(...sizes)).toBe(100_000);
 });
 
-test('a stream that is not listened to takes its window and no more; then it goes on in order', async () => {
+test('a paused stream receives at most its window, and resumes in order', async () => {
   const peer = await start({ streamWindowBytes: 1000 });
   await settle(peer);
   peer.send(rawFrame(SETTINGS, ACK, 0, Buffer.alloc(0)));
@@ -196,7 +196,7 @@ test('a stream that is not listened to takes its window and no more; then it goe
   expect(heard).toEqual([...messages.map((message) => message.subarray(5).toString()), 'ended']);
 });
 
-test('a writer is told to wait, and when to go on', async () => {
+test('a writer is notified of backpressure and of its end', async () => {
   const peer = await start({}, NO_WINDOW);
   peer.request(1, '/t/Talk');
   await peer.until('the call', () => streams.length === 1);
@@ -220,7 +220,7 @@ test('a writer is told to wait, and when to go on', async () => {
   expect([stream.pending, stream.pendingBytes, stream.closed]).toEqual([0, 0, true]);
 });
 
-test('a client that does not take its responses gets no more of them', async () => {
+test('a client that does not read its responses gets no more of them', async () => {
   const peer = await start({ pendingBytesPerConnectionMax: 100_000 }, NO_WINDOW);
   for (let id = 1; id < 7; id += 2) peer.request(id, '/t/Echo', Buffer.alloc(40_000));
   await settle(peer);
@@ -235,7 +235,7 @@ test('a client that does not take its responses gets no more of them', async () 
   expect(peer.data(11)).toEqual(grpcMessage('x'));
 });
 
-test('streams get no further message where too many wait, and end', async () => {
+test('a stream ends when its connection has too many bytes buffered', async () => {
   const peer = await start({ pendingBytesPerConnectionMax: 100_000 }, NO_WINDOW);
   for (const id of [1, 3, 5]) peer.request(id, '/t/Talk');
   await peer.until('the calls', () => streams.length === 3);
@@ -265,7 +265,7 @@ test('clients that read are served while others together leave too much unread',
   expect(reader.data(1).length).toBe(10_005);
 });
 
-test('requests that never end get so much memory and no more', async () => {
+test('unfinished requests use bounded memory', async () => {
   const peer = await start({ partialBytesPerConnectionMax: 100_000 });
   for (let id = 1; id <= 5; id += 2) {
     peer.request(id, '/t/Echo');
@@ -281,7 +281,7 @@ test('requests that never end get so much memory and no more', async () => {
   expect(peer.data(7).length).toBe(40_005);
 });
 
-test('a message that only promises to be large costs nothing', async () => {
+test('a large declared message length allocates no memory', async () => {
   const peer = await start();
   const before = process.memoryUsage().arrayBuffers;
   for (let id = 1; id < 41; id += 2) {
@@ -293,7 +293,7 @@ test('a message that only promises to be large costs nothing', async () => {
   expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(64 * 1024 * 1024);
 });
 
-test('a call ends with its deadline, and its handler hears of it', async () => {
+test('a call ends at its deadline, and its handler is notified', async () => {
   const peer = await start();
   peer.request(1, '/t/Never', Buffer.from('x'), { 'grpc-timeout': '30m' });
   peer.request(3, '/t/Never', Buffer.from('x'), { 'grpc-timeout': '99999999H' });
@@ -309,7 +309,7 @@ test('a call ends with its deadline, and its handler hears of it', async () => {
   expect(contexts[1]!.deadlineMs).toBeNull();
 });
 
-test('a request that never comes in whole ends, and so does a response that is not read', async () => {
+test('an incomplete request and an unread response both time out', async () => {
   const peer = await start({ callMsMax: 50, streamWindowBytes: 65_535 }, NO_WINDOW);
   peer.request(1, '/t/Echo');
   peer.send(rawFrame(DATA, 0, 1, grpcMessage('half').subarray(0, 7)));
@@ -321,7 +321,7 @@ test('a request that never comes in whole ends, and so does a response that is n
   expect(streams[0]!.closed).toBe(false);
 });
 
-test('a server that closes warns, serves what is in flight, and hangs up', async () => {
+test('a closing server sends GOAWAY, finishes in-flight calls, and disconnects', async () => {
   const peer = await start();
   peer.request(1, '/t/Talk');
   await peer.until('the call', () => streams.length === 1);
@@ -370,7 +370,7 @@ test('a connection that does not finish its preface is closed', async () => {
   await peer.until('the end', () => peer.closed);
 });
 
-test('padding takes nothing away from the window of a stream for good', async () => {
+test('padding does not permanently shrink the window of a stream', async () => {
   const peer = await start({ streamWindowBytes: 65_535 });
   peer.request(1, '/t/Talk');
   await peer.until('the call', () => streams.length === 1);

@@ -75,20 +75,20 @@ describe('Check', () => {
     ['a.Service', NOT_SERVING],
     ['readyz', NOT_SERVING],
     ['livez', SERVING],
-  ])('of "%s" says what the metrics port says', async (service, whenNotReady) => {
+  ])('of "%s" matches the metrics port', async (service, whenNotReady) => {
     expect(await check(service)).toBe(SERVING);
     ready = false;
     expect(await check(service)).toBe(whenNotReady);
   });
 
-  test('of something else says what there is', async () => {
+  test('of an unknown service lists the known ones', async () => {
     expect(await check('other')).toBe(
       '5 NOT_FOUND: unknown service other; known services: a.Service, readyz, livez',
     );
   });
 });
 
-test('List has them all', async () => {
+test('List returns all services', async () => {
   ready = false;
   const list = (client as never as Record<string, (request: object, done: unknown) => void>)[
     'List'
@@ -109,7 +109,7 @@ test('List has them all', async () => {
 });
 
 describe('Watch', () => {
-  test('tells how things are, and every change', async () => {
+  test('sends the current status and every change', async () => {
     const { told } = watch('');
     await waitFor(() => told.length === 1, 'the first response', WAIT_MS);
     ready = false;
@@ -119,7 +119,7 @@ describe('Watch', () => {
     expect(told).toEqual([SERVING, NOT_SERVING, SERVING]);
   });
 
-  test('of a service that is not known goes on', async () => {
+  test('of an unknown service stays open', async () => {
     const { told } = watch('other');
     const other = watch('');
     await waitFor(() => told.length === 1, 'the response', WAIT_MS);
@@ -128,7 +128,7 @@ describe('Watch', () => {
     expect(told).toEqual([SERVICE_UNKNOWN]);
   });
 
-  test('ends with the server, and with the last word', async () => {
+  test('sends the final status and ends when the server closes', async () => {
     const { told, end } = watch('');
     await waitFor(() => told.length === 1, 'the first response', WAIT_MS);
     ready = false;

@@ -200,7 +200,7 @@ test.each<[string, string, Buffer, string]>([
 test.each([
   ['gzip', gzipSync(Buffer.alloc(50_000, 'g'))],
   ['deflate', deflateSync(Buffer.alloc(50_000, 'g'))],
-])('messages packed with %s are decompressed', async (encoding, packed) => {
+])('messages compressed with %s are decompressed', async (encoding, packed) => {
   await start({ receiveBytesMax: 50_000 });
   const session = nodeClient();
   const headers = { 'grpc-encoding': encoding };
@@ -213,7 +213,7 @@ test.each([
   expect(talk.status).toBe('0');
 });
 
-test('packed messages that are too large, broken or of an unknown kind fail their call', async () => {
+test('compressed messages that are too large, corrupt or of an unknown encoding fail their call', async () => {
   await start({ receiveBytesMax: 50_000 });
   const session = nodeClient();
   const statusOf = async (encoding: string, packed: Buffer): Promise<unknown> =>
@@ -226,7 +226,7 @@ test('packed messages that are too large, broken or of an unknown kind fail thei
   expect(unknown.headers['grpc-accept-encoding']).toBe('identity,deflate,gzip');
 });
 
-test('packed messages that wait for their turn take room, and no more than there is', async () => {
+test('messages that wait for decompression count toward the memory limit', async () => {
   await start({ partialBytesPerConnectionMax: 50_000 });
   const session = nodeClient();
   const headers = { 'grpc-encoding': 'gzip' };
@@ -256,7 +256,7 @@ test('the text of a failure survives', async () => {
   expect(await failed).toMatchObject({ code: 10, details: '100 % größer\n☃' });
 });
 
-test('grpc-js sends packed messages, large ones, and many at once', async () => {
+test('grpc-js sends compressed messages, large ones, and many at once', async () => {
   await start();
   const compression = grpcClient({
     'grpc.default_compression_algorithm': compressionAlgorithms.gzip,
@@ -273,7 +273,7 @@ test('grpc-js sends packed messages, large ones, and many at once', async () => 
   });
 });
 
-test('100 MiB go in and out', async () => {
+test('100 MiB are received and sent', async () => {
   await start();
   const body = Buffer.alloc(100 * MIB, 'raft');
   const response = await echo(grpcClient(), body);

@@ -35,7 +35,7 @@ test('where sockets cannot be adopted, they are read as they are', async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('a connection with more to read waits for its next turn when this one is long', async () => {
+test('a connection with more to read yields when the event loop iteration is long', async () => {
   jest.resetModules();
   const buffer = Buffer.from('PRI * HTTP/2.0\r\n');
   const socket = new Socket();

@@ -43,6 +43,6 @@ test.each<[string, Buffer | string]>([
   ['an unknown command', binary(0x22, 0x11, ipv4)],
   ['addresses that are cut off', binary(0x21, 0x21, ipv4)],
   ['more than any balancer says', binary(0x21, 0x11, Buffer.alloc(5_000))],
-])('%s is no such header', (_what, bytes) => {
+])('%s is not a PROXY header', (_what, bytes) => {
   expect(readProxyHeader(Buffer.from(bytes))).toBeNull();
 });

@@ -262,7 +262,7 @@ test.each<[string, Buffer[], string]>([
   ],
   ['DATA beyond its window', [rawFrame(DATA, 0, 1, Buffer.alloc(70_000))], 'FLOW_CONTROL_ERROR'],
   ['PRIORITY of a wrong size', [rawFrame(2, 0, 1, Buffer.alloc(4))], 'FRAME_SIZE_ERROR'],
-])('%s resets the stream, and the connection lives', async (_what, frames, code) => {
+])('%s resets the stream, and the connection stays open', async (_what, frames, code) => {
   const peer = await start({ streamWindowBytes: 1000 });
   peer.send(rawFrame(HEADERS, END_HEADERS, 1, requestBlock('/t/Never')), ...frames);
   expect(await peer.reset(1)).toBe(code);
@@ -309,7 +309,7 @@ test.each([
   ['more', '3', 1],
   ['less', '9', 1],
   ['exactly what it got', '6', 0],
-])('a content-length that promises %s', async (_what, length, malformed) => {
+])('a content-length that declares %s', async (_what, length, malformed) => {
   const peer = await start();
   peer.request(1, '/t/Echo', Buffer.from('x'), { 'content-length': length });
   if (malformed === 0) await peer.ended(1);
@@ -317,7 +317,7 @@ test.each([
   expect(served!.server.connectionProbe.malformedCalls).toBe(malformed);
 });
 
-test('calls over the limit of a connection are refused, and room comes back', async () => {
+test('calls over the limit of a connection are refused until others end', async () => {
   const peer = await start({ callsPerConnectionMax: 2 });
   peer.request(1, '/t/Never', Buffer.from('x'));
   peer.request(3, '/t/Never', Buffer.from('x'));
@@ -329,7 +329,7 @@ test('calls over the limit of a connection are refused, and room comes back', as
   expect(served!.server.connectionProbe).toMatchObject({ refusedCalls: 1, resetsReceived: 1 });
 });
 
-test('a client that begins and takes back calls without end is cut off', async () => {
+test('a client that keeps starting and resetting calls is disconnected', async () => {
   const peer = await start();
   let id = -1;
   while (!peer.closed && id < 60_000) {

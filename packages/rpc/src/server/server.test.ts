@@ -117,7 +117,7 @@ describe('one port', () => {
     expect(server.listenerProbe.refusedProtocol).toBe(1);
   });
 
-  test('recognises a preface that trickles in, byte by byte', async () => {
+  test('recognizes a preface that arrives byte by byte', async () => {
     const { server } = await start(echo);
     const socket = await open(server.port);
     let received = 0;
@@ -134,7 +134,7 @@ describe('one port', () => {
     socket.destroy();
   });
 
-  test.each([false, true])('knows a client behind a load balancer; TLS: %s', async (tls) => {
+  test.each([false, true])('identifies a client behind a load balancer; TLS: %s', async (tls) => {
     const { server, channel } = await start((server) =>
       server.register({
         kind: 'unary',
@@ -162,7 +162,7 @@ describe('one port', () => {
     expect(await ask(channel({ tls }))).toMatch(/^127\.0\.0\.1:/);
   });
 
-  test('closes a connection that says nothing', async () => {
+  test('closes a connection that sends nothing', async () => {
     const { server } = await start(echo, { limits: { peekTimeoutMs: 20 } });
     const socket = await open(server.port);
     await closedBy(socket);
@@ -206,7 +206,7 @@ describe('one port', () => {
 });
 
 describe('calls', () => {
-  test('become the status that their failure means', async () => {
+  test('that fail get the status of their error', async () => {
     const errors: string[] = [];
     const logger: Logger = { ...silentLogger, error: (_fields, message) => errors.push(message) };
     const { server, channel } = await start(
@@ -242,7 +242,7 @@ describe('calls', () => {
     expect(server.connections).toBe(1);
   });
 
-  test('over the receive limit are refused and the connection lives on', async () => {
+  test('over the receive limit are refused, and the connection stays open', async () => {
     const { server, channel } = await start(echo, { limits: { receiveBytesMax: 1000 } });
     const client = channel();
     expect((await failureOf(client.unary('/t.T/Echo', Buffer.alloc(1001), soon()))).status).toBe(
@@ -252,7 +252,7 @@ describe('calls', () => {
     expect(server.connections).toBe(1);
   });
 
-  test('a deadline of years is no deadline', async () => {
+  test('a deadline years away is treated as none', async () => {
     let deadlineMs: number | null | undefined;
     const { server } = await start((rpc) =>
       rpc.register({
@@ -474,7 +474,7 @@ describe('streams', () => {
       (stream: RpcStream<Buffer, Buffer>) => stream.write(Buffer.from('fail')),
       'UNAVAILABLE',
     ],
-  ])('in both directions tell both ends when %s', async (_name, provoke, status) => {
+  ])('in both directions notify both ends when %s', async (_name, provoke, status) => {
     const ends: (Error | null)[] = [];
     const { channel } = await start((server) =>
       server.register({

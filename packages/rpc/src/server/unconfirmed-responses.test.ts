@@ -64,7 +64,7 @@ test('a response is lost when its connection breaks before the client confirms i
   expect(losses).toEqual(['broken']);
 });
 
-test('and when the client is silent, which breaks no connection by itself', async () => {
+test('a response is lost when the keepalive of a silent client times out', async () => {
   await start({ keepaliveMs: 40, keepaliveTimeoutMs: 40 });
   await responded();
   await gone();
@@ -82,7 +82,7 @@ test('a response is confirmed when the client acknowledges the PING after it', a
   expect(losses).toEqual([]);
 });
 
-test('one that hangs up may have it', async () => {
+test('a clean disconnect is reported separately, because the client may have the response', async () => {
   await start();
   await responded();
   peer.socket.end();

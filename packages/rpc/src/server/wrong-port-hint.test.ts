@@ -77,7 +77,7 @@ test.each([
 });
 
 test.each([null, { verify: false }])(
-  'gRPC reads it as a status, here and at another port: tls %j',
+  'a gRPC client gets the hint as a status, at this and another port: tls %j',
   async (tls) => {
     const server = newServer();
     await server.start();
@@ -97,7 +97,7 @@ test.each([null, { verify: false }])(
   },
 );
 
-test('who knows the service is at the right port, and is sent nowhere', async () => {
+test('an unknown method of a known service gets no wrong-port hint', async () => {
   const server = newServer();
   server.register({ kind: 'unary', path: '/t/Echo', handler: (request) => request });
   await server.start();

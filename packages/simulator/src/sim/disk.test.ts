@@ -66,7 +66,7 @@ describe('SimDisk: power loss', () => {
     return attached.openSync('/d/f').readSync(0, length);
   }
 
-  it('keeps, drops or tears un-synced pages by themselves, at sectors', async () => {
+  it('keeps, drops or tears each unsynced page independently, at sector boundaries', async () => {
     const shapes = new Set<string>();
     for (let seed = 0; seed < 60; seed++) {
       const bytes = await unsyncedWrite(seed);

@@ -99,7 +99,7 @@ describe('World', () => {
 });
 
 describe('SimClock', () => {
-  it('drifts, jumps only on the wall, and fires timers by its own time', async () => {
+  it('drifts, jumps only in wall time, and fires timers by its own time', async () => {
     const world = new World(null);
     const skew = { rate: 2, wallOffsetMs: 0 };
     const clock = new SimClock(world, simProcess(0), skew, 1000);

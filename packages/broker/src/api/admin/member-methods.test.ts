@@ -137,7 +137,7 @@ describe('VerifyMessage', () => {
     expect(refused.message).toContain(words);
   });
 
-  it('says what is missing: the message, a queue that has it, a member, the member', async () => {
+  it('reports a missing message, queue or member', async () => {
     const code = async (request = {}) => (await ask('VerifyMessage', request)).result;
     expect(await code()).toMatchObject({
       code: 42800,
@@ -160,7 +160,7 @@ describe('PrintStack', () => {
   const nonceOf = (bytes: Buffer): string =>
     telemetryCommandCodec().decode(bytes).printThreadStackTraceCommand!.nonce;
 
-  it('brings what the client says; one question at a time', async () => {
+  it('returns the response of the client, one request at a time', async () => {
     const { commands, say } = connect('c', 'JAVA');
     const response = ask('PrintStack');
     await settle();
@@ -171,7 +171,7 @@ describe('PrintStack', () => {
     expect(commands).toHaveLength(1);
   });
 
-  it('ends when the client is silent, leaves, or says too much; its stream outlives the latter', async () => {
+  it('fails on a timeout, a disconnect or an oversized response, which leaves the stream open', async () => {
     const { commands, say, close } = connect('c', 'PYTHON');
     const silent = ask('PrintStack');
     await api.clock.advance(5_000);

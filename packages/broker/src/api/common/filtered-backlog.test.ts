@@ -71,7 +71,7 @@ test.each([1, 2, 3])('any part of a queue, while retention goes on, seed %i', (s
   }
 });
 
-test('what would cost too much is estimated, and exact after a few queries', () => {
+test('an expensive count is estimated, and becomes exact after a few queries', () => {
   const blocks = 400;
   fill(blocks * 1_024);
   const spent = new ReadBudget();

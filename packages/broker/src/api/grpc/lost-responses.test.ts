@@ -176,7 +176,7 @@ const lost = (): number => leader.probe.receiveLost + follower.probe.receiveLost
 const places = ['leader', 'follower'] as const;
 
 describe.each(places)('a client that is connected to the %s', (place) => {
-  test('and whose connection is half-open has not got its messages', async () => {
+  test('and whose connection is half-open does not keep its messages', async () => {
     const relay = await Relay.open(ports[place]);
     void poll(relay.port, request(true, 'new each time'));
     await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
@@ -187,7 +187,7 @@ describe.each(places)('a client that is connected to the %s', (place) => {
     expect(await hiddenMs()).toBeLessThanOrEqual(60_000);
   });
 
-  test('and goes away half way gives its messages back at once', async () => {
+  test('and disconnects during the response releases its messages at once', async () => {
     await store.send('a', 'b');
     const session = connectHttp2(`http://127.0.0.1:${ports[place]}`, {
       settings: { initialWindowSize: 0 },
@@ -201,7 +201,7 @@ describe.each(places)('a client that is connected to the %s', (place) => {
   });
 });
 
-test('a machine that vanished holds nothing any more', async () => {
+test('the messages of a client whose machine vanished are released', async () => {
   const relay = await Relay.open(ports.leader);
   const channel = channelTo(relay.port);
   await store.send('a');
@@ -252,7 +252,7 @@ test('a client that leaves while the response is being forwarded releases its me
   expect(await hiddenMs()).toBeLessThanOrEqual(1_000);
 });
 
-test('a push consumer has not got what a replica was passing on when it was killed', async () => {
+test('messages for a push consumer are released when the forwarding replica is killed', async () => {
   void poll(ports.follower, request(true, 'new each time'));
   await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
   link.swallowsResponses = true;

@@ -83,7 +83,7 @@ describe('PullMessage', () => {
     expect(api.services.subscriptions.filtersOf('workers', 'orders')).toEqual(['TAG x || y']);
   });
 
-  it('fills in and cuts what is asked for', async () => {
+  it('applies defaults and limits to the request', async () => {
     await pull({ batchSize: 0, longPollingMs: null });
     await pull({ batchSize: 99_999, longPollingMs: 3_600_000 });
     expect(api.messaging.pulled.map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual([
@@ -106,7 +106,7 @@ describe('PullMessage', () => {
     expect(parts[1]!.nextOffset).toBe(6);
   });
 
-  it('takes the queue by its broker and nothing else', async () => {
+  it('selects the queue by its broker name', async () => {
     expect((await pull({ brokerName: 'broker-x' }))[0]!.status).toMatchObject({
       code: statusCode.BAD_REQUEST,
       message: expect.stringContaining('broker-a'),
@@ -145,7 +145,7 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
       ),
     );
 
-  it('an offset is set, told, and not moved back', async () => {
+  it('an offset can be set and read, and does not move back', async () => {
     expect((await get()).status.code).toBe(statusCode.OFFSET_NOT_FOUND);
     expect(await update(9)).toMatchObject({ code: statusCode.OK, message: 'OK' });
     expect(await get()).toMatchObject({ status: { code: statusCode.OK }, offset: 9 });
@@ -176,7 +176,7 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
     expect((await query(7, null)).status.code).toBe(statusCode.BAD_REQUEST);
   });
 
-  it('needs a topic, and names that are allowed', async () => {
+  it('requires a topic and valid names', async () => {
     const wrong = { ...queue, topic: { namespace: '', name: 'a b' } };
     const response = await callUnary(
       getOffset(api.services),
@@ -220,7 +220,7 @@ describe('topics of a group', () => {
   };
 
   it.each(['%DLQ%workers', '%RETRY%workers'])(
-    '%s is there as soon as the group is',
+    '%s exists as soon as the group does',
     async (name) => {
       expect((await route(name)).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
       api.messaging.groupMap.set('workers', { name: 'workers', fifo: false, maxAttempts: 3 });

@@ -116,13 +116,13 @@ test('a message in another broker group is found at once', async () => {
   expect(asked).toEqual(['broker-b 0', 'broker-c 0']);
 });
 
-test('the time to wait is spent in turns, and "nothing" is said once', async () => {
+test('the polling time is split between broker groups, with one empty response', async () => {
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
   expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 1_000]);
   expect(asked).toEqual(['broker-b 0', 'broker-c 0', 'broker-b 1000', 'broker-c 500']);
 });
 
-test('a message here takes no look elsewhere', async () => {
+test('no other broker group is polled when a local message is available', async () => {
   api.messaging.nextDelivery = [message()];
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
   expect(asked).toEqual([]);

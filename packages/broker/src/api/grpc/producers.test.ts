@@ -44,8 +44,8 @@ function producer(clientId: string, ...topics: readonly string[]): FakeStream {
   return stream;
 }
 
-describe('producers that can be asked', () => {
-  test('declared the topic, have a stream here, and live', async () => {
+describe('producers available for transaction checks', () => {
+  test('declared the topic, have a local stream, and are alive', async () => {
     producer('a', 'orders', 'other');
     producer('b', 'other');
     const gone = producer('c', 'orders');

@@ -108,7 +108,7 @@ describe('routes and assignments', () => {
     expect(routeQueues(topic, [one], false)[0]?.permission).toBe(wire);
   });
 
-  it('shows queues that are on their way out to consumers only', () => {
+  it('shows draining queues to consumers only', () => {
     const shrunk = group(['10.0.0.1'], { readQueues: 3 });
     const permissions = (queues: readonly RouteQueue[]) => queues.map((one) => one.permission);
     const { READ, READ_WRITE } = queuePermission;

@@ -83,7 +83,7 @@ const owners = (): ReadonlyMap<string, readonly string[]> =>
     ]),
   );
 
-test('a message group lies in one broker group, whichever the client chose', async () => {
+test('a message group is stored in one broker group, whichever the client chose', async () => {
   for (const messageGroup of messageGroups) await send([messageGroup]);
   expect(lying).toEqual(owners());
 });
@@ -97,7 +97,7 @@ test('a call with several message groups is split, and gets one response', async
   expect(messageGroups.filter((_, i) => isAway[i])).toEqual(lying.get('broker-b'));
 });
 
-test('what belongs to a broker group that is down is stored nowhere else', async () => {
+test('messages owned by a broker group that is down are not stored elsewhere', async () => {
   isDown = true;
   const { entries } = await send(messageGroups);
   expect(messageGroups.filter((_, i) => entries[i]!.status.code === statusCode.OK)).toEqual(
@@ -115,7 +115,7 @@ test('a broker group that no NameServer names any more keeps its message groups'
   );
 });
 
-test('what another broker passed on stays where it came', async () => {
+test('a forwarded send is stored at the broker group that receives it', async () => {
   for (const messageGroup of messageGroups) await send([messageGroup], { [FORWARDED_HEADER]: '1' });
   expect(lying.get('broker-a')).toEqual(messageGroups);
 });

@@ -93,7 +93,7 @@ describe('SendMessage with a delivery time', () => {
     expect(status.message).toContain('40 days');
   });
 
-  it('passes on that too many wait', async () => {
+  it('reports that too many delayed messages are pending', async () => {
     api.messaging.failures.push(new MqError('TOO_MANY_REQUESTS', 'too many wait'));
     expect((await send([message('a')])).status.code).toBe(statusCode.TOO_MANY_REQUESTS);
   });
@@ -104,7 +104,7 @@ describe('SendMessage with a delivery time', () => {
     expect(status.code).toBe(statusCode.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE);
   });
 
-  it('creates a topic that takes it when told to', async () => {
+  it('creates a topic for delayed messages, if configured to', async () => {
     api = new ApiFixture({ autoCreateTopic: true });
     await send([message('a')]);
     expect(api.messaging.topic('later')?.type).toBe('DELAY');
@@ -127,7 +127,7 @@ describe('RecallMessage', () => {
     expect(api.probe.unexpectedErrors).toBe(0);
   });
 
-  it('asks for a topic that takes timed messages', async () => {
+  it('requires a topic that accepts delayed messages', async () => {
     api.addTopic({ name: 'plain', type: 'NORMAL' });
     api.addTopic({ name: 'mixed', type: 'MIXED' });
     expect((await recall('h', 'plain')).status.code).toBe(

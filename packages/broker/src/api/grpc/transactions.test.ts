@@ -85,7 +85,7 @@ async function end(
 }
 
 describe('EndTransaction', () => {
-  test('decides here, and counts what became visible', async () => {
+  test('decides locally, and counts the committed messages', async () => {
     open();
     expect(await end()).toEqual(OK_STATUS);
     const namespace = { namespace: 'ns', name: 'orders' };
@@ -98,7 +98,7 @@ describe('EndTransaction', () => {
     expect([...api.probe.inByTopic]).toEqual([['orders', 1]]);
   });
 
-  test('a blank id is refused; no resolution is no decision; an unknown one is told', async () => {
+  test('a blank id and an unknown resolution are refused; an unspecified one decides nothing', async () => {
     open();
     expect((await end({ transactionId: ' ' })).code).toBe(statusCode.INVALID_TRANSACTION_ID);
     expect(await end({ resolution: 0 })).toEqual(OK_STATUS);
@@ -119,7 +119,7 @@ describe('EndTransaction', () => {
     expect(forwarded).toHaveLength(2);
   });
 
-  test('the word of the group that knows comes before a failure elsewhere', async () => {
+  test('the response of the owning broker group takes precedence over a failure of another', async () => {
     const stands: Status = { code: statusCode.INVALID_TRANSACTION_ID, message: 'was rolled back' };
     openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': stands });
     api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
@@ -139,7 +139,7 @@ describe('EndTransaction', () => {
     expect(await end()).toEqual(unknown);
   });
 
-  test('a C# client is told OK when it comes too late: an error would end its process', async () => {
+  test('a late decision of a C# client gets OK, because an error would end its process', async () => {
     open();
     const late = new MqError(
       'INVALID_TRANSACTION_ID',
@@ -170,7 +170,7 @@ describe('EndTransaction', () => {
     expect((await end(unset, csharp)).code).not.toBe(statusCode.OK);
   });
 
-  test('a request that was passed on is not passed on again', async () => {
+  test('a forwarded request is not forwarded again', async () => {
     openThree({ '10.0.1.1:8081': OK_STATUS, '10.0.2.1:8081': OK_STATUS });
     api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
     expect(await end({}, { [FORWARDED_HEADER]: '1' })).toEqual(unknown);

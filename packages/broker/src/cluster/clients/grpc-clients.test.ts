@@ -34,7 +34,7 @@ test('a client that was killed is lost long before it expires, and only once', a
   expect(lost).toEqual(['killed']);
 });
 
-test('one that connects again, or sends heartbeats, is not', async () => {
+test('a client that reconnects or sends heartbeats is not lost', async () => {
   for (const clientId of ['back', 'alive']) {
     registry.attach(clientId, stream);
     registry.detach(clientId, stream);

@@ -22,7 +22,7 @@ function declare(clientId: string, topics: Record<string, string>, group = 'g'):
 }
 
 describe('members that receive', () => {
-  test('with the same filters, or from different groups, are no conflict', () => {
+  test('with the same filters, or in different groups, do not conflict', () => {
     watch.used('a', 'g', 't', 'TAG x');
     watch.used('b', 'g', 't', 'TAG x');
     watch.used('b', 'g', 'u', '*');
@@ -58,7 +58,7 @@ describe('members that receive', () => {
     expect([watch.mismatches, watch.inconsistentGroups]).toEqual([1, 1]);
   });
 
-  test('in agreement again are a conflict no longer', () => {
+  test('stop conflicting once their filters match again', () => {
     watch.used('a', 'g', 't', 'TAG x');
     watch.used('b', 'g', 't', '*');
     expect(watch.inconsistentGroups).toBe(1);
@@ -66,7 +66,7 @@ describe('members that receive', () => {
     expect(watch.inconsistentGroups).toBe(0);
   });
 
-  test('are forgotten when they stay silent or say goodbye', async () => {
+  test('are forgotten when they time out or unregister', async () => {
     watch.used('a', 'g', 't', 'TAG x');
     await clock.advance(900);
     watch.used('b', 'g', 't', '*');
@@ -82,7 +82,7 @@ describe('members that receive', () => {
     expect(watch.size).toBe(0);
   });
 
-  test('are warned about once a minute and group', async () => {
+  test('cause one warning per minute and group', async () => {
     watch.used('a', 'g', 't', '*');
     for (let i = 0; i < 5; i++) watch.used('b', 'g', 't', `TAG x${i}`);
     expect(warnings).toHaveLength(1);
@@ -124,7 +124,7 @@ describe('members that sent their Settings', () => {
     expect(watch.conflicts('g')).toMatchObject([{ topic: 'u' }]);
   });
 
-  test('stay known while they are silent; who reports their end takes them out', async () => {
+  test('are kept while idle, until they are reported as gone', async () => {
     declare('a', { t: '*' });
     await clock.advance(10_000);
     declare('b', { t: 'TAG x' });
@@ -134,7 +134,7 @@ describe('members that sent their Settings', () => {
   });
 });
 
-test('more members than there is room for are not compared, until others are gone', async () => {
+test('members beyond the limit are not compared until others leave', async () => {
   for (let i = 0; i < 5; i++) watch.used(`c${i}`, 'g', 't', '*');
   watch.used('one more', 'g', 't', 'TAG x');
   expect([watch.size, watch.mismatches]).toEqual([5, 0]);
@@ -144,7 +144,7 @@ test('more members than there is room for are not compared, until others are gon
 });
 
 describe('filters of a group', () => {
-  test('are those of its members, and without any that of the last one', async () => {
+  test('are those of its members, or of the last member if none is left', async () => {
     expect(watch.filtersOf('g', 't')).toEqual([]);
     watch.used('a', 'g', 't', 'TAG x');
     watch.used('b', 'g', 't', 'TAG x');

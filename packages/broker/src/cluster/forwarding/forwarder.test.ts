@@ -95,7 +95,7 @@ describe('a unary call', () => {
     expect(settings.deadlineMs).toBe(api.clock.wallMs() + 60_000 - 50);
   });
 
-  it('says how long the call was held here, which the leader adds to its own time', async () => {
+  it('reports how long the call was held, which the leader adds to its own time', async () => {
     make();
     api.follow(null);
     const response = unary();
@@ -171,7 +171,7 @@ describe('a unary call', () => {
     expect(peers.calls.map((made) => made.address)).toEqual(['10.0.0.1:8081', '10.0.0.2:8081']);
   });
 
-  it('asks who leads when a leader stays silent', async () => {
+  it('looks up the leader again when it does not respond', async () => {
     make();
     api.follow(1);
     const suspect = jest.spyOn(api.directory, 'suspect');
@@ -200,7 +200,7 @@ describe('a unary call', () => {
     expect(await response).toBe(ok);
   });
 
-  it('gives up after the hold, and earlier when the deadline of the call is nearer', async () => {
+  it('fails after the hold time, or earlier at the deadline of the call', async () => {
     make({ holdMs: 1_000 });
     api.follow(null);
     const slow = unary();
@@ -241,7 +241,7 @@ describe('a unary call', () => {
     expect(ends).toEqual(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT', 'REQUEST_TIMEOUT']);
   });
 
-  it('hands through what is no reason to try again', async () => {
+  it('returns errors that are not retryable unchanged', async () => {
     make();
     api.follow(1);
     peers.responses.set('10.0.0.1:8081', () =>
@@ -283,7 +283,7 @@ describe('a streaming call', () => {
   const stream = (writer: FakeWriter, of = call()) =>
     api.forwarder.stream(of, request, 'broker-a', writer, () => local().then(() => undefined));
 
-  it('passes every part on as it is', async () => {
+  it('forwards every part unchanged', async () => {
     make();
     api.follow(1);
     peers.streams.set('10.0.0.1:8081', () => give(...parts));
@@ -292,7 +292,7 @@ describe('a streaming call', () => {
     expect(writer.written).toEqual(parts);
   });
 
-  it('starts again elsewhere as long as nothing was passed on', async () => {
+  it('is retried at another replica if no part was forwarded yet', async () => {
     make();
     api.follow(1);
     let attempt = 0;
@@ -319,7 +319,7 @@ describe('a streaming call', () => {
     expect(writer.written).toEqual([ok]);
   });
 
-  it('is cancelled at the leader when the client goes', async () => {
+  it('is canceled at the leader when the client disconnects', async () => {
     make();
     api.follow(1);
     const client = new AbortController();
@@ -380,7 +380,7 @@ describe('bundled calls', () => {
     expect(api.forwarder.inFlight).toBe(0);
   });
 
-  it('go alone, and in order, if their deadlines or sizes do not fit together', async () => {
+  it('are sent separately, and in order, if their deadlines or sizes are incompatible', async () => {
     follow();
     const early = call(undefined, api.clock.wallMs() + 3_000);
     await Promise.all([

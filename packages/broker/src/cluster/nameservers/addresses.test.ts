@@ -13,7 +13,7 @@ function addressesOf(flags: Record<string, string>): GroupAddresses {
 const shown = (addresses: GroupAddresses): string[] =>
   addresses.forClients().map(({ host, port }) => `${host}:${port}`);
 
-test('clients get what each replica advertises, replicas what peers lists', () => {
+test('clients get the advertised addresses, and replicas those in peers', () => {
   const addresses = addressesOf({ peers, advertisedHost: 'mq.example.org', advertisedPort: '443' });
   expect(shown(addresses)).toEqual(['mq.example.org:443', 'b:20', 'c:30']);
   addresses.learn(1, '[2001:db8::1]:8081');
@@ -48,7 +48,7 @@ test('with auto in peers, replicas reach each other at the listed host and the a
   expect([addresses.advertised, addresses.forPeers()[1]!.port]).toEqual(['a:8081', 20]);
 });
 
-test('a group of one has its own address alone', () => {
+test('a single replica lists only its own address', () => {
   expect(shown(addressesOf({ host: '127.0.0.1' }))).toEqual(['127.0.0.1:8081']);
   const mapped = addressesOf({ host: '127.0.0.1', advertisedPort: '30081' });
   expect(shown(mapped)).toEqual(['127.0.0.1:30081']);

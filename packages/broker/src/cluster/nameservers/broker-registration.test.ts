@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { TopicChanges } from '../../state/topic-changes.js';
 import { TopicLists } from './broker-registration.js';
 
-test('a list of topics is another one when a queue has gone, and when a command changed a topic', () => {
+test('the topic list gets a new version when a queue is removed or a topic changes', () => {
   const log = { topicChanges: new TopicChanges(5), appliedIndex: 9 };
   const lists = new TopicLists(log);
   const versionWith = (readQueues: number): number =>
@@ -22,7 +22,7 @@ test('a list of topics is another one when a queue has gone, and when a command 
   expect(versionWith(1)).toBe(30);
 });
 
-test('who has an older list hears of the topics that changed since, as long as these are remembered', () => {
+test('an older topic list is updated incrementally while the changes are retained', () => {
   const topicChanges = new TopicChanges(5);
   const lists = new TopicLists({ topicChanges, appliedIndex: 5 });
   const metadata = { topicsWithFewerQueues: () => ['shrunk'], readQueues: () => 1 };

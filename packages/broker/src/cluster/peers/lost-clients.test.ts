@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 afterEach(() => api.registry.close());
 
-test('those whose last connection broke after a silence are told of together, at the leader', async () => {
+test('silent clients whose last connection broke are reported to the leader in one call', async () => {
   const asked: unknown[] = [];
   const peers = {
     nodeId: 0,
@@ -37,7 +37,7 @@ test('those whose last connection broke after a silence are told of together, at
   expect([messaging.lost, asked.length]).toEqual([['a'], 1]);
 });
 
-test('who spoke lately, or has another connection here, is not lost', async () => {
+test('a client with recent activity or another local connection is not lost', async () => {
   api.lead();
   const [first, second] = [stream(), stream()];
   api.registry.grpc.attach('c', first);

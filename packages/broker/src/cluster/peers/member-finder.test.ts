@@ -89,7 +89,7 @@ test('members are found at all replicas, each once', async () => {
   });
 });
 
-test('a member is asked through its replica, whose failures come back as they are', async () => {
+test('a member is called through its replica, whose errors are returned unchanged', async () => {
   connect(1, 'd', 'workers');
   expect(await finder.invokeGrpc(1, question('d'))).toMatchObject({ code: 20000, text: 'd at 1' });
   await expect(finder.invokeGrpc(1, question('gone'))).rejects.toMatchObject({

@@ -3,7 +3,7 @@ import { type DueItem } from '../../state/common/due-queue.js';
 import { ManualClock } from '../../testing/single-node.js';
 import { Alarm } from './alarm.js';
 
-test('a crowd that is due at once fires a few at a time, without the wait between two rings', async () => {
+test('many items that are due at once fire in small batches, without the usual interval', async () => {
   const clock = new ManualClock();
   const dueMs = clock.monotonicMs() + 100;
   const firedAt = new Map<number, number>();

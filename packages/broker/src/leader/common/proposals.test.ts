@@ -9,7 +9,7 @@ const put = (queues: number) => ({
 });
 
 describe('the offsets that sealed messages get', () => {
-  test('go on behind what is applied', () => {
+  test('continue after the applied offsets', () => {
     const tables = new Tables(new MemoryStateStore());
     const topic = new TopicRow({ name: 'T', type: 'NORMAL', queues: 2, permission: 6 }, 1);
     tables.putTopic(topic);
@@ -25,7 +25,7 @@ describe('the offsets that sealed messages get', () => {
     expect([offsets.take('T', 0, 1), offsets.take('T', 0, 1)]).toEqual([0, 1]);
   });
 
-  test('begin at 0 in a topic made after messages for it were sealed that will be dropped', () => {
+  test('start at 0 in a topic created after messages that will be dropped were sealed', () => {
     const offsets = new NextOffsets(new Tables(new MemoryStateStore()));
     offsets.take('T', 0, 3);
     offsets.topicPut(put(2));
@@ -35,7 +35,7 @@ describe('the offsets that sealed messages get', () => {
     expect(offsets.take('T', 0, 1)).toBe(1);
   });
 
-  test('go on when a new topic is put twice before it is applied', () => {
+  test('continue when a new topic is put twice before it is applied', () => {
     const offsets = new NextOffsets(new Tables(new MemoryStateStore()));
     offsets.topicPut(put(2));
     expect(offsets.take('T', 0, 2)).toBe(0);

@@ -63,7 +63,7 @@ test('a message that the other leader moved to the dead-letter queue has one cop
   expect(endOf('%DLQ%g')).toBe(0);
 });
 
-test('a message that is acknowledged while it is read for the dead-letter queue is no dead letter', async () => {
+test('a message that is acknowledged while it is read for the dead-letter queue is not moved', async () => {
   await fixture.send('a');
   const [late] = await fixture.receive();
   await fixture.clock.advance(10_001);
@@ -76,7 +76,7 @@ test('a message that is acknowledged while it is read for the dead-letter queue 
   expect(endOf('%DLQ%g')).toBe(0);
 });
 
-test('a dead letter that is asked for in both terms is sent again once', async () => {
+test('a dead letter whose resend is requested in both terms is resent once', async () => {
   await exhaust();
   await fixture.receive();
   expect(endOf('%DLQ%g')).toBe(1);
@@ -92,7 +92,7 @@ test('a dead letter that is asked for in both terms is sent again once', async (
   expect(endOf('T')).toBe(2);
 });
 
-test('a call that ends with its term does not take the guard of a later one along', async () => {
+test('a call that ends with its term does not release the guard of a later call', async () => {
   await exhaust();
   await fixture.receive();
   fixture.node.log.slow = true;

@@ -27,7 +27,7 @@ async function bury(...bodies: readonly string[]): Promise<void> {
 }
 
 describe('dead letters', () => {
-  test('say where they come from, why they are here, and when it was tried', async () => {
+  test('carry their origin, the reason, and the times of their attempts', async () => {
     const startedMs = fixture.clock.wallMs();
     await bury('a');
     const [page] = [await fixture.service.deadLetterResend.page('g', 0, 10)];
@@ -116,7 +116,7 @@ describe('dead letters', () => {
     expect(letters).toMatchObject([{ originTopic: 'test%T', originQueueId: -1 }]);
   });
 
-  test('come page by page', async () => {
+  test('are listed in pages', async () => {
     await bury('a', 'b', 'c');
     const { deadLetterResend } = fixture.service;
     const first = await deadLetterResend.page('g', 0, 2);
@@ -194,7 +194,7 @@ describe('sending dead letters again', () => {
     expect(await codeOf(resent)).toBe('CONSUMER_GROUP_NOT_FOUND');
   });
 
-  test('to the topic puts them back where they came from, as they were sent, and only once', async () => {
+  test('to the topic restores them unchanged to their original topic, and only once', async () => {
     await bury('a', 'b');
     const { deadLetterResend } = fixture.service;
     expect(await deadLetterResend.resend('g', [0, 1], 'topic')).toEqual([
@@ -222,7 +222,7 @@ describe('sending dead letters again', () => {
     expect(fixture.service.probe.deadLettersResent).toBe(2);
   });
 
-  test('a letter that dies again is a new letter', async () => {
+  test('a resent message that fails again becomes a new dead letter', async () => {
     await bury('a');
     await fixture.service.deadLetterResend.resend('g', [0], 'topic');
     await bury();
@@ -233,7 +233,7 @@ describe('sending dead letters again', () => {
     ]);
   });
 
-  test('says what cannot be sent, and sends the rest', async () => {
+  test('reports those that cannot be resent, and resends the rest', async () => {
     await fixture.service.metadata.putTopic({ ...topic, name: 'U' });
     await bury('a');
     await fixture.publish(testMessage('u'), 'U');
@@ -252,7 +252,7 @@ describe('sending dead letters again', () => {
     expect(await codeOf(fixture.service.deadLetterResend.resend('g', many))).toBe('BAD_REQUEST');
   });
 
-  test('an outcome that is not known keeps the letter from being sent twice', async () => {
+  test('an unknown outcome blocks a second resend', async () => {
     await bury('a');
     const { deadLetterResend } = fixture.service;
     fixture.node.hold = true;
@@ -282,7 +282,7 @@ describe('sending dead letters again', () => {
 });
 
 describe('auto-renew that gives up', () => {
-  test('puts the message off as the group’s policy says', async () => {
+  test('delays the message according to the retry policy of the group', async () => {
     await fixture.service.metadata.putGroup({
       name: 'g',
       fifo: false,

@@ -227,7 +227,7 @@ describe('lite topics', () => {
     expect(bodies(await second)).toEqual(['a0']);
   });
 
-  test('any number of clients waits, and a message is looked for by its subscribers alone', async () => {
+  test('a message wakes only its subscribers, however many clients wait', async () => {
     const clients = ['one', 'two', 'three', 'four', 'five'];
     for (const client of clients) await leader.subscribe(client, [client, 'shared']);
     const polls = clients.map((client) => leader.receive(client, { pollingMs: 10_000 }));
@@ -249,7 +249,7 @@ describe('lite topics', () => {
     expect(leader.service.waitingPolls).toBe(clients.length - 2);
   });
 
-  test('what is not acknowledged comes again, to any subscriber of the group', async () => {
+  test('an unacknowledged message is redelivered to any subscriber of the group', async () => {
     await leader.subscribe('one', ['a']);
     await leader.subscribe('two', ['a']);
     await leader.send('a', 'a0');
@@ -277,7 +277,7 @@ describe('lite topics', () => {
     expect(bodies(third)).toEqual([`${bodies(first)[0]![0]}1`]);
   });
 
-  test('what a smaller batch in order leaves out comes behind it', async () => {
+  test('messages left out of a smaller FIFO batch are delivered after it', async () => {
     await leader.service.metadata.putGroup({ name: 'og', fifo: true, maxAttempts: 3 });
     await leader.subscribe('one', ['a'], liteAction.COMPLETE_ADD, null, 'og');
     for (const body of ['a0', 'a1', 'a2']) await leader.send('a', body);
@@ -374,7 +374,7 @@ describe('lite topics', () => {
     lite.stop();
   });
 
-  test('what a client that subscribed to nothing leaves behind is there after a restart, too', async () => {
+  test('the state left by a client without subscriptions is the same after a restart', async () => {
     await leader.subscribe('one', []);
     await leader.clock.advance(1_000_000);
     expect([...leader.state.tables.lite.clientIds()].length).toBe(0);
@@ -398,7 +398,7 @@ describe('lite topics', () => {
     expect(bodies(await leader.receive('one'))).toEqual(['a1']);
   });
 
-  test('what is quiet rests, and is saved as if it did not', async () => {
+  test('idle delivery rows are compacted without changing the saved rows', async () => {
     await leader.service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 5 });
     const names = ['a', 'b', 'c'];
     await leader.subscribe('one', names);

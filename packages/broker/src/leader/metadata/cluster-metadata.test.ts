@@ -116,7 +116,7 @@ describe("what RocketMQ's tools set", () => {
 });
 
 describe('topics and consumer groups of several broker groups', () => {
-  test('one that was away has and serves what the others have', async () => {
+  test('a broker group that was down catches up with the others', async () => {
     await a.service.metadata.putTopic(effects);
     await a.service.metadata.putGroup({ name: 'billing', fifo: true, maxAttempts: 5 });
     await tell(a, b);
@@ -128,7 +128,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect([...b.service.metadata.groups()]).toEqual([]);
   });
 
-  test('a topic gets fewer queues in all', async () => {
+  test('a lower queue count applies to all broker groups', async () => {
     await a.service.metadata.putTopic({ ...effects, queues: 4 });
     await tell(a, b);
     await a.service.metadata.putTopic(effects);
@@ -136,7 +136,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect([a, b].map(({ service }) => service.metadata.topic('news')?.queues)).toEqual([2, 2]);
   });
 
-  test('a topic that is changed while an older change of another broker group is followed keeps its own', async () => {
+  test('a local topic change survives the concurrent reconciliation of an older remote change', async () => {
     await a.service.metadata.putTopic({ ...effects, queues: 4 });
     await tell(a, b);
     const { cluster, metadata } = b.service;
@@ -156,7 +156,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect(served(a)).toBe(served(b));
   });
 
-  test('a replica that started again gives the same versions as one that made the topics itself', async () => {
+  test('a restarted replica assigns the same versions as one that created the topics', async () => {
     const versions = async (names: readonly string[]): Promise<unknown[]> => {
       const { service } = await ServiceFixture.start();
       for (const name of names) await service.metadata.putTopic({ ...orders, name });
@@ -184,7 +184,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect((await b.receive({ topic: 'news' })).map(({ body }) => body)).toEqual(['new']);
   });
 
-  test('one that is made at both at once keeps the messages of both', async () => {
+  test('a topic created at two broker groups at once keeps the messages of both', async () => {
     await a.service.metadata.putTopic(effects);
     await b.service.metadata.putTopic({ ...effects, queues: 3 });
     await a.publish(message, 'news');
@@ -213,7 +213,7 @@ describe('topics and consumer groups of several broker groups', () => {
     ]);
   });
 
-  test('a group that begins at "last" gets all that comes to queues added later elsewhere', async () => {
+  test('a group that starts at "last" gets all messages of queues added later at another broker group', async () => {
     await a.service.metadata.putTopic(effects, { here: true });
     await a.service.metadata.putGroup({
       name: 'g',
@@ -250,7 +250,7 @@ describe('topics and consumer groups of several broker groups', () => {
     ],
     ['deleted', () => a.service.metadata.deleteGroup('g')],
   ])(
-    'what is %s while a broker group follows the change before is followed, too',
+    'a group that is %s while its previous change is reconciled is reconciled again',
     async (_how, change) => {
       await a.service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 4 });
       await follows(b, change);
@@ -258,7 +258,7 @@ describe('topics and consumer groups of several broker groups', () => {
     },
   );
 
-  test('what is deleted while a broker group tells where it has queues of it, too, does not come back', async () => {
+  test('a topic deleted while another broker group announces its queues stays deleted', async () => {
     await b.service.metadata.putTopic(orders, { here: true });
     await a.service.metadata.putTopic(orders, { here: true });
     await a.service.metadata.putTopic({ ...orders, queues: 3 }, { here: true });
@@ -283,7 +283,7 @@ describe('topics and consumer groups of several broker groups', () => {
     expect([served(b), b.service.cluster.table.pending.size]).toEqual([served(a), 0]);
   });
 
-  test('what is recreated while a broker group reconciles its deletion still exists', async () => {
+  test('a resource recreated while a broker group reconciles its deletion still exists', async () => {
     await a.service.metadata.putTopic(effects);
     await tell(a, b);
     await a.service.metadata.deleteTopic('news');

@@ -38,7 +38,7 @@ function bodies(result: PullResult): string[] {
 }
 
 describe('pull', () => {
-  test('reads from an offset on, leases nothing, and says where to go on', async () => {
+  test('reads from an offset without a lease, and returns the next offset', async () => {
     await fixture.send('a', 'b', 'c');
     const first = await pull({ batchSize: 2 });
     expect(bodies(first)).toEqual(['a', 'b']);
@@ -74,7 +74,7 @@ describe('pull', () => {
     expect(await pull({ offset: -1 })).toMatchObject({ nextOffset: 2, misplaced: 'behind' });
   });
 
-  test('waits for a message, for its time, or until the caller goes', async () => {
+  test('waits until a message arrives, the poll times out, or the caller cancels', async () => {
     const waiting = pull({ pollingMs: 5_000 });
     await settle();
     expect(fixture.service.waitingPolls).toBe(1);
@@ -101,7 +101,7 @@ describe('pull', () => {
     expect(await filtered).toMatchObject({ nextOffset: 3 });
   });
 
-  test('refuses what is not there', async () => {
+  test('refuses unknown resources', async () => {
     expect(await codeOf(pull({ queueId: 1 }))).toBe('FORBIDDEN');
     expect(await codeOf(pull({ topic: 'U' }))).toBe('TOPIC_NOT_FOUND');
     await fixture.service.metadata.putTopic({ ...topic, permission: 2 });
@@ -118,7 +118,7 @@ describe('pull', () => {
 });
 
 describe('offset updates', () => {
-  test('move on, never back, and not beyond the end', async () => {
+  test('move only forward, and not beyond the end', async () => {
     await fixture.send('a', 'b', 'c');
     expect(await fixture.service.consumers.committedOffset(queue)).toBeNull();
     expect(await fixture.service.consumers.updateOffset(queue, 2)).toBe(2);
@@ -129,7 +129,7 @@ describe('offset updates', () => {
     expect((await fixture.receive()).map((m) => m.body)).toEqual(['c']);
   });
 
-  test('count as acknowledgements of what they pass, and leave the rest with its holder', async () => {
+  test('acknowledge the messages below the offset, and keep the other leases', async () => {
     await fixture.send('a', 'b', 'c', 'd');
     const held = await fixture.receive({ batchSize: 3 });
     expect(await fixture.service.consumers.updateOffset(queue, 2)).toBe(2);
@@ -170,8 +170,8 @@ describe('offset updates', () => {
   });
 });
 
-describe('offsets that are asked for', () => {
-  test('are those of a leader that a majority confirms, as of the time it did', async () => {
+describe('queried offsets', () => {
+  test('are read when a majority has confirmed the leader', async () => {
     await fixture.send('a', 'b', 'c');
     await fixture.service.consumers.updateOffset(queue, 1);
     const confirms: (() => void)[] = [];
@@ -184,7 +184,7 @@ describe('offsets that are asked for', () => {
     expect(await Promise.all([committed, end])).toEqual([3, 4]);
   });
 
-  test('are not given by one that was replaced and does not know yet', async () => {
+  test('are not served by a deposed leader', async () => {
     await fixture.service.consumers.updateOffset(queue, 0);
     fixture.confirmLeading = () =>
       Promise.reject(new MqError('HA_NOT_AVAILABLE', 'ask the leader'));
@@ -299,12 +299,12 @@ describe('where a group begins', () => {
     });
   };
 
-  test('at the first message, unless told otherwise', async () => {
+  test('at the first message by default', async () => {
     await fixture.send('a');
     expect((await fixture.receive({ group: 'new' })).map((m) => m.body)).toEqual(['a']);
   });
 
-  test('last: behind what is there at the first poll, in all queues at once', async () => {
+  test('last: after the messages that exist at the first poll, in all queues at once', async () => {
     await fixture.service.metadata.putTopic({ ...topic, queues: 2 });
     await fixture.send('a', 'b', 'c');
     await begin('last');

@@ -74,7 +74,7 @@ describe('the offset of a time', () => {
     expect(await offsetByTimestamp(new StoredQueue([1]), 'other', 3, 0)).toBe(0);
   });
 
-  test('never lies below what retention left', async () => {
+  test('is never below the first retained offset', async () => {
     const queue = new StoredQueue([100, 200, 300, 400]);
     queue.consumeQueues.forgetBelow('T', 0, 2);
     expect(await offsetByTimestamp(queue, 'T', 0, 0)).toBe(2);

@@ -205,7 +205,7 @@ describe('queries', () => {
     expect((await queries.byId('m2099', 'D')).messages).toMatchObject([{ state: 'TIMER' }]);
   });
 
-  test('list a topic in the order of storing, and move no consumer', async () => {
+  test('list a topic in storage order, without changing consumer offsets', async () => {
     for (let i = 0; i < 9; i++) {
       await send(`m${i}`);
       await clock.advance(10);
@@ -244,7 +244,7 @@ describe('queries', () => {
     expect((await queries.byId('A', '')).messages).toHaveLength(1);
   });
 
-  test('find a message that waits for its time, and tell when it was recalled or delivered', async () => {
+  test('find a delayed message, and report when it was recalled or delivered', async () => {
     const delayed = { ...topic, name: 'D', type: 'DELAY' } as const;
     await service.metadata.putTopic(delayed);
     const deliveryTimestampMs = clock.nowMs + 60_000;
@@ -265,7 +265,7 @@ describe('queries', () => {
 });
 
 describe('a trace', () => {
-  test('of a half message tells how its transaction ended', async () => {
+  test('of a half message shows how its transaction ended', async () => {
     const kind = { ...topic, name: 'X', type: 'TRANSACTION' } as const;
     await service.metadata.putTopic(kind);
     const half = (messageId: string) => ({ ...message(messageId), transactionRecoveryMs: null });
@@ -287,7 +287,7 @@ describe('a trace', () => {
     expect(await tell('open')).toEqual([['HALF', []]]);
   });
 
-  test('tells every delivery, change, ack and dead letter, out of the log', async () => {
+  test('reads every delivery, change, ack and dead letter from the log', async () => {
     await send('A');
     await send('B');
     const [a] = (await queries.byId('A', '')).messages;
@@ -335,7 +335,7 @@ describe('a trace', () => {
     ]);
   });
 
-  test('shows groups that have not come so far, and a move to the dead-letter queue', async () => {
+  test('shows groups that have not reached the message, and a move to the dead-letter queue', async () => {
     await send('A');
     const [message0] = await receive();
     await service.receipts.forwardToDeadLetterQueue('g', 'T', {
@@ -356,7 +356,7 @@ describe('a trace', () => {
     expect((await queries.byId('A', '%DLQ%g')).messages).toHaveLength(1);
   });
 
-  test('goes on where its budget ended, and is the same after the index was made again', async () => {
+  test('resumes where its budget ended, and is the same after the index is rebuilt', async () => {
     await send('A');
     for (let i = 0; i < 30; i++) {
       await receive('g', 10);
@@ -386,7 +386,7 @@ describe('a trace', () => {
     expect(events).toEqual(whole);
   });
 
-  test('of a message of a lite topic follows the queue that its lite topic is', async () => {
+  test('of a message in a lite topic uses the delivery queue of that lite topic', async () => {
     await service.metadata.putTopic({ name: 'L', type: 'LITE', queues: 1, permission: 6 });
     const lite = { ...topic, name: 'L', type: 'LITE' } as const;
     const subscription = { topic: 'L', group: 'g', clientId: 'client of g' };

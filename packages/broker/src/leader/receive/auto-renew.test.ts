@@ -54,7 +54,7 @@ describe('a lease that an earlier leader granted', () => {
     expect(ms).toBeLessThanOrEqual(UNSEEN_MS + 20_000);
   });
 
-  test('lives on when the earlier leader saw it given to its client', async () => {
+  test('is still renewed if the earlier leader confirmed its delivery', async () => {
     await fixture.send('a');
     const [got] = await poll('client', null);
     await fixture.clock.advance(10_100);
@@ -63,7 +63,7 @@ describe('a lease that an earlier leader granted', () => {
     expect(await fixture.ack('g', got!.handle)).toEqual([null]);
   });
 
-  test('lives on when the client acknowledged another message of it, before or after', async () => {
+  test('is still renewed if the client acknowledges another of its messages, before or after', async () => {
     await fixture.send('a', 'b', 'c');
     const [a, b, c] = await poll('client', null);
     failover();
@@ -82,7 +82,7 @@ describe('a lease that an earlier leader granted', () => {
     expect(await waitedMs(4 * 3_600_000)).toBeLessThanOrEqual(UNSEEN_MS + 20_000);
   });
 
-  test('is known by its row, which a restart reads', async () => {
+  test('is restored from its row after a restart', async () => {
     await fixture.send('a', 'b');
     await poll('client', 'attempt-1');
     await fixture.clock.advance(10_100);
@@ -91,7 +91,7 @@ describe('a lease that an earlier leader granted', () => {
   });
 });
 
-test('a silent client keeps its leases for as long as the setting says', async () => {
+test('a silent client keeps its leases for the configured time', async () => {
   fixture.service.stop();
   fixture = await ServiceFixture.start({ clientExpiryMs: 600_000 });
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
@@ -103,7 +103,7 @@ test('a silent client keeps its leases for as long as the setting says', async (
   expect(await fixture.receive({ clientId: 'other' })).toHaveLength(1);
 });
 
-test('a client whose connections broke keeps them only while it is heard of elsewhere', async () => {
+test('a disconnected client keeps its leases only while it is active at another replica', async () => {
   await fixture.send('a');
   await poll('client', null);
   await fixture.clock.advance(15_000);
@@ -118,7 +118,7 @@ test('a client whose connections broke keeps them only while it is heard of else
   expect(await fixture.receive({ clientId: 'other' })).toHaveLength(1);
 });
 
-test('thousands of leases are looked at in several turns of the event loop, and all renewed', async () => {
+test('thousands of leases are all renewed, over several event loop iterations', async () => {
   fixture.service.stop();
   fixture = await ServiceFixture.start({ maxOpenMessages: 20_000 });
   const { clock, service } = fixture;
@@ -175,7 +175,7 @@ describe('a call that is retried before the original gets its response', () => {
     expect(await second).toMatchObject([{ body: 'a', attempt: 1 }]);
   });
 
-  test('waits for the messages that the first one is being given', async () => {
+  test('waits for the messages that are being leased to the original', async () => {
     const first = await inFlight();
     const again = codeOf(poll('client', 'attempt-1'));
     const andAgain = waits();
@@ -193,7 +193,7 @@ describe('a call that is retried before the original gets its response', () => {
     expect(await andAgain).toMatchObject([{ body: 'a', attempt: 1 }]);
   });
 
-  test('is refused when the leader cannot give them back, and gets them from the next one', async () => {
+  test('is refused if the leader cannot release the messages, and gets them from the next leader', async () => {
     const first = await inFlight();
     const again = codeOf(poll('client', 'attempt-1'));
     await settle();
@@ -220,7 +220,7 @@ describe('a call that is retried before the original gets its response', () => {
     expect(await again).toBe('HA_NOT_AVAILABLE');
   });
 
-  test('gets the messages of a lease that is late after all', async () => {
+  test('gets the messages of a lease that commits late', async () => {
     await inFlight();
     fixture.node.expire();
     const again = poll('client', 'attempt-1');
@@ -238,7 +238,7 @@ describe('a call that comes late', () => {
     await poll('client', null);
   });
 
-  test('and is cancelled already leaves the one that came after it alone', async () => {
+  test('and is already canceled does not affect the newer call', async () => {
     const live = fixture.receive({
       ...cancelled,
       signal: NEVER,
@@ -256,7 +256,7 @@ describe('a call that comes late', () => {
   describe('because a replica delayed it, and its cancellation was not noticed,', () => {
     const heldBack = { attemptId: 'attempt-1', autoRenew: true, pollingMs: 20_000, ageMs: 5_000 };
 
-    test('does not take the place of the one that was made after it', async () => {
+    test('does not replace the newer call', async () => {
       const live = fixture.receive({ ...heldBack, ageMs: 0 });
       await settle();
       expect(await codeOf(fixture.receive(heldBack))).toBe('REQUEST_TIMEOUT');
@@ -264,7 +264,7 @@ describe('a call that comes late', () => {
       expect(await live).toMatchObject([{ body: 'a', attempt: 1 }]);
     });
 
-    test('does not take away what that one was given', async () => {
+    test('does not take the messages of the newer call', async () => {
       await fixture.send('a');
       const [got] = await fixture.receive({ ...heldBack, ageMs: 0 });
       expect(await codeOf(fixture.receive(heldBack))).toBe('REQUEST_TIMEOUT');
@@ -273,7 +273,7 @@ describe('a call that comes late', () => {
       expect(await fixture.ack('g', got!.handle)).toEqual([null]);
     });
 
-    test('gives way to that one when it came first', async () => {
+    test('is replaced by the newer call if it arrives first', async () => {
       const first = codeOf(fixture.receive(heldBack));
       await settle();
       const live = fixture.receive({ ...heldBack, ageMs: 4_000 });
@@ -283,7 +283,7 @@ describe('a call that comes late', () => {
     });
   });
 
-  test('of another client with the same name has nothing to do with it', async () => {
+  test('does not affect a call of another client with the same attempt id', async () => {
     await fixture.send('a');
     fixture.node.hold = true;
     const first = codeOf(poll('client', 'attempt-1'));
@@ -299,7 +299,7 @@ describe('a call that comes late', () => {
     expect(bodies).toEqual(['a']);
   });
 
-  test('ends when its caller expects it, however long it waited for the first one', async () => {
+  test('ends at its own deadline, however long it waited for the first call', async () => {
     const first = codeOf(fixture.receive({ ...cancelled, signal: NEVER, pollingMs: 20_000 }));
     await fixture.send('a');
     expect(await first).toBe('OK');
@@ -324,7 +324,7 @@ describe('a call that comes late', () => {
 });
 
 describe('a lost response', () => {
-  test('the repeated attempt brings the messages at once, and none of them lost an attempt', async () => {
+  test('the retried call gets the messages at once, without using an attempt', async () => {
     await fixture.send('a', 'b');
     await poll('client', 'attempt-1');
     failover();
@@ -336,14 +336,14 @@ describe('a lost response', () => {
     expect(fixture.service.probe.deliveriesAborted).toBe(1);
   });
 
-  test('within one term too, and once more', async () => {
+  test('is recovered within one term too, and repeatedly', async () => {
     await fixture.send('a');
     for (let round = 0; round < 3; round++) {
       expect(await poll('client', 'attempt-1')).toMatchObject([{ body: 'a', attempt: 1 }]);
     }
   });
 
-  test('what someone else got in between stays with them', async () => {
+  test('messages delivered to another consumer in the meantime stay there', async () => {
     await fixture.send('a');
     await poll('client', 'attempt-1');
     fixture.service.consumers.clientGone('client', 'g');
@@ -354,7 +354,7 @@ describe('a lost response', () => {
     expect(await fixture.ack('g', theirs!.handle)).toEqual([null]);
   });
 
-  test('an equal name of another client, group or a new attempt gives nothing back', async () => {
+  test('a call of another client or group, or with a new attempt id, releases nothing', async () => {
     await fixture.send('a');
     await poll('client', 'attempt-1');
     failover();
@@ -365,7 +365,7 @@ describe('a lost response', () => {
     expect(await poll('client', 'attempt-2')).toEqual([]);
   });
 
-  test('an ordered queue is looked at first by the call that repeats its attempt', async () => {
+  test('a retried call checks the ordered queue of its attempt first', async () => {
     await fixture.service.metadata.putTopic({
       name: 'T',
       type: 'NORMAL',
@@ -390,7 +390,7 @@ describe('a lost response', () => {
     expect(await poll('other', 'attempt-2')).toMatchObject([{ body: 'a', attempt: 1 }]);
   });
 
-  test('an ordered queue that something of a higher priority goes before is given back', async () => {
+  test('an ordered batch is released when the retry gets a message of higher priority', async () => {
     await fixture.service.metadata.putTopic({
       name: 'P',
       type: 'PRIORITY',

@@ -43,7 +43,7 @@ describe('a message with a time to live', () => {
     expect(await fixture.service.consumers.committedOffset(queue)).toBe(3);
   });
 
-  test('does not come again when it failed and its time is over', async () => {
+  test('is not redelivered after it expires', async () => {
     await publish('x', '15s');
     expect(await bodies()).toEqual(['x']);
     await fixture.clock.advance(10_000);
@@ -53,7 +53,7 @@ describe('a message with a time to live', () => {
     expect(fixture.service.probe.messagesExpired).toBe(1);
   });
 
-  test('does not hold up the order behind it', async () => {
+  test('does not block later ordered messages', async () => {
     await fixture.service.metadata.putTopic({ ...topic, name: 'F', type: 'FIFO' });
     await fixture.service.metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 17 });
     await publish('1', '15s', 'a');

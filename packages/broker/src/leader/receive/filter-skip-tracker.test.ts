@@ -49,7 +49,7 @@ test('progress is written once, and only where messages were skipped', async () 
   expect(fixture.node.log.lastIndex).toBe(lastIndex);
 });
 
-test('a call that waits meanwhile gets what comes', async () => {
+test('a call that waits in the meantime gets new messages', async () => {
   await fixture.sendTagged(['b1', 'b']);
   const waiting = fixture.receive({ filter: tagFilter(['a']), pollingMs: 20_000 });
   fixture.node.hold = true;

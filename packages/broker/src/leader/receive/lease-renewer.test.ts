@@ -5,7 +5,7 @@ import { ServiceFixture } from '../../testing/service-fixture.js';
 let fixture: ServiceFixture;
 afterEach(() => fixture.service.stop());
 
-test('leaders that follow each other quickly let no lease of a living client end', async () => {
+test('rapid leader changes do not expire the leases of a live client', async () => {
   fixture = await ServiceFixture.start();
   const { service, state, clock } = fixture;
   await service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });

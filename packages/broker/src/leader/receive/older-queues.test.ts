@@ -80,7 +80,7 @@ test.each([
   await expectInOrder(Math.max(...sizes), sizes.length);
 });
 
-test('nothing new comes into queues that the topic had, and what they hold is consumed', async () => {
+test('removed queues get no new messages, and their backlog is consumed', async () => {
   await resize(8);
   await sendRound(0);
   await resize(3);
@@ -95,7 +95,7 @@ test('nothing new comes into queues that the topic had, and what they hold is co
 });
 
 test.each([12, 2])(
-  'a message on its way to a topic that gets %d queues goes where its successors go',
+  'an in-flight message to a topic that changes to %d queues goes to the same queue as later ones',
   async (queues) => {
     await sendRound(0);
     fixture.node.hold = true;
@@ -109,7 +109,7 @@ test.each([12, 2])(
   },
 );
 
-test('a poll on a new queue waits for the acknowledgement of what comes before', async () => {
+test('a poll on a new queue waits until earlier messages are acknowledged', async () => {
   await sendRound(0);
   await resize(8);
   await sendRound(1);
@@ -139,7 +139,7 @@ test('nothing waits for messages that the filter refuses, or that the log no lon
   expect(await fixture.receive({ queueId: 6 })).not.toEqual([]);
 });
 
-test('a group without order waits for nothing', async () => {
+test('a concurrent group does not wait for older queues', async () => {
   await fixture.service.metadata.putGroup({ ...group, name: 'any', fifo: false });
   await sendRound(0);
   await resize(8);
@@ -147,7 +147,7 @@ test('a group without order waits for nothing', async () => {
   expect(await fixture.receive({ group: 'any', queueId: 7 })).not.toEqual([]);
 });
 
-test('a queue that held what a group does not want goes, too', async () => {
+test('a queue that holds only filtered messages is removed too', async () => {
   await fixture.service.metadata.putGroup({ ...group, name: 'any', fifo: false });
   await sendRound(0, 'old');
   const filter = { ...ALL_MESSAGES, tagHashes: new Set([javaStringHashCode('new')]) };

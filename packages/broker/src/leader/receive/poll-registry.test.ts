@@ -65,7 +65,7 @@ beforeEach(() => {
 });
 
 describe('the poll registry', () => {
-  test('serves a line from the front and stops at the first poll that finds nothing', () => {
+  test('serves polls in arrival order, and stops at the first that finds nothing', () => {
     park(new TestPoll('a'));
     park(new TestPoll('b'));
     park(new TestPoll('c'));
@@ -76,7 +76,7 @@ describe('the poll registry', () => {
     expect(polls.size).toBe(2);
   });
 
-  test('a line that finds nothing does not hold up another filter', () => {
+  test('polls that find nothing do not block polls with another filter', () => {
     const picky = park(new TestPoll('picky', 't', 'g', null, 'tagA'));
     picky.attempt = () => Infinity;
     park(new TestPoll('any'));
@@ -85,7 +85,7 @@ describe('the poll registry', () => {
     expect(events).toEqual(['any served']);
   });
 
-  test('wakes only the group and topic that have news', () => {
+  test('wakes only the group and topic that have new messages', () => {
     park(new TestPoll('here'));
     park(new TestPoll('other group', 't', 'h'));
     park(new TestPoll('other topic', 'u'));
@@ -95,7 +95,7 @@ describe('the poll registry', () => {
     expect(events).toEqual(['other group served']);
   });
 
-  test('consumers of lite topics are woken one by one, and counted each for itself', () => {
+  test('consumers of lite topics are woken and counted individually', () => {
     const lite = (clientId: string): TestPoll => {
       const poll = new TestPoll(clientId);
       poll.clientId = clientId;
@@ -128,7 +128,7 @@ describe('the poll registry', () => {
     expect(polls.size).toBe(0);
   });
 
-  test('looks again by itself when something becomes visible, and takes the earliest of a line', async () => {
+  test('retries waiting polls at the earliest time that a message becomes visible', async () => {
     park(new TestPoll('a'), 60_000, clock.wallMs() + 5_000);
     park(new TestPoll('b'), 60_000, clock.wallMs() + 2_000);
     messages = 1;
@@ -142,7 +142,7 @@ describe('the poll registry', () => {
     expect(events).toEqual(['a served']);
   });
 
-  test('a wake-up moves the next look to what the attempt found', async () => {
+  test('a wake-up reschedules the next check from the result of the attempt', async () => {
     const poll = park(new TestPoll('a'), 60_000);
     poll.recheckAtMs = clock.wallMs() + 3_000;
     polls.wake('t', 'g');
@@ -153,7 +153,7 @@ describe('the poll registry', () => {
     expect(events).toEqual(['a served']);
   });
 
-  test('refuses polls beyond the limit of a queue and of the broker, and has room again after one left', () => {
+  test('refuses polls beyond the queue and broker limits, until a poll ends', () => {
     const first = park(new TestPoll('1'));
     park(new TestPoll('2'));
     park(new TestPoll('3'));

@@ -24,7 +24,7 @@ function logOf(firstPosition: number, cachedFrom: number, reads: number[][]): Re
   };
 }
 
-test('records that lie back to back are read as one; those that are gone are null', async () => {
+test('adjacent records share one read, and deleted records are null', async () => {
   const reads: number[][] = [];
   const records = await readRecords(logOf(7, 11, reads), candidates);
   expect(records.map((record) => record?.toString() ?? null)).toEqual([
@@ -41,7 +41,7 @@ test('records that lie back to back are read as one; those that are gone are nul
   ]);
 });
 
-test('what is in memory is there at once', () => {
+test('cached records are available synchronously', () => {
   expect(readRecords(logOf(0, 0, []), candidates)).toEqual(
     ['aa', 'bbb', 'c', 'd', 'ee', 'ff'].map((text) => Buffer.from(text)),
   );

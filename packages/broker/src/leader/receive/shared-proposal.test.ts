@@ -43,7 +43,7 @@ test('calls that wait for one queue are served by one proposal, in order and wit
   expect(fixture.node.proposed - before).toBe(1);
 });
 
-test('what a call in the middle leaves behind when its caller goes away comes again', async () => {
+test('the messages of a canceled call in the middle of a proposal are redelivered', async () => {
   await fixture.send(...numbers(0, 12));
   fixture.node.hold = true;
   const gone = new AbortController();
@@ -67,7 +67,7 @@ test('what a call in the middle leaves behind when its caller goes away comes ag
   );
 });
 
-test('a caller that goes away before the proposal does not take away what others stand on', async () => {
+test('a call canceled before the proposal does not change the messages of other calls', async () => {
   await fixture.send(...numbers(0, 8));
   const gone = new AbortController();
   const first = fixture.receive({ batchSize: 4, signal: gone.signal });
@@ -78,7 +78,7 @@ test('a caller that goes away before the proposal does not take away what others
   expect(bodies([await fixture.receive()])).toEqual(numbers(0, 4));
 });
 
-test('a refused proposal takes nothing', async () => {
+test('a refused proposal leases no messages', async () => {
   await fixture.send(...numbers(0, 8));
   fixture.node.refuse = 'overloaded';
   const calls = [0, 1].map(() => fixture.receive({ batchSize: 4 }).catch(() => []));

@@ -181,7 +181,7 @@ describe.each([
     log.warm = warm;
   });
 
-  test('those that the filter lets through come in order, the others count as consumed', async () => {
+  test('matching messages are delivered in order, and the others count as consumed', async () => {
     await send(100);
     const filter = sql('n BETWEEN 10 AND 12 OR n = 50');
     expect(await drain(filter, 'g')).toEqual([10, 11, 12, 50]);
@@ -202,7 +202,7 @@ describe.each([
     expect(await drain(filter, 'og')).toEqual([5, 7, 2_800]);
   });
 
-  test('an ordered batch whose time is over comes again if the filter still lets it through', async () => {
+  test('an expired ordered batch is redelivered if it still matches the filter', async () => {
     await send(2_000);
     expect((await receive(sql('n < 3'), { group: 'og' }))[0]).toBe(0);
     await clock.advance(11_000);
@@ -234,7 +234,7 @@ describe.each([
   });
 });
 
-test('a waiting call still ends at its time when nothing that comes fits', async () => {
+test('a long poll still times out while only non-matching messages arrive', async () => {
   log.warm = () => false;
   const responses: number[][] = [];
   void receive(sql('n = -1'), { pollingMs: 1_000 }).then((got) => responses.push(got));

@@ -55,7 +55,7 @@ test.each([
   expect(await deadLetters()).toEqual([['id-bad', MAX_ATTEMPTS]]);
 });
 
-test('new messages go on while it waits for its next attempt', async () => {
+test('new messages are delivered while an unreadable one waits for its next attempt', async () => {
   await fixture.service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 17 });
   await fixture.send(...sent);
   expect([...(await consume(true, 12))].sort()).toEqual(good);

@@ -36,7 +36,7 @@ async function pass(seconds: number): Promise<void> {
 }
 
 test.each([false, true])(
-  'a purge takes what waits and what is out, and nothing later (ordered: %s)',
+  'a purge deletes ready and in-flight messages, but no later ones (ordered: %s)',
   async (fifo) => {
     await f.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 5 });
     await f.send('a', 'b');
@@ -61,7 +61,7 @@ test('a purge before a time is exact, and is in the saved rows', async () => {
   expect(loaded.topics.get('T')!.queues.map((queue) => queue!.startOffset)).toEqual([1, 1]);
 });
 
-test('messages go at their age, also under the next leader; a topic that rests is not read', async () => {
+test('messages expire by age, also under the next leader; an idle topic is not read', async () => {
   await limit(60_000);
   await f.send('a');
   await pass(30);
@@ -79,7 +79,7 @@ test('messages go at their age, also under the next leader; a topic that rests i
   expect([await got(), f.service.probe.messagesTrimmed]).toEqual(['', 2]);
 });
 
-test('the newest messages of all queues stay within a size, until the limit is taken away', async () => {
+test('the size limit keeps the newest messages of all queues, until it is removed', async () => {
   await f.send('a', 'b', 'c');
   await limit(0, (await f.service.retention.storage('T')).sizeBytes);
   await pass(6);
@@ -111,7 +111,7 @@ test('neither limits nor a purge affect a recreated topic', async () => {
   expect([await got(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
 });
 
-test('what cannot be kept to is refused', async () => {
+test('limits that cannot be enforced are refused', async () => {
   await f.send('a');
   expect(await Promise.all([limit(2e6), limit(-1)].map(codeOf))).toEqual([
     'BAD_REQUEST',
@@ -119,7 +119,7 @@ test('what cannot be kept to is refused', async () => {
   ]);
 });
 
-test('sizes over many blocks are those of a plain sum, and samples come near', () => {
+test('sizes over many blocks equal a plain sum, and sampled estimates are close', () => {
   const sizeAt = (position: number): number => 100 + (position % 37);
   const rows = [{ endOffset: 0 }, { endOffset: 0 }];
   const topic = { config: T, readQueues: 2, queues: rows } as TopicRow;

@@ -34,7 +34,7 @@ async function remake(queues: number, work: () => void, type?: 'LITE'): Promise<
 const received = async (): Promise<readonly string[]> =>
   (await fixture.receive()).map(({ body }) => body).sort();
 
-test('what is acknowledged to a sender lies in a queue that consumers look at', async () => {
+test('an acknowledged message is stored in a queue that consumers read', async () => {
   const bodies = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
   const sent: Promise<string>[] = [];
   await remake(2, () => {
@@ -44,7 +44,7 @@ test('what is acknowledged to a sender lies in a queue that consumers look at', 
   expect(await received()).toEqual(bodies);
 });
 
-test('queues that come back later begin at their first message', async () => {
+test('queues that are added again start at their first message', async () => {
   const sent: Promise<string>[] = [];
   await remake(1, () => {
     for (const body of ['a', 'b', 'c', 'd']) sent.push(codeOf(fixture.send(body)));

@@ -137,7 +137,7 @@ describe('a message that was stored', () => {
     },
   );
 
-  test('is known in calls of several messages, also among new ones', async () => {
+  test('is deduplicated in a batch, also among new messages', async () => {
     const first = await send([message('a'), message('b'), message('c')]);
     expect(first.outcomes).toBeNull();
     expect(offsetsOf(await send([message('a'), message('b'), message('c')]), 3)).toEqual([0, 1, 2]);
@@ -163,7 +163,7 @@ describe('a message that was stored', () => {
     expect(stored()).toHaveLength(2);
   });
 
-  test('is known by another connection and trace', async () => {
+  test('is deduplicated across connections and trace contexts', async () => {
     await send([{ ...message('a'), bornHost: '[::1]:1', traceContext: 'one' }]);
     await send([{ ...message('a'), bornHost: '[::1]:2', traceContext: 'two' }]);
     expect(stored()).toHaveLength(1);
@@ -187,7 +187,7 @@ describe('a message that was stored', () => {
     expect(stored()).toHaveLength(2);
   });
 
-  test('is gone with its topic', async () => {
+  test('is forgotten when its topic is deleted', async () => {
     await send([message('a')]);
     await records.command({ kind: 'delete-topic', name: 'T' });
     await consumeQueues.deleteTopic('T');
@@ -197,7 +197,7 @@ describe('a message that was stored', () => {
   });
 
   test.each([false, true])(
-    'is known to the next leader (restarted from saved rows: %s)',
+    'is deduplicated by the next leader (restarted from saved rows: %s)',
     async (saved) => {
       await send([message('a'), message('b')]);
       if (saved) {
@@ -214,7 +214,7 @@ describe('a message that was stored', () => {
     },
   );
 
-  test('is stored again when nothing is to be remembered', async () => {
+  test('is stored again when deduplication is off', async () => {
     await lead(node, false);
     await send([message('a')]);
     expect(await send([message('a')])).toMatchObject({ queueId: 0, firstQueueOffset: 1 });
@@ -222,7 +222,7 @@ describe('a message that was stored', () => {
 });
 
 describe('a message in flight', () => {
-  test('is waited for', async () => {
+  test('makes a duplicate wait for its outcome', async () => {
     node.hold = true;
     const first = send([message('a'), message('b')]);
     const again = [send([message('b')]), send([message('a'), message('b'), message('c')])];
@@ -237,7 +237,7 @@ describe('a message in flight', () => {
     expect(deduplicator.open).toBe(0);
   });
 
-  test('is waited for even if the original send was acknowledged early', async () => {
+  test('makes a duplicate wait even if the original send was acknowledged early', async () => {
     const held: Proposal[] = [];
     await lead({ acknowledgesEarly: true, propose: (proposal) => void held.push(proposal) });
     const first = send([message('a')]);
@@ -258,7 +258,7 @@ describe('a message in flight', () => {
     expect(await again).toBe('HA_NOT_AVAILABLE');
   });
 
-  test('with another body or sender is not', async () => {
+  test('does not block a send with another body or sender', async () => {
     node.hold = true;
     const sent = [message('a', 'one'), message('a', 'two')].map((m) => send([m]));
     sent.push(send([message('a', 'one')], 0, 1));
@@ -269,7 +269,7 @@ describe('a message in flight', () => {
     expect((await Promise.all(sent)).map((result) => result.firstQueueOffset)).toEqual([0, 1, 2]);
   });
 
-  test('fails for all who wait, and can be sent again then', async () => {
+  test('fails all waiting duplicates when it fails, and can then be sent again', async () => {
     node.hold = true;
     const sent = [codeOf(send([message('a')])), codeOf(send([message('a')]))];
     await settle();
@@ -284,14 +284,14 @@ describe('a message in flight', () => {
     expect(await send([message('b')])).toMatchObject({ queueId: 0, firstQueueOffset: 1 });
   });
 
-  test('is stored once by two who find out at the same time that it is not', async () => {
+  test('is stored once when two concurrent lookups both find no original', async () => {
     await send([message('a', 'other')]);
     const both = [send([message('a')]), send([message('a')])];
     expect((await Promise.all(both)).map((result) => result.firstQueueOffset)).toEqual([1, 1]);
     expect(stored()).toHaveLength(2);
   });
 
-  test('is not stored by a leader that is none any more', async () => {
+  test('is not stored by a deposed leader', async () => {
     await send([message('a', 'other')]);
     node.log.slow = true;
     const late = codeOf(send([message('a')]));
@@ -335,7 +335,7 @@ describe('a message in flight', () => {
     expect(deduplicator.open).toBe(1);
   });
 
-  test('is remembered also when very much is', async () => {
+  test('is deduplicated among thousands of other in-flight messages', async () => {
     node.hold = true;
     const calls = Array.from({ length: 60 }, (_, call) =>
       Array.from({ length: 100 }, (_, i) => message(`${call}/${i}`)),

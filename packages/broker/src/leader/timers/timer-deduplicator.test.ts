@@ -160,7 +160,7 @@ describe('a repeated message with a delivery time', () => {
     expect(visible()).toEqual(['a']);
   });
 
-  test('that was recalled stays so', async () => {
+  test('that was recalled stays recalled', async () => {
     const message = timed('a', clock.nowMs + 5_000);
     const [[handle]] = (await send(message)) as [[string, boolean]];
     await service.timers.recall('T', handle);
@@ -182,7 +182,7 @@ describe('a repeated message with a delivery time', () => {
     expect(state.tables.timers.pending).toBe(1);
   });
 
-  test('of a call whose outcome is not known waits for it, and nothing is stored beside it', async () => {
+  test('waits for an original with an unknown outcome, and is not stored twice', async () => {
     const message = timed('a', clock.nowMs + 5_000);
     node.refuse = 'unknown';
     expect(await codeOf(send(message))).toBe('REQUEST_TIMEOUT');
@@ -192,7 +192,7 @@ describe('a repeated message with a delivery time', () => {
     expect(state.tables.timers.pending).toBe(1);
   });
 
-  test('in a call with new ones stores those only', async () => {
+  test('in a batch is skipped, and only the new messages are stored', async () => {
     const dueMs = clock.nowMs + 5_000;
     const [[a]] = (await send(timed('a', dueMs))) as [[string, boolean]];
     const again = await send(timed('a', dueMs), timed('b', dueMs));
@@ -247,7 +247,7 @@ describe('a repeated message with a delivery time', () => {
   });
 });
 
-describe('a message that is sent again when its topic is new, and was sent first when it was the old one, is stored once', () => {
+describe('a message sent before and after its topic is recreated is stored once', () => {
   /** The first send comes into the log behind the new topic, and the second one before it is applied. */
   async function sendTwice(deduplicator: () => Promise<unknown>): Promise<readonly string[]> {
     node.hold = true;
@@ -272,7 +272,7 @@ describe('a message that is sent again when its topic is new, and was sent first
     expect(state.tables.timers.pending).toBe(1);
   });
 
-  test('without one', async () => {
+  test('without a delivery time', async () => {
     const message = testMessage('a');
     expect(await sendTwice(() => service.sends.send(topic.name, [message]))).toEqual(['OK', 'OK']);
     expect(visible()).toEqual(['a']);

@@ -66,7 +66,7 @@ function due(byMs: number): number[] {
   return ids;
 }
 
-test('what is due soon is loaded, what comes later is not', async () => {
+test('only timers that are due soon are loaded', async () => {
   for (const delayMs of [4_000, 1_000, 2_000, 2_000, 60_000]) put(NOW_MS + delayMs, false);
   await cover();
   expect(window.size).toBe(4);
@@ -74,7 +74,7 @@ test('what is due soon is loaded, what comes later is not', async () => {
   expect(due(NOW_MS + 10_000)).toEqual([2, 3, 4, 1]);
 });
 
-test('a timer that is over while it is loaded does not come back', async () => {
+test('a timer that is removed during its load does not come back', async () => {
   const timer = put(NOW_MS + 1_000, false);
   put(NOW_MS + 2_000, false);
   await store.save(1, { puts: new Map(), deletes: new Set() }, atOnce(cold.capture()));
@@ -104,7 +104,7 @@ test('a timer that is put while others are loaded is not skipped', async () => {
   expect(due(NOW_MS + 10_000)).toEqual([2, 1, 3]);
 });
 
-test('a name that was claimed before its timer was loaded is a timer when it is released', async () => {
+test('a timer that is claimed before it is loaded becomes due after its release', async () => {
   const timer = put(NOW_MS + 1_000, false);
   const claimed = window.claim(timer)!;
   await cover();
@@ -114,7 +114,7 @@ test('a name that was claimed before its timer was loaded is a timer when it is 
   expect(due(NOW_MS + 10_000)).toEqual([1]);
 });
 
-test('a name without a timer leaves nothing behind', async () => {
+test('a claim of a nonexistent timer leaves no state', async () => {
   const claimed = window.claim({ dueMs: NOW_MS, id: 77 })!;
   await cover();
   window.release(claimed);
@@ -140,7 +140,7 @@ test('a timer that is released while others are loaded is not skipped', async ()
   expect(due(NOW_MS + 10_000)).toContain(first.id);
 });
 
-test('memory stays within its bounds, and nothing is lost by that', async () => {
+test('memory stays within its limits without losing timers', async () => {
   await cover();
   const ids: number[] = [];
   for (let i = 0; i < 500; i++) ids.push(put(NOW_MS + 4_000 - i).id);
@@ -171,7 +171,7 @@ test('large messages count by their bytes', async () => {
   expect(seen).toHaveLength(40);
 });
 
-test('what a reset interrupts does not count', async () => {
+test('a load that a reset interrupts is discarded', async () => {
   put(NOW_MS + 1_000, false);
   store.gated = true;
   const load = window.cover(NOW_MS);

@@ -300,7 +300,7 @@ const blank: SentMessage = {
 };
 
 test.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  'every message comes once, at its time or later, unless it was recalled: seed %d',
+  'every message is delivered once and never early, unless it was recalled: seed %d',
   async (seed) => {
     const world = new World(seed);
     await world.start();

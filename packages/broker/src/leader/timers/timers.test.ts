@@ -156,7 +156,7 @@ describe('delivery', () => {
     expect(service.timers.loaded).toBe(0);
   });
 
-  test('a time in the past is now, and such a message cannot be recalled', async () => {
+  test('a message with a past delivery time is delivered at once, and cannot be recalled', async () => {
     const { outcomes } = await service.sends.send(topic.name, [
       message('past', clock.nowMs - 1_000),
       message('now', clock.nowMs),
@@ -184,7 +184,7 @@ describe('delivery', () => {
     expect(bodies()).toEqual([...numbered('a'), ...numbered('b')]);
   });
 
-  test('messages far ahead are not in memory, and come all the same', async () => {
+  test('messages due far in the future are not kept in memory, but are delivered', async () => {
     const days = [1, 7, 39];
     for (const day of days) await send(`day ${day}`, day * 86_400_000);
     await clock.advance(100);
@@ -196,7 +196,7 @@ describe('delivery', () => {
     expect(new Set(bodies())).toEqual(new Set(days.map((day) => `day ${day}`)));
   });
 
-  test('a burst is larger than memory may hold', async () => {
+  test('a burst that exceeds the memory limit is delivered', async () => {
     await start({ maxLoadedTimers: 64 });
     for (let i = 0; i < 10; i++) {
       const batch = Array.from({ length: 100 }, (_, j) =>
@@ -217,7 +217,7 @@ describe('delivery', () => {
     }
   });
 
-  test('messages go round the queues', async () => {
+  test('messages are spread round-robin over the queues', async () => {
     await service.metadata.putTopic({ ...topic, name: 'Q', queues: 4 });
     const wide = { ...topic, name: 'Q', queues: 4 };
     const dueMs = clock.nowMs + 10;
@@ -245,7 +245,7 @@ describe('delivery', () => {
 
 describe('clocks', () => {
   test.each([3_600_000, -3_600_000])(
-    'a message of a client whose clock is %i ms ahead comes after the wait that it meant',
+    'a message from a client whose clock is %i ms ahead is delivered after the intended delay',
     async (aheadMs) => {
       const deliveryTimestampMs = clock.nowMs + aheadMs + 2_000;
       const bornTimestampMs = clock.nowMs + aheadMs;
@@ -290,7 +290,7 @@ describe('clocks', () => {
 });
 
 describe('exactly once', () => {
-  test('a proposal that was refused is made again', async () => {
+  test('a refused proposal is retried', async () => {
     await send('a', 1_000);
     node.refuse = 'overloaded';
     await clock.advance(5_000);
@@ -300,7 +300,7 @@ describe('exactly once', () => {
     expect(bodies()).toEqual(['a']);
   });
 
-  test('a proposal whose outcome is unknown is not', async () => {
+  test('a proposal with an unknown outcome is not retried', async () => {
     await send('a', 1_000);
     node.hold = true;
     await clock.advance(1_000);
@@ -388,7 +388,7 @@ describe('exactly once', () => {
 });
 
 describe('recall', () => {
-  test('a recalled message never comes, and a second recall is fine', async () => {
+  test('a recalled message is never delivered, and a second recall succeeds', async () => {
     const near = await send('near', 1_000);
     const far = await send('far', 86_400_000);
     await checkpoint();
@@ -404,14 +404,14 @@ describe('recall', () => {
     expect(service.timers.probe.recalled).toBe(2);
   });
 
-  test('two recalls at once are one', async () => {
+  test('two concurrent recalls have the effect of one', async () => {
     const handle = await send('a', 1_000);
     await Promise.all([service.timers.recall('T', handle), service.timers.recall('T', handle)]);
     expect(service.timers.probe.recalled).toBe(1);
     expect(state.tables.timers.pending).toBe(0);
   });
 
-  test('too late is told', async () => {
+  test('a recall after the delivery is refused', async () => {
     const handle = await send('a', 1_000);
     node.hold = true;
     await clock.advance(1_000);
@@ -427,7 +427,7 @@ describe('recall', () => {
     expect(await codeOf(service.timers.recall('T', handle))).toBe('RECALL_FAILED');
   });
 
-  test('what is no handle of the topic is refused', async () => {
+  test('a handle that is not valid for the topic is refused', async () => {
     const handle = await send('a', 1_000);
     for (const [name, text] of [
       ['T', 'garbage'],
@@ -472,7 +472,7 @@ describe('recall', () => {
   });
 });
 
-test('more than may wait are refused, and taken again when some were delivered', async () => {
+test('sends beyond the limit of pending messages are refused until some are delivered', async () => {
   await start({ maxTimers: 3 });
   await send('a', 1_000);
   await send('b', 2_000);

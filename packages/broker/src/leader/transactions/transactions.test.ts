@@ -192,7 +192,7 @@ describe('half messages and decisions', () => {
     expect(await stateOf('a')).toBe('committed');
   });
 
-  test('one that is decided while it is looked for is found', async () => {
+  test('a transaction that is decided during its lookup is found', async () => {
     await send('a');
     const { cold } = state.tables;
     const range = cold.range.bind(cold);
@@ -237,7 +237,7 @@ describe('half messages and decisions', () => {
     expect(state.tables.halves.pendingCount).toBe(0);
   });
 
-  test('the first decision stands; the same one again is fine, the contrary one is told', async () => {
+  test('the first decision is final: a repeat succeeds, and a conflicting one is refused', async () => {
     await send('a');
     await send('b');
     await commit('a');
@@ -251,7 +251,7 @@ describe('half messages and decisions', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('decisions that race: one wins, and all are told which', async () => {
+  test('one of several concurrent decisions wins, and every caller learns which', async () => {
     await send('a');
     const codes = await Promise.all([
       codeOf(commit('a')),
@@ -262,7 +262,7 @@ describe('half messages and decisions', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('a message that comes again is stored once, also after its decision', async () => {
+  test('a duplicate half message is stored once, even after its decision', async () => {
     const first = await send('a');
     expect(await send('a')).toBe(first);
     expect(await Promise.all([send('b'), send('b')])).toEqual([2, 2]);
@@ -309,7 +309,7 @@ describe('half messages and decisions', () => {
     expect(await transactions.find(second!.transactionId)).toMatchObject([{ state: 'committed' }]);
   });
 
-  test('no more than the limit wait; a decision makes room', async () => {
+  test('pending transactions are limited, and a decision frees a slot', async () => {
     await start({ maxPendingTransactions: '2' });
     const codes = await Promise.all(['a', 'b', 'c'].map((id) => codeOf(send(id))));
     expect(codes).toEqual(['OK', 'OK', 'TOO_MANY_REQUESTS']);
@@ -318,7 +318,7 @@ describe('half messages and decisions', () => {
     expect(await codeOf(send('c'))).toBe('OK');
   });
 
-  test('half messages go with their topic', async () => {
+  test('half messages are deleted with their topic', async () => {
     await send('a');
     await service.metadata.deleteTopic('T');
     await service.metadata.putTopic(topic);
@@ -329,7 +329,7 @@ describe('half messages and decisions', () => {
     expect(producers.asked).toEqual([]);
   });
 
-  test('a deletion on its way drops the commit behind it', async () => {
+  test('an in-flight topic deletion drops the commit that follows it', async () => {
     await send('a');
     node.hold = true;
     const deleted = service.metadata.deleteTopic('T');
@@ -364,7 +364,7 @@ describe('unknown outcomes', () => {
     expect(visible()).toEqual([]);
   });
 
-  test('it is applied late: every later decision sees it', async () => {
+  test('a decision that is applied late is seen by every later one', async () => {
     await send('a');
     node.hold = true;
     const first = codeOf(commit('a'));
@@ -379,7 +379,7 @@ describe('unknown outcomes', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('a commit whose message is read while the leadership goes and comes back does not count', async () => {
+  test('a commit is discarded if leadership is lost and regained while its message is read', async () => {
     await send('a');
     const capture = state.capture();
     await stateStore.save(capture.appliedIndex, atOnce(capture.rows), atOnce(capture.cold));
@@ -404,7 +404,7 @@ describe('unknown outcomes', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('a refused decision leaves the way free for the contrary one', async () => {
+  test('a refused decision does not block the opposite one', async () => {
     await send('a');
     node.refuse = 'overloaded';
     expect(await codeOf(commit('a'))).toBe('TOO_MANY_REQUESTS');
@@ -431,7 +431,7 @@ describe('check-back', () => {
   const one: ReachableProducer = { clientId: 'client-1', nodeId: 0 };
   const two: ReachableProducer = { clientId: 'client-2', nodeId: 1 };
 
-  test('asks at the time, also after the wall clock stepped back behind the log', async () => {
+  test('sends the check on time, even after the wall clock stepped back behind the log', async () => {
     producers.producers = [one];
     await send('a');
     clock.wallOffsetMs = -3_600_000;
@@ -442,7 +442,7 @@ describe('check-back', () => {
     expect(producers.asked).toHaveLength(2);
   });
 
-  test('asks at the time, then every interval, with the whole message', async () => {
+  test('sends a check with the whole message when it is due, and then at every interval', async () => {
     producers.producers = [one];
     await send('a');
     const bornMs = clock.nowMs;
@@ -475,7 +475,7 @@ describe('check-back', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('the message says when to ask first', async () => {
+  test('a message can set the time of its first check', async () => {
     producers.producers = [one];
     await send('slow', { transactionRecoveryMs: 60_000 });
     await send('fast', { transactionRecoveryMs: 1_000 });
@@ -488,7 +488,7 @@ describe('check-back', () => {
     expect(producers.asked.filter(({ id }) => id === 'slow')).toHaveLength(1);
   });
 
-  test('first the sender, then all in turn; another one when the sender is gone', async () => {
+  test('checks go to the sender first, if it is connected, and then to all producers in turn', async () => {
     producers.producers = [two, one];
     await send('a');
     await clock.advance(150_000);
@@ -501,7 +501,7 @@ describe('check-back', () => {
     expect(producers.asked.at(-1)).toMatchObject({ clientId: 'client-2', id: 'b' });
   });
 
-  test('a stream that takes nothing does not count; the next producer is asked', async () => {
+  test('a check that cannot be written is not counted, and goes to the next producer', async () => {
     producers.producers = [one, two];
     producers.deaf.add('client-1');
     await send('a');
@@ -515,7 +515,7 @@ describe('check-back', () => {
     expect((await transactions.find('a'))[0]!.checks).toBe(2);
   });
 
-  test('without a producer nothing is counted, and one look a second serves all of a topic', async () => {
+  test('without a producer no check is counted, and each topic has one lookup per second', async () => {
     for (let i = 0; i < 50; i++) await send(`m${i}`);
     await clock.advance(600_000);
     expect((await transactions.find('m7'))[0]).toMatchObject({ checks: 0, state: 'pending' });
@@ -526,7 +526,7 @@ describe('check-back', () => {
     expect(producers.asked).toHaveLength(50);
   });
 
-  test('a new leader goes on where the old one was', async () => {
+  test('a new leader continues the checks of the previous one', async () => {
     producers.producers = [one];
     await send('a');
     await clock.advance(6_100);
@@ -540,7 +540,7 @@ describe('check-back', () => {
     expect((await transactions.find('a'))[0]!.checks).toBe(3);
   });
 
-  test('a check whose count is refused is asked again at its time, and counted once', async () => {
+  test('a check whose count is refused is repeated when due, and counted once', async () => {
     producers.producers = [one];
     await send('a');
     await clock.advance(5_900);
@@ -553,7 +553,7 @@ describe('check-back', () => {
     expect((await transactions.find('a'))[0]!.checks).toBe(1);
   });
 
-  test('no question while a decision is on its way', async () => {
+  test('no check is sent while a decision is in flight', async () => {
     producers.producers = [one];
     await send('a');
     await clock.advance(5_900);
@@ -578,7 +578,7 @@ describe('parked transactions', () => {
     producers.producers = [producer];
   });
 
-  test('parked after the last question, readable, never delivered; resumed with all checks', async () => {
+  test('are readable but not delivered after the last check, and get all checks again when resumed', async () => {
     await send('a');
     await clock.advance(6_100 + 30_100);
     expect(producers.asked).toHaveLength(2);
@@ -639,7 +639,7 @@ describe('parked transactions', () => {
     expect(visible(PARKED_TRANSACTIONS_TOPIC)).toHaveLength(1);
   });
 
-  test('a parking that an earlier term has read the message for is left to the present one', async () => {
+  test('a parking that began in an earlier term is left to the current term', async () => {
     await send('a');
     await clock.advance(6_100 + 30_100);
     const { cold } = state.tables;
@@ -667,7 +667,7 @@ describe('parked transactions', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('beyond the limit those parked first are given up', async () => {
+  test('the oldest are discarded beyond the limit', async () => {
     for (const id of ['a', 'b', 'c']) {
       await send(id);
       await clock.advance(1_000);
@@ -735,7 +735,7 @@ describe('the state', () => {
     return replayed;
   }
 
-  test('comes back from the log, and from rows saved at any time', async () => {
+  test('is restored from the log, and from rows saved at any time', async () => {
     producers.producers = [{ clientId: 'p', nodeId: 0 }];
     for (const id of ['a', 'b', 'c', 'd']) await send(id);
     await commit('a');

@@ -221,7 +221,7 @@ function codeOf(run: () => unknown): string {
 
 describe('commands', () => {
   test.each(commands.map((command) => [command.kind, command] as const))(
-    '%s comes back as it was',
+    '%s round-trips',
     (_, command) => {
       const record = encodeCommand(command);
       expect(record.readUInt32BE(0)).toBe(record.length);
@@ -254,7 +254,7 @@ describe('commands', () => {
     );
   });
 
-  test('a record cut anywhere is refused by code', () => {
+  test('a record truncated at any byte is refused with an error code', () => {
     for (const command of commands) {
       // Any length of filler is right.
       if (command.kind === 'skip') continue;
@@ -285,7 +285,7 @@ describe('commands', () => {
     expect([...seen].sort()).toEqual(['LOG_CORRUPTED', 'OK', 'VERSION_UNSUPPORTED']);
   });
 
-  test('a kind or version of the future is refused by name', () => {
+  test('an unknown kind or version is refused, and named in the error', () => {
     const kind = encodeCommand(commands[1]!);
     kind.writeUInt32BE(0x524d5100 + 250, 4);
     expect(codeOf(() => decodeCommand(kind, 0, kind.length))).toBe('VERSION_UNSUPPORTED');

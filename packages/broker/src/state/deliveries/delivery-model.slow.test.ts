@@ -259,7 +259,7 @@ describe('concurrent delivery against one record per message', () => {
   });
 });
 
-test('a lease that is renewed no more is the same when its row is read again', () => {
+test('a lease that is no longer renewed is restored unchanged from its row', () => {
   const delivery = new ConcurrentDelivery();
   const order = {
     runs: [{ fromOffset: 0, count: 1, dropped: false }],

@@ -56,14 +56,14 @@ describe('an ordered group', () => {
     expect(shown(await receive('y'))).toBe('1#2 2#2 3#2');
   });
 
-  test('the first is acknowledged: the queue starts again behind it', async () => {
+  test('the first is acknowledged: redelivery starts after it', async () => {
     const batch = await receive('x');
     await ack(batch[0]);
     await fixture.clock.advance(10_001);
     expect(shown(await receive('y', 2))).toBe('2#2 3#2');
   });
 
-  test('one acknowledged in the middle, then a smaller batch: it comes once more behind that', async () => {
+  test('a message acknowledged in the middle is redelivered after a smaller batch', async () => {
     const batch = await receive('x');
     await ack(batch[1]);
     await fixture.clock.advance(10_001);

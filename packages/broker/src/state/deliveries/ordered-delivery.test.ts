@@ -56,7 +56,7 @@ describe('ordered delivery', () => {
     expect(state.ack(0, leaseId)).toBe('done');
   });
 
-  test('a dead letter in the middle of a batch never comes again', () => {
+  test('a dead letter in the middle of a batch is never redelivered', () => {
     const first = deliver([0, 1, 2, 3], T0, 'try');
     expect(state.complete(1)).toBe('done');
     expect(state.isConsumed(1)).toBe(true);
@@ -81,7 +81,7 @@ describe('ordered delivery', () => {
     expect(state.committedOffset).toBe(4);
   });
 
-  test('an acknowledged message without an attempt left never comes again', () => {
+  test('an acknowledged message without an attempt left is never redelivered', () => {
     deliver([0, 1, 2], T0);
     const { leaseId } = deliver([0, 1, 2], T0 + 20_000);
     state.ack(1, leaseId);
@@ -94,7 +94,7 @@ describe('ordered delivery', () => {
     expect(deliver([0, 1, 2], T0 + 40_000)).toMatchObject({ offsets: [0], attempts: [3] });
   });
 
-  test('an order that comes late hands nothing out past the last attempt', () => {
+  test('a late delivery command delivers nothing beyond the last attempt', () => {
     const order = (offsets: readonly number[], nowMs: number): DeliveryGrant => {
       const runs = offsets.map((fromOffset) => ({ fromOffset, count: 1, dropped: false }));
       const rest = {
@@ -138,7 +138,7 @@ describe('ordered delivery', () => {
     expect(plan(T0 + 2, 'x').retries).toEqual([1]);
   });
 
-  test('a message moved in time by hand blocks until then, shorter or longer', () => {
+  test('a message blocks the queue until its changed invisible time, shorter or longer', () => {
     const { leaseId } = deliver([0, 1], T0);
     state.ack(1, leaseId);
     const sooner = state.changeInvisible([0], leaseId, T0 + 100, false, sequence);
@@ -150,7 +150,7 @@ describe('ordered delivery', () => {
     expect(state.changeInvisible([0], leaseId, T0, false, sequence).outcome).toBe('ignored');
   });
 
-  test('counts outlive a smaller batch', () => {
+  test('attempt counts survive a smaller batch', () => {
     deliver([0, 1, 2], T0);
     expect(deliver([0], T0 + 10_000).attempts).toEqual([2]);
     const { leaseId, attempts } = deliver([0, 1], T0 + 20_000);
@@ -160,7 +160,7 @@ describe('ordered delivery', () => {
     expect(deliver([2, 3], T0 + 30_000).attempts).toEqual([2, 1]);
   });
 
-  test('skipping counts as acknowledging what lies below', () => {
+  test('skipping acknowledges all lower offsets', () => {
     const { leaseId } = deliver([0, 1, 3], T0, null, 6);
     state.skipTo(1);
     expect(state.committedOffset).toBe(1);
@@ -199,7 +199,7 @@ describe('ordered delivery', () => {
     expect(plan(later)).toMatchObject({ exhausted: [], newMax: 8, newFromOffset: 3 });
   });
 
-  test('a used-up message behind a good one ends the batch before it', () => {
+  test('a batch ends before a later message that has no attempts left', () => {
     deliver([1], T0, null, 2);
     expect(state.admission(1, 1)).toBe('stop');
     expect(state.admission(2, 1)).toBe('deliver');

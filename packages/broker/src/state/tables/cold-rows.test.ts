@@ -5,7 +5,7 @@ import { MemoryStateStore } from '../../testing/single-node.js';
 
 const nothing = { puts: new Map<string, Buffer>(), deletes: new Set<string>() };
 
-test('rows are seen wherever they lie, through checkpoints at any time', async () => {
+test('rows are readable in memory and on disk, whenever checkpoints occur', async () => {
   const prng = createPrng(7);
   const store = new MemoryStateStore();
   const cold = new ColdRows(store, () => undefined);
@@ -46,7 +46,7 @@ test('rows are seen wherever they lie, through checkpoints at any time', async (
   }
 });
 
-test('the sums depend on which rows there are, not on how they came', () => {
+test('the digests depend on the rows, not on their history', () => {
   const rows = (): ColdRows => new ColdRows(new MemoryStateStore(), () => undefined);
   const a = rows();
   const b = rows();
@@ -66,7 +66,7 @@ test('the sums depend on which rows there are, not on how they came', () => {
   expect(again.encode()).toEqual(a.encode());
 });
 
-test('a decision is made by rows as they are, even when a checkpoint comes between', async () => {
+test('a decision uses the current rows, even during a checkpoint', async () => {
   const store = new MemoryStateStore();
   const reads: (() => void)[] = [];
   const get = store.coldGet.bind(store);

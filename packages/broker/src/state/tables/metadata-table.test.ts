@@ -26,7 +26,7 @@ function shuffled<T>(items: readonly T[], prng: Prng): T[] {
 }
 
 describe('records of several broker groups', () => {
-  test.each([1, 2, 3, 4, 5, 6, 7, 8])('seed %i: are equal in whatever order they come', (seed) => {
+  test.each([1, 2, 3, 4, 5, 6, 7, 8])('seed %i: converge in any order of arrival', (seed) => {
     const prng = createPrng(seed);
     const tables = ['broker-a', 'broker-b', 'broker-c'].map(table);
     const sent: MetadataRecord[] = [];
@@ -68,7 +68,7 @@ describe('records of several broker groups', () => {
     expect(b.value('group/g')).toEqual(Buffer.from('in order'));
   });
 
-  test('a name that was deleted and taken again stands for another thing', () => {
+  test('a deleted and recreated name is a different resource', () => {
     const [a, b, c] = [table('broker-a'), table('broker-b'), table('broker-c')];
     a.put('topic/T', Buffer.of(1), 1);
     const { record } = a.row('topic/T')!;
@@ -86,7 +86,7 @@ describe('records of several broker groups', () => {
     expect(c.row('topic/T')!.pending).toBe(pendingWork.CHANGE);
   });
 
-  test('only so many deletions are remembered, and the same everywhere', () => {
+  test('tombstones are limited, and all broker groups keep the same ones', () => {
     const [a, b] = [table('broker-a'), table('broker-b')];
     for (let i = 0; i <= DELETIONS_MAX; i++) {
       a.put(`topic/${i}`, Buffer.of(1), i);

@@ -27,7 +27,7 @@ describe('a set of offsets', () => {
     expect(ranges.rangeCount).toBe(starts);
   });
 
-  test('full: no new gap, but gaps may be closed', () => {
+  test('a full set accepts no new gap, but can close gaps', () => {
     const ranges = new OffsetRanges();
     for (let i = 0; i < 10_000; i++) ranges.add(i * 3);
     expect(ranges.full(40_000)).toBe(true);

@@ -21,7 +21,7 @@ function change(tables: Tables, random: Prng): void {
   tables.deliveryChanged(row);
 }
 
-test('checkpoints add up to the rows as they are, whatever changed while some were encoded ahead', () => {
+test('checkpoints match the current rows, even if rows change after they were encoded', () => {
   const random = createPrng(1);
   const tables = new Tables(new MemoryStateStore());
   const now = () =>

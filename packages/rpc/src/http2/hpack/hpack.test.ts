@@ -107,7 +107,7 @@ test.each([
   });
 });
 
-test('fields that the peer must not keep are read and not kept', () => {
+test('never-indexed fields are decoded but not added to the table', () => {
   const decoder = new HpackDecoder(4096);
   // C.2.2 and C.2.3: without indexing, and never indexed.
   expect(decode(decoder, hex('040c 2f73 616d 706c 652f 7061 7468'))).toEqual([
@@ -138,7 +138,7 @@ test('a repeated authorization field is decoded once, and never confused with an
   expect(decode(decoder, Buffer.concat([hex('40 0162 0131'), dynamic]))).toEqual(['b: 1', 'b: v']);
 });
 
-test('a value that is not allowed says nothing about the next one of its name', () => {
+test('an invalid value does not affect the next field with that name', () => {
   const decoder = new HpackDecoder(4096);
   const kept = Buffer.concat([Buffer.from([0x40]), literalField('x-a', 'b\n').subarray(1)]);
   const byItsName = Buffer.from([0x7e, 1, 0x63]);
@@ -149,7 +149,7 @@ test('a value that is not allowed says nothing about the next one of its name', 
   ]);
 });
 
-test('what the encoder writes is what the decoder reads, at all lengths of a number', () => {
+test('encoded fields round-trip for all integer lengths', () => {
   const decoder = new HpackDecoder(4096);
   for (const length of [0, 1, 14, 15, 126, 127, 128, 254, 255, 256, 8_000]) {
     const value = 'v'.repeat(length);
@@ -194,7 +194,7 @@ describe('the table', () => {
     expect(decoder.tableBytes).toBe(0);
   });
 
-  test('stays in step with the sender when a list is too large to be taken', () => {
+  test('stays in sync with the sender when a header list is too large', () => {
     const decoder = new HpackDecoder(4096);
     const block = Buffer.concat([kept('a', 'x'.repeat(200)), kept('b', 'kept')]);
     expect(decoder.decode(block, 0, block.length, 100)).toBeNull();
@@ -220,7 +220,7 @@ test.each([
   );
 });
 
-test('rubbish is an error or fields, never anything else', () => {
+test('random input yields either an error or fields', () => {
   const prng = createPrng(20_250);
   for (let round = 0; round < 20_000; round++) {
     const decoder = new HpackDecoder(256);

@@ -36,7 +36,7 @@ function someFields(prng: Prng): Field[] {
   }));
 }
 
-test('what it writes is what the decoder reads, through evictions and new table sizes', () => {
+test('fields round-trip through evictions and table size changes', () => {
   for (let seed = 1; seed <= 60; seed++) {
     const prng = createPrng(seed);
     const encoder = new HpackTableEncoder(block, 4096);
@@ -63,7 +63,7 @@ test('a table that shrinks and grows again between two blocks is announced as bo
   expect(encode(encoder, [kept]).toString('hex')).toBe('be');
 });
 
-test('fields cost one byte when they come again', () => {
+test('repeated fields take one byte', () => {
   const encoder = new HpackTableEncoder(block, 4096);
   const decoder = new HpackDecoder(4096);
   const repeated = { name: 'x-b', value: 'b', rule: keepRule.REPEATED };
@@ -101,7 +101,7 @@ test('secrets and values that always change are not indexed', () => {
   }
 });
 
-test('more names than are watched are written, and cost no memory for ever', () => {
+test('names beyond the tracking limit are encoded with bounded memory', () => {
   const encoder = new HpackTableEncoder(block, 4096);
   const decoder = new HpackDecoder(4096);
   for (let i = 0; i < 500; i++) {
