@@ -11,7 +11,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   auth: ['base', 'rpc', 'protocol'],
   raft: ['base'],
   'broker-store': ['base', 'protocol', 'raft'],
-  namesrv: ['base', 'rpc', 'protocol', 'auth', 'raft'],
+  namesrv: ['base', 'rpc', 'protocol', 'auth'],
   broker: ['base', 'rpc', 'protocol', 'auth', 'raft', 'broker-store'],
   client: ['base', 'rpc', 'protocol'],
   console: ['base', 'client'],
