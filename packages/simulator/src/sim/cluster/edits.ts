@@ -2,7 +2,7 @@
  * A text replacement in the bundled program. `file` is relative to `packages/`. In `from`, `...`
  * matches any text within a line, and white space matches any white space.
  */
-export type Edit = readonly [file: string, from: string, to: string];
+type Edit = readonly [file: string, from: string, to: string];
 
 const core = (name: string): string => `raft/src/core/${name}.ts`;
 const log = (name: string): string => `broker-store/src/commitlog/${name}.ts`;
@@ -257,3 +257,37 @@ export const sourceMutations = {
     'const hasStart = false;',
   ]),
 };
+
+/** Assertions are disabled, so that the simulator's own invariants must find the bug. */
+export const NO_ASSERTIONS: Edit = ['base/src/assert.ts', 'if (!condition)', 'if (false)'];
+
+/**
+ * Applies an edit to the text of a bundle.
+ * @throws Error unless the edit matches exactly once
+ */
+export function edited(program: string, [file, from, to]: Edit): string {
+  // The bundler numbers names that occur in several sources.
+  const literals = from.split('...').map((part) =>
+    part
+      .replace(/[^\w\s]/g, '\\$&')
+      .replace(/[a-z]\w*/gi, '$&\\d*')
+      .replace(/\s+/g, '\\s+'),
+  );
+  const pattern = new RegExp(literals.join('.*?'), 'g');
+  let count = 0;
+  const replacement = (): string => {
+    count++;
+    return to;
+  };
+  // The bundler puts the path of each source in front of what comes from it.
+  const parts = program
+    .split(/^(?=\/\/ \S+\.[cm]?[jt]s$)/m)
+    .map((part) =>
+      part.startsWith(`// packages/${file}\n`) ? part.replace(pattern, replacement) : part,
+    );
+  if (count !== 1)
+    throw new Error(
+      `"${from}" occurs ${count} times in the bundled ${file}, expected once; update sim/cluster/edits.ts`,
+    );
+  return parts.join('');
+}
