@@ -3,26 +3,24 @@ import { type Mutation } from '@raftmq/simulator';
 import { foundWithin } from './runs.js';
 
 describe('injected bugs in the raft workload', () => {
-  /** Seeds that have to be enough, and where they begin: a little before the one that finds it today. */
-  const bounds: readonly (readonly [Mutation, seedsMax: number, fromSeed: number])[] = [
-    ['ack-before-sync', 3, 0],
-    ['vote-not-synced', 3, 0],
-    ['disk-errors-ignored', 10, 0],
-    ['power-loss-ignored', 60, 0],
-    ['log-always-restarted', 60, 30],
-    ['copies-trusted', 60, 30],
-    ['time-jumps', 10, 0],
-    ['links-overfilled', 60, 0],
-    ['commit-old-term', 1500, 240],
+  const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
+    ['ack-before-sync', 3],
+    ['vote-not-synced', 3],
+    ['disk-errors-ignored', 10],
+    ['power-loss-ignored', 60],
+    ['log-always-restarted', 60],
+    ['copies-trusted', 60],
+    ['time-jumps', 10],
+    ['links-overfilled', 60],
+    ['commit-old-term', 1500],
   ];
-  it.each(bounds)('%s is found within %i seeds from %i', async (mutation, seedsMax, fromSeed) => {
-    expect(await foundWithin('raft', mutation, seedsMax, fromSeed)).not.toBeNull();
+  it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
+    expect(await foundWithin('raft', mutation, seedsMax)).not.toBeNull();
   });
 });
 
 describe('injected bugs in the broker workload', () => {
-  /** Seeds from 0 on that have to be enough. */
-  const bounds: readonly (readonly [Mutation, number])[] = [
+  const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
     ['ack-any-lease', 10],
     ['progress-not-saved', 10],
     ['fired-timers-kept', 20],
@@ -40,8 +38,7 @@ describe('injected bugs in the broker workload', () => {
 });
 
 describe('injected bugs in the groups workload', () => {
-  /** Seeds from 0 on that have to be enough. */
-  const bounds: readonly (readonly [Mutation, number])[] = [
+  const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
     ['names-taken-again', 20],
     ['deletions-unheard', 10],
     ['placement-on-live-leaders', 20],

@@ -12,9 +12,6 @@ it('a seed gives the same world twice', async () => {
   expect(await expectClean('replicas', 1)).toEqual(await expectClean('replicas', 1));
 });
 
-it.each([
-  ['learners-counted', 0],
-  ['admission-not-synced', 30],
-] as const)('%s is found from seed %i on', async (mutation, fromSeed) => {
-  expect(await foundWithin('replicas', mutation, 500, fromSeed)).not.toBeNull();
+it.each(['learners-counted', 'admission-not-synced'] as const)('%s is found', async (mutation) => {
+  expect(await foundWithin('replicas', mutation, 500)).not.toBeNull();
 });

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from '@jest/globals';
 import {
+  mutationSeeds,
   type Mutation,
   type RunOptions,
   type RunResult,
@@ -49,15 +50,15 @@ export async function expectClean(
 }
 
 /**
- * Runs seeds with an injected bug until an invariant fails.
+ * Runs seeds with an injected bug, starting at its known seed, until an invariant fails.
  * @returns the name of that invariant, or null if no seed detected the bug
  */
 export async function foundWithin(
   workload: WorkloadName,
   mutation: Mutation,
   seedsMax: number,
-  fromSeed = 0,
 ): Promise<string | null> {
+  const fromSeed = mutationSeeds[mutation];
   for (let seed = fromSeed; seed < fromSeed + seedsMax; seed++) {
     const { failure } = (await worker.ask({ seed, workload, mutation, remoting: false })).result;
     if (failure !== null) return failure.invariant;

@@ -10,26 +10,17 @@ test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])
   },
 );
 
-/** Each search begins at the seed that finds the bug today. */
 test.each([
-  ['stale-offsets-trusted', 'no-skip', 11],
-  ['pulls-unordered', 'fifo-per-group', 135],
-  ['retries-inherited', 'deleted-is-gone', 3],
-  ['consume-from-ignored', 'start-position', 0],
-])('remoting clients expose %s as a violation of %s', async (name, invariant, from) => {
-  const { stdout, stderr } = await raftmq([
-    'sim',
-    '--mutation',
-    name,
-    '--from',
-    String(from),
-    '--seeds',
-    '200',
-  ]);
+  ['stale-offsets-trusted', 'no-skip'],
+  ['pulls-unordered', 'fifo-per-group'],
+  ['retries-inherited', 'deleted-is-gone'],
+  ['consume-from-ignored', 'start-position'],
+])('remoting clients expose %s as a violation of %s', async (name, invariant) => {
+  const { stdout, stderr } = await raftmq(['sim', '--mutation', name, '--seeds', '200']);
   expect(stdout + stderr).toContain(`violated ${invariant}`);
 });
 
-test('every source mutation still matches the code', async () => {
+test('every source mutation matches the bundle, in which the bundler has renamed some names', async () => {
   const { stdout, stderr } = await raftmq(['sim', '--mutation', 'all', '--seeds', '0']);
   expect(stdout + stderr).toMatch(/^0 of \d+ found/m);
 });

@@ -1,6 +1,12 @@
 import { errorText, nearest } from '@raftmq/base';
 import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/arguments';
-import { isMutation, mutations, needsRemoting, type Mutation } from '../cluster/mutations.js';
+import {
+  isMutation,
+  mutations,
+  mutationSeeds,
+  needsRemoting,
+  type Mutation,
+} from '../cluster/mutations.js';
 import { testMutations } from './mutation-testing.js';
 import { mutatedProgram } from './mutated-program.js';
 import { failureReport } from './report.js';
@@ -28,13 +34,17 @@ const COMMAND = {
     },
     seed: { value: 'N', doc: 'run only this seed' },
     seeds: { value: 'N', doc: 'number of seeds to run', default: '100' },
-    from: { value: 'N', doc: 'the first seed', default: 'derived from the current time' },
+    from: {
+      value: 'N',
+      doc: 'the first seed',
+      default: 'derived from the current time; for a mutation, a seed known to detect it',
+    },
     trace: { doc: 'print every simulated event' },
     mutation: {
       value: 'LIST',
       doc:
         'inject a bug, and expect the checkers to detect it. With several comma-separated names ' +
-        'or "all", print the first seed that detects each (by default among seeds 0 to 1999)',
+        'or "all", print the first seed that detects each (by default among 2000 seeds)',
       choices: [...Object.keys(mutations), 'all'],
     },
     json: { doc: 'print the summary as one line of JSON' },
@@ -50,7 +60,8 @@ const COMMAND = {
 } satisfies CommandSpec;
 
 interface SimArguments {
-  readonly seeds: readonly number[];
+  /** The seeds to run with a mutation, or without one. */
+  readonly seedsFor: (mutation: Mutation | null) => readonly number[];
   readonly workloads: readonly WorkloadName[];
   /** See `RunOptions.remoting`. */
   readonly remoting: boolean | undefined;
@@ -93,7 +104,8 @@ export async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(parsed);
     return 0;
   }
-  if (parsed.tested.length > 0) return (await testMutations(parsed.tested, parsed.seeds)) ? 0 : 1;
+  if (parsed.tested.length > 0)
+    return (await testMutations(parsed.tested, parsed.seedsFor)) ? 0 : 1;
   const runSeed = mutatedProgram(parsed.mutation);
   const startedAtMs = performance.now();
   const totals: Totals = {
@@ -110,9 +122,9 @@ export async function main(argv: readonly string[]): Promise<number> {
     replicaChanges: 0,
   };
   let failed: RunResult | null = null;
-  const runs = parsed.seeds.flatMap((seed) =>
-    parsed.workloads.map((workload) => ({ seed, workload })),
-  );
+  const runs = parsed
+    .seedsFor(parsed.mutation)
+    .flatMap((seed) => parsed.workloads.map((workload) => ({ seed, workload })));
   for (const run of runs) {
     const result = await runSeed({
       ...run,
@@ -155,29 +167,15 @@ function parse(argv: readonly string[]): SimArguments | string {
   const json = values.json === 'true';
   const workloads = workloadsOf(workload, mutation);
   const remoting = remotingOf(values.protocols, mutation);
-  if (values.seed !== undefined)
-    return {
-      seeds: [whole('--seed', values.seed)],
-      workloads,
-      remoting,
-      trace,
-      mutation,
-      tested,
-      json,
-    };
-  const usual =
-    tested.length > 0 ? { from: 0, count: 2000 } : { from: Date.now() % 1_000_000_000, count: 100 };
-  const from = values.from === undefined ? usual.from : whole('--from', values.from);
-  const count = values.seeds === undefined ? usual.count : whole('--seeds', values.seeds);
-  return {
-    seeds: Array.from({ length: count }, (_, i) => from + i),
-    workloads,
-    remoting,
-    trace,
-    mutation,
-    tested,
-    json,
+  const seed = whole('--seed', values.seed);
+  const given = seed ?? whole('--from', values.from);
+  const count =
+    seed === null ? (whole('--seeds', values.seeds) ?? (tested.length > 0 ? 2000 : 100)) : 1;
+  const seedsFor = (one: Mutation | null): number[] => {
+    const from = given ?? (one === null ? Date.now() % 1_000_000_000 : mutationSeeds[one]);
+    return Array.from({ length: count }, (_, i) => from + i);
   };
+  return { seedsFor, workloads, remoting, trace, mutation, tested, json };
 }
 
 function mutationsOf(text: string | undefined, workload: string): readonly Mutation[] {
@@ -207,7 +205,8 @@ function remotingOf(name: string | undefined, mutation: Mutation | null): boolea
   throw new Error(`--protocols must be grpc or both, not "${name}"`);
 }
 
-function whole(flag: string, text: string): number {
+function whole(flag: string, text: string | undefined): number | null {
+  if (text === undefined) return null;
   const value = Number(text);
   if (!Number.isSafeInteger(value) || value < 0)
     throw new Error(`${flag} must be a non-negative integer, not "${text}"`);

@@ -8,12 +8,14 @@ import { runSeed } from './run-seed.js';
  */
 export async function testMutations(
   wanted: readonly Mutation[],
-  seeds: readonly number[],
+  seedsFor: (mutation: Mutation) => readonly number[],
 ): Promise<boolean> {
   process.stdout.write('| mutation | injected bug | first seed | found by |\n|---|---|---|---|\n');
   const needed: number[] = [];
+  const cleanRuns = new Set<string>();
   for (const mutation of wanted) {
-    const found = await firstFailingSeed(mutation, seeds);
+    const seeds = seedsFor(mutation);
+    const found = await firstFailingSeed(mutation, seeds, cleanRuns);
     if (found !== null) needed.push(seeds.indexOf(found.seed) + 1);
     process.stdout.write(
       `| \`${mutation}\` | ${mutations[mutation].what} | ${found?.seed ?? 'NONE'} | ${found?.invariant ?? ''} |\n`,
@@ -26,9 +28,11 @@ export async function testMutations(
   return needed.length === wanted.length;
 }
 
+/** @param cleanRuns the commands that have passed without a mutation; many bugs share a seed */
 async function firstFailingSeed(
   mutation: Mutation,
   seeds: readonly number[],
+  cleanRuns: Set<string>,
 ): Promise<{ seed: number; invariant: string } | null> {
   const { workload } = mutations[mutation];
   const remoting = needsRemoting(mutation);
@@ -40,10 +44,10 @@ async function firstFailingSeed(
       throw new Error(
         `mutation ${mutation} breaks the program instead of injecting a bug: ${failure.message}`,
       );
-    if ((await runSeed({ seed, workload, remoting })).failure !== null)
-      throw new Error(
-        `the seed also fails without mutation ${mutation}: raftmq sim --workload ${workload} --protocols ${remoting ? 'both' : 'grpc'} --seed ${seed}`,
-      );
+    const command = `raftmq sim --workload ${workload} --protocols ${remoting ? 'both' : 'grpc'} --seed ${seed}`;
+    if (!cleanRuns.has(command) && (await runSeed({ seed, workload, remoting })).failure !== null)
+      throw new Error(`the seed also fails without mutation ${mutation}: ${command}`);
+    cleanRuns.add(command);
     return { seed, invariant: failure.invariant };
   }
   return null;
