@@ -8,11 +8,9 @@ describe('injected bugs in the raft workload', () => {
     ['vote-not-synced', 3],
     ['disk-errors-ignored', 10],
     ['power-loss-ignored', 60],
-    ['log-always-restarted', 60],
     ['copies-trusted', 60],
     ['time-jumps', 10],
     ['links-overfilled', 60],
-    ['commit-old-term', 1500],
   ];
   it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
     expect(await foundWithin('raft', mutation, seedsMax)).not.toBeNull();

@@ -1,5 +1,5 @@
 import { expect, it } from '@jest/globals';
-import { baseSeed, expectClean, foundWithin } from './runs.js';
+import { baseSeed, expectClean } from './runs.js';
 
 const FRESH_SEEDS = 16;
 
@@ -25,10 +25,3 @@ it('seed 429389843: send-backs end although one entry is replicated per round tr
 it('a seed gives the same world twice', async () => {
   expect(await expectClean('pairs', 1)).toEqual(await expectClean('pairs', 1));
 });
-
-it.each(['slave-not-awaited', 'slave-ahead-of-master', 'promotion-in-next-term'] as const)(
-  '%s is found',
-  async (mutation) => {
-    expect(await foundWithin('pairs', mutation, 200)).not.toBeNull();
-  },
-);

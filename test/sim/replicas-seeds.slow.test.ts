@@ -12,6 +12,6 @@ it('a seed gives the same world twice', async () => {
   expect(await expectClean('replicas', 1)).toEqual(await expectClean('replicas', 1));
 });
 
-it.each(['learners-counted', 'admission-not-synced'] as const)('%s is found', async (mutation) => {
-  expect(await foundWithin('replicas', mutation, 500)).not.toBeNull();
+it('admission-not-synced is found', async () => {
+  expect(await foundWithin('replicas', 'admission-not-synced', 500)).not.toBeNull();
 });

@@ -11,6 +11,20 @@ test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])
 );
 
 test.each([
+  ['commit-old-term', 1500],
+  ['log-always-restarted', 60],
+  ['learners-counted', 500],
+  ['members-before-noop', 500],
+  ['slave-not-awaited', 200],
+  ['slave-ahead-of-master', 200],
+  ['promotion-in-next-term', 200],
+])('%s is found within %i seeds', async (name, seedsMax) => {
+  const { stdout, stderr } = await raftmq(['sim', '--mutation', name, '--seeds', String(seedsMax)]);
+  expect(stdout + stderr).toMatch(/seed \d+ violated /);
+  expect(stdout).not.toMatch(/(Reference|Type)Error/);
+});
+
+test.each([
   ['stale-offsets-trusted', 'no-skip'],
   ['pulls-unordered', 'fifo-per-group'],
   ['retries-inherited', 'deleted-is-gone'],

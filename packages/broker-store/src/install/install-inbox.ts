@@ -44,8 +44,6 @@ export interface InstallInboxOptions {
   /** `<data>/install`. */
   readonly directory: string;
   readonly logger: Logger;
-  /** An injected bug for the simulator: resets the log even if it reaches the snapshot's base. */
-  readonly testOnlyAlwaysRestart?: boolean;
 }
 
 /**
@@ -92,7 +90,7 @@ export class InstallInbox implements StateInbox {
     if (received === null) return CommitLog.open(options);
     if (!this.#logBegins) {
       const log = await CommitLog.open(options);
-      if (reaches(log, received) && this.#options.testOnlyAlwaysRestart !== true) return log;
+      if (reaches(log, received)) return log;
       await log.close();
       await this.#markLogReset();
     }

@@ -45,7 +45,7 @@ function mayChangeMembers(replica: Replica, leader: LeaderState): boolean {
 }
 
 function hasCommitted(replica: Replica, leader: LeaderState): boolean {
-  return replica.commitIndex >= leader.noopIndex || replica.bugs.changesMembersEarly === true;
+  return replica.commitIndex >= leader.noopIndex;
 }
 
 /** @returns why `change` cannot start now, or null if it can */
@@ -200,7 +200,5 @@ function isResponsive(replica: Replica, leader: LeaderState, id: NodeId): boolea
 function isReplicating(replica: Replica, leader: LeaderState, id: NodeId): boolean {
   const { state, matchIndex } = leader.progressOf(id)!;
   const isProven = state === 'replicate' && matchIndex >= leader.noopIndex;
-  return (
-    isResponsive(replica, leader, id) && (isProven || replica.bugs.changesMembersEarly === true)
-  );
+  return isResponsive(replica, leader, id) && isProven;
 }

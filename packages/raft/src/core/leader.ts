@@ -181,21 +181,13 @@ function advanceCommitIndex(replica: Replica, leader: LeaderState): void {
     scratch[at++] = progress[i]!.countsTowardQuorum ? progress[i]!.matchIndex : 0;
   }
   scratch[at] = replica.durableIndex;
-  const index =
-    replica.bugs.countsLearners === true
-      ? quorumValue(
-          Float64Array.of(replica.durableIndex, ...progress.map(({ matchIndex }) => matchIndex)),
-          majority(scratch.length),
-        )
-      : quorumValue(scratch);
+  const index = quorumValue(scratch);
   if (index <= replica.commitIndex) return;
-  if (replica.bugs.commitsOldTerms !== true) {
-    if (index < leader.noopIndex) return;
-    assert(
-      replica.log.termAt(index) === replica.term,
-      'only own-term entries are committed by counting',
-    );
-  }
+  if (index < leader.noopIndex) return;
+  assert(
+    replica.log.termAt(index) === replica.term,
+    'only own-term entries are committed by counting',
+  );
   replica.commitThrough(index);
   leader.committed(index);
   chooseSpares(replica, leader);

@@ -56,8 +56,7 @@ export function promote(replica: Replica): void {
   ];
   // Count from the log: an interrupted promotion may have raised the term already.
   const term = (Math.floor(log.lastTerm / PROMOTION_TERMS) + 1) * PROMOTION_TERMS;
-  const skips = replica.bugs.promotesInNextTerm !== true;
-  replica.enterTerm(Math.max(skips ? term : 0, replica.term + 1));
+  replica.enterTerm(Math.max(term, replica.term + 1));
   replica.vote(id);
   appendMembership(replica, null, swapped, membership!.removed);
   becomeLeader(replica, false);

@@ -7,11 +7,11 @@ export function majority(voterCount: number): number {
 }
 
 /**
- * Returns the largest value that `needed` voters, by default a majority, have reached. For match
+ * Returns the largest value that a majority of the voters has reached. For match
  * indexes this is the candidate commit index; for contact times, the start of the lease.
  * @param values one per voter; sorted in place, so pass a scratch array
  */
-export function quorumValue(values: Float64Array, needed = majority(values.length)): number {
+export function quorumValue(values: Float64Array): number {
   // Insertion sort, largest first: a group has few voters, and this runs for every response.
   for (let i = 1; i < values.length; i++) {
     const value = values[i]!;
@@ -22,7 +22,7 @@ export function quorumValue(values: Float64Array, needed = majority(values.lengt
     }
     values[at] = value;
   }
-  return values[needed - 1]!;
+  return values[majority(values.length) - 1]!;
 }
 
 /** `log-unverified-yes` is granted by a replica that may have lost the end of its log (R23). */

@@ -41,24 +41,6 @@ export interface RaftCoreOptions {
   readonly logUnverified?: boolean;
   /** See the input 'hold'. Default: false. */
   readonly isHeld?: boolean;
-  /** Injected bugs that tests must detect. Never set in production. */
-  readonly testOnlyBugs?: TestOnlyBugs;
-}
-
-/** Injected bugs that the simulator must be able to find. */
-export interface TestOnlyBugs {
-  /** A leader commits entries of earlier terms by counting replicas: figure 8 of the Raft paper. */
-  readonly commitsOldTerms?: boolean;
-  /** A learner's match index counts toward the quorum. */
-  readonly countsLearners?: boolean;
-  /** A new leader changes members before it has committed an entry of its own term. */
-  readonly changesMembersEarly?: boolean;
-  /** A master sends its slave entries that it has not stored yet. */
-  readonly sendsUnsyncedToSlave?: boolean;
-  /** A synchronous master confirms entries that it has only sent to its slave. */
-  readonly confirmsSentEntries?: boolean;
-  /** A promoted slave takes the next term, which its master may have used. */
-  readonly promotesInNextTerm?: boolean;
 }
 
 /**
@@ -74,7 +56,6 @@ export class Replica {
   readonly config: RaftCoreConfig;
   readonly log: LogView;
   readonly effects: Effects;
-  readonly bugs: TestOnlyBugs;
   readonly #initialVoters: readonly NodeId[];
   readonly #random: Prng;
 
@@ -134,7 +115,6 @@ export class Replica {
     this.config = options.config;
     this.log = new LogView(options.log);
     this.#random = options.random;
-    this.bugs = options.testOnlyBugs ?? {};
     this.isHeld = options.isHeld ?? false;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();
@@ -224,8 +204,7 @@ export class Replica {
 
   /** The last index that a leader may send. A master sends only what it has stored (R33). */
   get sendableIndex(): number {
-    const sendsAll = this.slave === null || this.bugs.sendsUnsyncedToSlave === true;
-    return sendsAll ? this.log.lastIndex : this.durableIndex;
+    return this.slave === null ? this.log.lastIndex : this.durableIndex;
   }
 
   /**

@@ -2,7 +2,6 @@ import { type Clock, type Logger, type MqError, type Prng } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
 import { type PeerStatus } from '../core/raft-core.js';
-import { type TestOnlyBugs } from '../core/replica.js';
 import { type NodeId, type RecoveryKind, type SlaveMode } from '../core/types.js';
 import {
   type HardStateStore,
@@ -69,8 +68,6 @@ export interface RaftDriverOptions {
   readonly onLogDamage?: (error: MqError) => void;
   /** Default: the Node.js event loop. */
   readonly scheduler?: Scheduler;
-  /** Injected bugs for the simulator. Never set in production. */
-  readonly testOnlyBugs?: TestOnlyBugs;
 }
 
 /** The status of one replica, for tools and metrics. */

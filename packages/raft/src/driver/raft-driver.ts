@@ -185,8 +185,7 @@ export class RaftDriver {
    */
   async start(): Promise<void> {
     assert(this.#state === 'new', 'a driver is started once');
-    const { id, voters, random, config, replicaState, logVerification, testOnlyBugs } =
-      this.#options;
+    const { id, voters, random, config, replicaState, logVerification } = this.#options;
     const log = this.#log;
     const hardState = withLogTerm(await this.#options.hardState.load(), log);
     // Do not pass the applied index: after a power loss, the log may end before it until a leader
@@ -201,7 +200,6 @@ export class RaftDriver {
       isHeld: this.#options.isHeld ?? false,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
-      ...(testOnlyBugs === undefined ? {} : { testOnlyBugs }),
     });
     this.#options.time?.advanceTo(log.lastStoreTimestampMs);
     this.#startedAtMs = this.#lastTurnAtMs = this.#clock.monotonicMs();

@@ -17,7 +17,7 @@ interface Wait {
   readonly resolve: (outcome: SlaveOutcome) => void;
 }
 
-type Parts = Pick<RaftDriverOptions, 'log' | 'clock' | 'transport' | 'testOnlyBugs'>;
+type Parts = Pick<RaftDriverOptions, 'log' | 'clock' | 'transport'>;
 
 /** Measuring the slave's lag reads the log, so a result is used for this long. */
 const LAG_SAMPLE_MS = 200;
@@ -98,9 +98,7 @@ export class SlaveAcks {
 
   #hasStored(core: RaftCore, slaveId: NodeId, index: number): boolean {
     const progress = core.progressOf(slaveId);
-    if (progress?.recovery !== 0) return false;
-    const isBuggy = this.#parts.testOnlyBugs?.confirmsSentEntries === true;
-    return (isBuggy ? progress.nextIndex - 1 : progress.matchIndex) >= index;
+    return progress?.recovery === 0 && progress.matchIndex >= index;
   }
 
   #isAvailable(core: RaftCore, slaveId: NodeId, nowMs: number): boolean {

@@ -11,13 +11,18 @@ const EARLY = 'raft/src/driver/early-acks.ts';
 const VOTES = 'raft/src/log/file-hard-state-store.ts';
 const SLOTS = 'raft/src/log/two-slot-file.ts';
 
-const mutation = (what: string, ...edits: Edit[]) => ({ workload: 'raft', what, edits }) as const;
-const inBroker = (what: string, ...edits: Edit[]) => ({ workload: 'broker', what, edits }) as const;
+const inWorkload =
+  <W extends string>(workload: W) =>
+  (what: string, ...edits: Edit[]) => ({ workload, what, edits });
+const mutation = inWorkload('raft');
+const inBroker = inWorkload('broker');
+const inReplicas = inWorkload('replicas');
+const inPairs = inWorkload('pairs');
 const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
 const PULLS = 'broker/src/leader/offsets/client-managed-offsets.ts';
 
-/** Mutations that have no switch in the broker: the simulator edits a copy of its own bundle. */
+/** Bugs in the production code. To inject one, the simulator edits a copy of its own bundle. */
 export const sourceMutations = {
   'votes-twice': mutation('a replica votes for a second candidate in one term', [
     core('vote'),
@@ -68,6 +73,16 @@ export const sourceMutations = {
     ],
     [DRIVER, '>= noopIndex', '>= noopIndex - 1'],
   ),
+  'commit-old-term': mutation('a leader commits entries of earlier terms by counting replicas', [
+    core('leader'),
+    'if (index < leader.noopIndex) return;',
+    '',
+  ]),
+  'log-always-restarted': mutation('a snapshot install always discards the log', [
+    'broker-store/src/install/install-inbox.ts',
+    'if (reaches(log, received))',
+    'if (false)',
+  ]),
   'half-is-enough': mutation('a majority is half of the replicas, rounded down', [
     core('quorum'),
     '/ 2) + 1',
@@ -256,6 +271,29 @@ export const sourceMutations = {
     'const hasStart = ...;',
     'const hasStart = false;',
   ]),
+  'learners-counted': inReplicas('learners count toward the commit quorum', [
+    core('leader'),
+    '= quorumValue(scratch);',
+    '= [replica.durableIndex, ...leader.progress.map((one) => one.matchIndex)].sort((a, b) => b - a)[leader.scratch.length >> 1];',
+  ]),
+  'members-before-noop': inReplicas(
+    'a new leader changes the membership before it has committed an entry',
+    [core('changes'), 'replica.commitIndex >= leader.noopIndex', 'true'],
+    [core('changes'), '&& isProven', ''],
+  ),
+  'slave-not-awaited': inPairs(
+    'a synchronous master confirms entries that it has only sent to its slave',
+    ['raft/src/driver/slave-acks.ts', '.matchIndex >= index', '.nextIndex > index'],
+  ),
+  'slave-ahead-of-master': inPairs('a master sends its slave entries that it has not stored yet', [
+    core('replica'),
+    'this.slave === null ? this.log.lastIndex',
+    'true ? this.log.lastIndex',
+  ]),
+  'promotion-in-next-term': inPairs(
+    'a promoted slave takes the next term, so its old master does not notice the promotion',
+    [core('pair'), 'Math.max(term, replica.term + 1)', 'replica.term + 1'],
+  ),
 };
 
 /** Assertions are disabled, so that the simulator's own invariants must find the bug. */

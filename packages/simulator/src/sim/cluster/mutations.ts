@@ -18,10 +18,6 @@ export const mutations = {
     workload: 'raft',
     what: 'term and vote count as durable before they are synced',
   },
-  'commit-old-term': {
-    workload: 'raft',
-    what: 'a leader commits entries of earlier terms by counting replicas',
-  },
   'power-loss-ignored': {
     workload: 'raft',
     what: 'with ASYNC_FLUSH, a replica whose machine lost power votes as if it had lost nothing',
@@ -33,10 +29,6 @@ export const mutations = {
   'disk-errors-ignored': {
     workload: 'raft',
     what: 'a process keeps running after a failed disk write or sync',
-  },
-  'log-always-restarted': {
-    workload: 'raft',
-    what: 'a snapshot install always discards the log',
   },
   'time-jumps': {
     workload: 'raft',
@@ -111,29 +103,9 @@ export const mutations = {
     workload: 'groups',
     what: 'message groups move to another broker group while their owner has no leader',
   },
-  'learners-counted': {
-    workload: 'replicas',
-    what: 'learners count toward the commit quorum',
-  },
-  'members-before-noop': {
-    workload: 'replicas',
-    what: 'a new leader changes the membership before it has committed an entry',
-  },
   'admission-not-synced': {
     workload: 'replicas',
     what: 'a new replica reports its admission before persisting it',
-  },
-  'slave-not-awaited': {
-    workload: 'pairs',
-    what: 'a synchronous master confirms entries that it has only sent to its slave',
-  },
-  'slave-ahead-of-master': {
-    workload: 'pairs',
-    what: 'a master sends its slave entries that it has not stored yet',
-  },
-  'promotion-in-next-term': {
-    workload: 'pairs',
-    what: 'a promoted slave takes the next term, so its old master does not notice the promotion',
   },
 } as const;
 export type Mutation = keyof typeof mutations;

@@ -382,12 +382,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.hasFollowed = false;
     const manifest = this.#acknowledgesUnsynced ? await this.#openManifest(disk) : null;
     const installDirectory = `${this.#directory}/install`;
-    const inbox = await InstallInbox.open({
-      disk,
-      directory: installDirectory,
-      logger,
-      testOnlyAlwaysRestart: mutation === 'log-always-restarted',
-    });
+    const inbox = await InstallInbox.open({ disk, directory: installDirectory, logger });
     const log = await inbox.openLog({
       disk,
       directory: `${this.#directory}/commitlog`,
@@ -470,14 +465,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       logger,
       onFatal: (error) => this.#failed('no-crash', error),
       scheduler: { defer: (run) => void world.schedule(0, simProcess, 'turn end', run) },
-      testOnlyBugs: {
-        commitsOldTerms: mutation === 'commit-old-term',
-        changesMembersEarly: mutation === 'members-before-noop',
-        countsLearners: mutation === 'learners-counted',
-        confirmsSentEntries: mutation === 'slave-not-awaited',
-        sendsUnsyncedToSlave: mutation === 'slave-ahead-of-master',
-        promotesInNextTerm: mutation === 'promotion-in-next-term',
-      },
     });
     this.#driver = driver;
     application.attach(driver);
