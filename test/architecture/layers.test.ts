@@ -9,7 +9,17 @@ import { isTest, packageNames, sources } from './sources.js';
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability'],
   rpc: ['generated', '.', 'tls', 'http2', 'remoting', 'client', 'server'],
-  protocol: ['generated', 'model', 'stored', 'filter', 'grpc', 'remoting', 'handles', 'nameserver'],
+  protocol: [
+    'generated',
+    'model',
+    'stored',
+    'sdk',
+    'filter',
+    'grpc',
+    'remoting',
+    'handles',
+    'nameserver',
+  ],
   auth: ['.'],
   raft: ['core', '.', 'log', 'driver', 'tcp'],
   'broker-store': [

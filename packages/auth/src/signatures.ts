@@ -4,6 +4,7 @@
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
+import { remotingSdk } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
 import { hmacSha1 } from './hmac.js';
 
@@ -11,8 +12,6 @@ import { hmacSha1 } from './hmac.js';
 const SIGNATURE_LENGTH = 28;
 const givenUnits = new Uint16Array(new ArrayBuffer(2 * SIGNATURE_LENGTH));
 const expectedUnits = new Uint16Array(new ArrayBuffer(2 * SIGNATURE_LENGTH));
-/** Clients up to this version (4.9.3) leave one field of a query by id out of the signature. */
-const UNSIGNED_QUERY_FLAG_VERSION = 399;
 
 /** The parts of the `authorization` header of a gRPC call. */
 export interface Authorization {
@@ -46,7 +45,7 @@ export function isRemotingSignature(
   { fields, body, version }: Pick<Frame, 'fields' | 'body' | 'version'>,
 ): boolean {
   let text = '';
-  const unsigned = version <= UNSIGNED_QUERY_FLAG_VERSION ? '_UNIQUE_KEY_QUERY' : null;
+  const unsigned = remotingSdk.leavesQueryFlagUnsigned(version) ? '_UNIQUE_KEY_QUERY' : null;
   for (const name of sortedNames(fields))
     if (name !== 'Signature' && name !== unsigned) text += fields[name];
   const given = fields['Signature'] ?? '';

@@ -205,6 +205,13 @@ export { DEFAULT_DELAY_LEVELS, delayOfLevel, parseDelayLevels } from './model/de
 export { fifoBrokerGroup, fifoQueueId, javaStringHashCode } from './model/fifo-queue.js';
 export { parseClientLanguage, type ClientLanguage } from './model/language.js';
 export {
+  grpcSdk,
+  PLAIN_READER,
+  remotingSdk,
+  ZLIB_READER,
+  type BodyReader,
+} from './sdk/behaviors.js';
+export {
   digestType,
   type DecodedMessage,
   type PublishMessage,
@@ -223,7 +230,6 @@ export {
   mergeSettings,
   type DurationMessage,
   type ResourceMessage,
-  type RetryPolicyMessage,
   type SettingsMessage,
   type SubscriptionEntryMessage,
 } from './grpc/settings.js';

@@ -3,6 +3,8 @@ import { loadMessage } from '@raftmq/rpc';
 import { parseClientLanguage } from '../model/language.js';
 import { durationMessage, durationMs, mergeSettings, type SettingsMessage } from './settings.js';
 
+const NODE_SDK = { language: 'NODE_JS', clientVersion: '1.0.8' } as const;
+
 const settings = loadMessage<SettingsMessage>('apache.rocketmq.v2.Settings');
 /** What a server sees of what a client wrote. */
 const arrive = (sent: SettingsMessage): SettingsMessage => settings.decode(settings.encode(sent));
@@ -50,8 +52,7 @@ describe('the reply to a producer', () => {
 
   test('puts milliseconds in the seconds field for the Node.js SDK', () => {
     expect(
-      mergeSettings(producer, { language: 'NODE_JS', group: null }).backoffPolicy
-        ?.exponentialBackoff,
+      mergeSettings(producer, { ...NODE_SDK, group: null }).backoffPolicy?.exponentialBackoff,
     ).toEqual({
       initial: { seconds: 10, nanos: 0 },
       max: { seconds: 1000, nanos: 0 },
@@ -92,7 +93,7 @@ describe('the reply to a consumer', () => {
   });
 
   test('is exponential for the Node.js client, from 1 s to 2 h as it counts them', () => {
-    const policy = mergeSettings(consumerOf(2), { language: 'NODE_JS', group: null }).backoffPolicy;
+    const policy = mergeSettings(consumerOf(2), { ...NODE_SDK, group: null }).backoffPolicy;
     expect(policy).toEqual({
       maxAttempts: 17,
       exponentialBackoff: {
@@ -113,7 +114,7 @@ describe('the reply to a consumer', () => {
       maxAttempts: 4,
       customizedBackoff: { next: [500, 1_500, 4_500].map(durationMessage) },
     });
-    expect(mergeSettings(consumerOf(2), { language: 'NODE_JS', group }).backoffPolicy).toEqual({
+    expect(mergeSettings(consumerOf(2), { ...NODE_SDK, group }).backoffPolicy).toEqual({
       maxAttempts: 4,
       exponentialBackoff: {
         initial: { seconds: 500, nanos: 0 },
@@ -123,7 +124,7 @@ describe('the reply to a consumer', () => {
     });
     const listed = { ...group, retryPolicy: { kind: 'list', waitsMs: [7_000, 1_000] } } as const;
     expect(
-      mergeSettings(consumerOf(2), { language: 'NODE_JS', group: listed }).backoffPolicy,
+      mergeSettings(consumerOf(2), { ...NODE_SDK, group: listed }).backoffPolicy,
     ).toMatchObject({
       exponentialBackoff: { initial: { seconds: 7_000 }, max: { seconds: 7_000 } },
     });

@@ -3,6 +3,7 @@ import { clientType } from './client-calls.js';
 import { protocolLimits, settingsDefaults } from '../model/limits.js';
 import { type ClientLanguage } from '../model/language.js';
 import { defaultRetryPolicy, retryWaitsMs, type RetryPolicy } from '../model/retry-policy.js';
+import { grpcSdk } from '../sdk/behaviors.js';
 
 /*
  * The Settings message as the generic codec represents it: absent messages are null or omitted, and
@@ -41,7 +42,7 @@ interface SubscriptionMessage {
 }
 
 /** Exactly one of the two strategies. */
-export interface RetryPolicyMessage {
+interface RetryPolicyMessage {
   readonly maxAttempts: number;
   readonly exponentialBackoff?: {
     readonly initial: DurationMessage | null;
@@ -65,6 +66,8 @@ export interface SettingsMessage {
 /** What the server knows that goes into the reply. */
 interface ServerSettings {
   readonly language: ClientLanguage;
+  /** From the header `x-mq-client-version`. */
+  readonly clientVersion?: string;
   readonly maxBodySizeBytes?: number;
   /** Of lite consumers; RocketMQ's default when left out. */
   readonly maxLiteSubscriptions?: number;
@@ -105,7 +108,7 @@ export function mergeSettings(client: SettingsMessage, server: ServerSettings): 
   if (client.publishing) {
     return {
       ...echoed,
-      backoffPolicy: producerRetryPolicy(server.language),
+      backoffPolicy: producerRetryPolicy(server),
       publishing: {
         topics: client.publishing.topics,
         maxBodySize: server.maxBodySizeBytes ?? protocolLimits.bodySizeBytesMax,
@@ -125,7 +128,7 @@ export function mergeSettings(client: SettingsMessage, server: ServerSettings): 
   return {
     ...echoed,
     backoffPolicy: consumerRetryPolicy(
-      server.language,
+      server,
       server.group?.maxAttempts ?? settingsDefaults.groupRetriesMax + 1,
       server.group?.retryPolicy,
     ),
@@ -147,9 +150,9 @@ export function mergeSettings(client: SettingsMessage, server: ServerSettings): 
 }
 
 /** Producers understand nothing but exponential back-off. */
-function producerRetryPolicy(language: ClientLanguage): RetryPolicyMessage {
+function producerRetryPolicy(server: ServerSettings): RetryPolicyMessage {
   const { initialMs, maxMs, multiplier } = settingsDefaults.producerBackoff;
-  return exponential(settingsDefaults.producerMaxAttempts, initialMs, maxMs, multiplier, language);
+  return exponential(settingsDefaults.producerMaxAttempts, initialMs, maxMs, multiplier, server);
 }
 
 /**
@@ -158,18 +161,18 @@ function producerRetryPolicy(language: ClientLanguage): RetryPolicyMessage {
  * with the same first and largest delay as the list.
  */
 function consumerRetryPolicy(
-  language: ClientLanguage,
+  server: ServerSettings,
   maxAttempts: number,
   policy: RetryPolicy = defaultRetryPolicy,
 ): RetryPolicyMessage {
-  if (language !== 'NODE_JS') {
+  if (!grpcSdk.needsExponentialBackoff(server)) {
     const next = retryWaitsMs(policy, maxAttempts).map(durationMessage);
     return { maxAttempts, customizedBackoff: { next } };
   }
   if (policy.kind === 'exponential')
-    return exponential(maxAttempts, policy.initialMs, policy.maxMs, policy.multiplier, language);
+    return exponential(maxAttempts, policy.initialMs, policy.maxMs, policy.multiplier, server);
   const { waitsMs } = policy;
-  return exponential(maxAttempts, waitsMs[0]!, Math.max(...waitsMs), 2, language);
+  return exponential(maxAttempts, waitsMs[0]!, Math.max(...waitsMs), 2, server);
 }
 
 function exponential(
@@ -177,11 +180,11 @@ function exponential(
   initialMs: number,
   maxMs: number,
   multiplier: number,
-  language: ClientLanguage,
+  server: ServerSettings,
 ): RetryPolicyMessage {
-  // The Node.js SDK reads only the `seconds` of both bounds, and treats them as milliseconds.
-  const write =
-    language === 'NODE_JS' ? (timeMs: number) => ({ seconds: timeMs, nanos: 0 }) : durationMessage;
+  const write = grpcSdk.readsBackoffSecondsAsMs(server)
+    ? (timeMs: number) => ({ seconds: timeMs, nanos: 0 })
+    : durationMessage;
   return {
     maxAttempts,
     exponentialBackoff: { initial: write(initialMs), max: write(maxMs), multiplier },

@@ -2,6 +2,7 @@ import { isMqError } from '@raftmq/base';
 import * as tags from '../generated/tags.js';
 import { type ClientLanguage } from '../model/language.js';
 import { statusCode, statusCodeName } from '../model/codes.js';
+import { grpcSdk } from '../sdk/behaviors.js';
 import { type WireReader, WireWriter } from './wire.js';
 
 /** A `Status` of the protocol. `code` may be a number that this version does not know. */
@@ -25,7 +26,8 @@ export const OK_STATUS: Status = { code: statusCode.OK, message: 'OK' };
 export function statusOf(error: unknown, language: ClientLanguage): Status {
   if (isMqError(error)) {
     const { status: code, message } = error;
-    return { code: language === 'RUST' ? (rustSubstitutes.get(code) ?? code) : code, message };
+    const substitute = grpcSdk.panicsOnNewStatusCodes({ language }) ? olderCodes.get(code) : null;
+    return { code: substitute ?? code, message };
   }
   return {
     code: statusCode.INTERNAL_SERVER_ERROR,
@@ -38,8 +40,8 @@ export function statusWithName(code: number): Status {
   return { code, message: statusCodeName(code) ?? String(code) };
 }
 
-/** The official Rust SDK panics on these codes, so it gets the nearest code that it knows. */
-const rustSubstitutes: ReadonlyMap<number, number> = new Map([
+/** For each of the newer codes, the nearest code that every SDK knows. */
+const olderCodes: ReadonlyMap<number, number> = new Map([
   [statusCode.ILLEGAL_OFFSET, statusCode.BAD_REQUEST],
   [statusCode.ILLEGAL_LITE_TOPIC, statusCode.BAD_REQUEST],
   [statusCode.INVALID_CLIENT_PROPERTIES, statusCode.BAD_REQUEST],

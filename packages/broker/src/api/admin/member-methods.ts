@@ -5,8 +5,10 @@ import {
   checkTopicName,
   clientType,
   encodeVerifyMessage,
+  grpcSdk,
   statusCode,
   statusCodeName,
+  ZLIB_READER,
 } from '@raftmq/protocol';
 import { type adminProto, type RawMethod } from '@raftmq/rpc';
 import { type MemberFinder, type ReachableMember } from '../../cluster/peers/member-finder.js';
@@ -22,7 +24,6 @@ import {
   verifyCommand,
   type RemotingCommand,
 } from './remoting-members.js';
-import { grpcReader, ZLIB_READER } from '../../leader/common/body-converter.js';
 
 interface MemberResponse extends ClientResponse {
   readonly member: ReachableMember;
@@ -37,11 +38,6 @@ interface MemberCommand {
 
 const CLIENT_IDS_NAMED_MAX = 5;
 
-/** The SDKs that support each command. Others are chosen only if none of these is connected. */
-const able = {
-  verify: new Set(['RAFTMQ', 'JAVA', 'CPP']),
-  stack: new Set(['RAFTMQ', 'JAVA', 'GO']),
-} as const;
 const pushTypes: ReadonlySet<number> = new Set([
   clientType.PUSH_CONSUMER,
   clientType.LITE_PUSH_CONSUMER,
@@ -63,9 +59,12 @@ export function memberMethods(
       const { entry, position, sizeBytes } = await messageInQueue(messages, messageId, topic);
       const start = position - entry.position;
       const record = entry.frame.subarray(start, start + sizeBytes);
-      const response = await ask(members, request, able.verify, {
+      const response = await ask(members, request, grpcSdk.verifiesMessages, {
         grpc: async (nonce, language) =>
-          encodeVerifyMessage(await bodies.convertOne(record, grpcReader(language)), nonce),
+          encodeVerifyMessage(
+            await bodies.convertOne(record, grpcSdk.bodyReader({ language })),
+            nonce,
+          ),
         remoting: async () =>
           verifyCommand(await bodies.convertOne(record, ZLIB_READER), messageId, ownGroup),
       });
@@ -79,7 +78,7 @@ export function memberMethods(
       };
     }),
     atLeader(context, 'PrintStack', inResult, async (request) => {
-      const response = await ask(members, request, able.stack, {
+      const response = await ask(members, request, grpcSdk.printsStacks, {
         grpc: (nonce) =>
           telemetryCommandCodec().encode({ printThreadStackTraceCommand: { nonce } }),
         remoting: () => stackCommand,
@@ -120,12 +119,12 @@ async function messageInQueue(
 async function ask(
   members: MemberFinder,
   { group, clientId, timeoutMs }: adminProto.PrintStackRequest,
-  languages: ReadonlySet<string>,
+  isSupported: (member: ReachableMember) => boolean,
   command: MemberCommand,
 ): Promise<MemberResponse> {
   checkGroupName(group);
   const connected = await members.find(group);
-  const member = choose(connected, group, clientId, languages);
+  const member = choose(connected, group, clientId, isSupported);
   const id = member.clientId;
   let response: ClientResponse;
   if (member.protocol === 'grpc') {
@@ -151,10 +150,10 @@ function choose(
   connected: readonly ReachableMember[],
   group: string,
   clientId: string,
-  languages: ReadonlySet<string>,
+  isSupported: (member: ReachableMember) => boolean,
 ): ReachableMember {
   const fitness = (member: ReachableMember): number =>
-    (pushTypes.has(member.clientType) ? 2 : 0) + (languages.has(member.language) ? 1 : 0);
+    (pushTypes.has(member.clientType) ? 2 : 0) + (isSupported(member) ? 1 : 0);
   const candidates =
     clientId === ''
       ? [...connected].sort((a, b) => fitness(b) - fitness(a))

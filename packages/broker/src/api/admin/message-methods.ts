@@ -4,6 +4,7 @@ import {
   checkTopicName,
   compressionOf,
   filterType,
+  PLAIN_READER,
   type MessageFilter,
   parseMessageFilter,
 } from '@raftmq/protocol';
@@ -17,7 +18,6 @@ import { type QuerySource } from './admin-source.js';
 import {
   BODY_ERROR_PROPERTY,
   DECOMPRESSED_BYTES_MAX,
-  PLAIN_READER,
   type BodyConverter,
 } from '../../leader/common/body-converter.js';
 

@@ -4,8 +4,9 @@ import {
   deadLetterTopic,
   groupOfGroupTopic,
   storedQueueOffset,
+  type BodyReader,
 } from '@raftmq/protocol';
-import { readsAsStored, type BodyReader } from '../../leader/common/body-converter.js';
+import { readsAsStored } from '../../leader/common/body-converter.js';
 import { type DeadLetterCause } from '../../leader/dead-letters/failed-copies.js';
 import { type DeliveredMessage, type PullResult } from '../../messaging.js';
 import { type ApiServices } from './services.js';

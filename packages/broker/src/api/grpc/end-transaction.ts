@@ -3,6 +3,7 @@ import {
   decodeEndTransactionRequest,
   decodeStatusResponse,
   encodeStatusResponse,
+  grpcSdk,
   isBlank,
   OK_STATUS,
   statusCode,
@@ -12,7 +13,6 @@ import {
   transactionSource,
   type ClientLanguage,
   type EndTransactionRequest,
-  type Status,
   peekStatusCode,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
@@ -52,29 +52,30 @@ async function decide(
   return ownerResponse(asked, call.language);
 }
 
-/**
- * Whether an error could crash the client. The official C# producer handles transaction checks in
- * an `async void` method that does not catch exceptions, and never sets the transaction source.
- */
-function crashesOnError({ language, hops }: ApiCall, { source }: EndTransactionRequest): boolean {
-  return language === 'DOTNET' && hops === 0 && source === transactionSource.UNSPECIFIED;
+/** Whether an error could crash the client, because it may be responding to a transaction check. */
+function crashesOnError(call: ApiCall, { source }: EndTransactionRequest): boolean {
+  return (
+    grpcSdk.crashesOnEndTransactionError(call) &&
+    call.hops === 0 &&
+    source === transactionSource.UNSPECIFIED
+  );
 }
 
 /** Turns the error for a late or unknown decision into OK, keeping the error text. */
 async function ignoreLateDecision(pending: Promise<Buffer>): Promise<Buffer> {
-  let status: Status;
+  let message: string;
   try {
     const response = await pending;
     if (peekStatusCode(response) !== statusCode.INVALID_TRANSACTION_ID) return response;
-    status = decodeStatusResponse(response);
+    message = decodeStatusResponse(response).message;
   } catch (error) {
     const isLate =
       isMqError(error) &&
       (error.code === 'INVALID_TRANSACTION_ID' || error.code === 'TOPIC_NOT_FOUND');
     if (!isLate) throw error;
-    status = statusOf(error, 'DOTNET');
+    message = error.message;
   }
-  return encodeStatusResponse({ code: statusCode.OK, message: status.message });
+  return encodeStatusResponse({ code: statusCode.OK, message });
 }
 
 function checkRequest(request: EndTransactionRequest): void {

@@ -5,6 +5,7 @@ import {
   encodePullNextOffset,
   encodeStatusResponse,
   encodeTopicResource,
+  grpcSdk,
   OK_STATUS,
   parseMessageFilter,
   statusCode,
@@ -18,13 +19,12 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { type PullResult } from '../../messaging.js';
 import { requireTopic } from './consume-target.js';
-import { digestFor, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { groupOfQueue } from './offset-target.js';
 import { streamMethod } from './pipeline.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readablePull } from '../common/readable-bodies.js';
-import { grpcReader } from '../../leader/common/body-converter.js';
 
 const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
@@ -106,14 +106,14 @@ async function pullHere(
   const found = await messaging.consumers.pull(
     quotas.isActive ? await quotas.admitPoll(call.caller, asked, asked.signal) : asked,
   );
-  const result = await readablePull(services, found, grpcReader(call.language));
+  const result = await readablePull(services, found, grpcSdk.bodyReader(call));
   const status = statusOfPull(request, result, call.language);
   writer.write(encodeStatusResponse(status));
   let sizeBytes = 0;
   for (const record of result.records) sizeBytes += storedBodySizeBytes(record);
   quotas.consumed(call.caller, checked.topic, result.records.length, sizeBytes);
   const topic = encodeTopicResource(request.topic);
-  const written = await writeMessages(result.records, topic, digestFor(call), writer);
+  const written = await writeMessages(result.records, topic, grpcSdk.bodyDigest(call), writer);
   if (written < result.records.length) return status.code;
   writer.write(encodePullNextOffset(result.nextOffset));
   probe.received(checked.topic, checked.group, result.records.length, sizeBytes);

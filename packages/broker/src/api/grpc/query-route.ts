@@ -2,13 +2,14 @@ import { onTopic } from '@raftmq/auth';
 import {
   decodeQueryRouteRequest,
   encodeQueryRouteResponse,
+  grpcSdk,
   OK_STATUS,
   topicNotFound,
   type Resource,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { isNodeSdk, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
 import { atRouteAddress, routeQueues } from './route-entries.js';
@@ -51,6 +52,10 @@ function respond(
 ): Buffer {
   return encodeQueryRouteResponse({
     status: OK_STATUS,
-    queues: routeQueues(topic, atRouteAddress(groups, settings.routeAddress), isNodeSdk(call)),
+    queues: routeQueues(
+      topic,
+      atRouteAddress(groups, settings.routeAddress),
+      grpcSdk.needsSchemeInHost(call),
+    ),
   });
 }

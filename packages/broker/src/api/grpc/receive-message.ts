@@ -6,6 +6,7 @@ import {
   encodeReceiveMessageRequest,
   encodeStatusResponse,
   encodeTopicResource,
+  grpcSdk,
   OK_STATUS,
   parseMessageFilter,
   statusCode,
@@ -17,7 +18,7 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
 import { UndeliveredReturns, ForwardingWriter } from './undelivered-returns.js';
-import { digestFor, isNodeSdk, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { watchRenewals } from '../common/object-permissions.js';
@@ -27,7 +28,6 @@ import { groupOfBrokerName } from './route-entries.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
-import { grpcReader } from '../../leader/common/body-converter.js';
 
 /**
  * How long past its polling time another broker group may respond, within the client's deadline.
@@ -117,7 +117,7 @@ function receiveFrom(
     return pollWithinQuotas(services, call, checked).then(async (leased) => {
       if (checked.autoRenew && leased.length > 0)
         watchRenewals(services, call, checked.group, checked.topic);
-      const readable = readableDeliveries(services, checked, leased, grpcReader(call.language));
+      const readable = readableDeliveries(services, checked, leased, grpcSdk.bodyReader(call));
       const messages = readable instanceof Promise ? await readable : readable;
       code = await deliver(services, call, request, checked, messages, writer, returns);
     });
@@ -263,7 +263,7 @@ function poll(
     batchSize: checked.batchSize,
     invisibleMs: checked.invisibleMs,
     autoRenew: checked.autoRenew,
-    isSequential: isNodeSdk(call),
+    isSequential: grpcSdk.consumesSequentially(call),
     clientId: call.clientId,
     pollingMs,
     filter: checked.filter,
@@ -291,7 +291,7 @@ async function deliver(
   const nowMs = clock.wallMs();
   writer.write(encodeStatusResponse(OK_STATUS));
   const resource = encodeTopicResource(request.topic);
-  const written = await writeMessages(messages, resource, digestFor(call), writer);
+  const written = await writeMessages(messages, resource, grpcSdk.bodyDigest(call), writer);
   if (written === messages.length) writer.write(encodeReceiveDeliveryTimestamp(nowMs));
   let sizeBytes = 0;
   for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);

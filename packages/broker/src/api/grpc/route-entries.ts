@@ -37,7 +37,7 @@ export interface ShownBroker {
  * mistakes for a host name. With the scheme before the first host, grpc-js reads a list and fails
  * over between the addresses.
  */
-export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly ShownBroker[] {
+export function groupBrokers(group: TopicGroup, schemeInHost: boolean): readonly ShownBroker[] {
   const replicas = leaderFirst(group);
   const hosts = replicas.map((replica) => replica.host);
   if (hosts.every((host) => isIPv4(host))) {
@@ -46,7 +46,7 @@ export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly Show
         name: group.group,
         endpoints: {
           scheme: addressScheme.IPV4,
-          addresses: addresses(replicas, nodeSdk ? 'ipv4' : null),
+          addresses: addresses(replicas, schemeInHost ? 'ipv4' : null),
         },
       },
     ];
@@ -57,7 +57,7 @@ export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly Show
         name: group.group,
         endpoints: {
           scheme: addressScheme.IPV6,
-          addresses: addresses(replicas, nodeSdk ? 'ipv6' : null),
+          addresses: addresses(replicas, schemeInHost ? 'ipv6' : null),
         },
       },
     ];
@@ -70,7 +70,7 @@ export function groupBrokers(group: TopicGroup, nodeSdk: boolean): readonly Show
         : isIPv6(replica.host)
           ? addressScheme.IPV6
           : addressScheme.DOMAIN_NAME,
-      addresses: addresses([replica], nodeSdk && isIPv6(replica.host) ? 'ipv6' : null),
+      addresses: addresses([replica], schemeInHost && isIPv6(replica.host) ? 'ipv6' : null),
     },
   }));
 }
@@ -119,12 +119,12 @@ function leaderFirst(group: TopicGroup): readonly ReplicaAddress[] {
 export function routeQueues(
   topic: Resource,
   groups: readonly TopicGroup[],
-  nodeSdk: boolean,
+  schemeInHost: boolean,
 ): readonly RouteQueue[] {
   const queues: RouteQueue[] = [];
   for (const group of groups) {
     const acceptMessageTypes = acceptedMessageTypes(group.topic.type);
-    for (const broker of groupBrokers(group, nodeSdk)) {
+    for (const broker of groupBrokers(group, schemeInHost)) {
       for (let queueId = 0; queueId < group.readQueues; queueId++) {
         queues.push(shownQueue(topic, group, broker, queueId, acceptMessageTypes));
       }
@@ -142,12 +142,12 @@ export function assignedQueues(
   topic: Resource,
   groups: readonly TopicGroup[],
   ordered: boolean,
-  nodeSdk: boolean,
+  schemeInHost: boolean,
 ): readonly RouteQueue[] {
   const queues: RouteQueue[] = [];
   for (const group of groups) {
     if ((group.topic.permission & READABLE) === 0) continue;
-    for (const broker of groupBrokers(group, nodeSdk)) {
+    for (const broker of groupBrokers(group, schemeInHost)) {
       const fromId = ordered ? 0 : ALL_QUEUES;
       const endId = ordered ? group.readQueues : ALL_QUEUES + 1;
       for (let queueId = fromId; queueId < endId; queueId++) {

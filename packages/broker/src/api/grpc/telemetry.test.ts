@@ -2,7 +2,6 @@ import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { type RpcStream, type StreamListener } from '@raftmq/rpc';
 import { callContext, ApiFixture } from '../../testing/api-fixture.js';
 import { type GroupConfig } from '../../messaging.js';
-import { fitBackoff } from './node-backoff.js';
 import { endTelemetry, pushGroupSettings, repeatSettings, telemetry } from './telemetry.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 
@@ -245,8 +244,6 @@ describe('the Node.js SDK', () => {
     await api.clock.advance(10_000);
     repeatSettings(api.services, 'c1');
     expect(stream.sent).toHaveLength(1);
-    const reply = { backoffPolicy: { maxAttempts: 3 } };
-    expect(fitBackoff(reply, { language: 'NODE_JS', clientVersion: '2.0.0' })).toBe(reply);
   });
 });
 

@@ -3,6 +3,7 @@ import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   clientType,
+  grpcSdk,
   mergeSettings,
   OK_STATUS,
   parseMessageFilter,
@@ -13,12 +14,7 @@ import {
   type SubscriptionEntryMessage,
 } from '@raftmq/protocol';
 import { RpcError, type RawMethod, type RpcStream } from '@raftmq/rpc';
-import {
-  apiCall,
-  isNodeSdk,
-  requireClientId,
-  type ApiCall,
-} from '../../cluster/forwarding/api-call.js';
+import { apiCall, requireClientId, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { methodPath } from './pipeline.js';
 import {
   groupBehavior,
@@ -33,7 +29,6 @@ import {
   type GrpcClients,
   type ClientStream,
 } from '../../cluster/clients/grpc-clients.js';
-import { fitBackoff } from './node-backoff.js';
 import {
   decodeTelemetryCommand,
   resourceOf,
@@ -103,11 +98,12 @@ export function settingsRefused(services: ApiServices): NonNullable<GrpcApi['mes
   return (error, { bytes, context }, stream) => {
     if (error.code !== 'UNAUTHORIZED') return;
     const call = apiCall(context, services.clock, services.settings.maxRequestTimeoutMs);
-    if (call.language !== 'GO' && call.language !== 'JAVA') return;
+    if (!grpcSdk.hidesRefusedSettings(call)) return;
     try {
       const { settings } = decodeTelemetryCommand(bytes);
       if (!settings) return;
-      if (call.language === 'JAVA' && PUSH_CONSUMERS.includes(settings.clientType)) return;
+      if (grpcSdk.hidesPushConsumerErrors(call) && PUSH_CONSUMERS.includes(settings.clientType))
+        return;
       const command = { status: OK_STATUS, settings: settingsFor(services, call, settings) };
       stream.write(telemetryCommandCodec().encode(command));
     } catch (invalid) {
@@ -192,14 +188,11 @@ class TelemetrySession implements ClientStream {
 
   /** Sends the last Settings again, to a client of the language that needs it. */
   repeat(): void {
-    if (this.#reply !== null && isNodeSdk(this.#call) && !this.#stream.closed)
+    if (this.#reply !== null && grpcSdk.missesEarlySettings(this.#call) && !this.#stream.closed)
       this.#stream.write(this.#reply);
   }
 
-  /**
-   * Pushes the Settings if the group's configuration changed them. The C++ SDK appends backoff
-   * steps instead of replacing them, so a change of only the backoff is not pushed to it.
-   */
+  /** Pushes the Settings if the group's configuration changed them. */
   groupChanged(): void {
     const { probe } = this.#services;
     if (this.#settings === null || !this.#attached || this.#stream.closed) return;
@@ -208,7 +201,7 @@ class TelemetrySession implements ClientStream {
     const now = settingsFor(this.#services, this.#call, this.#settings);
     const command = telemetryCommandCodec().encode({ status: OK_STATUS, settings: now });
     if (this.#reply?.equals(command) === true) return;
-    if (this.#call.language === 'CPP' && !differsBeyondWaits(before, now)) return;
+    if (grpcSdk.appendsBackoffSteps(this.#call) && !differsBeyondWaits(before, now)) return;
     probe.settingsPushed++;
     this.#told = now;
     this.#reply = command;
@@ -262,7 +255,7 @@ class TelemetrySession implements ClientStream {
     this.#told = settingsFor(this.#services, this.#call, settings);
     const first = this.#reply === null;
     this.#reply = this.#write({ status: OK_STATUS, settings: this.#told });
-    if (first && isNodeSdk(this.#call)) this.#scheduleRepeats();
+    if (first && grpcSdk.missesEarlySettings(this.#call)) this.#scheduleRepeats();
   }
 
   #countSettings(): void {
@@ -318,9 +311,13 @@ function settingsFor(
   const group = settings.subscription?.group;
   const behavior = group ? groupBehavior(services, groupOf(resourceOf(group), call)) : null;
   const { maxLiteSubscriptions } = services.settings;
-  const { language } = call;
-  const merged = mergeSettings(settings, { language, maxLiteSubscriptions, group: behavior });
-  return fitBackoff(merged, call);
+  const { language, clientVersion } = call;
+  return mergeSettings(settings, {
+    language,
+    clientVersion,
+    maxLiteSubscriptions,
+    group: behavior,
+  });
 }
 
 function differsBeyondWaits(before: SettingsMessage | null, now: SettingsMessage): boolean {
@@ -378,7 +375,7 @@ function filterKey(
   try {
     return parseMessageFilter(expression.type, expression.expression).key;
   } catch (error) {
-    if (call.language === 'JAVA' || !isMqError(error)) throw error;
+    if (grpcSdk.reportsInvalidSettings(call) || !isMqError(error)) throw error;
     return null;
   }
 }

@@ -3,9 +3,9 @@ import {
   consumeLimits,
   encodeChangeInvisibleDurationRequest,
   encodeStatusResponse,
+  grpcSdk,
   OK_STATUS,
   readReceiptHandle,
-  type ClientLanguage,
   type ReceiveMessageRequest,
 } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
@@ -27,18 +27,6 @@ const CUT_OFF: Return = {
   countsAsAttempt: true,
 };
 const RETURN_TIMEOUT_MS = 5_000;
-
-/**
- * SDKs that retry with the same attempt id whenever a response is lost; the leader then returns the
- * same messages (`ReceiveDeduplicator`). Other SDKs retry only after a timeout, or never.
- */
-const REPEATING: ReadonlySet<ClientLanguage> = new Set([
-  'JAVA',
-  'CPP',
-  'PYTHON',
-  'NODE_JS',
-  'RAFTMQ',
-]);
 
 /**
  * Releases the messages of a ReceiveMessage response that did not reach the client. Runs on the
@@ -79,8 +67,8 @@ export class UndeliveredReturns {
   /** Watches for a loss after the write: the response may still be buffered or unread. */
   #watch(handles: readonly string[], writer: StreamWriter<Buffer>): void {
     const { autoRenew, attemptId } = this.#request;
-    const { context, hops, language } = this.#call;
-    if (attemptId !== null && REPEATING.has(language)) return;
+    const { context, hops } = this.#call;
+    if (attemptId !== null && grpcSdk.retriesLostReceives(this.#call)) return;
     const cutOff = (): void => this.#lost(handles, CUT_OFF);
     if (writer.closed) cutOff();
     else if (autoRenew || hops > 0) {

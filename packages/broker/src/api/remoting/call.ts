@@ -3,10 +3,13 @@ import { MqError } from '@raftmq/base';
 import {
   checkGroupName,
   groupOfGroupTopic,
+  remotingSdk,
   type requestCode,
   retryTopic,
   type StoredHost,
   type Values,
+  ZLIB_READER,
+  type BodyReader,
 } from '@raftmq/protocol';
 import { type RaftStatus } from '@raftmq/raft';
 import {
@@ -29,11 +32,6 @@ import { type AdminSource } from '../admin/admin-source.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
 import { type ApiServices } from '../common/services.js';
-import {
-  JAVA_REMOTING_READER,
-  ZLIB_READER,
-  type BodyReader,
-} from '../../leader/common/body-converter.js';
 
 /** The dependencies of the remoting handlers. */
 export interface RemotingServices extends ApiServices {
@@ -135,15 +133,14 @@ export function senderOf({ connectionId, request }: Call, producerGroup = ''): s
   return remotingSender(producerGroup, `${connectionId}#${request.opaque}`);
 }
 
-/** The version code of release 4.9.4, the first whose Java client reads LZ4 and Zstandard. */
-const ALL_COMPRESSIONS_VERSION = 401;
 /** Marks a forwarded request of a client that reads only zlib. */
 const ZLIB_ONLY_FIELD = 'raftmqZlibOnly';
 
 /** What the sender of a request can decompress. */
-export function remotingReader({ language, version, fields }: Frame): BodyReader {
-  const readsAll = language === 'JAVA' && version >= ALL_COMPRESSIONS_VERSION;
-  return readsAll && fields[ZLIB_ONLY_FIELD] === undefined ? JAVA_REMOTING_READER : ZLIB_READER;
+export function remotingReader(request: Frame): BodyReader {
+  return request.fields[ZLIB_ONLY_FIELD] === undefined
+    ? remotingSdk.bodyReader(request)
+    : ZLIB_READER;
 }
 
 /** A `before` step for responses with messages: forwarding replaces the language and version. */

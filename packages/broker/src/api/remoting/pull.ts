@@ -1,6 +1,7 @@
 import { onGroup, onTopic } from '@raftmq/auth';
 import { isMqError, MqError } from '@raftmq/base';
 import {
+  remotingSdk,
   responseCode,
   consumeLimits,
   fieldsResponse,
@@ -197,9 +198,7 @@ function subscriptionOf(
   });
   const own = membership?.subscriptions.find(fits);
   if (own !== undefined) return fieldsOf(own);
-  // The Java client filters by tag again, so `*` is safe. The Go client reports TAG even for SQL
-  // filters.
-  if (request.language === 'JAVA' && fields.text('expressionType', 'TAG') === 'TAG')
+  if (remotingSdk.filtersByTag(request) && fields.text('expressionType', 'TAG') === 'TAG')
     return { subscription: '*' };
   return remoting.members(group).then((members) => {
     const known = members.flatMap((member) => member.subscriptions.filter(fits));

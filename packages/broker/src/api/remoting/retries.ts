@@ -9,6 +9,7 @@ import {
   delayOfLevel,
   encodeStoredMessage,
   groupOfGroupTopic,
+  PLAIN_READER,
   prepareStoredMessage,
   propertyName,
   reservedPropertyNames,
@@ -21,7 +22,7 @@ import {
   type StoredMessage,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { DECOMPRESSED_BYTES_MAX, PLAIN_READER } from '../../leader/common/body-converter.js';
+import { DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
 import {
   copyAsFits,
   copyIfFits,

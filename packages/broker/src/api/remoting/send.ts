@@ -31,6 +31,7 @@ import {
   Values,
   type SendHeader,
   type SendPart,
+  ZLIB_READER,
 } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { requestKey } from '../../cluster/clients/remoting-clients.js';
@@ -40,7 +41,6 @@ import { messageIdOf } from '../../state/tables/transaction-ids.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { retriedMessages } from './retries.js';
-import { ZLIB_READER } from '../../leader/common/body-converter.js';
 
 const REPLY_TIMEOUT_MS = 10_000;
 const MULTI_DISPATCH = 'INNER_MULTI_DISPATCH';

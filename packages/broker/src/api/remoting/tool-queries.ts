@@ -8,6 +8,7 @@ import {
   offsetTableBody,
   type OffsetTableRow,
   SUCCESS,
+  ZLIB_READER,
 } from '@raftmq/protocol';
 import { addressOfConnection, encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type RemotingClientInfo } from '../../cluster/clients/remoting-clients.js';
@@ -26,7 +27,6 @@ import { remotingFilter } from './pull.js';
 import { unsupportedValue } from './request-fields.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey, RESPONSE_BYTES_MAX } from './tool-records.js';
-import { ZLIB_READER } from '../../leader/common/body-converter.js';
 import { readableRecord } from '../common/object-permissions.js';
 
 const RELAY_TIMEOUT_MS = 10_000;

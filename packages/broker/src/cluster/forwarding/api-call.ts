@@ -8,7 +8,7 @@ import {
   FORWARDED_PEER_HEADER,
   FORWARDED_USER_HEADER,
 } from '@raftmq/auth';
-import { parseClientLanguage, type BodyDigestName, type ClientLanguage } from '@raftmq/protocol';
+import { parseClientLanguage, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
 
 /** A request is forwarded once, from the client's replica to the leader. */
@@ -131,15 +131,4 @@ export function requireOwnGroup(call: ApiCall, ownGroup: string): void {
     'HA_NOT_AVAILABLE',
     `a request for broker group ${group} came to ${ownGroup}: give each its own advertisedHost or advertisedPort`,
   );
-}
-
-/** Whether the caller is the official Node.js SDK, whose needs differ in several places. */
-export function isNodeSdk(call: Pick<ApiCall, 'language'>): boolean {
-  return call.language === 'NODE_JS';
-}
-
-/** The cheapest body digest that the caller supports. The SDKs spell a CRC32 differently. */
-export function digestFor(call: Pick<ApiCall, 'language'>): BodyDigestName {
-  if (call.language === 'JAVA') return 'CRC32';
-  return call.language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5';
 }

@@ -21,46 +21,10 @@ import {
   storedMessageId,
   storedSysFlag,
   storedTopic,
-  type ClientLanguage,
   type Compression,
+  type BodyReader,
 } from '@raftmq/protocol';
 import { decompress } from './decompress.js';
-
-/** What a kind of client can decompress. */
-export interface BodyReader {
-  /** The formats that it gets as they are stored. */
-  readonly stored: readonly Compression[];
-  /** The format for a body that is too large without compression; null if it reads none. */
-  readonly large: 'gzip' | 'zlib' | null;
-}
-
-/** A gRPC client that decompresses nothing, such as the Rust SDK, or whose language is unknown. */
-export const PLAIN_READER: BodyReader = { stored: [], large: null };
-/** Every remoting client reads zlib. */
-export const ZLIB_READER: BodyReader = { stored: ['zlib'], large: 'zlib' };
-/** The Java remoting client, from release 4.9.4. */
-export const JAVA_REMOTING_READER: BodyReader = { stored: ['zlib', 'lz4', 'zstd'], large: 'zlib' };
-
-/**
- * The format that all releases of an SDK read. It is delivered as stored only if the SDK reports a
- * malformed body for that message alone: some SDKs fail the whole response or ignore the error.
- */
-const GRPC_READERS: Readonly<Record<ClientLanguage, BodyReader>> = {
-  JAVA: ZLIB_READER,
-  GO: { stored: ['gzip'], large: 'gzip' },
-  RAFTMQ: { stored: ['gzip'], large: 'gzip' },
-  CPP: { stored: [], large: 'zlib' },
-  DOTNET: { stored: [], large: 'gzip' },
-  NODE_JS: { stored: [], large: 'gzip' },
-  PYTHON: { stored: [], large: 'gzip' },
-  RUST: PLAIN_READER,
-  OTHER: PLAIN_READER,
-};
-
-/** What a gRPC client of this {@link ClientLanguage} can decompress. */
-export function grpcReader(language: string): BodyReader {
-  return GRPC_READERS[language as ClientLanguage] ?? PLAIN_READER;
-}
 
 /** The user property that marks a body that is delivered as stored because conversion failed. */
 export const BODY_ERROR_PROPERTY = 'RAFTMQ_BODY_ERROR';

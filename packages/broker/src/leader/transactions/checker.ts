@@ -2,11 +2,13 @@ import { errorText, isMqError, type CancelTimer, type Clock, type Logger } from 
 import {
   encodeRecoverOrphanedTransaction,
   PARKED_TRANSACTIONS_TOPIC,
+  PLAIN_READER,
   propertyName,
   type StoredHost,
   encodeTransactionCheck,
   formatProperties,
   recordOfDelivery,
+  ZLIB_READER,
 } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
 import { Alarm } from '../common/alarm.js';
@@ -29,12 +31,7 @@ import {
   producerGroupOf,
 } from './producers.js';
 import { type TransactionSettings } from './settings.js';
-import {
-  BodyConverter,
-  PLAIN_READER,
-  readsAsStored,
-  ZLIB_READER,
-} from '../common/body-converter.js';
+import { BodyConverter, readsAsStored } from '../common/body-converter.js';
 
 export interface CheckerOptions {
   readonly tables: Tables;

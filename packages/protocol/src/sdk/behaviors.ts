@@ -1,0 +1,117 @@
+/*
+ * The differences between client SDKs that servers adapt to. No other file checks a client's
+ * language or version: add a named behavior here instead.
+ */
+import { type ClientLanguage } from '../model/language.js';
+import { type Compression } from '../stored/compressed-body.js';
+
+/** A {@link ClientLanguage}, or the language in a remoting frame. */
+interface Client {
+  readonly language: string;
+}
+
+const only =
+  (...languages: ClientLanguage[]) =>
+  ({ language }: Client): boolean =>
+    languages.includes(language as ClientLanguage);
+
+/** What a kind of client can decompress. */
+export interface BodyReader {
+  /** The formats that it gets as they are stored. */
+  readonly stored: readonly Compression[];
+  /** The format for a body that is too large without compression; null if it reads none. */
+  readonly large: 'gzip' | 'zlib' | null;
+}
+
+/** A gRPC client that decompresses nothing, such as the Rust SDK, or whose language is unknown. */
+export const PLAIN_READER: BodyReader = { stored: [], large: null };
+/** Every remoting client reads zlib. */
+export const ZLIB_READER: BodyReader = { stored: ['zlib'], large: 'zlib' };
+/** The Java remoting client, from release 4.9.4. */
+const JAVA_REMOTING_READER: BodyReader = { stored: ['zlib', 'lz4', 'zstd'], large: 'zlib' };
+
+/**
+ * The format that all releases of an SDK read. It is delivered as stored only if the SDK reports a
+ * malformed body for that message alone: some SDKs fail the whole response or ignore the error.
+ */
+const GRPC_READERS: Readonly<Record<ClientLanguage, BodyReader>> = {
+  JAVA: ZLIB_READER,
+  GO: { stored: ['gzip'], large: 'gzip' },
+  RAFTMQ: { stored: ['gzip'], large: 'gzip' },
+  CPP: { stored: [], large: 'zlib' },
+  DOTNET: { stored: [], large: 'gzip' },
+  NODE_JS: { stored: [], large: 'gzip' },
+  PYTHON: { stored: [], large: 'gzip' },
+  RUST: PLAIN_READER,
+  OTHER: PLAIN_READER,
+};
+
+/** The behaviors of the gRPC SDKs. */
+export const grpcSdk = {
+  /** What it can decompress. */
+  bodyReader: ({ language }: Client): BodyReader =>
+    GRPC_READERS[language as ClientLanguage] ?? PLAIN_READER,
+  /** The cheapest body digest that it supports. The SDKs spell a CRC32 differently. */
+  bodyDigest: ({ language }: Client) =>
+    language === 'JAVA' ? 'CRC32' : language === 'RAFTMQ' ? 'STORED_CRC32' : 'MD5',
+  /** Panics on the status codes that are newer than its copy of the protocol. */
+  panicsOnNewStatusCodes: only('RUST'),
+  /** Joins a broker's addresses into one gRPC target, which must then start with the scheme. */
+  needsSchemeInHost: only('NODE_JS'),
+
+  /** Misses Settings that arrive before its last route, so they must be repeated. */
+  missesEarlySettings: only('NODE_JS'),
+  /** Does not tell the application that its Settings were refused for lack of a permission. */
+  hidesRefusedSettings: only('GO', 'JAVA'),
+  /** Its push consumer has no call that could report a missing permission after the start. */
+  hidesPushConsumerErrors: only('JAVA'),
+  /** Fails to start, with the error text, if its Settings are invalid. Other SDKs hang. */
+  reportsInvalidSettings: only('JAVA'),
+
+  /** Does not support a list of retry delays. */
+  needsExponentialBackoff: only('NODE_JS'),
+  /** Appends the retry delays of each Settings to those that it has. */
+  appendsBackoffSteps: only('CPP'),
+  /**
+   * Reads the `seconds` of a backoff as milliseconds. List only releases known to do so: a fixed
+   * one would wait 17 minutes instead of 1 s, whereas an unlisted one only retries too fast.
+   */
+  readsBackoffSecondsAsMs: (client: Client & { readonly clientVersion?: string }): boolean =>
+    client.language === 'NODE_JS' && /^1\.0\.[0-8]$/.test(client.clientVersion ?? ''),
+
+  /**
+   * Retries a receive with the same attempt id whenever a response is lost, and so gets the same
+   * messages. Other SDKs retry only after a timeout, or never.
+   */
+  retriesLostReceives: only('JAVA', 'CPP', 'PYTHON', 'NODE_JS', 'RAFTMQ'),
+  /** Processes a batch sequentially, even if it spans several lite topics. */
+  consumesSequentially: only('NODE_JS'),
+  /**
+   * Responds to transaction checks in an `async void` method that does not catch exceptions, and
+   * never sets the transaction source.
+   */
+  crashesOnEndTransactionError: only('DOTNET'),
+
+  /** Consumes a message on an administrator's request. */
+  verifiesMessages: only('RAFTMQ', 'JAVA', 'CPP'),
+  /** Returns its stack traces on an administrator's request. */
+  printsStacks: only('RAFTMQ', 'JAVA', 'GO'),
+} as const;
+
+/** The version codes of RocketMQ releases in remoting frames. */
+const V4_9_3 = 399;
+const V4_9_4 = 401;
+
+/** The behaviors of the remoting clients. */
+export const remotingSdk = {
+  /** What it can decompress. */
+  bodyReader: ({ language, version }: Client & { readonly version: number }): BodyReader =>
+    language === 'JAVA' && version >= V4_9_4 ? JAVA_REMOTING_READER : ZLIB_READER,
+  /**
+   * Filters pulled messages by tag again if it reports the filter type TAG. The Go client reports
+   * TAG even for SQL filters.
+   */
+  filtersByTag: only('JAVA'),
+  /** Leaves the field `_UNIQUE_KEY_QUERY` out of the signature. */
+  leavesQueryFlagUnsigned: (version: number): boolean => version <= V4_9_3,
+} as const;
