@@ -14,6 +14,8 @@ const PROGRAMS = {
   'packages/cli/bundle/broker': 'packages/broker/src/main.ts',
   'packages/cli/bundle/namesrv': 'packages/namesrv/src/main.ts',
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
+  // What the launcher loads before a broker.
+  'packages/cli/bundle/v8-tuning': 'packages/base/src/v8-tuning.ts',
   // What `raftmq console` loads.
   'packages/cli/bundle/console': 'packages/console/src/index.ts',
   // mqnamesrv, mqbroker, mqproxy, mqshutdown and `raftmq config convert`.

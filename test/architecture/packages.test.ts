@@ -24,8 +24,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 
 /** Exports that no file imports, and why they exist. */
 const UNUSED_EXPORTS: Readonly<Record<string, readonly string[]>> = {
-  // A test calls it in a process of its own.
-  'packages/broker/src/maintenance/gc-tuner.ts': ['collectKeepingCode'],
+  // A test calls the first in a process of its own, and the launcher calls the second.
+  'packages/base/src/v8-tuning.ts': ['collectKeepingCode', 'postponeMemoryReducer'],
   // The launcher starts the bundles of these.
   'packages/broker/src/main.ts': ['main'],
   'packages/namesrv/src/main.ts': ['main'],
@@ -124,6 +124,14 @@ describe('dependencies between packages', () => {
     expect(knowing('@grpc/grpc-js')).toEqual(['client/src/admin/grpc-transport.ts']);
     expect(knowing('@grpc/proto-loader').filter((path) => !path.startsWith('rpc/'))).toEqual([]);
     expect(knowing('node:net').filter((path) => /^raft\/src\/(?!tcp\/)/.test(path))).toEqual([]);
+  });
+
+  test('only one file sets V8 flags', () => {
+    const setting = sources.filter(
+      (source) =>
+        source.owner !== '' && !isTest(source) && source.text.includes('setFlagsFromString'),
+    );
+    expect(setting.map(({ path }) => path)).toEqual(['packages/base/src/v8-tuning.ts']);
   });
 
   test('only settings tables and entry points read the environment', () => {

@@ -53,7 +53,7 @@ export { InFlightMap } from './in-flight-map.js';
 export { Lifecycle } from './lifecycle.js';
 export { debugInfo, type DebugInfo } from './observability/debug-info.js';
 export { showFirstBytes } from './first-bytes.js';
-export { LayoutKeeper } from './layout-keeper.js';
+export { GcTuner, keepHeapSmall, LayoutKeeper, v8Heap, type V8Heap } from './v8-tuning.js';
 export { LogRateLimiter } from './log-rate-limiter.js';
 export { createLogger, silentLogger, type Logger } from './logger.js';
 export {

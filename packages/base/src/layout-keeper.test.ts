@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from '@jest/globals';
-import { LayoutKeeper } from './layout-keeper.js';
+import { LayoutKeeper } from './v8-tuning.js';
 
 setFlagsFromString('--expose-gc');
 setFlagsFromString('--allow-natives-syntax');

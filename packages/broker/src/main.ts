@@ -3,6 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import {
   createLogger,
   errorText,
+  GcTuner,
   isMqError,
   logUnknownVariables,
   stopSignal,
@@ -15,7 +16,6 @@ import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
 import { nodeIdOf } from './cluster/replicas/first-members.js';
 import { runOnThreads, settingsOfGroups, type ReplicaSpec } from './node/group-threads.js';
-import { GcTuner } from './maintenance/gc-tuner.js';
 import { brokerSettings, checkBrokerSettings, type BrokerSettings } from './config/settings.js';
 
 const EXIT_FAILED = 1;
@@ -131,7 +131,8 @@ async function serve(
   const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
   process.on('uncaughtException', dieOf('uncaught exception'));
   process.on('unhandledRejection', dieOf('unhandled rejection'));
-  const gcTuner = GcTuner.start();
+  const gcTuner = GcTuner.start(process.env);
+  if (gcTuner === null) logger.info({}, 'V8 tuning disabled');
   // Loading the codec takes 100 ms, which would otherwise block the first Telemetry stream and all
   // other clients.
   telemetryCommandCodec();
@@ -155,7 +156,7 @@ async function serve(
         onAdminPassword: showAdminPassword,
         onRestart,
         onDismissed,
-        onLogWritten: (sizeBytes) => gcTuner.logWritten(sizeBytes),
+        onLogWritten: (sizeBytes) => gcTuner?.logWritten(sizeBytes),
       });
     } catch (error) {
       return startFailed(error, logger, hooks);

@@ -44,17 +44,14 @@ if (process.env.RAFTMQ_STOP_WITH_PARENT === '1') {
   endWithNpm();
 }
 
-// V8's memory reducer discards the optimized code of an idle broker, which collects its own garbage
-// (ADR 0054). Set the flag here, because loading the bundle already schedules the reducer.
-if (bundle === 'broker' || script === 'mqbroker' || script === 'mqproxy')
-  require('node:v8').setFlagsFromString(`--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`);
-
 if (!existsSync(path)) {
   process.stderr.write(
     `raftmq: ${path} does not exist; run \`npm run build\` in the checkout first\n`,
   );
   process.exitCode = 1;
 } else {
+  if (bundle === 'broker' || script === 'mqbroker' || script === 'mqproxy')
+    require('../bundle/v8-tuning.js').postponeMemoryReducer(process.env);
   require(path)
     .main(args)
     .then(

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
 
-const TUNER = join(CHECKOUT, 'packages/broker/src/maintenance/gc-tuner.ts');
+const TUNER = join(CHECKOUT, 'packages/base/src/v8-tuning.ts');
 const LAUNCHER = join(CHECKOUT, 'packages/cli/bin/raftmq.js');
 
 /** Optimizes a function for a class, and collects five times while the class has no instance. */
@@ -40,12 +40,14 @@ test('the collection of an idle broker frees garbage, keeps optimized code and p
 });
 
 test.each([
-  ['broker', false],
-  ['namesrv', true],
-])("V8's memory reducer in `raftmq %s` runs: %s", (program, runs) => {
+  ['broker', {}, false],
+  ['broker', { RAFTMQ_NO_V8_TUNING: '1' }, true],
+  ['namesrv', {}, true],
+])("V8's memory reducer in `raftmq %s` with %j runs: %s", (program, variables, runs) => {
   // Without the launcher's flag, the reducer is due at once. The process stays for its timer.
   const flags = ['--trace-gc-verbose', '--gc-memory-reducer-start-delay-ms=1'];
   const { stdout } = spawnSync(process.execPath, [...flags, '-', program, '--help'], {
+    env: { ...process.env, ...variables },
     input: `process.exit = () => setTimeout(() => {}, 2000); require(${JSON.stringify(LAUNCHER)});`,
     encoding: 'utf8',
   });

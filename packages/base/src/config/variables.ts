@@ -40,7 +40,7 @@ TRUST_LOG_AFTER_POWER_LOSS TRUST_UNSIGNED_BROKERS UNAUTHENTICATED_TIMEOUT_MS USE
 ZONE
 `;
 
-const KNOWN = new Set(NAMES.trim().split(/\s+/));
+const KNOWN = new Set([...NAMES.trim().split(/\s+/), 'NO_V8_TUNING']);
 const FORMER = new Set(Object.keys(SETTING_ALIASES).map(environmentName));
 /** Variables of tests, and those that Kubernetes sets for a Service named `raftmq`. */
 const IGNORED = /^(TEST|SIM)_|(^|_)SERVICE_(HOST|PORT)(_|$)|(^|_)PORT_\d+_(TCP|UDP)/;

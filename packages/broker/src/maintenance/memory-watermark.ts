@@ -1,6 +1,5 @@
 import { totalmem } from 'node:os';
-import { type CancelTimer, type Clock, type Logger, MqError } from '@raftmq/base';
-import { type Heap } from './gc-tuner.js';
+import { type CancelTimer, type Clock, type Logger, MqError, type V8Heap } from '@raftmq/base';
 
 const CHECK_INTERVAL_MS = 100;
 /** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
@@ -47,7 +46,7 @@ export interface MemoryWatermarkOptions {
   readonly limitBytes: number;
   /** Memory of the process, as its container counts it. */
   readonly residentBytes: () => number;
-  readonly heap: Pick<Heap, 'statistics' | 'collect'>;
+  readonly heap: Pick<V8Heap, 'statistics' | 'collect'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }

@@ -16,6 +16,7 @@ import {
   type DiskUsage,
   type Logger,
   type MqError,
+  v8Heap,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
 import { markSuperseded } from '@raftmq/broker-store';
@@ -35,7 +36,6 @@ import { DiskRetention } from '../maintenance/disk-retention.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
 import { findRetained } from '../maintenance/retained-messages.js';
 import { LogFreshness } from '../maintenance/log-freshness.js';
-import { v8Heap } from '../maintenance/gc-tuner.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { type UnreadyReason } from '../maintenance/readiness.js';
 import { isRetentionDue, RetentionLoop } from '../maintenance/retention-loop.js';

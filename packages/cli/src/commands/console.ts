@@ -1,7 +1,6 @@
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
-import { createLogger } from '@raftmq/base';
+import { createLogger, keepHeapSmall } from '@raftmq/base';
 import type * as Console from '@raftmq/console';
 import { aborted, type Command, type CommandContext, UsageError } from '../command.js';
 import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
@@ -70,16 +69,12 @@ export const consoleCommand: Command = {
   run: runConsole,
 };
 
-async function runConsole({ options, output, signal }: CommandContext): Promise<number> {
+async function runConsole({ options, output, signal, variables }: CommandContext): Promise<number> {
   if (options.has('https-cert') !== options.has('https-key'))
     throw new UsageError('--https-cert and --https-key must be used together');
   const listOf = (name: string): string[] =>
     options.list(name).flatMap((value) => value.match(/[^;,\s]+/g) ?? []);
-  // By default, V8 lets the heap grow to four times its live size before it collects.
-  setFlagsFromString('--heap-growing-percent=30');
-  setFlagsFromString('--semi-space-growth-factor=1');
-  // A minor collection would otherwise take a second core, which a broker may need.
-  setFlagsFromString('--no-parallel-scavenge');
+  keepHeapSmall(variables);
   const { startConsole } = createRequire(__filename)(`${BUNDLES}/console.js`) as typeof Console;
   const running = await startConsole({
     cluster: { ...addressesOf(options), tls: tlsOf(options) },

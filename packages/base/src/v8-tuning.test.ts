@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { GcTuner } from './gc-tuner.js';
+import { GcTuner } from './v8-tuning.js';
 
 const MIB = 1024 * 1024;
 
@@ -99,4 +99,8 @@ describe('the memory of a burst is released', () => {
     for (let i = 0; i < 10; i++) check(10);
     expect(collections).toBe(0);
   });
+});
+
+test('RAFTMQ_NO_V8_TUNING starts no tuner', () => {
+  expect(GcTuner.start({ RAFTMQ_NO_V8_TUNING: '1' })).toBeNull();
 });

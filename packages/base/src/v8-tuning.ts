@@ -1,5 +1,34 @@
+/*
+ * All code that depends on the internals of V8. `RAFTMQ_NO_V8_TUNING` disables every flag and forced
+ * collection, except the `gc()` that the memory watermark needs. The launcher loads this file as a
+ * bundle of its own, before a program, so it imports only modules of Node.js.
+ */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { measureMemory, runInNewContext } from 'node:vm';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+const isDisabled = (environment: Environment): boolean =>
+  Boolean(environment['RAFTMQ_NO_V8_TUNING']);
+
+/**
+ * Postpones V8's memory reducer, which discards the optimized code of an idle broker (ADR 0054).
+ * Call it before loading the broker's bundle, because that already schedules the reducer.
+ */
+export function postponeMemoryReducer(environment: Environment): void {
+  if (isDisabled(environment)) return;
+  setFlagsFromString(`--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`);
+}
+
+/** Trades speed for a small heap, in a process that shares its machine with a broker. */
+export function keepHeapSmall(environment: Environment): void {
+  if (isDisabled(environment)) return;
+  // By default, V8 lets the heap grow to four times its live size before it collects.
+  setFlagsFromString('--heap-growing-percent=30');
+  setFlagsFromString('--semi-space-growth-factor=1');
+  // A minor collection would otherwise take a second core, which a broker may need.
+  setFlagsFromString('--no-parallel-scavenge');
+}
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 5_000;
@@ -26,7 +55,7 @@ const SPARE_BYTES = 16 * MIB;
 const YOUNG_LOG_BYTES = 8 * MIB;
 
 /** The heap statistics and controls. */
-export interface Heap {
+export interface V8Heap {
   statistics(): {
     /** In use, garbage included. */
     readonly usedBytes: number;
@@ -43,12 +72,12 @@ export interface Heap {
 }
 
 /** The part of the heap that `GcTuner` uses. */
-interface TunedHeap extends Pick<Heap, 'setGrowthPercent'> {
+interface TunedHeap extends Pick<V8Heap, 'setGrowthPercent'> {
   /** Collects the young generation. */
   collectYoung(): void;
   /** Collects all garbage but keeps the optimized code, and then calls `done`. */
   collect(done: () => void): void;
-  statistics(): Pick<ReturnType<Heap['statistics']>, 'usedBytes' | 'totalBytes'>;
+  statistics(): Pick<ReturnType<V8Heap['statistics']>, 'usedBytes' | 'totalBytes'>;
   /** How long the event loop has worked so far. */
   busyMs(): number;
 }
@@ -78,8 +107,9 @@ export class GcTuner {
     this.#usedBytes = heap.statistics().usedBytes;
   }
 
-  /** Starts tuning, for the lifetime of the process. */
-  static start(): GcTuner {
+  /** Starts tuning, for the lifetime of the process. Returns null if tuning is disabled. */
+  static start(environment: Environment): GcTuner | null {
+    if (isDisabled(environment)) return null;
     // V8 pretenures objects from allocation sites whose objects lived long. Long polls make it
     // pretenure all calls; short calls then keep their messages alive through minor collections.
     setFlagsFromString('--no-allocation-site-pretenuring');
@@ -169,7 +199,7 @@ function exposedGc(): (options?: { readonly type: 'minor' }) => void {
 }
 
 /** The heap of this process. */
-export function v8Heap(): Heap {
+export function v8Heap(): V8Heap {
   const collect = exposedGc();
   return {
     statistics: () => {
@@ -184,4 +214,29 @@ export function v8Heap(): Heap {
     setGrowthPercent: (percent) => setFlagsFromString(`--heap-growing-percent=${percent}`),
     collect: () => collect(),
   };
+}
+
+/** V8 decides the size of a class's instances when it creates the seventh. */
+const DECIDING_INSTANCES = 7;
+
+/**
+ * Keeps the instances of a class with many fields fast (ADR 0061).
+ *
+ * V8 sizes instances by the hidden classes that exist when it creates the seventh. If a major
+ * garbage collection has just freed them, it reserves no space for fields. Every later instance
+ * with more than about 12 private fields then becomes a hash table, for the life of the process.
+ * A keeper prevents that by retaining the first instance until the size is decided.
+ *
+ * Use one for each such class whose instances are short-lived.
+ */
+export class LayoutKeeper {
+  readonly #kept: object[] = [];
+  #count = 0;
+
+  /** Call it in the constructor, with `this`. */
+  created(instance: object): void {
+    if (this.#count > DECIDING_INSTANCES) return;
+    if (this.#count === 0) this.#kept.push(instance);
+    if (++this.#count > DECIDING_INSTANCES) this.#kept.pop();
+  }
 }
