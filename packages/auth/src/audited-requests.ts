@@ -4,7 +4,13 @@
  */
 
 import { errorText, errorTable, isMqError, type CancelSignal } from '@raftmq/base';
-import { requestCode, responseCode, statusCode, type Status } from '@raftmq/protocol';
+import {
+  hasUnknownOutcome,
+  requestCode,
+  responseCode,
+  statusCode,
+  type Status,
+} from '@raftmq/protocol';
 import {
   type CallContext,
   type Frame,
@@ -28,8 +34,6 @@ export interface GrpcAudit {
 
 const SUCCESS: Outcome = { result: 'success', error: '' };
 const DISCONNECTED: Outcome = { result: 'failure', error: 'the client disconnected' };
-/** Remoting has no code for an unknown outcome; the broker reports one with these words. */
-const UNKNOWN_OUTCOME = /may have been executed|may not have taken effect|deadline/;
 
 function outcomeOfStatus({ code, message }: Status): Outcome {
   if (code === statusCode.OK) return SUCCESS;
@@ -150,7 +154,7 @@ export function auditedHandler<Connection>(
       const response = await handle(request, connection, caller, signal);
       const { code, remark: error = `code ${code}` } = response;
       if (code !== responseCode.SUCCESS)
-        outcome = { result: UNKNOWN_OUTCOME.test(error) ? 'unknown' : 'failure', error };
+        outcome = { result: hasUnknownOutcome(response) ? 'unknown' : 'failure', error };
       return response;
     } catch (error) {
       outcome = outcomeOfError(error);

@@ -1,6 +1,7 @@
 /* Why a request is refused. Each text starts with RocketMQ's, which users search for. */
 
 import { MqError } from '@raftmq/base';
+import { encodeReason } from '@raftmq/protocol';
 import { type Verdict } from './evaluate.js';
 import { type Permission } from './permission.js';
 
@@ -39,7 +40,10 @@ export function authenticationError(
     case 'no_credentials':
       return new MqError(
         'UNAUTHORIZED',
-        'username cannot be null. This cluster requires credentials: give the client an access key (the user name) and a secret key (the password).',
+        encodeReason(
+          'no-credentials',
+          'This cluster requires credentials: give the client an access key (the user name) and a secret key (the password).',
+        ),
       );
     case 'unknown_user':
     case 'wrong_signature':

@@ -1,5 +1,6 @@
 import { MqError, type CancelSignal } from '@raftmq/base';
 import {
+  encodeReason,
   type LiteStart,
   type MessageFilter,
   type MessageType,
@@ -209,8 +210,10 @@ export type SlaveFailure = 'SLAVE_NOT_AVAILABLE' | 'FLUSH_SLAVE_TIMEOUT';
 
 /** The text of the status for each {@link SlaveFailure}. */
 export const SLAVE_FAILURE_TEXTS: Readonly<Record<SlaveFailure, string>> = {
-  SLAVE_NOT_AVAILABLE:
-    'SLAVE_NOT_AVAILABLE: the master has stored the message, but has no slave that is connected and up to date; see "raftmq raft status"',
+  SLAVE_NOT_AVAILABLE: encodeReason(
+    'slave-not-available',
+    'the master has stored the message, but has no slave that is connected and up to date; see "raftmq raft status"',
+  ),
   FLUSH_SLAVE_TIMEOUT:
     'FLUSH_SLAVE_TIMEOUT: the master has stored the message, but its slave did not confirm it within slaveTimeoutMs',
 };

@@ -6,6 +6,7 @@ import {
   type TopicStatus,
   type UpgradeStatus,
 } from '@raftmq/client';
+import { RpcError, rpcErrorToMqError } from '@raftmq/rpc';
 import { main } from './main.js';
 import { MemoryOutput } from './testing.js';
 
@@ -240,10 +241,23 @@ describe('usage', () => {
 });
 
 describe('failures', () => {
+  const unreachable = rpcErrorToMqError(
+    new RpcError('UNAVAILABLE', 'refused', { neverBegun: true }),
+  );
+
+  test('a failed TLS connection does not suggest a local cluster', async () => {
+    fake.failure = unreachable;
+    const { notes } = await run('topic delete t --tls');
+    fake.failure = null;
+    expect(notes).toContain('refused');
+    expect(notes).not.toContain('raftmq dev');
+  });
+
   test.each([
     [new MqError('TOPIC_NOT_FOUND', 'no such topic'), 1, 'TOPIC_NOT_FOUND: no such topic'],
     [new MqError('CONFIG_INVALID', 'bad address'), 2, 'bad address'],
-    [new MqError('HA_NOT_AVAILABLE', 'cannot connect to h:1: refused'), 1, '`raftmq dev` starts'],
+    [unreachable, 1, '`raftmq dev` starts'],
+    [new MqError('UNAUTHORIZED', 'username cannot be null.'), 1, 'Set RAFTMQ_USER'],
     [new MqError('NOT_IMPLEMENTED', 'no method'), 1, '--namesrv for NameServers'],
     [new Error('odd'), 1, 'raftmq: odd'],
     [new AssertionFailure('impossible'), 70, 'impossible'],

@@ -9,7 +9,6 @@ import {
   COMMAND_ALIASES,
   errorText,
   isMqError,
-  type MqError,
   nearest,
   stopSignal,
   unknownVariables,
@@ -52,6 +51,7 @@ export async function main(
   environment: MainEnvironment = processEnvironment(),
 ): Promise<number> {
   const { output } = environment;
+  let options: ParsedOptions | null = null;
   try {
     if (argv[0] === '--version' || argv[0] === 'version') {
       output.data(`raftmq ${VERSION}`);
@@ -70,7 +70,7 @@ export async function main(
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
     const connects = 'endpoints' in command.options && !command.isOffline;
-    const options = connects
+    options = connects
       ? (await import('./connection.js')).withConnection(
           parsed.options,
           command.options,
@@ -89,7 +89,7 @@ export async function main(
       : Promise.race([work, interrupted(environment.signal)]);
     return await (connects && !command.measures ? withDiagnosis(ended, options, output) : ended);
   } catch (error) {
-    return report(error, output);
+    return report(error, output, options);
   }
 }
 
@@ -172,7 +172,11 @@ async function descend(argv: readonly string[]): Promise<Selection> {
   return { spec, command, words: argv.slice(isSubcommand ? 2 : 1) };
 }
 
-function report(error: unknown, output: Output): number {
+async function report(
+  error: unknown,
+  output: Output,
+  options: ParsedOptions | null,
+): Promise<number> {
   if (error instanceof UsageError) {
     output.note(`raftmq: ${error.message}`);
     output.note('Run "raftmq --help" for the commands, or add -h to a command for its options.');
@@ -180,7 +184,7 @@ function report(error: unknown, output: Output): number {
   }
   if (isMqError(error)) {
     output.note(`raftmq: ${error.code}: ${error.message}`);
-    const hint = hintAt(error);
+    const hint = (await import('./hints.js')).hintFor(error, options);
     if (hint !== null) output.note(hint);
     return error.code === 'CONFIG_INVALID' ? 2 : 1;
   }
@@ -188,20 +192,4 @@ function report(error: unknown, output: Output): number {
   const stack = (error as { stack?: unknown } | null)?.stack;
   output.note(`raftmq: ${assertion && typeof stack === 'string' ? stack : errorText(error)}`);
   return assertion ? 70 : 1;
-}
-
-/** Returns a hint for a common setup mistake, or null. */
-function hintAt({ code, message }: MqError): string | null {
-  if (message.includes('username cannot be null')) {
-    return 'Set RAFTMQ_USER and RAFTMQ_PASSWORD, or save a user with "raftmq context set".';
-  }
-  if (message.includes('--tls-ca')) return 'For a test, --insecure skips the verification.';
-  if (/--tls|tlsMode|certificate/.test(message)) return null;
-  if (code === 'HA_NOT_AVAILABLE' && message.includes('cannot connect to')) {
-    return '`raftmq dev` starts a local cluster. To reach another cluster, use --namesrv or --endpoints.';
-  }
-  if (code === 'NOT_IMPLEMENTED') {
-    return 'Use --endpoints for the gRPC addresses of brokers, and --namesrv for NameServers.';
-  }
-  return null;
 }

@@ -1,6 +1,6 @@
 import { type ErrorCode, errorTable, isMqError, MqError } from '@raftmq/base';
 import { isRpcError, type RpcError, rpcErrorToMqError } from '@raftmq/rpc';
-import { type Status, statusCode, statusCodeName } from '@raftmq/protocol';
+import { decodeReason, type Status, statusCode, statusCodeName } from '@raftmq/protocol';
 
 const codeByStatus = new Map<number, ErrorCode>();
 for (const [code, { status }] of Object.entries(errorTable)) {
@@ -28,7 +28,7 @@ function errorCodeOf(status: number): ErrorCode {
  */
 export function statusToError(status: Status): MqError {
   // HA_NOT_AVAILABLE means that nothing was stored, but here only the slave lacks the message.
-  const isUnconfirmed = status.message.startsWith('SLAVE_NOT_AVAILABLE');
+  const isUnconfirmed = decodeReason(status).reason === 'slave-not-available';
   const code = isUnconfirmed ? 'REQUEST_TIMEOUT' : errorCodeOf(status.code);
   const exact = errorTable[code].status === status.code;
   const name = statusCodeName(status.code) ?? 'unknown code';

@@ -327,6 +327,7 @@ export {
 export {
   responseCode,
   failureResponse,
+  hasUnknownOutcome,
   requestCode,
   SUCCESS,
   unsupportedResponse,
@@ -376,7 +377,7 @@ export {
   type QuotaKind,
   type QuotaLimit,
 } from './model/quota.js';
-export { adminPortError, adminPortIn } from './model/admin-port.js';
+export { decodeReason, encodeReason } from './model/error-reason.js';
 export {
   acceptsValue,
   keyRows,

@@ -30,7 +30,7 @@ export const aclImportCommand: Command = {
         const change = await access.createUser(user).catch((error: unknown) => {
           if (!isMqError(error)) throw error;
           const progress = `cannot import ${user.name}, after ${counted(done, 'user')}`;
-          throw new MqError(error.code, `${progress}: ${error.message}`);
+          throw new MqError(error.code, `${progress}: ${error.message}`, { cause: error });
         });
         for (const warning of change.warnings) warnings.add(warning);
       }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHostPort, MqError, type Pacer, parseHostPort } from '@raftmq/base';
-import { adminPortIn, NameserverClient, statusCode } from '@raftmq/protocol';
+import { decodeReason, NameserverClient, statusCode } from '@raftmq/protocol';
 import { type adminProto, type CallSigner, type MethodOf, type ProtoInput } from '@raftmq/rpc';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
 import { FailedAddresses } from '../failed-addresses.js';
@@ -400,13 +400,13 @@ export class AdminCalls {
    * @throws any other error
    */
   #redirect(address: string, error: unknown): string {
-    const port = adminPortIn((error as Error).message);
-    if (port === null) {
+    const { reason, detail } = decodeReason(error as Error);
+    if (reason !== 'admin-port') {
       // The broker may have been restarted with another setting.
       if (isTransportFailure(error)) this.#adminAddresses.delete(address);
       throw error;
     }
-    const adminAddress = formatHostPort(parseHostPort(address).host, port);
+    const adminAddress = formatHostPort(parseHostPort(address).host, parseInt(detail, 10));
     this.#adminAddresses.set(address, adminAddress);
     return adminAddress;
   }

@@ -177,7 +177,8 @@ export class GrpcTransport {
 
 function toRpcError(address: string, error: Grpc.ServiceError): RpcError {
   const status = rpcStatusName(error.code);
-  return new RpcError(status, describeFailure(address, status, error.details), { cause: error });
+  const options = { cause: error, neverBegun: CONNECT_FAILURE.test(error.details) };
+  return new RpcError(status, describeFailure(address, status, error.details), options);
 }
 
 /** Rewords the failures that grpc-js itself reports, which lack the address and advice. */

@@ -80,6 +80,7 @@ export class NameserverClient {
 
   async #query(method: string, request: object): Promise<readonly GroupRoute[]> {
     const failures: string[] = [];
+    let cause: unknown;
     const first = this.#preferred;
     for (let i = 0; i < this.#nameservers.length; i++) {
       const at = (first + i) % this.#nameservers.length;
@@ -91,6 +92,7 @@ export class NameserverClient {
         this.#preferred = at;
         return groups;
       } catch (error) {
+        cause = error;
         const reason = errorText(error);
         failures.push(reason.includes(address) ? reason : `${address}: ${reason}`);
       }
@@ -99,6 +101,7 @@ export class NameserverClient {
     throw new MqError(
       'HA_NOT_AVAILABLE',
       `no NameServer responds (${failures.join('; ')}): check that one is running there`,
+      { cause },
     );
   }
 }

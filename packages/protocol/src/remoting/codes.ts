@@ -168,11 +168,22 @@ const codeOfError: Partial<Record<ErrorCode, number>> = {
 /** Errors may quote what a client sent. */
 const REMARK_LENGTH_MAX = 1_024;
 
+/** Remoting has no code for an unknown outcome, so this field of a response reports it. */
+const UNKNOWN_OUTCOME_FIELD = 'raftmqUnknownOutcome';
+
 /** Converts an error to a response. Never uses the codes 10 to 12, which mean "message stored". */
 export function failureResponse({ code, message }: MqError): FrameContent {
   // Clients add the code and "DESC" themselves.
   const remark = message.slice(0, REMARK_LENGTH_MAX).replace(/^CODE: \d+ +DESC: /, '');
-  return { code: codeOfError[code] ?? responseCode.SYSTEM_ERROR, remark };
+  const response = { code: codeOfError[code] ?? responseCode.SYSTEM_ERROR, remark };
+  return code === 'REQUEST_TIMEOUT'
+    ? { ...response, fields: { [UNKNOWN_OUTCOME_FIELD]: 'true' } }
+    : response;
+}
+
+/** Whether the request may have taken effect, although this response reports a failure. */
+export function hasUnknownOutcome({ fields }: FrameContent): boolean {
+  return fields?.[UNKNOWN_OUTCOME_FIELD] !== undefined;
 }
 
 /**

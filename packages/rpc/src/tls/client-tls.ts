@@ -52,7 +52,8 @@ const FAILURES: readonly (readonly [RegExp, TlsFailure])[] = [
 ];
 
 const REMEDIES: Readonly<Record<TlsFailure, string>> = {
-  untrusted: 'give the client the certificate of the CA (--tls-ca, tls.rootCertificatesFile)',
+  untrusted:
+    'give the client the certificate of the CA (--tls-ca, tls.rootCertificatesFile), or for a test skip the verification (--insecure, tls.verify)',
   name: 'connect to a name in the certificate, or set one (--tls-server-name, tls.serverName)',
   expired: "renew the server's certificate, or correct this machine's clock",
   'no-tls': 'check the port, and that tlsMode is not disabled there',

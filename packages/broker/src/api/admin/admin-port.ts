@@ -1,5 +1,6 @@
 import { type AccessObserver } from '@raftmq/auth';
-import { adminPortError } from '@raftmq/protocol';
+import { MqError } from '@raftmq/base';
+import { encodeReason } from '@raftmq/protocol';
 
 /**
  * Keeps the admin API off the client ports; see the setting `adminPort`. Brokers still forward admin
@@ -10,6 +11,9 @@ export function onlyAtAdminPort(adminPort: number): AccessObserver {
     admit: ({ api, isBroker, connection }) =>
       api !== 'admin' || isBroker || connection?.localPort === adminPort
         ? null
-        : adminPortError(adminPort),
+        : new MqError(
+            'PRECONDITION_FAILED',
+            encodeReason('admin-port', `${adminPort} (setting adminPort)`),
+          ),
   };
 }

@@ -1,6 +1,7 @@
 import { assert, isMqError, MqError } from '@raftmq/base';
 import {
   decodeEndTransactionRequest,
+  decodeReason,
   decodeStatusResponse,
   encodeStatusResponse,
   grpcSdk,
@@ -16,7 +17,6 @@ import {
   peekStatusCode,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { topicOf, type ApiServices } from '../common/services.js';
@@ -167,5 +167,5 @@ async function ownerResponse(
 
 function isUnknown(response: Buffer): boolean {
   if (peekStatusCode(response) !== statusCode.INVALID_TRANSACTION_ID) return false;
-  return decodeStatusResponse(response).message.startsWith(UNKNOWN_TRANSACTION);
+  return decodeReason(decodeStatusResponse(response)).reason === 'unknown-transaction';
 }

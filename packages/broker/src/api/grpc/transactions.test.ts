@@ -4,6 +4,7 @@ import { FORWARDED_HEADER } from '@raftmq/auth';
 import {
   decodeStatusResponse,
   encodeEndTransactionRequest,
+  encodeReason,
   encodeStatusResponse,
   OK_STATUS,
   statusCode,
@@ -13,7 +14,6 @@ import {
   type Status,
 } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
-import { UNKNOWN_TRANSACTION } from '../../leader/transactions/decisions.js';
 import {
   callContext,
   callUnary,
@@ -24,7 +24,7 @@ import { endTransaction } from './end-transaction.js';
 
 const unknown: Status = {
   code: statusCode.INVALID_TRANSACTION_ID,
-  message: `${UNKNOWN_TRANSACTION}t is known`,
+  message: encodeReason('unknown-transaction', 't is known'),
 };
 
 let api: ApiFixture;

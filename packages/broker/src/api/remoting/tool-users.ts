@@ -120,14 +120,14 @@ function withPassword(handle: Handler): Method {
   };
 }
 
-const BLANK_NAME = 'The username is blank';
+const BLANK_NAME = new MqError('BAD_REQUEST', 'The username is blank');
 
 /** RocketMQ responds with NO_PERMISSION to every invalid request, except for a blank name. */
 function asRocketmqError(error: unknown): unknown {
   const isInvalid =
     isMqError(error) &&
     ['BAD_REQUEST', 'NOT_FOUND', 'PRECONDITION_FAILED'].includes(error.code) &&
-    error.message !== BLANK_NAME;
+    error !== BLANK_NAME;
   return isInvalid ? new MqError('FORBIDDEN', error.message) : error;
 }
 
@@ -148,7 +148,7 @@ function listResponse(list: readonly object[]): FrameContent {
 
 function userName({ fields }: Call): string {
   const name = fields.text('username', '');
-  if (name.trim() === '') throw new MqError('BAD_REQUEST', BLANK_NAME);
+  if (name.trim() === '') throw BLANK_NAME;
   return name;
 }
 

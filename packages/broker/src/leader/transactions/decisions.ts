@@ -1,5 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
 import {
+  encodeReason,
   storedProperty,
   propertyName,
   sysFlag,
@@ -150,16 +151,13 @@ export class Decisions {
   }
 }
 
-/**
- * The prefix of the error text for an unknown transaction id. Callers match it to try another
- * broker group.
- */
-export const UNKNOWN_TRANSACTION = 'no transaction ';
-
 function unknownTransaction(id: string): MqError {
   return new MqError(
     'INVALID_TRANSACTION_ID',
-    `${UNKNOWN_TRANSACTION}${id} is known in this topic: it never started, was deleted with its topic, or its outcome has expired`,
+    encodeReason(
+      'unknown-transaction',
+      `${id} is known in this topic: it never started, was deleted with its topic, or its outcome has expired`,
+    ),
   );
 }
 

@@ -108,7 +108,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       scenario.flushDiskType,
     );
     this.disk.onError = (simProcess, label, error) => {
-      if (label.includes('/install/incoming') && error.message.startsWith('ENOSPC')) {
+      if (label.includes('/install/incoming') && 'code' in error && error.code === 'ENOSPC') {
         // A failure to write an incoming snapshot is the only disk error that a process may
         // survive.
         this.#diskErrorPlanned = false;
