@@ -19,7 +19,11 @@ const common = {
   testPathIgnorePatterns: ['/node_modules/', '\\.slow\\.test\\.ts$'],
 };
 // Tests that start nodes or worker threads run the bundles, so these are rebuilt first.
-const withBundles = { ...common, globalSetup: '<rootDir>/test/programs.js' };
+const withBundles = {
+  ...common,
+  globalSetup: '<rootDir>/test/programs.js',
+  setupFilesAfterEnv: ['<rootDir>/test/harness/jest-setup.ts'],
+};
 
 const project = (displayName, options, ...patterns) => ({
   ...options,

@@ -101,6 +101,10 @@ export class TestRemotingClient {
     });
   }
 
+  close(): void {
+    this.socket.destroy();
+  }
+
   /** Returns the response, whatever its code. */
   call(...request: Request): Promise<Frame> {
     return this.#client.invoke(...request);
