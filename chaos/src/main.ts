@@ -23,7 +23,7 @@ import { TestRun } from './runner/test-run.js';
 
 const SHIM_CAPABILITIES: readonly Capability[] = ['links', 'disk', 'clock'];
 
-const say = (line: string): void =>
+const print = (line: string): void =>
   void process.stderr.write(`${clockText(performance.now()).padStart(6)}  ${line}\n`);
 
 /**
@@ -54,11 +54,11 @@ async function run(options: Options): Promise<boolean> {
     throw new Error(`${directory} is not empty; choose another directory with --out`);
   const interrupt = new AbortController();
   void stopSignal().then(() => {
-    say('stopping the faults and checking the history; press Ctrl-C again to exit immediately');
+    print('stopping the faults and checking the history; press Ctrl-C again to exit immediately');
     interrupt.abort();
   });
   const shim = buildShim(directory);
-  if (shim instanceof Error) say(`network, disk and clock faults are disabled: ${shim.message}`);
+  if (shim instanceof Error) print(`network, disk and clock faults are disabled: ${shim.message}`);
 
   const sections: ReportSection[] = [];
   for (const [i, target] of targets.entries()) {
@@ -118,8 +118,8 @@ async function testTarget(
     injectsPowerLoss: faults.some((name) => FAULTS.get(name)!.family === 'power'),
     timeoutMs: options.timeoutMs,
   };
-  const plan = { ...options, target, faults, workloads, clients, historyDirectory, signal, say };
-  say(`${target.title}: starting, with logs in ${env.logDirectory}`);
+  const plan = { ...options, target, faults, workloads, clients, historyDirectory, signal, print };
+  print(`${target.title}: starting, with logs in ${env.logDirectory}`);
   const events = await target
     .open(env)
     .then((cluster) => new TestRun(plan, env, cluster).run().finally(() => cluster.close()))

@@ -237,8 +237,9 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
     if (name === undefined) throw new Error(`--set ${setting}: write it as name=value`);
     return [name, value] as const;
   });
-  const refuse = (why: string, ...flags: (keyof typeof values)[]): void => {
-    for (const flag of flags) if (values[flag] !== undefined) throw new Error(`--${flag} ${why}`);
+  const refuse = (reason: string, ...flags: (keyof typeof values)[]): void => {
+    for (const flag of flags)
+      if (values[flag] !== undefined) throw new Error(`--${flag} ${reason}`);
   };
   if (isPair)
     refuse(

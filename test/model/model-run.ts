@@ -29,7 +29,7 @@ export class ModelRun implements ReplicaSurroundings {
   readonly watch: BrokerChecker;
   readonly producers = {
     find: () => Promise.resolve([{ clientId: 'producer', nodeId: 0 }]),
-    hand: () => Promise.resolve(true),
+    sendCheck: () => Promise.resolve(true),
   };
   /** Operations by kind. */
   readonly counts = new Map<string, number>();
@@ -57,7 +57,7 @@ export class ModelRun implements ReplicaSurroundings {
     this.watch = new BrokerChecker({
       violate: (invariant, message) => assert.fail(`${invariant}: ${message}`),
       wants: (group, message) => GROUPS.find(({ config }) => config.name === group)!.wants(message),
-      lapsed: (group, { messageId }) =>
+      renewalMissed: (group, { messageId }) =>
         assert.fail(`the lease of ${group} for ${messageId} ended, though its client lives`),
       stored: () => undefined,
     });

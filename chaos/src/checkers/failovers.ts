@@ -10,8 +10,8 @@ export function allowedFailoverLosses(
   faults: readonly Fault[],
   lossMs: number,
 ): Map<Send, number> {
-  const excused = new Map<Send, number>();
-  if (lossMs === 0) return excused;
+  const exempt = new Map<Send, number>();
+  if (lossMs === 0) return exempt;
   // Delayed messages and transactions wait for a majority in every mode.
   const sends = undone.filter(({ dueMs }) => dueMs === undefined).sort((a, b) => a.toMs - b.toMs);
   for (const fault of faults) {
@@ -19,12 +19,12 @@ export function allowedFailoverLosses(
       ({ fromMs, toMs }) => toMs >= fault.fromMs - lossMs && fromMs <= fault.wholeMs,
     );
     for (let i = 0; i < fault.failovers; i++) {
-      const left = near.filter((send) => !excused.has(send));
+      const left = near.filter((send) => !exempt.has(send));
       for (const send of left) {
         const afterMs = Math.max(0, send.fromMs - left[0]!.toMs);
-        if (afterMs <= lossMs) excused.set(send, afterMs);
+        if (afterMs <= lossMs) exempt.set(send, afterMs);
       }
     }
   }
-  return excused;
+  return exempt;
 }

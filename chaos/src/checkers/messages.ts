@@ -10,8 +10,8 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
   const first = deliveries[0];
   if (send === null) return evidence.find('invented', first?.toMs ?? null, `${id} was never sent`);
   if (send.outcome === 'refused' || send.decision === 'rollback') {
-    const why = send.outcome === 'refused' ? `rejected (${send.error})` : 'rolled back';
-    if (seen.length > 0) evidence.find('invented', send.toMs, `${id} was ${why}`);
+    const reason = send.outcome === 'refused' ? `rejected (${send.error})` : 'rolled back';
+    if (seen.length > 0) evidence.find('invented', send.toMs, `${id} was ${reason}`);
     return;
   }
   if (seen.some(({ workload }) => workload !== send.workload))
@@ -20,14 +20,14 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
   const observed = send.outcome === 'ok' ? [send, ...deliveries] : deliveries;
   const guaranteed = observed.filter((call) => evidence.isGuaranteed(call));
   if (places.length === 0 && observed.length > 0) {
-    const how = send.outcome === 'ok' ? 'acknowledged' : 'delivered';
+    const outcome = send.outcome === 'ok' ? 'acknowledged' : 'delivered';
     // A consumer may return a message to another master than it came from. The deliveries of that
     // retry copy say nothing about the original.
     const isCopied = first?.failed === true && !evidence.isGuaranteed(first);
     const isAllowed = guaranteed.every(
       (call) => isCopied && call.op === 'delivery' && call.attempt !== 1,
     );
-    evidence.find('lost', observed[0]!.toMs, `${id} was ${how}`, isAllowed);
+    evidence.find('lost', observed[0]!.toMs, `${id} was ${outcome}`, isAllowed);
   }
   if (places.length > 0 && deliveries.every(({ failed }) => failed === true))
     evidence.find('undelivered', send.toMs, `${id} is stored at ${placesOf(messageHistory)}`);

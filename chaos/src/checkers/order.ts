@@ -46,14 +46,14 @@ export function checkMessageGroups(evidence: Evidence): void {
 }
 
 /** A send without a response may take effect at any later time. */
-function checkSequence(evidence: Evidence, sends: readonly Send[], how: string): void {
+function checkSequence(evidence: Evidence, sends: readonly Send[], description: string): void {
   let latest: Send | undefined;
   for (const send of sends) {
     if (latest !== undefined && send.outcome === 'ok' && send.toMs < latest.fromMs)
       evidence.find(
         'reordered',
         send.toMs,
-        `${latest.id} ${how} before ${send.id}`,
+        `${latest.id} ${description} before ${send.id}`,
         !evidence.isGuaranteed(send),
       );
     if (latest === undefined || send.fromMs > latest.fromMs) latest = send;

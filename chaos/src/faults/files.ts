@@ -30,8 +30,8 @@ function corruptionFault(
       await victim.kill();
       victim.clearJournals();
       const path = pickFile(victim.dataDirectory, random);
-      const how = damage(path, random.integer(0, statSync(path).size - 1));
-      const detail = `${describeVictim(context)}, ${relative(victim.dataDirectory, path)} ${how}`;
+      const description = damage(path, random.integer(0, statSync(path).size - 1));
+      const detail = `${describeVictim(context)}, ${relative(victim.dataDirectory, path)} ${description}`;
       victim.damagedFiles.push(path);
       victim.mayExit = true;
       await victim.start();
@@ -71,12 +71,12 @@ export const fileFaults: FaultKinds<Machine> = {
     what: 'kill a broker and restart it with an empty disk',
     needs: ['files'],
     async inject(context) {
-      const why = context.victim.detectedCorruption
+      const reason = context.victim.detectedCorruption
         ? ', after it detected an earlier file corruption'
         : '';
       await context.victim.kill();
       context.victim.wipe();
-      return { detail: describeVictim(context) + why };
+      return { detail: describeVictim(context) + reason };
     },
   },
 };

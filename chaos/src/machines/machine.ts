@@ -89,8 +89,9 @@ export class Machine implements Server {
         this.#child = null;
         this.#note('down');
         // A JVM exits with code 143 on SIGTERM.
-        const asked = this.#isEnding && ['SIGKILL', 'SIGTERM', 0, 143].includes(signal ?? code!);
-        if (!asked && !(this.mayExit && code === 1)) this.#onUnexpectedExit(signal ?? code);
+        const isExpected =
+          this.#isEnding && ['SIGKILL', 'SIGTERM', 0, 143].includes(signal ?? code!);
+        if (!isExpected && !(this.mayExit && code === 1)) this.#onUnexpectedExit(signal ?? code);
         resolve();
       });
     });
@@ -137,16 +138,16 @@ export class Machine implements Server {
     for (const journal of this.#journals.splice(0)) rmSync(journal, { force: true });
   }
 
-  #onUnexpectedExit(how: string | number | null): void {
+  #onUnexpectedExit(exitStatus: string | number | null): void {
     const { lastLogLine } = this;
-    if (how === 1 && this.damagedFiles.some((path) => lastLogLine.includes(path))) {
+    if (exitStatus === 1 && this.damagedFiles.some((path) => lastLogLine.includes(path))) {
       this.detectedCorruption = true;
       // This prefix means that the broker refused to start.
       if (lastLogLine.startsWith('raftmq broker: ')) this.wipe();
       if (!this.#isEnding) void this.start();
       return;
     }
-    const text = `${this.name} exited with ${how}: ${lastLogLine}`;
+    const text = `${this.name} exited with ${exitStatus}: ${lastLogLine}`;
     this.#env.history.add({ op: 'trouble', atMs: nowMs(), rule: 'crashed', text });
   }
 

@@ -58,7 +58,7 @@ export function spanOf(events: readonly Event[]): Span {
 
 export function summarize(
   plan: TestPlan,
-  asked: readonly string[],
+  requested: readonly string[],
   events: readonly Event[],
   { findings, ...figures }: Verdict,
 ): Summary {
@@ -112,7 +112,7 @@ export function summarize(
     }),
     faults: [...rows.filter(({ count }) => count > 0), rowOf('all', struck)],
     uncounted: effective.length - struck.length,
-    impossible: asked.filter((kind) => !plan.faults.includes(kind)),
+    impossible: requested.filter((kind) => !plan.faults.includes(kind)),
     missed: rows.filter(({ count }) => count === 0).map(({ kind }) => kind),
   };
 }

@@ -54,11 +54,11 @@ export class Switchover {
   }
 
   /** Repeats the command while it names leftovers, such as transactions that await a check. */
-  async catchUp(say: (line: string) => void): Promise<void> {
+  async catchUp(print: (line: string) => void): Promise<void> {
     await this.#standby.mirror.stop();
     await until('"raftmq mirror --until-caught-up" to succeed', this.#timeoutMs, async () => {
       const { code, output } = await this.#standby.run('mirror', '--until-caught-up');
-      say(`raftmq mirror --until-caught-up exited with ${code}: ${lastLine(output)}`);
+      print(`raftmq mirror --until-caught-up exited with ${code}: ${lastLine(output)}`);
       if (code !== 0) throw new Error(lastLine(output));
     });
   }

@@ -56,7 +56,7 @@ export interface TestPlan {
   readonly historyDirectory: string;
   /** No new fault starts after this signal is aborted. */
   readonly signal: AbortSignal;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
 }
 
 /** One test of one cluster: load, a sequence of faults, and a final read of all messages. */
@@ -95,8 +95,8 @@ export class TestRun {
       await switchover?.sendControlMessage();
       void this.#watchLeader();
       void this.#watchForStalls();
-      void this.#intrude();
-      await this.#injectAll().catch((error: unknown) => this.#trouble('stuck', error));
+      void this.#checkUnauthorizedAccess();
+      await this.#injectAll().catch((error: unknown) => this.#recordProblem('stuck', error));
       if (switchover !== undefined) await this.#switchOver(switchover);
       await this.#command('stop-sending');
       await this.#audit();
@@ -105,7 +105,7 @@ export class TestRun {
       await Promise.all(this.#processes.map((one) => one.close()));
     }
     await until('the replicas to converge', timeoutMs, () => this.#cluster.checkEqual?.()).catch(
-      (error: unknown) => this.#trouble('diverged', error),
+      (error: unknown) => this.#recordProblem('diverged', error),
     );
     history.flush();
     this.#read();
@@ -114,12 +114,12 @@ export class TestRun {
 
   async #begin(): Promise<void> {
     const cluster = this.#cluster;
-    const trouble = await until(
+    const problem = await until(
       'all replicas to become healthy',
       this.#env.timeoutMs,
       async () => only(this.#read(), 'trouble')[0] ?? (await this.#startAndCheck()),
     );
-    if (trouble !== undefined) throw new Error(trouble.text);
+    if (problem !== undefined) throw new Error(problem.text);
     for (const one of [cluster, cluster.standby?.cluster])
       await until('the users', this.#env.timeoutMs, () => one?.createUsers?.());
     for (const workload of this.#plan.workloads) {
@@ -161,18 +161,18 @@ export class TestRun {
   async #command(command: ClientCommand): Promise<void> {
     const done = Promise.all(this.#processes.map((one) => one.command(command)));
     await within(this.#env.timeoutMs + CALL_MS_MAX, done).catch((error: unknown) =>
-      this.#trouble('stuck', `the clients did not carry out ${command}: ${errorText(error)}`),
+      this.#recordProblem('stuck', `the clients did not carry out ${command}: ${errorText(error)}`),
     );
   }
 
   /** Records a failed step and continues, so that the checkers see its effect. */
   async #switchOver(switchover: Switchover): Promise<void> {
-    const { clients, workloads, say } = this.#plan;
+    const { clients, workloads, print } = this.#plan;
     const { history, timeoutMs } = this.#env;
     const step = <T>(rule: 'stuck' | 'diverged', work: Promise<T>): Promise<T | null> =>
-      work.catch((error: unknown) => (this.#trouble(rule, error), null));
+      work.catch((error: unknown) => (this.#recordProblem(rule, error), null));
 
-    say('switchover: stopping the consumers, then the producers');
+    print('switchover: stopping the consumers, then the producers');
     await step('stuck', switchover.sendControlMessage());
     const sinceMs = nowMs();
     const hasRetry = (): boolean => (this.#read(), this.#failedAtMs > sinceMs);
@@ -183,19 +183,20 @@ export class TestRun {
     const fromMs = nowMs();
     this.#read();
     const { backlog, retries } = backlogOf(this.#reader.events);
-    say(`switchover: ${backlog} messages are not consumed, and ${retries} of them await a retry`);
+    print(`switchover: ${backlog} messages are not consumed, and ${retries} of them await a retry`);
     if (workloads.includes('delay')) await sleep(DELAY_MS_MAX);
     // The producers stay connected until here, to respond to transaction checks.
-    await step('stuck', switchover.catchUp(say));
+    await step('stuck', switchover.catchUp(print));
     await Promise.all(this.#processes.splice(0).map((one) => one.close()));
 
     const compared = await step('diverged', switchover.verify());
-    if (compared !== null) say(`switchover: raftmq mirror verify found ${compared} messages equal`);
+    if (compared !== null)
+      print(`switchover: raftmq mirror verify found ${compared} messages equal`);
     const removed = await step('diverged', switchover.verifyAfterRemoval());
-    if (removed !== null) say(`switchover: raftmq mirror verify detected ${removed} removed`);
+    if (removed !== null) print(`switchover: raftmq mirror verify detected ${removed} removed`);
     history.add({ op: 'switchover', fromMs, toMs: nowMs(), backlog, retries, compared, removed });
 
-    say('switchover: starting the clients at the standby');
+    print('switchover: starting the clients at the standby');
     for (const client of clients) this.#startClient(client, 'standby');
     await step('stuck', this.#waitForSends());
     await sleep(SWITCHOVER_SEND_MS);
@@ -240,7 +241,7 @@ export class TestRun {
           history.add({ op: 'fault', kind, struck: true, ...result, ...times, failovers });
         });
     }
-    this.#plan.say(
+    this.#plan.print(
       `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${result.detail}${result.struck === false ? ' (no effect)' : ''}`,
     );
   }
@@ -315,9 +316,10 @@ export class TestRun {
     }
   }
 
-  async #intrude(): Promise<void> {
+  async #checkUnauthorizedAccess(): Promise<void> {
     while (!this.#isOver) {
-      for (const text of (await this.#cluster.intrude?.()) ?? []) this.#trouble('admitted', text);
+      for (const text of (await this.#cluster.tryUnauthorizedAccess?.()) ?? [])
+        this.#recordProblem('admitted', text);
       await sleep(WATCH_EVERY_MS);
     }
   }
@@ -336,8 +338,8 @@ export class TestRun {
    * no progress for `timeoutMs`.
    */
   async #audit(): Promise<void> {
-    const { target, workloads, say } = this.#plan;
-    say('final read of all messages');
+    const { target, workloads, print } = this.#plan;
+    print('final read of all messages');
     const sites =
       this.#cluster.standby === undefined ? [undefined] : [undefined, 'standby' as const];
     for (const site of sites) this.#startClient('audit', site);
@@ -372,14 +374,14 @@ export class TestRun {
       if (state !== before) progressMs = nowMs();
       if (nowMs() - loggedMs < 10_000) continue;
       loggedMs = nowMs();
-      say(state);
+      print(state);
     }
     if (unread.size > 0)
-      this.#trouble('stuck', `the final read did not finish for: ${[...unread].join(', ')}`);
+      this.#recordProblem('stuck', `the final read did not finish for: ${[...unread].join(', ')}`);
   }
 
-  #trouble(rule: 'stuck' | 'diverged' | 'admitted', error: unknown): void {
-    this.#plan.say(errorText(error));
+  #recordProblem(rule: 'stuck' | 'diverged' | 'admitted', error: unknown): void {
+    this.#plan.print(errorText(error));
     this.#env.history.add({ op: 'trouble', atMs: nowMs(), rule, text: errorText(error) });
   }
 }

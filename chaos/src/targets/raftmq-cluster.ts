@@ -104,7 +104,7 @@ export class RaftMqCluster implements Cluster {
     await access.deleteUser(userOf(deleted).name);
   }
 
-  async intrude(): Promise<readonly string[]> {
+  async tryUnauthorizedAccess(): Promise<readonly string[]> {
     const { deleted } = this.logins;
     if (deleted === undefined) return [];
     const request = remotingRequest('GET_ALL_TOPIC_CONFIG');
@@ -115,9 +115,9 @@ export class RaftMqCluster implements Cluster {
           .invoke(address, request, INTRUSION_TIMEOUT_MS)
           .catch(() => null)
           .finally(() => client.close());
-        const who = login.credentials ? 'a deleted user' : 'a client without credentials';
+        const caller = login.credentials ? 'a deleted user' : 'a client without credentials';
         const isServed = response?.code === responseCode.SUCCESS;
-        return isServed ? [`${server.name} listed its topics for ${who}`] : [];
+        return isServed ? [`${server.name} listed its topics for ${caller}`] : [];
       }),
     );
     return (await Promise.all(attempts)).flat();

@@ -62,7 +62,7 @@ export interface Cluster {
   /** Creates the users of a secured cluster. Idempotent. */
   createUsers?(): Promise<void>;
   /** Sends requests that every broker must refuse, and describes those that were served. */
-  intrude?(): Promise<readonly string[]>;
+  tryUnauthorizedAccess?(): Promise<readonly string[]>;
   createTopic(name: string, type: TopicType): Promise<void>;
   createGroup(name: string, fifo: boolean): Promise<void>;
   leader(): Promise<Server | null>;

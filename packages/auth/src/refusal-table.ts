@@ -51,10 +51,10 @@ export class RefusalTable {
       for (const row of rows.values()) if (row.reason !== 'not_ready') yield row;
   }
 
-  #displace(newcomer: string): void {
+  #displace(incoming: string): void {
     const average = this.#size / this.#sources.size;
     const isLarge = (source: string): boolean => (this.#sources.get(source)?.size ?? 0) >= average;
-    for (const source of isLarge(newcomer) ? [newcomer] : this.#sources.keys()) {
+    for (const source of isLarge(incoming) ? [incoming] : this.#sources.keys()) {
       if (!isLarge(source)) continue;
       const rows = this.#sources.get(source)!;
       const [oldest] = rows.keys();

@@ -5,17 +5,17 @@ import { Cancellation } from './cancellation.js';
 
 test('current listeners are notified of a cancellation once, in order', () => {
   const cancellation = new Cancellation();
-  const heard: string[] = [];
-  const left = () => void heard.push('left');
-  cancellation.addEventListener('abort', () => heard.push(`aborted: ${cancellation.aborted}`));
+  const notified: string[] = [];
+  const left = () => void notified.push('left');
+  cancellation.addEventListener('abort', () => notified.push(`aborted: ${cancellation.aborted}`));
   cancellation.addEventListener('abort', left);
-  cancellation.addEventListener('abort', { handleEvent: () => heard.push('object') });
+  cancellation.addEventListener('abort', { handleEvent: () => notified.push('object') });
   cancellation.removeEventListener('abort', left);
   expect(cancellation.aborted).toBe(false);
   cancellation.abort();
-  cancellation.addEventListener('abort', () => heard.push('late'));
+  cancellation.addEventListener('abort', () => notified.push('late'));
   cancellation.abort();
-  expect(heard).toEqual(['aborted: true', 'object']);
+  expect(notified).toEqual(['aborted: true', 'object']);
 });
 
 test('listeners removed from a long-lived signal are freed by the next minor collection', () => {

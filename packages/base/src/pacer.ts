@@ -1,21 +1,21 @@
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { type Steps } from './steps.js';
 
-const REST_MS = 1;
-/** A computation rests only during this time, so that a very long one still meets its deadline. */
-const RESTING_MAX_MS = 3_000;
+const SLEEP_MS = 1;
+/** A computation sleeps only during this time, so that a very long one still meets its deadline. */
+const THROTTLE_MAX_MS = 3_000;
 
 /** Splits one computation into short slices, and yields to the event loop between them. */
 export class Pacer {
   readonly #sliceMs: number;
-  readonly #restsUntilMs: number;
+  readonly #throttledUntilMs: number;
   #endsAtMs: number;
 
-  /** @param rests leaves most of the core to other work, at the cost of a slower computation */
-  constructor(sliceMs: number, rests: boolean) {
+  /** @param isThrottled leaves most of the core to other work, at the cost of a slower computation */
+  constructor(sliceMs: number, isThrottled: boolean) {
     const nowMs = performance.now();
     this.#sliceMs = sliceMs;
-    this.#restsUntilMs = rests ? nowMs + RESTING_MAX_MS : 0;
+    this.#throttledUntilMs = isThrottled ? nowMs + THROTTLE_MAX_MS : 0;
     this.#endsAtMs = nowMs + sliceMs;
   }
 
@@ -27,7 +27,7 @@ export class Pacer {
   /** Yields if the current slice is used up. */
   async pause(): Promise<void> {
     if (!this.isDue) return;
-    await (performance.now() < this.#restsUntilMs ? sleep(REST_MS) : setImmediate());
+    await (performance.now() < this.#throttledUntilMs ? sleep(SLEEP_MS) : setImmediate());
     this.#endsAtMs = performance.now() + this.#sliceMs;
   }
 

@@ -8,9 +8,9 @@ afterEach(() => void jest.useRealTimers());
 test('the first signal requests a shutdown, an immediate repeat is ignored, and a later one exits', async () => {
   const exit = jest.fn();
   const program = Object.assign(new EventEmitter(), { exit });
-  const asked = stopSignal(program as unknown as NodeJS.Process);
+  const stopRequested = stopSignal(program as unknown as NodeJS.Process);
   program.emit('SIGHUP');
-  expect(await asked).toBe('SIGHUP');
+  expect(await stopRequested).toBe('SIGHUP');
   program.emit('SIGINT');
   jest.advanceTimersByTime(400);
   program.emit('SIGHUP');

@@ -55,7 +55,7 @@ export async function lockDataDirectory(dataDirectory: string): Promise<Director
 }
 
 /** Explanations of the system errors from creating or writing the data directory. */
-const OBSTACLES: Readonly<Record<string, string>> = {
+const REASONS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EPERM: 'permission denied',
   EROFS: 'its file system is read-only',
@@ -71,10 +71,10 @@ function openDirectory(path: string): number {
     accessSync(`${path}/`, constants.R_OK | constants.W_OK | constants.X_OK);
     return openSync(path, 'r');
   } catch (error) {
-    const obstacle = OBSTACLES[(error as NodeJS.ErrnoException).code ?? ''] ?? errorText(error);
+    const reason = REASONS[(error as NodeJS.ErrnoException).code ?? ''] ?? errorText(error);
     throw new MqError(
       'DISK_FAILED',
-      `cannot use the data directory ${path}: ${obstacle}; fix this, or choose another ` +
+      `cannot use the data directory ${path}: ${reason}; fix this, or choose another ` +
         'directory with --data-dir',
       { cause: error },
     );

@@ -61,7 +61,7 @@ export interface ClusterTopic {
 }
 
 /** How a topic change applies to the other broker groups. */
-export interface TopicReach {
+export interface TopicScope {
   /** Create queues only at this broker group; existing queues elsewhere are kept. */
   readonly here?: boolean;
   /** Auto-created: a topic of the same name that was created elsewhere takes precedence. */
@@ -332,7 +332,7 @@ export interface Metadata {
   forgetBrokerGroup(name: string): Promise<void>;
   /** @throws MqError TOPIC_NOT_FOUND if `maxTopics` prevents creating this topic on demand */
   checkAutoCreation(topic: string): void;
-  putTopic(topic: TopicConfig, reach?: TopicReach): Promise<void>;
+  putTopic(topic: TopicConfig, scope?: TopicScope): Promise<void>;
   deleteTopic(name: string): Promise<void>;
   putGroup(group: GroupConfig): Promise<void>;
   deleteGroup(name: string): Promise<void>;

@@ -50,19 +50,19 @@ test('a command that waits for a majority says so while it waits, and when it gi
 
 test('a refusal, and a failure that the cluster state does not explain, are unchanged', async () => {
   const output = new MemoryOutput();
-  let asked = 0;
+  let calls = 0;
   const status = (): Promise<never> => {
-    asked++;
+    calls++;
     return Promise.reject(new Error('no response'));
   };
   const refusal = new MqError('ILLEGAL_TOPIC');
   await expect(explainLostQuorum(Promise.reject(refusal), { output, status })).rejects.toBe(
     refusal,
   );
-  expect(asked).toBe(0);
+  expect(calls).toBe(0);
   const failure = new MqError('HA_NOT_AVAILABLE');
   await expect(explainLostQuorum(Promise.reject(failure), { output, status })).rejects.toBe(
     failure,
   );
-  expect([asked, output.noteLines]).toEqual([1, []]);
+  expect([calls, output.noteLines]).toEqual([1, []]);
 });

@@ -79,10 +79,10 @@ export class RouteCache {
    * life of a client, every configured broker may be replaced.
    */
   get servers(): readonly string[] {
-    const told = [...this.#routes.values()].flatMap(({ readable, writable }) =>
+    const advertised = [...this.#routes.values()].flatMap(({ readable, writable }) =>
       [...readable, ...writable].flatMap(({ addresses }) => addresses),
     );
-    return [...new Set([...this.#addresses, ...told])];
+    return [...new Set([...this.#addresses, ...advertised])];
   }
 
   /** All cached routes. */

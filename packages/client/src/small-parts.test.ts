@@ -141,12 +141,12 @@ describe('server settings', () => {
 
   test('absent and invalid values change nothing', () => {
     expect(readServerSettings(defaultConsumerSettings, {})).toEqual(defaultConsumerSettings);
-    const senseless = readServerSettings(defaultConsumerSettings, {
+    const invalid = readServerSettings(defaultConsumerSettings, {
       backoffPolicy: { maxAttempts: 0, exponentialBackoff: { initial: null, multiplier: 0 } },
       publishing: { maxBodySize: 0 },
       subscription: { receiveBatchSize: -1, longPollingTimeout: null },
     });
-    expect(senseless).toEqual(defaultConsumerSettings);
+    expect(invalid).toEqual(defaultConsumerSettings);
   });
 });
 

@@ -76,7 +76,7 @@ function receiveRegistrations(
   stream: RpcStream<BrokerRegistration, RegistrationAck>,
 ): void {
   const { table, clock, logger, probe, streams, checks } = parts;
-  let who: { group: string; nodeId: number } | null = null;
+  let replica: { group: string; nodeId: number } | null = null;
   let hasOmitted = false;
   streams.add(stream);
   stream.listen({
@@ -99,8 +99,8 @@ function receiveRegistrations(
           'topics have no route; delete topics or raise maxTopics',
         );
       hasOmitted = omittedTopics > 0;
-      if (who === null) {
-        who = { group, nodeId };
+      if (replica === null) {
+        replica = { group, nodeId };
         logger.info({ group, nodeId, term, leaderId }, 'replica registered');
       }
     },
@@ -109,7 +109,7 @@ function receiveRegistrations(
       streams.delete(stream);
       checks.left(stream);
       table.streamClosed(stream);
-      if (who !== null) logger.info({ ...who }, 'replica left');
+      if (replica !== null) logger.info({ ...replica }, 'replica left');
     },
   });
 }

@@ -49,11 +49,11 @@ export async function loadCertificate(source: TlsSource): Promise<Certificate> {
       });
     }
   }
-  const made = await makeSelfSigned();
+  const generated = await makeSelfSigned();
   try {
     await mkdir(source.selfSignedDirectory, { recursive: true, mode: 0o700 });
-    await writeWhole(keyFile, made.key);
-    await writeWhole(certificateFile, made.certificate);
+    await writeWhole(keyFile, generated.key);
+    await writeWhole(certificateFile, generated.certificate);
   } catch (error) {
     throw new MqError(
       'CONFIG_INVALID',
@@ -61,7 +61,7 @@ export async function loadCertificate(source: TlsSource): Promise<Certificate> {
       { cause: error },
     );
   }
-  return made;
+  return generated;
 }
 
 function isIntact({ certificate, key }: Certificate): boolean {
@@ -100,7 +100,7 @@ async function makeSelfSigned(): Promise<Certificate> {
   const notBeforeDate = new Date();
   const notAfterDate = new Date(notBeforeDate);
   notAfterDate.setFullYear(notAfterDate.getFullYear() + VALID_YEARS);
-  const made = await generate([{ name: 'commonName', value: 'RaftMQ' }], {
+  const generated = await generate([{ name: 'commonName', value: 'RaftMQ' }], {
     keyType: 'ec',
     curve: 'P-256',
     algorithm: 'sha256',
@@ -121,5 +121,5 @@ async function makeSelfSigned(): Promise<Certificate> {
       },
     ],
   });
-  return { certificate: Buffer.from(made.cert), key: Buffer.from(made.private) };
+  return { certificate: Buffer.from(generated.cert), key: Buffer.from(generated.private) };
 }

@@ -68,8 +68,15 @@ test('bytes that are no such message fail their call alone', async () => {
   const methods = loadService(SERVICE);
   // A field that ends behind the message; a length without end; a tag alone; a group nested without end; a number
   // where a text belongs; field number 0.
-  const rubbish = ['0a7f', '0affffffffffffffffffffffff', '09', '0b'.repeat(20_000), '0801', '0200'];
-  for (const hex of rubbish) {
+  const malformed = [
+    '0a7f',
+    '0affffffffffffffffffffffff',
+    '09',
+    '0b'.repeat(20_000),
+    '0801',
+    '0200',
+  ];
+  for (const hex of malformed) {
     const bytes = Buffer.from(hex, 'hex');
     await expect(
       channel.unary(methods.get('GetTopicRoute')!.path, bytes, soon()),

@@ -144,9 +144,11 @@ describe('a broker', () => {
     ['namesrvAddr=rmqnamesrv:9876', 'a NameServer is at rmqnamesrv'],
     ['bindAddress=0.0.0.0', 'bindAddress is 0.0.0.0'],
     [`${DLEDGER}|dLegerPeers=n0-10.0.0.2:1|dLegerSelfId=n0`, 'a replica is at 10.0.0.2'],
-  ])('with %s starts only when it is secured', (conf, why) => {
+  ])('with %s starts only when it is secured', (conf, reason) => {
     for (const half of ['', ...SECURED.split('|')])
-      expect(() => broker(`${conf}|${half}`)).toThrow(new RegExp(`^${why}[^]*in the config file`));
+      expect(() => broker(`${conf}|${half}`)).toThrow(
+        new RegExp(`^${reason}[^]*in the config file`),
+      );
     expect(broker(`${conf}|${SECURED}`).settings.host).toBe('0.0.0.0');
   });
 

@@ -62,10 +62,10 @@ export const loopbackNote = (missing: readonly Safeguard[]): string =>
   `listening on ${LOOPBACK} only.\n${howToAdd(missing)}`;
 
 /** The start rule for a node beyond loopback, in the terms of the start scripts. */
-export function checkExposure(host: string, why: string, missing: readonly Safeguard[]): void {
+export function checkExposure(host: string, reason: string, missing: readonly Safeguard[]): void {
   if (missing.length === 0 || isLoopback(host)) return;
   throw invalid(
-    `${why}, so other hosts could reach this server, and it is not secured.\n` +
+    `${reason}, so other hosts could reach this server, and it is not secured.\n` +
       `${howToAdd(missing)}\n` +
       `To serve only this machine, set bindAddress=${LOOPBACK}, and use loopback addresses in the other keys.`,
   );

@@ -18,7 +18,7 @@ const COPY_SIZE_BYTES = 8 * 1024 ** 2;
 /** A broker keeps each segment open, so the small segments of frequent backups are joined. */
 const JOINED_SIZE_BYTES = 128 * 1024 ** 2;
 /** A new file system contains this directory, so it does not count as content. */
-const NOT_OURS = 'lost+found';
+const LOST_AND_FOUND = 'lost+found';
 
 export interface RestoreOptions {
   /** Has the data directories. */
@@ -77,7 +77,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
 
 /** Lists what keeps a directory from being restored into. An interrupted restore does not. */
 export async function dataIn(disk: Disk, dataDirectory: string): Promise<readonly string[]> {
-  const names = (await disk.list(dataDirectory)).filter((name) => name !== NOT_OURS);
+  const names = (await disk.list(dataDirectory)).filter((name) => name !== LOST_AND_FOUND);
   return names.includes(RESTORING) ? [] : names;
 }
 

@@ -96,12 +96,12 @@ export class ColdReader {
     const end = segment.endOf(index);
     const isLong = sizeBytes >= LONG_READ_BYTES_MIN;
     const demand = isLong ? this.#longReads : this.#shortReads;
-    const readsAlone =
+    const readsRecordOnly =
       position + sizeBytes <= end &&
       // One checksum over blocks is cheaper than two for each record.
       !(isLong && this.#checksums.has(index)) &&
       !demand.isDense(index, end - segment.positionOf(index), position, sizeBytes);
-    if (readsAlone) {
+    if (readsRecordOnly) {
       const loads = this.#loads;
       const bytes = this.#mayReadSynchronously(segment)
         ? this.#readSynchronously(segment, position, sizeBytes)

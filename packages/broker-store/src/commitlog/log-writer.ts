@@ -413,9 +413,9 @@ export class LogWriter {
   }
 
   /** Records the first failure, and rejects `batch` and all queued operations. */
-  #fail(error: unknown, doing: string, batch: readonly WriteOperation[] = []): void {
+  #fail(error: unknown, action: string, batch: readonly WriteOperation[] = []): void {
     const first = this.#failure === null;
-    const failure = this.#failure ?? this.#describe(error, doing);
+    const failure = this.#failure ?? this.#describe(error, action);
     this.#failure = failure;
     this.#cancelTimer?.();
     this.#cancelTimer = null;
@@ -432,10 +432,10 @@ export class LogWriter {
     this.#options.failed(failure);
   }
 
-  #describe(error: unknown, doing: string): MqError {
+  #describe(error: unknown, action: string): MqError {
     return new MqError(
       'DISK_FAILED',
-      `${doing} the commit log at ${this.#active.path} failed: ${errorText(error)}. The ` +
+      `${action} the commit log at ${this.#active.path} failed: ${errorText(error)}. The ` +
         'process must stop; check the disk, then restart it. Only unacknowledged writes may ' +
         'be missing.',
       { cause: error },

@@ -5,7 +5,7 @@ import { assert } from '@raftmq/base';
  * size grows with the number of terms, not with the number of entries.
  */
 export class TermRanges {
-  readonly #firsts: number[] = [];
+  readonly #firstIndexes: number[] = [];
   readonly #terms: number[] = [];
 
   get count(): number {
@@ -13,7 +13,7 @@ export class TermRanges {
   }
 
   firstIndexAt(range: number): number {
-    return this.#firsts[range]!;
+    return this.#firstIndexes[range]!;
   }
 
   termOfRange(range: number): number {
@@ -25,20 +25,20 @@ export class TermRanges {
     const last = this.#terms.length - 1;
     if (last >= 0 && this.#terms[last] === term) return;
     assert(
-      last < 0 || (this.#terms[last]! < term && this.#firsts[last]! < index),
+      last < 0 || (this.#terms[last]! < term && this.#firstIndexes[last]! < index),
       'terms never go down',
     );
-    this.#firsts.push(index);
+    this.#firstIndexes.push(index);
     this.#terms.push(term);
   }
 
   /** Number of the range that holds `index`. */
   rangeAt(index: number): number {
     let low = 0;
-    let high = this.#firsts.length;
+    let high = this.#firstIndexes.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#firsts[middle]! <= index) low = middle + 1;
+      if (this.#firstIndexes[middle]! <= index) low = middle + 1;
       else high = middle;
     }
     assert(low > 0, 'the term of an index before the log is not known');
@@ -47,16 +47,16 @@ export class TermRanges {
 
   /** Discards the ranges that start after `index`. */
   truncateAfter(index: number): void {
-    let keep = this.#firsts.length;
-    while (keep > 0 && this.#firsts[keep - 1]! > index) keep--;
-    this.#firsts.length = keep;
+    let keep = this.#firstIndexes.length;
+    while (keep > 0 && this.#firstIndexes[keep - 1]! > index) keep--;
+    this.#firstIndexes.length = keep;
     this.#terms.length = keep;
   }
 
   /** Discards the ranges that end before `index`. */
   dropBefore(index: number): void {
     const kept = this.rangeAt(index);
-    this.#firsts.splice(0, kept);
+    this.#firstIndexes.splice(0, kept);
     this.#terms.splice(0, kept);
   }
 }

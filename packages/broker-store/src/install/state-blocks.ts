@@ -82,11 +82,11 @@ export function encodeEnd(rowCount: number): Buffer {
  * @throws MqError BAD_REQUEST when it is damaged, VERSION_UNSUPPORTED for a newer format
  */
 export function decodeBlock(block: Buffer): StateBlock {
-  const sound =
+  const isValid =
     block.length >= BLOCK_HEADER_SIZE_BYTES &&
     block.readUInt32BE(0) === block.length &&
     block.readUInt32BE(4) === crc32(block.subarray(8));
-  if (!sound) throw new MqError('BAD_REQUEST', 'a snapshot block is damaged');
+  if (!isValid) throw new MqError('BAD_REQUEST', 'a snapshot block is damaged');
   switch (block[8]) {
     case blockKind.head:
       return { kind: 'head', head: readHead(block) };

@@ -15,7 +15,7 @@ async function writeTable(engine: KvEngine): Promise<void> {
   await engine.flush();
 }
 
-const ways: Record<string, (engine: KvEngine) => Promise<unknown>> = {
+const operations: Record<string, (engine: KvEngine) => Promise<unknown>> = {
   get: (engine) => engine.get(KEY),
   range: (engine) => engine.range(KEY, Buffer.from('z'), 1),
   scan: (engine) => engine.scan(KEY, () => undefined),
@@ -30,9 +30,9 @@ const ways: Record<string, (engine: KvEngine) => Promise<unknown>> = {
   },
 };
 
-test.each(Object.keys(ways))(
+test.each(Object.keys(operations))(
   'damage found by a %s is reported, and remembered at the next start',
-  async (way) => {
+  async (operation) => {
     path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
     const first = await openRocksDb(path);
     await writeTable(first);
@@ -46,7 +46,7 @@ test.each(Object.keys(ways))(
     writeFileSync(table, bytes);
     const named = { code: 'LOG_CORRUPTED', message: expect.stringContaining(table) };
     const second = await openRocksDb(path);
-    await expect(ways[way]!(second)).rejects.toMatchObject(named);
+    await expect(operations[operation]!(second)).rejects.toMatchObject(named);
     await second.close().catch(() => undefined);
     await expect(openRocksDb(path)).rejects.toMatchObject(named);
   },

@@ -14,7 +14,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { LogFixture } from '../commitlog/testing/log-fixture.js';
 import { MessageIndex } from './message-index.js';
 import { keyTerm, messageIdTerm, queueRangeTerm, type Term } from './term-collector.js';
-import { hastyClock, IndexedLog, type EntryPlan } from './testing/indexed-log.js';
+import { fastClock, IndexedLog, type EntryPlan } from './testing/indexed-log.js';
 
 let directory = '';
 let log: IndexedLog;
@@ -273,7 +273,7 @@ describe('MessageIndex', () => {
     const fixture = new LogFixture();
     let real = await fixture.open({ cacheBytes: '1048576' });
     const { collect } = log;
-    const options = { disk: nodeDisk, directory, collect, clock: hastyClock, logger: silentLogger };
+    const options = { disk: nodeDisk, directory, collect, clock: fastClock, logger: silentLogger };
     const limits = { runPairs: 100, runSpanBytes: 1e9, waitingRunsMax: 20 };
     const open = (appliedIndex: number) =>
       MessageIndex.open({ ...options, log: real, appliedIndex, limits });
@@ -331,7 +331,7 @@ async function randomRun(seed: number): Promise<void> {
       const savedIndex = random.integer(log.firstIndex - 1, log.lastIndex);
       // A crash leaves an index that still works on its files; it must end before the next one begins.
       await index.close();
-      if (random.withProbability(0.7)) harm(random);
+      if (random.withProbability(0.7)) injectFault(random);
       index = await log.open(directory, savedIndex, limits);
       log.applyTo(index, savedIndex);
     }
@@ -356,15 +356,15 @@ function randomEntry(random: ReturnType<typeof createPrng>): EntryPlan {
 }
 
 /** Deletes, truncates or corrupts some files, as a power loss does to unsynced data. */
-function harm(random: ReturnType<typeof createPrng>): void {
+function injectFault(random: ReturnType<typeof createPrng>): void {
   for (const name of readdirSync(directory)) {
     const path = join(directory, name);
     const { length } = readFileSync(path);
-    const how = random.integer(0, 5);
-    if (how === 0) rmSync(path);
-    if (how === 1) truncateSync(path, random.integer(0, length - 1));
-    if (how === 2) writeFileSync(path, Buffer.alloc(length));
-    if (how === 3) {
+    const faultKind = random.integer(0, 5);
+    if (faultKind === 0) rmSync(path);
+    if (faultKind === 1) truncateSync(path, random.integer(0, length - 1));
+    if (faultKind === 2) writeFileSync(path, Buffer.alloc(length));
+    if (faultKind === 3) {
       const bytes = readFileSync(path);
       bytes.fill(0, random.integer(0, length - 1));
       writeFileSync(path, bytes);

@@ -72,8 +72,8 @@ export class MessageIndex implements TermSink {
     const appliedEnd = appliedEndOf(options);
     await disk.makeDirectory(directory);
     const runs: RunFile[] = [];
-    const useless: string[] = [];
-    const names = (await disk.list(directory)).filter((name) => isOurs(name));
+    const obsolete: string[] = [];
+    const names = (await disk.list(directory)).filter((name) => isIndexFile(name));
     for (const name of names.sort(longestFirst)) {
       const run = await RunFile.open(disk, directory, name).catch(() => null);
       const coveredEnd = runs[runs.length - 1]?.end ?? 0;
@@ -84,9 +84,9 @@ export class MessageIndex implements TermSink {
         run.end > log.firstPosition &&
         run.end <= log.endPosition;
       if (fits) runs.push(run);
-      else useless.push(name);
+      else obsolete.push(name);
     }
-    for (const name of useless) await disk.unlink(`${directory}/${name}`);
+    for (const name of obsolete) await disk.unlink(`${directory}/${name}`);
     return new MessageIndex(options, runs, appliedEnd);
   }
 
@@ -209,7 +209,7 @@ function appliedEndOf({ log, appliedIndex }: MessageIndexOptions): number {
   return log.read(next, next, 1)[0]!.position;
 }
 
-function isOurs(name: string): boolean {
+function isIndexFile(name: string): boolean {
   return parseRunFileName(name.replace(/\.tmp$/, '')) !== null;
 }
 

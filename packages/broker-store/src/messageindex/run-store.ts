@@ -139,12 +139,12 @@ export class RunStore {
   }
 
   /** Removes a corrupted file and schedules its range for reindexing. */
-  discard(run: RunFile, why: string): void {
+  discard(run: RunFile, reason: string): void {
     const at = this.#runs.indexOf(run);
     if (at < 0) return;
     this.counters.runsDamaged++;
     this.#options.logger.warn(
-      { file: run.path, error: why },
+      { file: run.path, error: reason },
       'message index file is damaged; reindexing its part of the log',
     );
     this.#runs.splice(at, 1);

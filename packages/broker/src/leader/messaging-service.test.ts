@@ -163,15 +163,15 @@ describe('send, receive, ack', () => {
       firstQueueOffset: 2,
       outcomes: null,
     });
-    const got = await receive();
-    expect(got.map(({ body, attempt }) => [body, attempt])).toEqual([
+    const received = await receive();
+    expect(received.map(({ body, attempt }) => [body, attempt])).toEqual([
       ['a', 1],
       ['b', 1],
       ['c', 1],
     ]);
     expect(await receive()).toEqual([]);
-    expect(await ack('g', ...got.map((m) => m.handle))).toEqual([null, null, null]);
-    expect(await ack('g', got[1]!.handle)).toEqual([null]);
+    expect(await ack('g', ...received.map((m) => m.handle))).toEqual([null, null, null]);
+    expect(await ack('g', received[1]!.handle)).toEqual([null]);
     await clock.advance(20_000);
     expect(await receive()).toEqual([]);
     expect(service.probe.messagesAcked).toBe(4);
@@ -247,9 +247,12 @@ describe('send, receive, ack', () => {
 
   test('forged and foreign handles are refused one by one', async () => {
     await sendAll('a', 'b');
-    const got = await receive();
-    expect(await ack('g', 'garbage', got[0]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE', null]);
-    expect(await ack('other', got[1]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
+    const received = await receive();
+    expect(await ack('g', 'garbage', received[0]!.handle)).toEqual([
+      'INVALID_RECEIPT_HANDLE',
+      null,
+    ]);
+    expect(await ack('other', received[1]!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
   });
 
   test('change of invisible time: sooner, with a new handle; the old one stays good until redelivery', async () => {
@@ -343,13 +346,13 @@ test('of a backlog, messages with a higher priority go out first', async () => {
   for (const priority of [0, 2, 9, 1, 3, -5]) {
     await service.sends.send(config.name, [message(`p${priority}`, { priority })]);
   }
-  const got: string[] = [];
+  const received: string[] = [];
   for (let i = 0; i < 6; i++) {
     const [delivered] = await receive({ topic: 'P', batchSize: 1 });
-    got.push(delivered!.body);
+    received.push(delivered!.body);
   }
   // Priorities above the last queue's count as the highest, those below 0 as the lowest.
-  expect(got).toEqual(['p9', 'p3', 'p2', 'p1', 'p0', 'p-5']);
+  expect(received).toEqual(['p9', 'p3', 'p2', 'p1', 'p0', 'p-5']);
 });
 
 describe('queue locks', () => {
@@ -490,9 +493,9 @@ describe('dead letters', () => {
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 3 });
     await sendAll('a');
     for (let attempt = 1; attempt <= 3; attempt++) {
-      const [got] = await receive();
-      expect(got!.attempt).toBe(attempt);
-      await service.receipts.changeInvisible('g', 'T', target(got!.handle), 0, false);
+      const [received] = await receive();
+      expect(received!.attempt).toBe(attempt);
+      await service.receipts.changeInvisible('g', 'T', target(received!.handle), 0, false);
     }
     expect(await receive()).toEqual([]);
     const [dead] = await service.consumers.receive(request({ group: 'rescue', topic: '%DLQ%g' }));
@@ -511,9 +514,9 @@ describe('dead letters', () => {
       await service.sends.send(topic.name, [message(name, { body: large })]);
     const handles: string[] = [];
     for (const name of names) {
-      const [got] = await receive({ batchSize: 1 });
-      expect(got!.body).toHaveLength(large.length);
-      if (name !== 'c') handles.push(got!.handle);
+      const [received] = await receive({ batchSize: 1 });
+      expect(received!.body).toHaveLength(large.length);
+      if (name !== 'c') handles.push(received!.handle);
     }
     for (const handle of handles)
       await service.receipts.changeInvisible('g', 'T', target(handle), 0, false);
@@ -528,9 +531,11 @@ describe('dead letters', () => {
     expect(Math.max(...sizes)).toBeLessThan(4 * 1024 * 1024);
     const dead = new Set<string>();
     for (const times of ['once', 'twice']) {
-      const got = await service.consumers.receive(request({ group: 'rescue', topic: '%DLQ%g' }));
-      expect([times, got.length]).toEqual([times, 2]);
-      for (const { record } of got) dead.add(decodeStoredMessage(record).messageId);
+      const received = await service.consumers.receive(
+        request({ group: 'rescue', topic: '%DLQ%g' }),
+      );
+      expect([times, received.length]).toEqual([times, 2]);
+      for (const { record } of received) dead.add(decodeStoredMessage(record).messageId);
     }
     expect([...dead].sort()).toEqual(['id-a', 'id-b', 'id-d', 'id-e']);
     expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(4);
@@ -538,8 +543,8 @@ describe('dead letters', () => {
 
   test('a client moves a message itself; asking twice stores it once', async () => {
     await sendAll('a');
-    const [got] = await receive({ group: 'og' });
-    const handle = target(got!.handle);
+    const [received] = await receive({ group: 'og' });
+    const handle = target(received!.handle);
     await Promise.all([
       service.receipts.forwardToDeadLetterQueue('og', 'T', handle),
       service.receipts.forwardToDeadLetterQueue('og', 'T', handle),
@@ -552,9 +557,9 @@ describe('dead letters', () => {
 
   test('a dead-letter move with an unknown outcome is not repeated', async () => {
     await sendAll('a');
-    const [got] = await receive();
+    const [received] = await receive();
     const move = (): Promise<string> =>
-      codeOf(service.receipts.forwardToDeadLetterQueue('g', 'T', target(got!.handle)));
+      codeOf(service.receipts.forwardToDeadLetterQueue('g', 'T', target(received!.handle)));
     node.hold = true;
     const first = move();
     await settle();
@@ -563,15 +568,17 @@ describe('dead letters', () => {
     expect(await move()).toBe('REQUEST_TIMEOUT');
     node.hold = false;
     node.commit();
-    await service.receipts.forwardToDeadLetterQueue('g', 'T', target(got!.handle));
+    await service.receipts.forwardToDeadLetterQueue('g', 'T', target(received!.handle));
     expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(1);
   });
 
   test('a new term resolves a dead-letter move with an unknown outcome', async () => {
     await sendAll('a');
-    const [got] = await receive();
+    const [received] = await receive();
     node.hold = true;
-    const first = codeOf(service.receipts.forwardToDeadLetterQueue('g', 'T', target(got!.handle)));
+    const first = codeOf(
+      service.receipts.forwardToDeadLetterQueue('g', 'T', target(received!.handle)),
+    );
     await settle();
     node.expire();
     expect(await first).toBe('REQUEST_TIMEOUT');
@@ -579,7 +586,7 @@ describe('dead letters', () => {
     state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
     state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
     node.hold = false;
-    await service.receipts.forwardToDeadLetterQueue('g', 'T', target(got!.handle));
+    await service.receipts.forwardToDeadLetterQueue('g', 'T', target(received!.handle));
     expect(consumeQueues.maxOffset('%DLQ%g', 0)).toBe(1);
   });
 });
@@ -630,9 +637,9 @@ describe('ordered groups', () => {
   test('a poison message goes to the dead-letter queue and unblocks its queue', async () => {
     await sendAll('1', '2');
     for (let attempt = 1; attempt <= 3; attempt++) {
-      const [got] = await receive({ group: 'og', batchSize: 1 });
-      expect([got!.body, got!.attempt]).toEqual(['1', attempt]);
-      await service.receipts.changeInvisible('og', 'T', target(got!.handle), 0, false);
+      const [received] = await receive({ group: 'og', batchSize: 1 });
+      expect([received!.body, received!.attempt]).toEqual(['1', attempt]);
+      await service.receipts.changeInvisible('og', 'T', target(received!.handle), 0, false);
     }
     expect((await receive({ group: 'og', batchSize: 1 })).map((m) => [m.body, m.attempt])).toEqual([
       ['2', 1],
@@ -668,18 +675,18 @@ describe('ordered groups', () => {
 });
 
 test('group changes are reported on followers too', async () => {
-  const told: string[] = [];
-  service.watchGroups((groups) => told.push(...groups));
+  const notified: string[] = [];
+  service.watchGroups((groups) => notified.push(...groups));
   await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 3 });
   await settle();
-  expect(told).toEqual(['g']);
+  expect(notified).toEqual(['g']);
   state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
   const group = { name: 'h', fifo: false, maxAttempts: 3 };
   const command = { kind: 'put-group', group, ifMissing: false } as const;
   const offsets = new NextOffsets(state.tables);
   node.propose(new RecordsProposal([{ command }], offsets, () => undefined, unexpectedFatal));
   await settle();
-  expect(told).toEqual(['g', 'h']);
+  expect(notified).toEqual(['g', 'h']);
 });
 
 describe('auto-renew', () => {
@@ -698,7 +705,7 @@ describe('auto-renew', () => {
 
   test('the messages of a client that unregisters become visible after a second', async () => {
     await sendAll('a');
-    const [got] = await receive({ autoRenew: true, invisibleMs: 60_000 });
+    const [received] = await receive({ autoRenew: true, invisibleMs: 60_000 });
     const poll = receive({ clientId: 'other', pollingMs: 5_000 });
     await settle();
     service.consumers.clientGone('client', 'g');
@@ -707,7 +714,7 @@ describe('auto-renew', () => {
     expect(service.waitingPolls).toBe(1);
     await clock.advance(130);
     expect((await poll)[0]!.attempt).toBe(2);
-    expect(await ack('g', got!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
+    expect(await ack('g', received!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);
   });
 
   test('renewing ends three hours after the delivery', async () => {
@@ -729,10 +736,10 @@ describe('limits and failures', () => {
     service.stop();
     await start({ maxOpenMessages: 2 });
     await sendAll('a', 'b', 'c');
-    const got = await receive();
-    expect(got).toHaveLength(2);
+    const received = await receive();
+    expect(received).toHaveLength(2);
     expect(await codeOf(receive())).toBe('TOO_MANY_REQUESTS');
-    await ack('g', got[0]!.handle);
+    await ack('g', received[0]!.handle);
     expect((await receive()).map((m) => m.body)).toEqual(['c']);
   });
 
@@ -745,10 +752,10 @@ describe('limits and failures', () => {
     ['unknown', 'REQUEST_TIMEOUT'],
   ] as const)('a proposal rejected as %s fails calls with %s', async (reason, code) => {
     await sendAll('a');
-    const [got] = await receive();
+    const [received] = await receive();
     node.refuse = reason;
     expect(await codeOf(service.sends.send(topic.name, [message('b')]))).toBe(code);
-    expect(await codeOf(service.receipts.ack('g', 'T', [target(got!.handle)]))).toBe(code);
+    expect(await codeOf(service.receipts.ack('g', 'T', [target(received!.handle)]))).toBe(code);
     node.refuse = null;
     await sendAll('c');
     node.refuse = reason;
@@ -789,8 +796,10 @@ describe('limits and failures', () => {
   });
 
   test('each kind of unknown resource has its own error', async () => {
-    const nowhere = { ...topic, name: 'nowhere' };
-    expect(await codeOf(service.sends.send(nowhere.name, [message('a')]))).toBe('TOPIC_NOT_FOUND');
+    const unknownTopic = { ...topic, name: 'nowhere' };
+    expect(await codeOf(service.sends.send(unknownTopic.name, [message('a')]))).toBe(
+      'TOPIC_NOT_FOUND',
+    );
     expect(await codeOf(receive({ topic: 'nowhere' }))).toBe('TOPIC_NOT_FOUND');
     expect(await codeOf(service.metadata.deleteGroup('unknown'))).toBe('CONSUMER_GROUP_NOT_FOUND');
     service.stop();
@@ -810,10 +819,10 @@ describe('limits and failures', () => {
 
   test('a group changes between concurrent and ordered only with nothing in flight', async () => {
     await sendAll('a', 'b');
-    const [got] = await receive({ batchSize: 1 });
+    const [received] = await receive({ batchSize: 1 });
     const ordered = { name: 'g', fifo: true, maxAttempts: 17 };
     expect(await codeOf(service.metadata.putGroup(ordered))).toBe('PRECONDITION_FAILED');
-    await ack('g', got!.handle);
+    await ack('g', received!.handle);
     await service.metadata.putGroup(ordered);
     expect((await receive()).map((m) => m.body)).toEqual(['b']);
   });

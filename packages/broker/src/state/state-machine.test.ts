@@ -268,21 +268,21 @@ describe('the state machine', () => {
   test('topic list versions are comparable between replicas, and route changes are reported', async () => {
     const load = await Load.start(1);
     const { state } = load.leader;
-    let told = 0;
-    state.setRouteWatch(() => told++);
+    let notifications = 0;
+    state.setRouteWatch(() => notifications++);
     const config = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };
     load.command({ kind: 'put-topic', topic: config, ifMissing: false });
     const version = state.appliedIndex;
     load.propose(...load.messages('T', 0, 3));
-    expect([state.topicChanges.version, told]).toEqual([version, 1]);
+    expect([state.topicChanges.version, notifications]).toEqual([version, 1]);
     // A replica that joins later, or restarts, never claims less than it knows.
     const follower = await open(load.node.log, load.clock);
     catchUp(follower.state, load.node.log);
     expect(follower.state.topicChanges.version).toBe(version);
     load.command({ kind: 'delete-topic', name: 'T' });
-    expect([state.topicChanges.version, told]).toEqual([state.appliedIndex, 2]);
+    expect([state.topicChanges.version, notifications]).toEqual([state.appliedIndex, 2]);
     state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
-    expect(told).toBe(3);
+    expect(notifications).toBe(3);
   });
 
   test('messages are indexed with their place, size and tag', async () => {

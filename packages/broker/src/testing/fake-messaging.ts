@@ -106,10 +106,10 @@ export class FakeMessaging
     messages: readonly SentMessage[],
     clientId: string = '',
   ): Promise<SendResult> {
-    const way = sendPathOf(topic, this.topicMap.get(topic), messages);
-    if (way === 'parts')
+    const path = sendPathOf(topic, this.topicMap.get(topic), messages);
+    if (path === 'parts')
       return sendInParts(messages, async (part, timed) => this.#store(topic, part, timed));
-    if (way === 'one queue') return this.#store(topic, messages, false);
+    if (path === 'one queue') return this.#store(topic, messages, false);
     const { halves } = this.transactions;
     const outcomes = messages.map((message) => {
       const offset = halves.push({ topic, clientId, message });

@@ -21,7 +21,7 @@ const RESPONSE_BYTES_MAX = 1024 * 1024;
 export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
   const views = await askNameServer(plan.namesrv.grpc);
   if (views === null || !plan.brokers.every((broker) => isRegistered(broker, views))) return false;
-  const ready = await Promise.all(plan.brokers.map((broker) => whyUnready(broker)));
+  const ready = await Promise.all(plan.brokers.map((broker) => unreadyReason(broker)));
   return ready.every((reasons) => reasons === null);
 }
 
@@ -32,7 +32,7 @@ export async function consoleServes({ url }: ConsolePlan): Promise<boolean> {
 
 /** Returns the number of log entries that the brokers report as not yet applied. */
 export async function entriesToApply(plan: ClusterPlan): Promise<number> {
-  const all = await Promise.all(plan.brokers.map(whyUnready));
+  const all = await Promise.all(plan.brokers.map(unreadyReason));
   return all.reduce(
     (sum, reasons) => sum + Number(/catching-up: (\d+)/.exec(reasons ?? '')?.[1] ?? 0),
     0,
@@ -45,7 +45,7 @@ function isRegistered(broker: NodePlan, views: readonly GroupView[]): boolean {
 }
 
 /** @returns the body of `/readyz`: null if the broker is ready, '' if it does not respond */
-function whyUnready(broker: NodePlan): Promise<string | null> {
+function unreadyReason(broker: NodePlan): Promise<string | null> {
   return failureAt(`http://${broker.metrics}/readyz`);
 }
 

@@ -121,7 +121,7 @@ export class Supervisor {
     assert(this.#state === 'idle', 'a supervisor starts once');
     this.#state = 'starting';
     let movedAtMs = performance.now();
-    let askedAtMs = movedAtMs;
+    let polledAtMs = movedAtMs;
     let entriesBefore = Infinity;
     for (const node of this.nodes) node.start();
     this.#console?.start();
@@ -135,8 +135,8 @@ export class Supervisor {
         return;
       }
       const nowMs = performance.now();
-      if (nowMs - askedAtMs >= this.#timing.progressMs) {
-        askedAtMs = nowMs;
+      if (nowMs - polledAtMs >= this.#timing.progressMs) {
+        polledAtMs = nowMs;
         const entries = await this.#options.entriesToApply(this.#options.plan);
         if (entries > 0 && entries < entriesBefore) {
           movedAtMs = nowMs;
@@ -185,21 +185,25 @@ export class Supervisor {
 
   #onExit(node: Process, exit: NodeExit): void {
     if (this.#state === 'stopping') return;
-    const how = exit.signal === null ? `exit code ${exit.code}` : exit.signal;
+    const exitStatus = exit.signal === null ? `exit code ${exit.code}` : exit.signal;
     if (this.#state !== 'serving' && node === this.#console) {
       this.#console = null;
-      this.#options.output.note(`the cluster runs without a console (${how})\n${this.#tail(node)}`);
+      this.#options.output.note(
+        `the cluster runs without a console (${exitStatus})\n${this.#tail(node)}`,
+      );
       return;
     }
     if (this.#state !== 'serving') {
       this.#startFailure ??= new ClusterStartError(
-        `${node.plan.name} failed to start (${how})\n${this.#tail(node)}`,
+        `${node.plan.name} failed to start (${exitStatus})\n${this.#tail(node)}`,
         exit.code === NODE_EXIT_USAGE,
       );
       return;
     }
     if (!this.#options.restart) {
-      this.#options.output.note(`${node.plan.name} (pid ${node.pid}) ended: ${how}; it stays down`);
+      this.#options.output.note(
+        `${node.plan.name} (pid ${node.pid}) ended: ${exitStatus}; it stays down`,
+      );
       return;
     }
     // A killed process restarts after the base delay; repeated failures back off exponentially.
@@ -210,7 +214,7 @@ export class Supervisor {
       this.#timing.restartDelayMaxMs,
     );
     this.#options.output.note(
-      `${node.plan.name} (pid ${node.pid}) ended: ${how}; starting it again in ${delayMs} ms`,
+      `${node.plan.name} (pid ${node.pid}) ended: ${exitStatus}; starting it again in ${delayMs} ms`,
     );
     if (exit.signal === null && exit.code !== 0) this.#options.output.note(this.#tail(node));
     this.#restarts.set(

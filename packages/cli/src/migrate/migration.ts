@@ -154,12 +154,12 @@ export class Migration {
       // Check before copying: a message that becomes due meanwhile is then in a copied queue.
       for (const sentence of await unfinishedAt(from, old, this.#isWanted, this.#oldAdmin))
         round.obstacles.add(sentence);
-      const made = await readCatalog(to);
+      const existing = await readCatalog(to);
       const groups = new Set<string>();
       for (const [name, group] of old.groups) {
         if (!this.#isWanted(name)) continue;
         await attempt(round, async () => {
-          await makeGroup(to, group, made);
+          await makeGroup(to, group, existing);
           noteUncopied(round, `consumer group ${name}`, uncopiedOfGroup(group));
           groups.add(name);
           if (await hasMembers(from, name))
@@ -172,7 +172,7 @@ export class Migration {
         await attempt(round, async () => {
           // In RaftMQ, a topic has the same number of queues in every broker group.
           const queues = Math.max(...catalogs.map((one) => queuesOf(one.topics.get(topic))));
-          await makeTopic(to, entry, queues, made.topics.get(topic));
+          await makeTopic(to, entry, queues, existing.topics.get(topic));
           if (owner === null) noteUncopied(round, `topic ${topic}`, uncopiedOfTopic(entry));
           const all = (await from.readersOf(topic)).filter(this.#isWanted);
           for (const name of all.filter((one) => !old.groups.has(one) && !isToolGroup(one)))
@@ -274,12 +274,12 @@ function foreignMessages(topic: string): MqError {
 }
 
 /** @throws MqError UNSUPPORTED */
-async function makeGroup(to: RemotingBroker, group: GroupEntry, made: Catalog): Promise<void> {
+async function makeGroup(to: RemotingBroker, group: GroupEntry, existing: Catalog): Promise<void> {
   const { groupName: name } = group;
   const refusal = groupRefusal(name);
   if (refusal !== null)
     throw new MqError('UNSUPPORTED', leftBehind(`consumer group ${name}`, name, refusal));
-  if (made.groups.has(name)) return;
+  if (existing.groups.has(name)) return;
   await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body: copiedGroup(group) });
 }
 
@@ -288,19 +288,19 @@ async function makeTopic(
   to: RemotingBroker,
   entry: TopicEntry,
   queues: number,
-  made: TopicEntry | undefined,
+  existing: TopicEntry | undefined,
 ): Promise<void> {
   const { topicName: topic } = entry;
-  const type = typeOf(made ?? entry);
+  const type = typeOf(existing ?? entry);
   const isOtherType =
     groupOfGroupTopic(topic) === null && ![type, 'UNSPECIFIED'].includes(typeOf(entry));
   const refusal =
     topicRefusal(entry) ??
-    topicRefusal({ ...entry, ...made }) ??
+    topicRefusal({ ...entry, ...existing }) ??
     (isOtherType ? `it has type ${type} in the new cluster, not ${typeOf(entry)}` : null);
   if (refusal !== null)
     throw new MqError('UNSUPPORTED', leftBehind(`topic ${topic}`, topic, refusal));
-  if ((made?.writeQueueNums ?? 0) >= queues) return;
+  if ((existing?.writeQueueNums ?? 0) >= queues) return;
   await to.call('UPDATE_AND_CREATE_TOPIC', {
     topic,
     writeQueueNums: queues,

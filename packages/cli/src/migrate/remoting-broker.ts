@@ -88,7 +88,7 @@ export class RemotingBroker extends TypedRemotingClient {
     maxMsgNums: number,
   ): Promise<{ records: Buffer[]; nextOffset: number }> {
     const all = { subscription: '*', subVersion: 0, expressionType: 'TAG' };
-    const how = {
+    const pullFields = {
       consumerGroup: TOOLS_GROUP,
       sysFlag: PULL_ONLY,
       commitOffset: 0,
@@ -96,7 +96,7 @@ export class RemotingBroker extends TypedRemotingClient {
     };
     const response = await this.call(
       'PULL_MESSAGE',
-      { ...queue, ...all, ...how, queueOffset, maxMsgNums },
+      { ...queue, ...all, ...pullFields, queueOffset, maxMsgNums },
       {
         accepted: [
           responseCode.PULL_NOT_FOUND,

@@ -237,7 +237,7 @@ export class Mirror {
     const own = mirrorGroup(this.#options.name);
     if (active.groups.some((one) => !one.isDown && !one.groupCreatedIndexes.has(own)))
       await from.createOrUpdate({ name: own, fifo: false, maxAttempts: 1 });
-    const there = new Map((await to.list()).map(({ group }) => [group.name, group]));
+    const targetGroups = new Map((await to.list()).map(({ group }) => [group.name, group]));
     const present = new Set<string>();
     for (const [name, config] of new Map(
       (await from.list()).map(({ group }) => [group.name, group]),
@@ -247,7 +247,7 @@ export class Mirror {
       const group = { ...config, consumeFrom: { kind: 'first' } } as const;
       const isSame = isDeepStrictEqual(group, {
         consumeFrom: group.consumeFrom,
-        ...there.get(name),
+        ...targetGroups.get(name),
       });
       try {
         if (!isSame) await to.createOrUpdate(group);

@@ -206,20 +206,20 @@ describe('broadcasting', () => {
   test('messages of a broker that did not respond at the start are not skipped', async () => {
     jest.useFakeTimers({ doNotFake: [...NOT_INTERVALS] });
     try {
-      const asked: QueryOffsetRequest[] = [];
+      const requests: QueryOffsetRequest[] = [];
       broker.onQueryOffset = (request, call) => {
-        asked.push(request);
+        requests.push(request);
         return call === 1 ? encodeStatusResponse(statusWithName(statusCode.INTERNAL_ERROR)) : null;
       };
       const fromMs = Date.now();
       await start({ listener: nothing, messageModel: 'broadcasting' });
       const untilMs = Date.now();
       jest.advanceTimersByTime(5_000);
-      await waitFor(() => asked.length === 2);
-      expect(asked[0]!.policy).toBe(queryOffsetPolicy.END);
-      expect(asked[1]!.policy).toBe(queryOffsetPolicy.TIMESTAMP);
-      expect(asked[1]!.timestampMs).toBeGreaterThanOrEqual(fromMs);
-      expect(asked[1]!.timestampMs).toBeLessThanOrEqual(untilMs);
+      await waitFor(() => requests.length === 2);
+      expect(requests[0]!.policy).toBe(queryOffsetPolicy.END);
+      expect(requests[1]!.policy).toBe(queryOffsetPolicy.TIMESTAMP);
+      expect(requests[1]!.timestampMs).toBeGreaterThanOrEqual(fromMs);
+      expect(requests[1]!.timestampMs).toBeLessThanOrEqual(untilMs);
     } finally {
       jest.useRealTimers();
     }

@@ -4,7 +4,7 @@ type Listener = (messages: readonly MessageView[]) => Promise<void> | void;
 
 /** Maximum number of listener calls in a report. The newest are omitted. */
 const LINES_MAX = 100;
-const LOOK_INTERVAL_MS = 1_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 /** A listener call that has not returned. */
 interface RunningCall {
@@ -40,8 +40,8 @@ export class ListenerWatch {
   }
 
   start(): void {
-    const intervalMs = Math.min(LOOK_INTERVAL_MS, this.#timeoutMs);
-    this.#timer = setInterval(() => this.#look(), intervalMs);
+    const intervalMs = Math.min(CHECK_INTERVAL_MS, this.#timeoutMs);
+    this.#timer = setInterval(() => this.#check(), intervalMs);
     this.#timer.unref();
   }
 
@@ -64,7 +64,7 @@ export class ListenerWatch {
     return lines.length === 0 ? ['no listener is running'] : lines;
   }
 
-  #look(): void {
+  #check(): void {
     const latestMs = performance.now() - this.#timeoutMs;
     for (const { begunAtMs, giveUp } of this.#running) {
       if (begunAtMs > latestMs) return;

@@ -283,8 +283,8 @@ export class PushConsumer {
   /** Makes one attempt to process the messages. Never rejects. */
   async #work(held: Held): Promise<WorkOutcome> {
     const { settings } = this.#core;
-    const sound = held.messages.filter((message) => !message.corrupted);
-    const outcome = sound.length === 0 ? 'failed' : await this.#listen(sound);
+    const intact = held.messages.filter((message) => !message.corrupted);
+    const outcome = intact.length === 0 ? 'failed' : await this.#listen(intact);
     if (held.finished !== null) {
       for (const message of held.messages) {
         held.finished(message);
@@ -299,7 +299,7 @@ export class PushConsumer {
       return 'done';
     }
     const attempt = Math.max(...held.messages.map(({ deliveryAttempt }) => deliveryAttempt));
-    if (outcome === 'failed' && sound.length > 0 && attempt < settings.maxAttempts) {
+    if (outcome === 'failed' && intact.length > 0 && attempt < settings.maxAttempts) {
       if (this.#state !== 'running') {
         await this.#release(held.messages);
         return 'done';

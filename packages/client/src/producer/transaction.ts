@@ -171,8 +171,8 @@ export class TransactionEnder {
   onCheck(orphan: OrphanedTransaction, broker: BrokerTarget): void {
     const { transactionId } = orphan;
     if (this.#checker === null || this.#checking >= this.#checksMax) {
-      const why = this.#checker === null ? 'no checker' : 'too many concurrent checks';
-      this.#logger.warn({ transactionId, why }, 'transaction check dropped');
+      const reason = this.#checker === null ? 'no checker' : 'too many concurrent checks';
+      this.#logger.warn({ transactionId, why: reason }, 'transaction check dropped');
       return;
     }
     this.#checking++;

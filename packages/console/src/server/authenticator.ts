@@ -12,7 +12,7 @@ import { type ConsoleOptions } from './options.js';
 import { SESSION_MS, Sessions } from './sessions.js';
 
 /** The caller of one request. `release` must be called when the request has finished. */
-export interface Visit {
+export interface Admission {
   readonly caller: Caller;
   readonly identity: Identity;
   readonly release: () => void;
@@ -46,47 +46,48 @@ export class Authenticator {
    * @throws HttpError for wrong credentials, or for another machine while nothing is enforced
    * @throws MqError if the cluster does not respond
    */
-  async admit(request: FastifyRequest): Promise<Visit> {
-    const visit = (await this.#user(request)) ?? (await this.#visit(this.callers.anonymous));
+  async admit(request: FastifyRequest): Promise<Admission> {
+    const admission = (await this.#user(request)) ?? (await this.#identify(this.callers.anonymous));
     const isLocal = [this.#options.host, request.ip, request.hostname].every(isLoopback);
-    if (visit.identity.mode === 'enforce' || isLocal || this.#options.allowAnonymous) return visit;
-    visit.release();
-    throw new HttpError(403, 'LOOPBACK_ONLY', loopbackOnly(visit.identity));
+    if (admission.identity.mode === 'enforce' || isLocal || this.#options.allowAnonymous)
+      return admission;
+    admission.release();
+    throw new HttpError(403, 'LOOPBACK_ONLY', loopbackOnly(admission.identity));
   }
 
-  async #user(request: FastifyRequest): Promise<Visit | null> {
+  async #user(request: FastifyRequest): Promise<Admission | null> {
     const basic = basicCredentials(request);
     if (basic !== null) return (await this.#isOff()) ? null : this.#verify(request, basic);
     const token = this.#token(request);
     const login = this.sessions.find(token);
     if (login === null) return null;
-    const visit = await this.#accepted(login.credentials);
+    const admission = await this.#accepted(login.credentials);
     // The user may have been disabled and enabled again while the session was idle.
-    if (visit !== null && visit.identity.revision <= login.revision) return visit;
-    visit?.release();
+    if (admission !== null && admission.identity.revision <= login.revision) return admission;
+    admission?.release();
     this.sessions.end(token);
     return null;
   }
 
   /** Such a cluster ignores credentials, as it does those of any other client. */
   async #isOff(): Promise<boolean> {
-    const { identity, release } = await this.#visit(this.callers.anonymous);
+    const { identity, release } = await this.#identify(this.callers.anonymous);
     release();
     return identity.mode === 'off';
   }
 
-  async #verify(request: FastifyRequest, credentials: ClientCredentials): Promise<Visit> {
+  async #verify(request: FastifyRequest, credentials: ClientCredentials): Promise<Admission> {
     const [address, user] = [request.ip, credentials.accessKey];
     this.#limiter.check(address, user);
     const takeBack = this.callers.has(credentials) ? null : this.#limiter.count(address, user);
-    let visit: Visit | null | undefined;
+    let admission: Admission | null | undefined;
     try {
       // The name becomes part of a header.
-      visit = /^[\x21-\x7e]{1,256}$/.test(user) ? await this.#accepted(credentials) : null;
+      admission = /^[\x21-\x7e]{1,256}$/.test(user) ? await this.#accepted(credentials) : null;
     } finally {
-      if (visit !== null) takeBack?.();
+      if (admission !== null) takeBack?.();
     }
-    if (visit !== null) return visit;
+    if (admission !== null) return admission;
     this.failedLogins++;
     this.#logger.warn({ user: user.slice(0, 64), address }, 'login failed');
     const reason = 'the user name or the password is wrong, or the user is disabled';
@@ -94,20 +95,20 @@ export class Authenticator {
   }
 
   /** @returns null if the cluster does not accept the credentials */
-  async #accepted(credentials: ClientCredentials): Promise<Visit | null> {
+  async #accepted(credentials: ClientCredentials): Promise<Admission | null> {
     const caller = this.callers.of(credentials);
-    const visit = await this.#visit(caller).catch((error: unknown) => {
+    const admission = await this.#identify(caller).catch((error: unknown) => {
       this.callers.drop(caller);
       throw error;
     });
-    if (visit.identity.user !== null) return visit;
-    visit.release();
+    if (admission.identity.user !== null) return admission;
+    admission.release();
     this.callers.drop(caller);
     return null;
   }
 
   /** During an outage, the last known identity holds. The brokers still check every request. */
-  async #visit(caller: Caller): Promise<Visit> {
+  async #identify(caller: Caller): Promise<Admission> {
     const release = caller.retain();
     try {
       return { caller, identity: await caller.identify(), release };
@@ -119,9 +120,9 @@ export class Authenticator {
   }
 
   /** The session of one request, for the routes below `/session`. */
-  sessionOf(request: FastifyRequest, reply: FastifyReply, visit: Visit): Session {
+  sessionOf(request: FastifyRequest, reply: FastifyReply, admission: Admission): Session {
     const { readOnly, pathPrefix } = this.#options;
-    let { identity } = visit;
+    let { identity } = admission;
     const replaceCookie = (token: string, lifetimeMs: number): void => {
       this.sessions.end(this.#token(request));
       const secure = request.protocol === 'https' ? '; Secure' : '';
@@ -153,9 +154,9 @@ export class Authenticator {
       },
       logOut: () => {
         replaceCookie('', 0);
-        if (visit.caller.credentials === null) return;
-        this.sampler.forget(visit.caller);
-        this.callers.drop(visit.caller);
+        if (admission.caller.credentials === null) return;
+        this.sampler.forget(admission.caller);
+        this.callers.drop(admission.caller);
       },
     };
   }

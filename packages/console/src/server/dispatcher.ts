@@ -5,7 +5,7 @@ import { type FastifyReply, type FastifyRequest } from 'fastify';
 import { HttpError } from '../errors.js';
 import { toJson } from '../json.js';
 import { type AnyRoute, type Context } from '../route.js';
-import { type Authenticator, loginRequired, type Visit } from './authenticator.js';
+import { type Authenticator, loginRequired, type Admission } from './authenticator.js';
 import { checkOrigin } from './browser-guard.js';
 import { checkInput } from './input.js';
 import { type ConsoleOptions } from './options.js';
@@ -30,34 +30,34 @@ export class Dispatcher {
   /** Runs before the body is read, so that only a caller who may use the route can send one. */
   async admit(route: AnyRoute, request: FastifyRequest): Promise<void> {
     checkOrigin(request);
-    (await this.#visit(route, request)).release();
+    (await this.#admit(route, request)).release();
   }
 
-  async #visit(route: AnyRoute, request: FastifyRequest): Promise<Visit> {
-    const visit = await this.#authenticator.admit(request);
-    const { mode, user } = visit.identity;
-    if (mode !== 'enforce' || user !== null || route.withoutLogin) return visit;
-    visit.release();
+  async #admit(route: AnyRoute, request: FastifyRequest): Promise<Admission> {
+    const admission = await this.#authenticator.admit(request);
+    const { mode, user } = admission.identity;
+    if (mode !== 'enforce' || user !== null || route.withoutLogin) return admission;
+    admission.release();
     throw loginRequired();
   }
 
   /** @returns the JSON text of the response */
   async dispatch(route: AnyRoute, request: FastifyRequest, reply: FastifyReply): Promise<string> {
-    const visit = await this.#visit(route, request);
+    const admission = await this.#admit(route, request);
     try {
       if (this.inFlight++ >= MAX_REQUESTS) {
         const reason = `the console is handling ${MAX_REQUESTS} requests; retry later`;
         throw new MqError('TOO_MANY_REQUESTS', reason);
       }
-      return await this.#respond(route, request, reply, visit);
+      return await this.#respond(route, request, reply, admission);
     } catch (error) {
       if (!isMqError(error) || error.code !== 'UNAUTHORIZED') throw error;
       // The cluster has one code for a caller who is unknown and one who lacks a permission.
-      const { user } = await visit.caller.identify(0);
+      const { user } = await admission.caller.identify(0);
       throw user === null ? loginRequired() : new MqError('FORBIDDEN', error.message);
     } finally {
       this.inFlight--;
-      visit.release();
+      admission.release();
     }
   }
 
@@ -65,9 +65,9 @@ export class Dispatcher {
     route: AnyRoute,
     request: FastifyRequest,
     reply: FastifyReply,
-    visit: Visit,
+    admission: Admission,
   ): Promise<string> {
-    const { caller } = visit;
+    const { caller } = admission;
     const declared = { ...route.query, ...(route.preview && DRY_RUN) };
     const given: { dryRun?: boolean } = checkInput('query parameter', declared, request.query);
     const { dryRun = false, ...query } = given;
@@ -88,9 +88,9 @@ export class Dispatcher {
       body: checkInput('field', route.body ?? {}, request.body ?? {}),
       admin: caller.admin,
       lists: caller.lists,
-      user: visit.identity.user?.name ?? null,
-      history: (subject) => this.#authenticator.sampler.read(caller, visit.identity, subject),
-      session: this.#authenticator.sessionOf(request, reply, visit),
+      user: admission.identity.user?.name ?? null,
+      history: (subject) => this.#authenticator.sampler.read(caller, admission.identity, subject),
+      session: this.#authenticator.sessionOf(request, reply, admission),
       signal: isShared ? NEVER_ABORTED : disconnectSignal(reply),
       // These clients last for one request. Otherwise they would be sent transaction checks, and
       // count as members of a consumer group.

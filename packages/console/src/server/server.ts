@@ -27,7 +27,7 @@ const MAX_BODY_BYTES = 6 * 1024 * 1024;
 const MAX_LOGIN_BODY_BYTES = 8 * 1024;
 const MAX_CONNECTIONS = 1_024;
 const REQUEST_TIMEOUT_MS = 30_000;
-const UPKEEP_INTERVAL_MS = 60_000;
+const CLEANUP_INTERVAL_MS = 60_000;
 
 /** A console that is listening. */
 export interface RunningConsole {
@@ -47,7 +47,7 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
   const app = createApp(options);
   const authenticator = new Authenticator(options);
   addRoutes(app, options, authenticator);
-  const upkeep = setInterval(() => {
+  const cleanupTimer = setInterval(() => {
     authenticator.sessions.sweep();
     authenticator.callers.sweep();
     try {
@@ -55,9 +55,9 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
     } catch (error) {
       logger.error({ error: errorText(error) }, 'cannot reload the certificate');
     }
-  }, UPKEEP_INTERVAL_MS);
+  }, CLEANUP_INTERVAL_MS);
   const stop = async (): Promise<void> => {
-    clearInterval(upkeep);
+    clearInterval(cleanupTimer);
     authenticator.sampler.stop();
     await app.close();
     authenticator.callers.close();

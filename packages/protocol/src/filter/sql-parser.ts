@@ -73,12 +73,12 @@ class Parser {
 
   #not(): SqlOperand {
     const { at } = this.#token;
-    let nots = 0;
-    for (; this.#takeKeyword('NOT'); nots++) this.#count();
+    let negations = 0;
+    for (; this.#takeKeyword('NOT'); negations++) this.#count();
     const operand = this.#predicate();
-    if (nots === 0) return operand;
+    if (negations === 0) return operand;
     const condition = this.#asCondition(operand, at);
-    return nots % 2 === 0 ? condition : negation(condition);
+    return negations % 2 === 0 ? condition : negation(condition);
   }
 
   #predicate(): SqlOperand {

@@ -9,11 +9,11 @@ describe('receipt handle', () => {
   const text = handles.lease('g', 't', 3, 1234).handle(77, 2);
 
   test('round-trips', () => {
-    const said = { queueId: 3, queueOffset: 77, leaseId: 1234, attempt: 2 };
-    expect(handles.parse(text, 'g', 't')).toEqual(said);
-    expect(handles.parse(text, 'g', 't')).toEqual(said);
-    expect(peekReceiptHandle(text)).toEqual({ ...said, brokerGroup: 'broker-a' });
-    expect(new ReceiptHandles(secret, 'broker-a').parse(text, 'g', 't')).toEqual(said);
+    const fields = { queueId: 3, queueOffset: 77, leaseId: 1234, attempt: 2 };
+    expect(handles.parse(text, 'g', 't')).toEqual(fields);
+    expect(handles.parse(text, 'g', 't')).toEqual(fields);
+    expect(peekReceiptHandle(text)).toEqual({ ...fields, brokerGroup: 'broker-a' });
+    expect(new ReceiptHandles(secret, 'broker-a').parse(text, 'g', 't')).toEqual(fields);
   });
 
   test('has a fixed encoding, so that every version reads it', () => {
@@ -23,16 +23,16 @@ describe('receipt handle', () => {
   test('the largest numbers, the longest and the shortest names', () => {
     for (const name of ['', 'a', 'ab', 'abc', 'x'.repeat(255)]) {
       const own = new ReceiptHandles(secret, name);
-      const said = {
+      const fields = {
         queueId: 2 ** 31 - 1,
         queueOffset: Number.MAX_SAFE_INTEGER,
         leaseId: Number.MAX_SAFE_INTEGER,
         attempt: 2 ** 24 - 1,
       };
       const largest = own
-        .lease('g', 't', said.queueId, said.leaseId)
-        .handle(said.queueOffset, said.attempt);
-      expect(own.parse(largest, 'g', 't')).toEqual(said);
+        .lease('g', 't', fields.queueId, fields.leaseId)
+        .handle(fields.queueOffset, fields.attempt);
+      expect(own.parse(largest, 'g', 't')).toEqual(fields);
       expect(largest).toMatch(/^[A-Za-z0-9_-]+$/);
     }
   });

@@ -193,12 +193,17 @@ test.each([
   ['a born host that is a name', { ...plain, bornHost: 'host:1' }, {}],
 ])('a copy gets its own placement: %s', (_name, message, options) => {
   const waiting = record(message, 'T', options);
-  const there = { queueId: 7, queueOffset: 2 ** 33, physicalOffset: 2 ** 40, storeTimestampMs: 42 };
+  const newPlacement = {
+    queueId: 7,
+    queueOffset: 2 ** 33,
+    physicalOffset: 2 ** 40,
+    storeTimestampMs: 42,
+  };
   const target = Buffer.alloc(waiting.length + 20, 0xee);
-  expect(placeStoredMessage(waiting, target, 7, there)).toBe(7 + waiting.length);
+  expect(placeStoredMessage(waiting, target, 7, newPlacement)).toBe(7 + waiting.length);
   const prepared = prepareStoredMessage(message, 'T', options);
   const direct = Buffer.alloc(prepared.sizeBytes);
-  writeStoredMessage(direct, 0, prepared, there);
+  writeStoredMessage(direct, 0, prepared, newPlacement);
   expect(target.subarray(7, 7 + waiting.length).equals(direct)).toBe(true);
   expect(target.subarray(7 + waiting.length)).toEqual(Buffer.alloc(13, 0xee));
 });

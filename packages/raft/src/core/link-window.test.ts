@@ -5,15 +5,15 @@ const KiB = 1024;
 const options = { minBytes: 64 * KiB, maxBytes: 16 * 1024 * KiB, targetMs: 200 };
 
 /** Fills the window again and again over a link with this speed and way; returns where the limit settles. */
-function settle(window: LinkWindow, bytesPerMs: number, wayMs: number, rounds = 30): number {
-  let nowMs = wayMs;
+function settle(window: LinkWindow, bytesPerMs: number, latencyMs: number, rounds = 30): number {
+  let nowMs = latencyMs;
   window.startMeasurement(0);
   window.responded(window.sentBytes, nowMs);
   for (let i = 0; i < rounds; i++) {
     const sizeBytes = window.limitBytes;
     window.sent(sizeBytes);
     window.startMeasurement(nowMs);
-    nowMs += wayMs + sizeBytes / bytesPerMs;
+    nowMs += latencyMs + sizeBytes / bytesPerMs;
     window.responded(window.sentBytes, nowMs);
   }
   return window.limitBytes;
@@ -24,8 +24,8 @@ test.each([
   [12_500, 1],
   [2_500, 80],
   [12_500, 300],
-])('converges on the capacity of a link of %d bytes/ms and %d ms', (bytesPerMs, wayMs) => {
-  const limitBytes = settle(new LinkWindow(options), bytesPerMs, wayMs);
+])('converges on the capacity of a link of %d bytes/ms and %d ms', (bytesPerMs, latencyMs) => {
+  const limitBytes = settle(new LinkWindow(options), bytesPerMs, latencyMs);
   expect(limitBytes).toBeGreaterThan(bytesPerMs * 150);
   expect(limitBytes).toBeLessThan(bytesPerMs * 250);
 });

@@ -76,7 +76,7 @@ test('converges on a wall clock that keeps its offset', () => {
 });
 
 test('a follower adopts the time of its leader, and continues from there', () => {
-  clock.heard(START_MS - HOUR_MS);
+  clock.observe(START_MS - HOUR_MS);
   expect(clock.wallMs()).toBe(START_MS - HOUR_MS);
   pass(2_000);
   const aheadMs = clock.wallMs() - (START_MS - HOUR_MS + 2_000);
@@ -84,23 +84,23 @@ test('a follower adopts the time of its leader, and continues from there', () =>
 });
 
 test('a delayed request does not set a follower back, and clock drift has no effect', () => {
-  clock.heard(START_MS);
+  clock.observe(START_MS);
   pass(200);
-  clock.heard(START_MS - 700);
+  clock.observe(START_MS - 700);
   expect(clock.wallMs()).toBeGreaterThan(START_MS + 180);
   // The leader's clock is slower by a hundredth.
   for (let i = 1; i <= 100; i++) {
     passedMs += 200;
-    clock.heard(START_MS + 200 + i * 198);
+    clock.observe(START_MS + 200 + i * 198);
   }
   expect(clock.wallMs()).toBe(START_MS + 20_000);
 });
 
 test('the first report of a leader is adopted in full: group time may have restarted with it', () => {
-  clock.heard(START_MS);
-  clock.heard(START_MS - 700, 7);
+  clock.observe(START_MS);
+  clock.observe(START_MS - 700, 7);
   expect(clock.wallMs()).toBe(START_MS - 700);
-  clock.heard(START_MS - 900, 7);
+  clock.observe(START_MS - 900, 7);
   expect(clock.wallMs()).toBe(START_MS - 700);
 });
 
@@ -126,7 +126,7 @@ test.each([
     },
   };
   clock.persistLag(store, () => undefined);
-  clock.heard(START_MS - beforeMs, 1);
+  clock.observe(START_MS - beforeMs, 1);
   timer();
   passedMs += 3_000;
   const next = new GroupClock(machine, silentLogger);

@@ -41,8 +41,8 @@ export class GroupClock implements Clock {
   #timeMs: number;
   #atMs: number;
   /** When another replica last reported group time. */
-  #heardAtMs = -Infinity;
-  #heardTerm = 0;
+  #observedAtMs = -Infinity;
+  #observedTerm = 0;
   /** The wall clock minus the monotonic clock, at the last reading. */
   #wallLeadMs: number;
   #sleptMs: number;
@@ -92,14 +92,14 @@ export class GroupClock implements Clock {
    * @param leaderTerm the term of the reporting leader, or 0 for a voter. A leader's first report
    *   is adopted in full, because group time may have restarted with that leader
    */
-  heard(timeMs: number, leaderTerm = 0): void {
+  observe(timeMs: number, leaderTerm = 0): void {
     const nowMs = this.#machine.monotonicMs();
     const aheadMs = this.wallMs() - timeMs;
-    const isLate = leaderTerm <= this.#heardTerm && aheadMs > 0 && aheadMs < LATE_MAX_MS;
-    const driftMs = (nowMs - this.#heardAtMs) * DRIFT_MAX;
+    const isLate = leaderTerm <= this.#observedTerm && aheadMs > 0 && aheadMs < LATE_MAX_MS;
+    const driftMs = (nowMs - this.#observedAtMs) * DRIFT_MAX;
     this.#timeMs -= isLate ? Math.min(aheadMs, driftMs) : aheadMs;
-    this.#heardAtMs = nowMs;
-    this.#heardTerm = Math.max(this.#heardTerm, leaderTerm);
+    this.#observedAtMs = nowMs;
+    this.#observedTerm = Math.max(this.#observedTerm, leaderTerm);
   }
 
   /**

@@ -76,8 +76,8 @@ let bytesPerMs: number;
 let freeAtMs: number;
 /** The longest that anything behind a block had to wait there. */
 let waitMaxMs: number;
-let giver: InstallSnapshot;
-let taker: InstallSnapshot;
+let sender: InstallSnapshot;
+let receiver: InstallSnapshot;
 
 function member(id: number, stateMissing = false): InstallSnapshot {
   return new InstallSnapshot({
@@ -94,7 +94,7 @@ function member(id: number, stateMissing = false): InstallSnapshot {
     send: (message: PeerMessage) => {
       const state = message as StateMessage;
       sent.push(state);
-      const arrive = (): void => (message.to === 0 ? giver : taker).received(state);
+      const arrive = (): void => (message.to === 0 ? sender : receiver).received(state);
       if (state.kind === 'state-block' && bytesPerMs !== Infinity) {
         freeAtMs = Math.max(freeAtMs, nowMs) + state.body.length / bytesPerMs;
         waitMaxMs = Math.max(waitMaxMs, freeAtMs - nowMs);
@@ -111,13 +111,13 @@ beforeEach(() => {
   [bytesPerMs, freeAtMs, waitMaxMs] = [Infinity, 0, 0];
   source = new Source();
   inbox = new Inbox();
-  giver = member(0);
-  taker = member(1);
+  sender = member(0);
+  receiver = member(1);
 });
 
 /** The leader, 0, says that its log cannot bring the taker up to date. */
 function askForState(): void {
-  taker.stepped({ id: 1, leaderId: 0 }, { needsInstall: true });
+  receiver.stepped({ id: 1, leaderId: 0 }, { needsInstall: true });
 }
 
 /** Lets messages arrive, and then time pass until the next timer, for as long as `steps` says. */
@@ -134,12 +134,12 @@ async function pass(steps: number): Promise<void> {
 
 describe('a snapshot transfer', () => {
   test('sends each block once, and closes the reader when requests stop', async () => {
-    expect(taker.receivedBytes).toBeNull();
+    expect(receiver.receivedBytes).toBeNull();
     askForState();
     askForState();
     await pass(0);
     expect(inbox).toMatchObject({ blocks: ['head', 'a', 'b', 'end'], whole: true });
-    expect([received, taker.receivedBytes]).toEqual([1, 9]);
+    expect([received, receiver.receivedBytes]).toEqual([1, 9]);
     askForState();
     await pass(0);
     expect([sent.length, source.closed]).toEqual([10, 0]);
@@ -152,7 +152,7 @@ describe('a snapshot transfer', () => {
       const random = createPrng(seed);
       copies = () => random.pick([0, 0, 1, 1, 2]);
       [inbox.whole, received] = [false, 0];
-      taker = member(1);
+      receiver = member(1);
       for (let steps = 0; steps < 200 && !inbox.whole; steps++) {
         askForState();
         await pass(1);
@@ -184,16 +184,16 @@ describe('a snapshot transfer', () => {
     askForState();
     await pass(0);
     expect(inbox.blocks).toEqual(['head', 'a']);
-    await giver.stop();
-    giver = member(0);
+    await sender.stop();
+    sender = member(0);
     copies = () => 1;
     await pass(1);
     expect(sent.at(-1)).toMatchObject({ outcome: 'unknown' });
-    expect(taker.receivedBytes).toBeNull();
+    expect(receiver.receivedBytes).toBeNull();
     inbox.refuses = true;
     askForState();
     await pass(0);
-    expect([taker.receivedBytes, inbox.blocks]).toEqual([null, []]);
+    expect([receiver.receivedBytes, inbox.blocks]).toEqual([null, []]);
     inbox.refuses = false;
     askForState();
     await pass(0);
@@ -208,13 +208,13 @@ describe('a snapshot transfer', () => {
     source.ready = true;
     await pass(1);
     expect(received).toBe(1);
-    taker = member(1);
+    receiver = member(1);
     copies = () => 0;
     askForState();
     await pass(0);
-    expect(taker.receivedBytes).toBe(0);
+    expect(receiver.receivedBytes).toBe(0);
     await pass(11);
-    expect(taker.receivedBytes).toBeNull();
+    expect(receiver.receivedBytes).toBeNull();
   });
 
   test('waits for disk space with a growing backoff, and logs that once', async () => {
@@ -225,7 +225,7 @@ describe('a snapshot transfer', () => {
       askForState();
       await new Promise((resolve) => setImmediate(resolve));
       if (sent.length > before) beganAtMs.push(nowMs);
-      expect([taker.receivedBytes, taker.obstacle]).toEqual([0, 'no room']);
+      expect([receiver.receivedBytes, receiver.obstacle]).toEqual([0, 'no room']);
     }
     const waits = beganAtMs.slice(1).map((atMs, i) => (atMs - beganAtMs[i]!) / 1_000);
     expect(waits.slice(0, 9)).toEqual([5, 10, 20, 40, 80, 160, 300, 300, 300]);
@@ -236,9 +236,9 @@ describe('a snapshot transfer', () => {
     inbox.full = false;
     nowMs += 300_000;
     askForState();
-    expect(taker.obstacle).toBeNull();
+    expect(receiver.obstacle).toBeNull();
     await pass(0);
-    expect([received, taker.receivedBytes, failures]).toEqual([1, 9, []]);
+    expect([received, receiver.receivedBytes, failures]).toEqual([1, 9, []]);
   });
 
   test('ends the process when the disk fails otherwise', async () => {
@@ -249,11 +249,11 @@ describe('a snapshot transfer', () => {
   });
 
   test('is requested from any leader by a replica without a state', () => {
-    taker = member(1, true);
-    taker.stepped({ id: 1, leaderId: 1 }, { needsInstall: false });
-    taker.stepped({ id: 1, leaderId: null }, { needsInstall: false });
-    expect(taker.receivedBytes).toBeNull();
-    taker.stepped({ id: 1, leaderId: 2 }, { needsInstall: false });
-    expect(taker.receivedBytes).toBe(0);
+    receiver = member(1, true);
+    receiver.stepped({ id: 1, leaderId: 1 }, { needsInstall: false });
+    receiver.stepped({ id: 1, leaderId: null }, { needsInstall: false });
+    expect(receiver.receivedBytes).toBeNull();
+    receiver.stepped({ id: 1, leaderId: 2 }, { needsInstall: false });
+    expect(receiver.receivedBytes).toBe(0);
   });
 });

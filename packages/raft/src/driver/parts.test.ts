@@ -112,12 +112,12 @@ describe('ProposalQueue', () => {
     const old = new TestProposal();
     queue.push(old);
     for (let nowMs = 0; nowMs < 400; nowMs += 20) expect(queue.expire(nowMs)).toBe(0);
-    const young = new TestProposal();
-    queue.push(young);
+    const recent = new TestProposal();
+    queue.push(recent);
     let expired = 0;
     for (let nowMs = 400; nowMs <= 1000; nowMs += 20) expired += queue.expire(nowMs);
     expect(expired).toBe(1);
-    expect([old.outcome, young.outcome]).toEqual(['overloaded', 'open']);
+    expect([old.outcome, recent.outcome]).toEqual(['overloaded', 'open']);
     expect(queue.expire(1400)).toBe(1);
     expect(queue.bytes).toBe(0);
   });
@@ -173,15 +173,15 @@ describe('WaitingEntries', () => {
   it('reports a late commit to proposals that requested it after an unknown outcome', () => {
     const waiting = new WaitingEntries();
     const late: unknown[][] = [];
-    class Curious extends TestProposal {
+    class LateCommitProposal extends TestProposal {
       committedLate(results: readonly unknown[], from: number): void {
         late.push(results.slice(from, from + this.recordCount));
       }
     }
-    waiting.add(entry(1, 1, 3), [new TestProposal(), new Curious(1, 2)], 10);
+    waiting.add(entry(1, 1, 3), [new TestProposal(), new LateCommitProposal(1, 2)], 10);
     waiting.add(entry(2, 1), [new TestProposal()], 11);
-    waiting.add(entry(3, 1), [new Curious()], 12);
-    waiting.add(entry(4, 1), [new Curious()], 13);
+    waiting.add(entry(3, 1), [new LateCommitProposal()], 12);
+    waiting.add(entry(4, 1), [new LateCommitProposal()], 13);
     const open = new TestProposal();
     waiting.add(entry(5, 1), [open], 20);
     expect(waiting.expire(20)).toBe(5);

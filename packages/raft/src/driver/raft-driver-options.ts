@@ -53,7 +53,7 @@ export interface RaftDriverOptions {
   readonly stateMachine: StateMachine;
   readonly clock: Clock;
   /** Receives group time, for a `clock` that follows it. If omitted, the machine's time is used. */
-  readonly time?: Pick<GroupClock, 'heard' | 'advanceTo'>;
+  readonly time?: Pick<GroupClock, 'observe' | 'advanceTo'>;
   readonly random: Prng;
   readonly logger: Logger;
   /**

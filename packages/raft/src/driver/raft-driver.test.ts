@@ -12,7 +12,7 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
   );
 
 /** Wants to hear of results that come after it was told "unknown". */
-class CuriousProposal extends TestProposal {
+class LateCommitProposal extends TestProposal {
   readonly #late: unknown[][];
 
   constructor(late: unknown[][]) {
@@ -171,7 +171,7 @@ describe('RaftDriver: proposals', () => {
     const group = new Group(1, { proposalTimeoutMs: 3000 });
     const leader = await group.startAndElect();
     leader.log.disk.open = false;
-    const stalled = new CuriousProposal(late);
+    const stalled = new LateCommitProposal(late);
     leader.driver.propose(stalled);
     await group.pass(4000);
     expect(stalled.outcome).toBe('unknown');
@@ -193,7 +193,7 @@ describe('RaftDriver: proposals', () => {
     for (const { log } of followers) log.disk.open = false;
     const proposals: TestProposal[] = [];
     for (let i = 0; i < 1600; i++) {
-      const proposal = new CuriousProposal(late);
+      const proposal = new LateCommitProposal(late);
       proposals.push(proposal);
       leader.driver.propose(proposal);
       await group.settle();
@@ -312,8 +312,8 @@ describe('RaftDriver: the disk', () => {
     const old = leader.driver.status();
     // An entry that only the old leader has; then the others go on without it.
     group.cut.add(old.id);
-    const doomed = new TestProposal();
-    leader.driver.propose(doomed);
+    const lostProposal = new TestProposal();
+    leader.driver.propose(lostProposal);
     await group.until(() =>
       group.members.some((member) => member !== leader && member.driver.role.writable),
     );
@@ -323,7 +323,7 @@ describe('RaftDriver: the disk', () => {
     await group.pass(3000);
     expect(leader.fatals).toHaveLength(1);
     expect(leader.machine.appliedIndex).toBe(appliedBefore);
-    expect(doomed.outcome).toBe('open');
+    expect(lostProposal.outcome).toBe('open');
   });
 
   it('with a damaged entry that a follower needs, transfers leadership and keeps voting', async () => {
@@ -480,8 +480,8 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(await moved).toBe('resolved');
     await group.until(() => target.driver.role.writable);
     expect(await codeOf(leader.driver.transferLeadership(null))).toBe('PRECONDITION_FAILED');
-    const alone = new Group(1);
-    const { driver } = await alone.startAndElect();
+    const singleReplica = new Group(1);
+    const { driver } = await singleReplica.startAndElect();
     expect(await codeOf(driver.transferLeadership(null))).toBe('PRECONDITION_FAILED');
   });
 

@@ -304,8 +304,8 @@ export class RaftDriver {
     }
     const done = this.#transfer.begin();
     this.#input({ kind: 'transfer', target });
-    const who = target === null ? 'no other replica' : `replica ${target}`;
-    const message = `${who} can take over now: see its state and recovery in "raftmq raft status"`;
+    const targetName = target === null ? 'no other replica' : `replica ${target}`;
+    const message = `${targetName} can take over now: see its state and recovery in "raftmq raft status"`;
     this.#expireTransfer(message, 'PRECONDITION_FAILED');
     return done;
   }
@@ -548,7 +548,10 @@ export class RaftDriver {
       known = message.term < core.term;
     else return;
     if (known || message.wallMs === 0) return;
-    this.#options.time?.heard(message.wallMs, message.kind === 'vote-response' ? 0 : message.term);
+    this.#options.time?.observe(
+      message.wallMs,
+      message.kind === 'vote-response' ? 0 : message.term,
+    );
   }
 
   /**

@@ -51,9 +51,9 @@ async function meets(
   id: number,
   peerEpoch: PeerEpoch,
 ): Promise<boolean> {
-  const met = peerRegistry.registerPeer(id, peerEpoch);
-  await met;
-  return met !== null;
+  const registered = peerRegistry.registerPeer(id, peerEpoch);
+  await registered;
+  return registered !== null;
 }
 
 /** The participation changes that peer responses caused; with `close`, all writes have ended. */

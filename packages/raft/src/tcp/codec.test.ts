@@ -249,9 +249,9 @@ describe('refuses', () => {
   const good = append.entries.map((each) => each.frame);
 
   test('entries that are damaged, out of order, or from an impossible term', () => {
-    const bent = Buffer.from(good[1]!);
-    bent[100]! ^= 1;
-    expect(refusal(withEntries([good[0]!, bent]))).toContain('entry 42 is damaged');
+    const corrupted = Buffer.from(good[1]!);
+    corrupted[100]! ^= 1;
+    expect(refusal(withEntries([good[0]!, corrupted]))).toContain('entry 42 is damaged');
     expect(refusal(withEntries([Buffer.alloc(0)]))).toContain('entry 41 is damaged');
     expect(refusal(withEntries([good[0]!.subarray(0, 40)]))).toContain('entry 41 is damaged');
     expect(refusal(withEntries([good[1]!]))).toContain('received entry 42, expected entry 41');
@@ -336,9 +336,9 @@ describe('refuses', () => {
   test('every flipped bit, by the checksum of the head or of the entry', () => {
     const bytes = encode({ ...append, entries: [entry(41, 6, 20)] });
     for (let bit = 0; bit < bytes.length * 8; bit++) {
-      const bent = Buffer.from(bytes);
-      bent[bit >> 3]! ^= 1 << (bit & 7);
-      expect(refusal(bent)).toMatch(/^BAD_REQUEST|incomplete/);
+      const corrupted = Buffer.from(bytes);
+      corrupted[bit >> 3]! ^= 1 << (bit & 7);
+      expect(refusal(corrupted)).toMatch(/^BAD_REQUEST|incomplete/);
     }
   });
 

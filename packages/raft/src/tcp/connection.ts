@@ -62,7 +62,7 @@ export class Connection {
   #closed = false;
   /** The reason from the peer's goodbye frame. */
   #reason: MqError | null = null;
-  #heard = false;
+  #hasReceived = false;
   #silentChecks = 0;
   #cancelTimer: CancelTimer = () => undefined;
   /** The buffer for the next read. */
@@ -164,7 +164,7 @@ export class Connection {
 
   /** @param chunk null if the bytes were read into the decoder's `bodySpace` */
   #read(chunk: Buffer | null, sizeBytes: number): void {
-    this.#heard = true;
+    this.#hasReceived = true;
     try {
       if (chunk === null) this.#decoder.filled(sizeBytes);
       else this.#decoder.push(chunk.subarray(0, sizeBytes));
@@ -203,8 +203,8 @@ export class Connection {
   }
 
   #check(): void {
-    this.#silentChecks = this.#heard ? 0 : this.#silentChecks + 1;
-    this.#heard = false;
+    this.#silentChecks = this.#hasReceived ? 0 : this.#silentChecks + 1;
+    this.#hasReceived = false;
     if (this.#silentChecks >= SILENT_CHECKS_MAX) {
       this.#end(new MqError('REQUEST_TIMEOUT', 'keepalive timeout: the peer is silent'));
       this.#socket.destroy();

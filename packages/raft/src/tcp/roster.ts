@@ -93,7 +93,7 @@ export class Roster {
   }
 
   /** Records the claim of an accepted peer. */
-  heard(id: NodeId, claim: Claim): void {
+  recordClaim(id: NodeId, claim: Claim): void {
     this.#claims.set(id, claim);
   }
 

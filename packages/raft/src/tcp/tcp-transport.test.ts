@@ -185,8 +185,10 @@ describe('two replicas', () => {
   });
 
   test('drop what a peer does not read, within the memory cap', async () => {
-    const deaf = await startDeaf();
-    const a = await startNode(0, new Map([[1, deaf]]), { limits: { pendingBytesMax: 1_000_000 } });
+    const stalledPeer = await startStalledPeer();
+    const a = await startNode(0, new Map([[1, stalledPeer]]), {
+      limits: { pendingBytesMax: 1_000_000 },
+    });
     await waitFor(() => a.transport.isConnected(1), 'connected');
     const probe = a.transport.probes.get(1)!;
     const message = append(1, 100_000);
@@ -203,7 +205,7 @@ describe('two replicas', () => {
     const limits = { keepaliveMs: 200 };
     const live = await startNode(2, new Map([[0, '127.0.0.1:1']]), { limits });
     const peers = new Map([
-      [1, await startDeaf()],
+      [1, await startStalledPeer()],
       [2, address(live)],
     ]);
     const a = await startNode(0, peers, { limits });
@@ -224,7 +226,7 @@ const accepted: HelloResponse = {
 };
 
 /** A node 1 that accepts every hello, and then neither reads nor speaks. */
-async function startDeaf(): Promise<string> {
+async function startStalledPeer(): Promise<string> {
   const server = createServer((socket) => {
     socket.once('data', () => {
       socket.write(encodeResponse(accepted));
@@ -269,7 +271,7 @@ const peer: Identity = {
   clientAddress: '',
 };
 /** Knows a node 1 that never listens. */
-const alone = (options: Partial<TcpTransportOptions> = {}): Promise<Node> =>
+const startSingle = (options: Partial<TcpTransportOptions> = {}): Promise<Node> =>
   startNode(0, new Map([[1, '127.0.0.1:1']]), options);
 
 describe('a hello is refused with the reason, and no message behind it is read:', () => {
@@ -283,7 +285,7 @@ describe('a hello is refused with the reason, and no message behind it is read:'
     ['long session', { ...peer, session: 's'.repeat(65) }, 0, 'longer than 64 bytes'],
     ['long incarnation', { ...peer, incarnation: 'ä'.repeat(33) }, 0, 'longer than 64 bytes'],
   ])('%s', async (_name, identity, to, reason) => {
-    const node = await alone();
+    const node = await startSingle();
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello(identity, to), []);
     connection.send(encodeHead(vote(identity.nodeId, 0, 9)), []);
@@ -297,7 +299,7 @@ describe('a hello is refused with the reason, and no message behind it is read:'
   });
 
   test('a second process with the same node id, while the first one lives', async () => {
-    const node = await alone();
+    const node = await startSingle();
     const first = unknownPeer(node);
     first.connection.send(encodeHello(peer, 0), []);
     await waitFor(() => first.responses.length === 1, 'accepted');
@@ -311,7 +313,7 @@ describe('a hello is refused with the reason, and no message behind it is read:'
 });
 
 test('the same process may reconnect, and its newer connection is used', async () => {
-  const node = await alone();
+  const node = await startSingle();
   const first = unknownPeer(node);
   first.connection.send(encodeHello(peer, 0), []);
   await waitFor(() => first.responses.length === 1, 'accepted');
@@ -326,7 +328,7 @@ test('the same process may reconnect, and its newer connection is used', async (
 });
 
 describe('a connection is closed at', () => {
-  const bent = (): Buffer => {
+  const corrupted = (): Buffer => {
     const message = append(1, 50);
     const body = Buffer.from(message.entries[0]!.frame);
     body[body.length - 1]! ^= 1;
@@ -341,10 +343,10 @@ describe('a connection is closed at', () => {
     ],
     ['an absurd term', encodeHead(vote(1, 0, 2 ** 20 + 2)), /term 1048578 is implausibly high/],
     ['a message of a newer version', sealFrame(newFrame(77, 8, 0)), /VERSION_UNSUPPORTED: .*newer/],
-    ['a damaged entry', bent(), /entry 1 is damaged/],
+    ['a damaged entry', corrupted(), /entry 1 is damaged/],
     ['a frame over the limit', newFrame(18, 60, 2_000_000), /2000000 bytes is over the limit/],
   ])('%s', async (_name, frame, reason) => {
-    const node = await alone({ limits: { bodySizeBytesMax: 1_000_000 } });
+    const node = await startSingle({ limits: { bodySizeBytesMax: 1_000_000 } });
     const { connection, responses, end } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
     await waitFor(() => responses.length === 1, 'accepted');
@@ -356,7 +358,7 @@ describe('a connection is closed at', () => {
   });
 
   test('no term, however high, when the replica has none of its own', async () => {
-    const node = await alone();
+    const node = await startSingle();
     node.term = 0;
     const { connection, responses } = unknownPeer(node);
     connection.send(encodeHello(peer, 0), []);
@@ -366,10 +368,10 @@ describe('a connection is closed at', () => {
   });
 
   test('a message before the hello, and silence', async () => {
-    const node = await alone();
+    const node = await startSingle();
     const early = unknownPeer(node);
     early.connection.send(encodeHead(vote(1, 0, 1)), []);
-    const silent = unknownPeer(await alone({ limits: { helloTimeoutMs: 50 } }));
+    const silent = unknownPeer(await startSingle({ limits: { helloTimeoutMs: 50 } }));
     await waitFor(() => early.end() !== undefined && silent.end() !== undefined, 'both closed');
     expect(early.end()?.message).toContain('not a hello');
     expect(silent.end()?.message).toContain('handshake timed out');
@@ -393,10 +395,12 @@ test('a new session of a peer closes the connection to its old process', async (
 });
 
 test('peers exchange their client addresses, which an older version omits', async () => {
-  const told: string[] = [];
-  const listen = { clientAddressOf: (id: NodeId, at: string) => void told.push(`${id} ${at}`) };
+  const notifications: string[] = [];
+  const listen = {
+    clientAddressOf: (id: NodeId, at: string) => void notifications.push(`${id} ${at}`),
+  };
   const { a } = await startPair({ ...listen, clientAddress: () => 'mq.example.org:443' });
-  expect(told.sort()).toEqual(['0 mq.example.org:443', '1 mq.example.org:443']);
+  expect(notifications.sort()).toEqual(['0 mq.example.org:443', '1 mq.example.org:443']);
   await a.transport.stop();
   // Without the address, 2 bytes, and the claim, 19.
   const older = encodeHello(peer, 0).subarray(FRAME_PREFIX_SIZE_BYTES, -21);
@@ -414,7 +418,7 @@ describe('replica identity (R22):', () => {
   };
 
   test('another data directory with the same node id is accepted, and notified of the mismatch', async () => {
-    const node = await alone();
+    const node = await startSingle();
     expect(await hello(node, {})).toMatchObject({ refused: '', known: true, hasLog: false });
     const other = { incarnation: 'disk-new', session: 's2' };
     expect(await hello(node, other)).toMatchObject({ refused: '', known: false });
@@ -423,7 +427,7 @@ describe('replica identity (R22):', () => {
   });
 
   test('an admission announced over an open connection counts for the next hello', async () => {
-    const node = await alone();
+    const node = await startSingle();
     await hello(node, {});
     const { connection, responses } = unknownPeer(node);
     const other = { ...peer, incarnation: 'disk-new', session: 's2' };

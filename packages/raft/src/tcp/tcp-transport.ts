@@ -155,7 +155,7 @@ export class TcpTransport implements Transport {
       accepted: (hello) => this.#accepted(hello),
       amended: (hello) => {
         void peerRegistry.registerPeer(hello.from, peerEpochOf(hello));
-        this.#heard(hello);
+        this.#recordClaim(hello);
       },
       received: (message) => this.#received(message),
     });
@@ -271,8 +271,8 @@ export class TcpTransport implements Transport {
     });
   }
 
-  #heard({ from, claim }: Hello): void {
-    this.#roster.heard(from, claim);
+  #recordClaim({ from, claim }: Hello): void {
+    this.#roster.recordClaim(from, claim);
     this.#relink();
   }
 
@@ -343,7 +343,7 @@ export class TcpTransport implements Transport {
   async #accepted(hello: Hello): Promise<Pick<HelloResponse, 'known' | 'hasLog'>> {
     const { peerRegistry, logger, hasLog, clientAddressOf } = this.#options;
     clientAddressOf?.(hello.from, hello.clientAddress);
-    this.#heard(hello);
+    this.#recordClaim(hello);
     const link = this.#links.get(hello.from);
     if (link?.session !== null && link?.session !== hello.session) link?.peerRestarted();
     const registered = peerRegistry.registerPeer(hello.from, peerEpochOf(hello));

@@ -7,7 +7,7 @@ import { ByteBudget } from '../http2/message-memory.js';
 import { isAssertionFailure } from '../status.js';
 
 /** The timer resolution for call deadlines. All other timeouts have a resolution of one second. */
-const DEADLINE_GRAIN_MS = 5;
+const DEADLINE_RESOLUTION_MS = 5;
 const TICK_MS = 1_000;
 const READ_BUFFER_BYTES = 64 * 1024;
 
@@ -18,7 +18,7 @@ class ChannelHost implements ConnectionHost {
   /** Responses of any size are accepted. */
   readonly partialMemory = new ByteBudget(Infinity);
   pendingBytes = 0;
-  readonly #clock = new ConnectionClock(TICK_MS, DEADLINE_GRAIN_MS);
+  readonly #clock = new ConnectionClock(TICK_MS, DEADLINE_RESOLUTION_MS);
   #readBuffer: Buffer | null = null;
 
   /** Bytes in it are valid until the next read of any channel. */

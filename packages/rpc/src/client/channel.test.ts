@@ -296,23 +296,23 @@ describe('listeners', () => {
 describe('as time passes', () => {
   /** Connections of channels made from now on; their owner says what time it is. */
   function connections(): Connection[] {
-    const made: Connection[] = [];
+    const created: Connection[] = [];
     const joined = jest.spyOn(channelHost, 'joined');
-    joined.mockImplementation((connection) => void made.push(connection));
+    joined.mockImplementation((connection) => void created.push(connection));
     opened.add(() => joined.mockRestore());
-    return made;
+    return created;
   }
 
   const inMs = (ms: number): number => performance.now() + ms;
 
   test('a keepalive timeout closes the connection and fails its calls', async () => {
-    const made = connections();
+    const created = connections();
     const raw = await opened.rawServer();
     const channel = opened.channelTo(raw.address);
     const call = failureOf(channel.unary('/t/Echo', NOTHING, open));
     const peer = await raw.peer(0);
     await requested(peer, 1);
-    const [connection] = made;
+    const [connection] = created;
     connection!.tick(inMs(0), 0);
     connection!.tick(inMs(61_000), 0);
     await peer.frame('PING', ({ type }) => type === frameType.PING);
@@ -326,12 +326,12 @@ describe('as time passes', () => {
   });
 
   test('a silent server is pinged only while there are calls', async () => {
-    const made = connections();
+    const created = connections();
     const raw = await opened.rawServer();
     responding(raw);
     const channel = opened.channelTo(raw.address);
     await channel.unary('/t/Echo', NOTHING, open);
-    const [connection] = made;
+    const [connection] = created;
     connection!.tick(inMs(0), 0);
     connection!.tick(inMs(600_000), 0);
     const abort = new AbortController();
@@ -347,12 +347,12 @@ describe('as time passes', () => {
   });
 
   test('a server that accepts but never responds counts as a failed attempt', async () => {
-    const made = connections();
+    const created = connections();
     const raw = await opened.rawServer();
     raw.greeting = NOTHING;
     const call = failureOf(opened.channelTo(raw.address).unary('/t/Echo', NOTHING, open));
     await raw.peer(0);
-    made[0]!.tick(inMs(21_000), 0);
+    created[0]!.tick(inMs(21_000), 0);
     expect(await call).toMatchObject({
       status: 'UNAVAILABLE',
       neverBegun: true,
@@ -361,7 +361,7 @@ describe('as time passes', () => {
   });
 
   test('a connection that the server never closes is closed by the client', async () => {
-    const made = connections();
+    const created = connections();
     const raw = await opened.rawServer();
     raw.welcome = ({ socket }) => (socket.allowHalfOpen = true);
     const channel = opened.channelTo(raw.address);
@@ -372,8 +372,8 @@ describe('as time passes', () => {
     await response;
     channel.close();
     await peer.frame('GOAWAY', ({ type }) => type === frameType.GOAWAY);
-    made[0]!.tick(inMs(0), 0);
-    made[0]!.tick(inMs(2_000), 0);
+    created[0]!.tick(inMs(0), 0);
+    created[0]!.tick(inMs(2_000), 0);
     await waitFor(() => {
       if (!peer.socket.destroyed) peer.send(settingsFrame([]));
       return peer.closed;

@@ -200,8 +200,8 @@ export class ClientCall extends GrpcStream {
 
   reset(code: number): void {
     const neverBegun = code === errorCode.REFUSED_STREAM;
-    const how = neverBegun ? 'refused the call' : `reset the call (${errorCodeName(code)})`;
-    const details = `${this.connection.peer} ${how}`;
+    const reason = neverBegun ? 'refused the call' : `reset the call (${errorCodeName(code)})`;
+    const details = `${this.connection.peer} ${reason}`;
     this.#settle(new RpcError(statusOfReset(code), details, { neverBegun }));
   }
 

@@ -225,9 +225,9 @@ export class ClientConnection extends Connection implements ClientCallOwner {
     );
   }
 
-  #broken(how: string): string {
+  #broken(reason: string): string {
     const what = this.#opened ? 'lost the connection to' : 'cannot connect to';
-    return `${what} ${this.peer}: ${how}`;
+    return `${what} ${this.peer}: ${reason}`;
   }
 
   protected isComplete(stream: GrpcStream): boolean {

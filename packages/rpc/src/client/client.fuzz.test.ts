@@ -91,7 +91,7 @@ function someFrame(prng: Prng, calls: number): Buffer {
   }
 }
 
-function whatItSays(prng: Prng, calls: number): Buffer {
+function randomServerBytes(prng: Prng, calls: number): Buffer {
   const frames: Buffer[] = [];
   for (let i = prng.integer(1, 60); i > 0; i--) frames.push(someFrame(prng, calls));
   const bytes = Buffer.concat(frames);
@@ -184,7 +184,7 @@ test('whatever a server sends, each call ends once and leaks nothing', async () 
       rawFrame(frameType.PING, 0, 0, Buffer.alloc(8)),
     );
     await peer.frame('PING', ({ type }) => type === frameType.PING);
-    const bytes = whatItSays(prng, count);
+    const bytes = randomServerBytes(prng, count);
     for (let at = 0; at < bytes.length;) {
       const size = prng.withProbability(0.5) ? bytes.length : prng.integer(1, 100);
       peer.send(bytes.subarray(at, at + size));

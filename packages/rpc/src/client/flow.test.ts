@@ -103,8 +103,8 @@ test('a waiting call is queued once, however often it writes', async () => {
   await requested(peer, 5);
   stream.end();
   await peer.ended(5);
-  const said = Array.from({ length: 5 }, () => grpcMessage('again'));
-  expect(peer.data(5)).toEqual(Buffer.concat(said));
+  const sent = Array.from({ length: 5 }, () => grpcMessage('again'));
+  expect(peer.data(5)).toEqual(Buffer.concat(sent));
   peer.send(responseFrames(5, 'three'));
   const next = [rawCall(channel), rawCall(channel), rawCall(channel)];
   await requested(peer, 9);
@@ -207,36 +207,36 @@ test('a call whose deadline has passed is not sent', async () => {
 
 test('when the server stops reading, the response still arrives and nothing more is sent', async () => {
   const { server, channel } = await opened.rawPair();
-  const heard: string[] = [];
+  const received: string[] = [];
   const stream = channel.bidi('/t/Talk', { deadlineMs: null });
   stream.listen({
     message: (message) => {
-      heard.push(message.toString());
+      received.push(message.toString());
       stream.pause();
     },
-    closed: (failure) => heard.push(failure?.message ?? 'ok'),
+    closed: (failure) => received.push(failure?.message ?? 'ok'),
   });
   stream.write(Buffer.from('a'));
   const peer = await server.peer(0);
   await requested(peer, 1);
   peer.send(responseFrames(1, 'b'), rawFrame(RST_STREAM, 0, 1, uint32(0)));
   await settle(peer);
-  expect([heard, stream.closed]).toEqual([['b'], true]);
+  expect([received, stream.closed]).toEqual([['b'], true]);
   stream.write(Buffer.from('late'));
   await settle(peer);
   expect(peer.data(1)).toEqual(grpcMessage('a'));
   stream.resume();
-  await peer.until('the end', () => heard.length === 2);
-  expect(heard).toEqual(['b', 'ok']);
+  await peer.until('the end', () => received.length === 2);
+  expect(received).toEqual(['b', 'ok']);
 });
 
 test('a slow reader does not block the responses of other calls', async () => {
   const { server, channel } = await opened.rawPair();
   const stream = channel.bidi('/t/Talk', { deadlineMs: null });
-  let heard = 0;
+  let received = 0;
   stream.listen({
     message: () => {
-      heard++;
+      received++;
       stream.pause();
     },
     closed: () => undefined,
@@ -257,7 +257,7 @@ test('a slow reader does not block the responses of other calls', async () => {
   expect(65_535 + growth - 16 * message.length).toBeGreaterThan(1024 * 1024);
   peer.send(responseFrames(3, 'well'));
   expect((await other).toString()).toBe('well');
-  expect(heard).toBe(1);
+  expect(received).toBe(1);
   // And the one that waits may not have more.
   peer.send(rawFrame(DATA, 0, 1, Buffer.from('x')));
   expect(await peer.reset(1)).toBe('FLOW_CONTROL_ERROR');

@@ -37,18 +37,18 @@ function channelTo(port: number): RpcChannel {
 }
 
 /** Everything that a stream says, and its end. */
-async function told(stream: RpcStream<Buffer, Buffer>): Promise<string[]> {
-  const heard: string[] = [];
+async function readAll(stream: RpcStream<Buffer, Buffer>): Promise<string[]> {
+  const received: string[] = [];
   await new Promise<void>((resolve) =>
     stream.listen({
-      message: (message) => heard.push(message.toString()),
+      message: (message) => received.push(message.toString()),
       closed(failure) {
-        heard.push(failure?.message ?? 'ok');
+        received.push(failure?.message ?? 'ok');
         resolve();
       },
     }),
   );
-  return heard;
+  return received;
 }
 
 // ---- grpc-js -----------------------------------------------------------------------------------------------------
@@ -138,7 +138,7 @@ test('grpc-js serves calls of all kinds, large ones, and many at once', async ()
   const stream = channel.bidi('/t/Talk', open);
   for (const word of ['a', '', 'c']) stream.write(Buffer.from(word));
   stream.end();
-  expect(await told(stream)).toEqual(['a', '', 'c', 'ok']);
+  expect(await readAll(stream)).toEqual(['a', '', 'c', 'ok']);
 });
 
 test('errors from grpc-js are reported', async () => {
@@ -155,7 +155,7 @@ test('errors from grpc-js are reported', async () => {
   const stream = channel.bidi('/t/Talk', open);
   stream.write(Buffer.from('first'));
   stream.write(Buffer.from('fail'));
-  expect(await told(stream)).toEqual(['first', 'no']);
+  expect(await readAll(stream)).toEqual(['first', 'no']);
 });
 
 test('header fields arrive at grpc-js unchanged, also when repeated', async () => {

@@ -5,17 +5,17 @@ import { RpcError } from '../status.js';
 
 const KIB = 1024;
 
-let said: string[] = [];
+let events: string[] = [];
 let responses: ResponseStream;
 
 beforeEach(() => {
-  said = [];
+  events = [];
   responses = new ResponseStream();
   const call = {
-    pause: () => said.push('pause'),
-    resume: () => said.push('resume'),
+    pause: () => events.push('pause'),
+    resume: () => events.push('resume'),
     fail(error: Error) {
-      said.push(`fail ${(error as RpcError).status}`);
+      events.push(`fail ${(error as RpcError).status}`);
       responses.closed(error);
     },
   };
@@ -36,7 +36,7 @@ test('messages are buffered for the reader, in order, followed by the end', asyn
   responses.closed(null);
   expect(await last).toEqual(done);
   expect(await responses.next()).toEqual(done);
-  expect(said).toEqual([]);
+  expect(events).toEqual([]);
 });
 
 test('a failure is reported once, after the received messages', async () => {
@@ -55,24 +55,24 @@ test('a waiting reader is notified of a failure', async () => {
 
 test('backpressure pauses a fast server at 1 MiB, and resumes it at half of that', async () => {
   let count = 0;
-  while (said.length === 0) {
+  while (events.length === 0) {
     responses.message(Buffer.alloc(64 * KIB));
     count++;
   }
-  expect([count, said]).toEqual([16, ['pause']]);
+  expect([count, events]).toEqual([16, ['pause']]);
   // What was in flight still comes.
   responses.message(Buffer.alloc(64 * KIB));
   for (let i = 0; i < 9; i++) await responses.next();
-  expect(said).toEqual(['pause']);
+  expect(events).toEqual(['pause']);
   await responses.next();
-  expect(said).toEqual(['pause', 'resume']);
+  expect(events).toEqual(['pause', 'resume']);
   for (let i = 0; i < 7; i++) await responses.next();
-  expect(said).toEqual(['pause', 'resume']);
+  expect(events).toEqual(['pause', 'resume']);
 });
 
 test('empty messages count toward the buffer limit', () => {
   let count = 0;
-  while (said.length === 0 && count < 1_000_000) {
+  while (events.length === 0 && count < 1_000_000) {
     responses.message(Buffer.alloc(0));
     count++;
   }
@@ -86,6 +86,6 @@ test('leaving the loop early cancels the call and ends the iterator', async () =
     expect(message.toString()).toBe('a');
     break;
   }
-  expect(said).toEqual(['fail CANCELLED']);
+  expect(events).toEqual(['fail CANCELLED']);
   expect(await responses.next()).toEqual(done);
 });

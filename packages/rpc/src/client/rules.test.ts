@@ -322,11 +322,15 @@ test.each([
   [12, 'PERMISSION_DENIED', false, 'reset the call (INADEQUATE_SECURITY)'],
   [0, 'INTERNAL', false, 'reset the call (NO_ERROR)'],
   [99, 'INTERNAL', false, 'reset the call (99)'],
-])('a reset with code %i is %s', async (code, status, neverBegun, how) => {
+])('a reset with code %i is %s', async (code, status, neverBegun, reason) => {
   const { server, channel } = await opened.rawPair();
   const failure = failureOf(rawCall(channel));
   const peer = await server.peer(0);
   await requested(peer, 1);
   peer.send(rawFrame(RST_STREAM, 0, 1, uint32(code)));
-  expect(await failure).toMatchObject({ status, neverBegun, message: `${server.address} ${how}` });
+  expect(await failure).toMatchObject({
+    status,
+    neverBegun,
+    message: `${server.address} ${reason}`,
+  });
 });

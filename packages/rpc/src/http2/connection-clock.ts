@@ -12,12 +12,12 @@ export interface Ticking {
 
 /**
  * One timer for all connections of a server or a process. Call deadlines have the resolution
- * `grainMs`, and all other timeouts `restMs`. The timer runs only while there are connections, and
+ * `resolutionMs`, and all other timeouts `intervalMs`. The timer runs only while there are connections, and
  * never keeps the process alive.
  */
 export class ConnectionClock {
-  readonly #restMs: number;
-  readonly #grainMs: number;
+  readonly #intervalMs: number;
+  readonly #resolutionMs: number;
   readonly #connections = new Set<Ticking>();
   #timer: NodeJS.Timeout | null = null;
   /** When the timer fires; during a tick, the earliest time that was asked for in it. */
@@ -25,16 +25,16 @@ export class ConnectionClock {
   #ticking = false;
   #tickedMs = 0;
 
-  constructor(restMs: number, grainMs: number) {
-    this.#restMs = restMs;
-    this.#grainMs = grainMs;
+  constructor(intervalMs: number, resolutionMs: number) {
+    this.#intervalMs = intervalMs;
+    this.#resolutionMs = resolutionMs;
   }
 
   add(connection: Ticking, nowMs: number): void {
     this.#connections.add(connection);
     if (this.#timer !== null || this.#ticking) return;
     this.#tickedMs = nowMs;
-    this.#arm(nowMs, nowMs + this.#restMs);
+    this.#arm(nowMs, nowMs + this.#intervalMs);
   }
 
   delete(connection: Ticking): void {
@@ -52,7 +52,7 @@ export class ConnectionClock {
       return;
     }
     const nowMs = performance.now();
-    const dueMs = Math.max(atMs, nowMs + this.#grainMs);
+    const dueMs = Math.max(atMs, nowMs + this.#resolutionMs);
     if (dueMs >= this.#dueMs) return;
     clearTimeout(this.#timer);
     this.#arm(nowMs, dueMs);
@@ -69,13 +69,14 @@ export class ConnectionClock {
     const elapsedMs = nowMs - this.#tickedMs;
     this.#tickedMs = nowMs;
     this.#timer = null;
-    this.#dueMs = nowMs + this.#restMs;
+    this.#dueMs = nowMs + this.#intervalMs;
     this.#ticking = true;
     for (const connection of this.#connections) {
       connection.tick(nowMs, elapsedMs);
       this.#dueMs = Math.min(this.#dueMs, connection.nextDeadlineMs);
     }
     this.#ticking = false;
-    if (this.#connections.size > 0) this.#arm(nowMs, Math.max(this.#dueMs, nowMs + this.#grainMs));
+    if (this.#connections.size > 0)
+      this.#arm(nowMs, Math.max(this.#dueMs, nowMs + this.#resolutionMs));
   };
 }

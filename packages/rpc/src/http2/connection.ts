@@ -178,7 +178,7 @@ export abstract class Connection
 
   /** Bytes came; they are valid during this call only. */
   received(chunk: Buffer): void {
-    this.#keepalive.heard();
+    this.#keepalive.noteActivity();
     if (this.ended) return;
     try {
       this.#decoder.push(chunk);
@@ -274,7 +274,7 @@ export abstract class Connection
   }
 
   release(sizeBytes: number): void {
-    this.#partialMemory.give(sizeBytes);
+    this.#partialMemory.free(sizeBytes);
   }
 
   streamError(streamId: number, code: ErrorCodeName): void {

@@ -92,7 +92,7 @@ export class IncomingFrames implements FrameSink {
   /** Credits the rate limits for the number of streams that have sent frames. */
   responded(turns: number): void {
     this.#idleFrames.restore();
-    this.#lightFrames.earn(turns * LIGHT_FRAMES_PER_TURN);
+    this.#lightFrames.add(turns * LIGHT_FRAMES_PER_TURN);
   }
 
   dataStarted(streamId: number, flags: number, sizeBytes: number): void {

@@ -16,7 +16,7 @@ test('a silent peer is pinged, and declared dead if it does not respond', () => 
 test('any received data restarts the keepalive interval', () => {
   const keepalive = new Keepalive(1_000, 500, 0);
   expect(keepalive.check(1_100, true)).toBe('ask');
-  keepalive.heard();
+  keepalive.noteActivity();
   expect(keepalive.check(1_500, true)).toBe('well');
   expect(keepalive.check(2_500, true)).toBe('well');
   expect(keepalive.check(2_501, true)).toBe('ask');
@@ -36,7 +36,7 @@ test('a paused process reads pending data before it declares the peer dead', () 
   expect(keepalive.check(1_001, true)).toBe('ask');
   // The process was paused for a minute; the response is in the socket.
   expect(keepalive.check(61_000, true)).toBe('well');
-  keepalive.heard();
+  keepalive.noteActivity();
   expect(keepalive.check(61_100, true)).toBe('well');
   expect(keepalive.check(62_101, true)).toBe('ask');
   // And a late look of then is no late look of now.
@@ -49,7 +49,7 @@ test('a server disconnects a vanished client within 30 s', () => {
   const keepalive = new Keepalive(keepaliveMs, keepaliveTimeoutMs, 0);
   // Its last word came right after a look.
   let nowMs = 1;
-  keepalive.heard();
+  keepalive.noteActivity();
   do nowMs += 1_000;
   while (keepalive.check(nowMs, true) !== 'dead');
   expect(nowMs).toBeLessThan(30_000);

@@ -2,9 +2,9 @@
 export class Keepalive {
   readonly #silenceMs: number;
   readonly #timeoutMs: number;
-  #heard = false;
-  #heardMs: number;
-  #askedMs: number | null = null;
+  #hasReceived = false;
+  #lastReceivedMs: number;
+  #pingSentMs: number | null = null;
   /** The previous check found the PING's acknowledgment overdue. */
   #late = false;
 
@@ -15,28 +15,28 @@ export class Keepalive {
   constructor(silenceMs: number, timeoutMs: number, nowMs: number) {
     this.#silenceMs = silenceMs;
     this.#timeoutMs = timeoutMs;
-    this.#heardMs = nowMs;
+    this.#lastReceivedMs = nowMs;
   }
 
   /** Records that bytes arrived. Does not read the clock; the next check does. */
-  heard(): void {
-    this.#heard = true;
+  noteActivity(): void {
+    this.#hasReceived = true;
   }
 
   /** @param mayPing false if no keepalive PING may be sent now */
   check(nowMs: number, mayPing: boolean): 'well' | 'ask' | 'dead' {
-    if (this.#heard) {
-      this.#heard = false;
-      this.#heardMs = nowMs;
-      this.#askedMs = null;
+    if (this.#hasReceived) {
+      this.#hasReceived = false;
+      this.#lastReceivedMs = nowMs;
+      this.#pingSentMs = null;
       this.#late = false;
-    } else if (this.#askedMs !== null) {
+    } else if (this.#pingSentMs !== null) {
       // This process may have been paused with the acknowledgment unread, so wait for one more
       // check.
       if (this.#late) return 'dead';
-      this.#late = nowMs - this.#askedMs > this.#timeoutMs;
-    } else if (mayPing && nowMs - this.#heardMs > this.#silenceMs) {
-      this.#askedMs = nowMs;
+      this.#late = nowMs - this.#pingSentMs > this.#timeoutMs;
+    } else if (mayPing && nowMs - this.#lastReceivedMs > this.#silenceMs) {
+      this.#pingSentMs = nowMs;
       return 'ask';
     }
     return 'well';

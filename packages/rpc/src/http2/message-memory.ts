@@ -32,13 +32,13 @@ export class ByteBudget {
 
   /** Returns all memory to the parent budget now, because its holder is about to be closed. */
   abandon(): void {
-    this.#whole?.give(this.#usedBytes);
+    this.#whole?.free(this.#usedBytes);
     this.#whole = null;
   }
 
-  give(sizeBytes: number): void {
+  free(sizeBytes: number): void {
     this.#usedBytes -= sizeBytes;
-    this.#whole?.give(sizeBytes);
+    this.#whole?.free(sizeBytes);
   }
 }
 
@@ -58,6 +58,6 @@ export class MethodMemory extends ByteBudget implements MessageMemory {
   }
 
   release(sizeBytes: number): void {
-    this.give(sizeBytes);
+    this.free(sizeBytes);
   }
 }

@@ -25,11 +25,11 @@ export class TokenBucket {
 
   /** Adds the tokens for the elapsed time. */
   recover(elapsedMs: number): void {
-    this.earn((elapsedMs * this.#perSecond) / 1000);
+    this.add((elapsedMs * this.#perSecond) / 1000);
   }
 
   /** Adds tokens, up to the burst size. */
-  earn(count: number): void {
+  add(count: number): void {
     this.#left = Math.min(this.#countMax, this.#left + count);
   }
 

@@ -103,7 +103,7 @@ export class RemotingConnection {
   #spareBytes = SPARE_BYTES;
   #inFlight = 0;
   #opaque = 0;
-  #heard = false;
+  #hasReceived = false;
   #draining = false;
   #closed = false;
 
@@ -152,8 +152,8 @@ export class RemotingConnection {
     const fault = this.#reader.read(bytes);
     if (fault !== null) this.#close(fault);
     if (this.#closed) this.#reader.release();
-    else if (this.#heard) this.#idle.refresh();
-    this.#heard = false;
+    else if (this.#hasReceived) this.#idle.refresh();
+    this.#hasReceived = false;
   }
 
   /**
@@ -208,7 +208,7 @@ export class RemotingConnection {
 
   #take(frame: Frame): void {
     if (this.#closed || this.#socket.writableEnded) return;
-    this.#heard = true;
+    this.#hasReceived = true;
     if ((frame.flag & frameFlag.RESPONSE) !== 0)
       return this.#pendingRequests.get(frame.opaque)?.(frame);
     if (this.#inFlight >= this.#host.limits.callsPerConnectionMax)
@@ -249,9 +249,9 @@ export class RemotingConnection {
     else this.#write(head, response);
   }
 
-  #busy(why: string): FrameContent {
+  #busy(reason: string): FrameContent {
     this.#host.refused++;
-    return { code: SYSTEM_BUSY, remark: `${why}, which is the limit; slow down and try again` };
+    return { code: SYSTEM_BUSY, remark: `${reason}, which is the limit; slow down and try again` };
   }
 
   /** A client that has read everything is always served, however much others leave unread. */
@@ -283,7 +283,7 @@ export class RemotingConnection {
     const bytes = page?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
     for (let i = 0, at = 0; i < parts.length; at += parts[i++]!.length) bytes.set(parts[i]!, at);
     this.#socket.write(bytes, () => {
-      if (page !== null) pages.give(page);
+      if (page !== null) pages.free(page);
       this.#countPending(-sizeBytes);
     });
   };

@@ -5,7 +5,7 @@ import { decodeFrame, FRAME_PREFIX_BYTES, frameSizeBytes, type Frame } from './f
 export type ReadFault = 'malformed' | 'too_large' | 'no_memory';
 
 /** The budget for partially received frames. */
-export type FrameMemory = Pick<ByteBudget, 'take' | 'give'>;
+export type FrameMemory = Pick<ByteBudget, 'take' | 'free'>;
 
 const NOTHING = Buffer.alloc(0);
 /** Up to this size a frame gets all its memory at once; larger ones as their bytes come. */
@@ -70,7 +70,7 @@ export class FrameReader {
 
   /** Drops the frame at hand. */
   release(): void {
-    if (this.#sizeBytes > SMALL_REQUEST_BYTES) this.#memory.give(this.#frame.length);
+    if (this.#sizeBytes > SMALL_REQUEST_BYTES) this.#memory.free(this.#frame.length);
     this.#frame = NOTHING;
     this.#filledBytes = 0;
     this.#sizeBytes = 0;

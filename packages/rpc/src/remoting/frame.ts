@@ -203,9 +203,9 @@ function jsonHead(
   { code, fields = {}, remark = '' }: FrameContent,
   { flag, opaque }: Envelope,
 ): Buffer {
-  const said = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`;
+  const remarkField = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`;
   return Buffer.from(
-    `${PREFIX_PLACEHOLDER}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${said}${JSON_END}`,
+    `${PREFIX_PLACEHOLDER}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${remarkField}${JSON_END}`,
   );
 }
 

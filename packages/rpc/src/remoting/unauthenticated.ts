@@ -30,7 +30,7 @@ export class UnauthenticatedConnection {
   readonly #left: () => void;
   #timer: NodeJS.Timeout;
 
-  constructor(socket: Socket, lifeMs: number, memory: ByteBudget, hooks: Hooks) {
+  constructor(socket: Socket, lifetimeMs: number, memory: ByteBudget, hooks: Hooks) {
     this.#socket = socket;
     this.address = socket.remoteAddress ?? '';
     this.memory = memory;
@@ -39,7 +39,7 @@ export class UnauthenticatedConnection {
       hooks.expired();
       this.#timer = setTimeout(() => this.destroy(), GRACE_MS).unref();
       this.drain?.();
-    }, lifeMs).unref();
+    }, lifetimeMs).unref();
     socket.once('close', () => this.release());
   }
 
@@ -62,19 +62,19 @@ interface Hooks {
 
 /** The unauthenticated connections of a server, oldest first. */
 export class UnauthenticatedConnections {
-  readonly #lifeMs: number;
+  readonly #lifetimeMs: number;
   readonly #open = new Map<string, UnauthenticatedConnection>();
   readonly #memory = new ByteBudget(FRAME_MEMORY_BYTES);
   readonly #closed: Record<CloseReason, number> = { expired: 0, connections: 0, memory: 0 };
 
-  constructor(lifeMs: number) {
-    this.#lifeMs = lifeMs;
+  constructor(lifetimeMs: number) {
+    this.#lifetimeMs = lifetimeMs;
   }
 
   add(socket: Socket): void {
     const key = keyOf(socket);
     const memory = new ByteBudget(Infinity, this.#memory);
-    const connection = new UnauthenticatedConnection(socket, this.#lifeMs, memory, {
+    const connection = new UnauthenticatedConnection(socket, this.#lifetimeMs, memory, {
       expired: () => this.#closed.expired++,
       left: () => this.#open.get(key) === connection && this.#open.delete(key),
     });
@@ -100,7 +100,7 @@ export class UnauthenticatedConnections {
    * oldest other connection that holds memory is closed, so that stalled frames cannot keep out the
    * first request of a client.
    */
-  frameMemoryOf(connection: UnauthenticatedConnection): Pick<ByteBudget, 'take' | 'give'> {
+  frameMemoryOf(connection: UnauthenticatedConnection): Pick<ByteBudget, 'take' | 'free'> {
     const freesMemory = (other: UnauthenticatedConnection): boolean => {
       if (other === connection || other.memory.usedBytes === 0) return false;
       other.memory.abandon();
@@ -112,7 +112,7 @@ export class UnauthenticatedConnections {
           if (!this.#evict('memory', freesMemory)) return false;
         return true;
       },
-      give: (sizeBytes) => connection.memory.give(sizeBytes),
+      free: (sizeBytes) => connection.memory.free(sizeBytes),
     };
   }
 

@@ -18,7 +18,7 @@ export class WritePages {
   }
 
   /** Returns a page to the pool after the socket has written it. */
-  give(page: Buffer): void {
+  free(page: Buffer): void {
     this.#free.push(page);
   }
 }

@@ -14,17 +14,17 @@ let server: RpcServer;
 let tls: NodeTls;
 let lines: string[];
 /** The server's next look at its files; it comes when the test says so. */
-let look: (() => void) | null;
+let checkFiles: (() => void) | null;
 
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'raftmq-tls-'));
   lines = [];
-  look = null;
+  checkFiles = null;
   const clock: Clock = {
     ...systemClock,
     setTimer: (_delayMs, fire) => {
-      look = fire;
-      return () => (look = null);
+      checkFiles = fire;
+      return () => (checkFiles = null);
     },
   };
   const note = (fields: object, text: string): void => {
@@ -52,21 +52,21 @@ const at = (file: 'cert' | 'key'): string => join(directory, `${file}.pem`);
 
 /** Writes a certificate that began 90 days ago and ends in `days`. */
 async function renew(name: string, days: number, files = ['cert', 'key']): Promise<void> {
-  const made = await generate([{ name: 'commonName', value: name }], {
+  const generated = await generate([{ name: 'commonName', value: name }], {
     keyType: 'ec',
     notBeforeDate: new Date(Date.now() - 90 * DAY_MS),
     notAfterDate: new Date(Date.now() + days * DAY_MS),
   });
-  if (files.includes('cert')) writeFileSync(at('cert'), made.cert);
-  if (files.includes('key')) writeFileSync(at('key'), made.private);
+  if (files.includes('cert')) writeFileSync(at('cert'), generated.cert);
+  if (files.includes('key')) writeFileSync(at('key'), generated.private);
 }
 
 /** Has the server look, and tells whose certificate a new connection gets. */
 async function shown(): Promise<string> {
-  const fire = look!;
-  look = null;
+  const fire = checkFiles!;
+  checkFiles = null;
   fire();
-  while (look === null) await new Promise((resolve) => setImmediate(resolve));
+  while (checkFiles === null) await new Promise((resolve) => setImmediate(resolve));
   return new Promise((resolve, reject) => {
     const options = { port: server.port, host: '127.0.0.1', ALPNProtocols: ['h2'] };
     const socket = connect({ ...options, rejectUnauthorized: false }, () => {
@@ -115,10 +115,10 @@ test('a certificate that is due for renewal is logged once a day', async () => {
 });
 
 test('a closed server stops checking its certificate files', async () => {
-  const fire = look!;
-  look = null;
+  const fire = checkFiles!;
+  checkFiles = null;
   fire();
   await server.close(0);
   await new Promise((resolve) => setTimeout(resolve, 20));
-  expect(look).toBeNull();
+  expect(checkFiles).toBeNull();
 });

@@ -14,7 +14,7 @@ import { type ByteReceiver } from './protocol-sniffer.js';
 
 const LOG_INTERVAL_MS = 10_000;
 /** The timer resolution for call deadlines. */
-const DEADLINE_GRAIN_MS = 100;
+const DEADLINE_RESOLUTION_MS = 100;
 /** The timer resolution for all other timeouts; short timeouts reduce it. */
 const TICK_MAX_MS = 1_000;
 const TICK_MIN_MS = 10;
@@ -55,8 +55,8 @@ export class Connections implements ServerHost {
     this.#logger = logger;
     const { idleMs, keepaliveMs, keepaliveTimeoutMs, openingMs } = limits;
     const shortestMs = Math.min(idleMs, keepaliveMs, keepaliveTimeoutMs, openingMs);
-    const restMs = Math.max(TICK_MIN_MS, Math.min(TICK_MAX_MS, shortestMs / 4));
-    this.#clock = new ConnectionClock(restMs, DEADLINE_GRAIN_MS);
+    const intervalMs = Math.max(TICK_MIN_MS, Math.min(TICK_MAX_MS, shortestMs / 4));
+    this.#clock = new ConnectionClock(intervalMs, DEADLINE_RESOLUTION_MS);
   }
 
   /**

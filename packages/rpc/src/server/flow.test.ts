@@ -13,7 +13,7 @@ let served: Served | null = null;
 let peers: RawPeer[] = [];
 let contexts: CallContext[] = [];
 let streams: RpcStream<Buffer, Buffer>[] = [];
-let heard: string[] = [];
+let events: string[] = [];
 
 afterEach(async () => {
   for (const peer of peers) peer.socket.destroy();
@@ -23,7 +23,7 @@ afterEach(async () => {
   peers = [];
   contexts = [];
   streams = [];
-  heard = [];
+  events = [];
 });
 
 async function start(
@@ -55,9 +55,9 @@ async function another(settings: readonly (readonly [number, number])[] = []): P
 }
 
 const listener = {
-  message: (message: Buffer): void => void heard.push(message.toString()),
-  ended: (): void => void heard.push('ended'),
-  closed: (failure: Error | null): void => void heard.push(failure?.message ?? 'ok'),
+  message: (message: Buffer): void => void events.push(message.toString()),
+  ended: (): void => void events.push('ended'),
+  closed: (failure: Error | null): void => void events.push(failure?.message ?? 'ok'),
 };
 
 /** Waits for all frames in flight: a PING is acknowledged only after the frames before it. */
@@ -173,27 +173,27 @@ test('a paused stream receives at most its window, and resumes in order', async 
       .filter(({ type, streamId }) => type === WINDOW_UPDATE && streamId === 1)
       .reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);
   expect(updates()).toBe(0);
-  expect(heard).toEqual([]);
+  expect(events).toEqual([]);
   const stream = streams[0]!;
   stream.listen({
     ...listener,
     message(message) {
       listener.message(message);
-      if (heard.length % 10 === 0) stream.pause();
+      if (events.length % 10 === 0) stream.pause();
     },
   });
   for (let count = 10; count <= 40; count += 10) {
-    await peer.until(`${count} messages`, () => heard.length === count);
+    await peer.until(`${count} messages`, () => events.length === count);
     await settle(peer);
-    expect(heard.length).toBe(count);
+    expect(events.length).toBe(count);
     stream.resume();
   }
   await peer.until('an update', () => updates() > 0);
   peer.send(rawFrame(DATA, END_STREAM, 1, Buffer.concat(messages).subarray(1000)));
-  await peer.until('the last message', () => heard.length === 50);
+  await peer.until('the last message', () => events.length === 50);
   stream.resume();
-  await peer.until('the end', () => heard.length === 51);
-  expect(heard).toEqual([...messages.map((message) => message.subarray(5).toString()), 'ended']);
+  await peer.until('the end', () => events.length === 51);
+  expect(events).toEqual([...messages.map((message) => message.subarray(5).toString()), 'ended']);
 });
 
 test('a writer is notified of backpressure and of its end', async () => {
@@ -215,8 +215,8 @@ test('a writer is notified of backpressure and of its end', async () => {
   expect([stream.pending, stream.pendingBytes]).toEqual([255, 255_000]);
   void stream.drained().then(() => undefined);
   peer.send(rawFrame(RST_STREAM, 0, 1, uint32(8)));
-  await peer.until('the end', () => heard.length === 1);
-  expect(heard).toEqual(['the caller is gone']);
+  await peer.until('the end', () => events.length === 1);
+  expect(events).toEqual(['the caller is gone']);
   expect([stream.pending, stream.pendingBytes, stream.closed]).toEqual([0, 0, true]);
 });
 
@@ -358,7 +358,7 @@ test('a keepalive timeout closes the connection and cancels its calls', async ()
   await peer.until('the call', () => streams.length === 1);
   streams[0]!.listen(listener);
   await peer.frame('a keepalive PING', ({ type, flags }) => type === PING && flags === 0);
-  await peer.until('the end', () => peer.closed && heard.length === 1);
+  await peer.until('the end', () => peer.closed && events.length === 1);
   expect(served!.server.connectionProbe.keepaliveTimeouts).toBe(1);
 });
 
@@ -378,6 +378,6 @@ test('padding does not permanently shrink the window of a stream', async () => {
   const padded = Buffer.concat([Buffer.from([255]), grpcMessage('x'), Buffer.alloc(255)]);
   for (let i = 0; i < 10; i++) {
     peer.send(...Array.from({ length: 100 }, () => rawFrame(DATA, frameFlag.PADDED, 1, padded)));
-    await peer.until('the messages', () => heard.length === 100 * (i + 1));
+    await peer.until('the messages', () => events.length === 100 * (i + 1));
   }
 });

@@ -54,13 +54,13 @@ async function check(service: string): Promise<string> {
 }
 
 /** What a watch is told, as hex. */
-function watch(service: string): { readonly told: string[]; readonly end: Promise<void> } {
-  const told: string[] = [];
+function watch(service: string): { readonly updates: string[]; readonly end: Promise<void> } {
+  const updates: string[] = [];
   const path = `/${HEALTH_SERVICE}/Watch`;
   const call = client.makeServerStreamRequest(path, bytes, bytes, request(service));
-  call.on('data', (response: Buffer) => told.push(response.toString('hex')));
+  call.on('data', (response: Buffer) => updates.push(response.toString('hex')));
   const end = new Promise<void>((resolve) => call.on('end', resolve));
-  return { told, end };
+  return { updates, end };
 }
 
 const WAIT_MS = 10_000;
@@ -110,30 +110,30 @@ test('List returns all services', async () => {
 
 describe('Watch', () => {
   test('sends the current status and every change', async () => {
-    const { told } = watch('');
-    await waitFor(() => told.length === 1, 'the first response', WAIT_MS);
+    const { updates } = watch('');
+    await waitFor(() => updates.length === 1, 'the first response', WAIT_MS);
     ready = false;
-    await waitFor(() => told.length === 2, 'the change', WAIT_MS);
+    await waitFor(() => updates.length === 2, 'the change', WAIT_MS);
     ready = true;
-    await waitFor(() => told.length === 3, 'the next one', WAIT_MS);
-    expect(told).toEqual([SERVING, NOT_SERVING, SERVING]);
+    await waitFor(() => updates.length === 3, 'the next one', WAIT_MS);
+    expect(updates).toEqual([SERVING, NOT_SERVING, SERVING]);
   });
 
   test('of an unknown service stays open', async () => {
-    const { told } = watch('other');
+    const { updates } = watch('other');
     const other = watch('');
-    await waitFor(() => told.length === 1, 'the response', WAIT_MS);
+    await waitFor(() => updates.length === 1, 'the response', WAIT_MS);
     ready = false;
-    await waitFor(() => other.told.length === 2, 'a change elsewhere', WAIT_MS);
-    expect(told).toEqual([SERVICE_UNKNOWN]);
+    await waitFor(() => other.updates.length === 2, 'a change elsewhere', WAIT_MS);
+    expect(updates).toEqual([SERVICE_UNKNOWN]);
   });
 
   test('sends the final status and ends when the server closes', async () => {
-    const { told, end } = watch('');
-    await waitFor(() => told.length === 1, 'the first response', WAIT_MS);
+    const { updates, end } = watch('');
+    await waitFor(() => updates.length === 1, 'the first response', WAIT_MS);
     ready = false;
     health.close();
     await end;
-    expect(told).toEqual([SERVING, NOT_SERVING]);
+    expect(updates).toEqual([SERVING, NOT_SERVING]);
   });
 });

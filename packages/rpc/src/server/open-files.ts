@@ -8,7 +8,7 @@ const RESERVED_MAX = 2_048;
  * Caps the connection limit so that file descriptors remain for the process's own work: a process
  * that cannot open a file has to exit.
  */
-export function affordableConnections(wanted: number, logger: Logger): number {
+export function connectionsWithinFileLimit(wanted: number, logger: Logger): number {
   const openFilesMax = openFilesLimit();
   const maxConnections = Math.max(Math.floor(openFilesMax / 2), openFilesMax - RESERVED_MAX);
   if (maxConnections >= wanted) return wanted;

@@ -93,8 +93,8 @@ export class ProtocolSniffer {
   }
 
   #read(buffer: Buffer, sizeBytes: number): boolean {
-    const goesOn = this.#received(buffer.subarray(0, sizeBytes));
-    if (!goesOn || sizeBytes < buffer.length || !readingTurn.isLong()) return goesOn;
+    const continues = this.#received(buffer.subarray(0, sizeBytes));
+    if (!continues || sizeBytes < buffer.length || !readingTurn.isLong()) return continues;
     setImmediate(resumeUnlessPaused, this.socket);
     return false;
   }
@@ -157,7 +157,7 @@ export class ProtocolSniffer {
       return true;
     }
     if (response !== null) {
-      this.#say(response);
+      this.#respond(response);
       return true;
     }
     this.#refuse('speaks neither HTTP/2 nor TLS');
@@ -165,7 +165,7 @@ export class ProtocolSniffer {
   }
 
   /** Responds and keeps reading: closing with unread data could make the peer drop the response. */
-  #say(response: Buffer): void {
+  #respond(response: Buffer): void {
     const { socket } = this;
     this.#receiver = () => undefined;
     clearTimeout(this.#timer);

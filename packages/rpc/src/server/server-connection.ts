@@ -286,9 +286,9 @@ export class ServerConnection extends Connection implements ServerCallOwner {
 
   // ---- The end ---------------------------------------------------------------------------------------------------
 
-  #left(how: 'broken' | 'hung up'): void {
+  #left(reason: 'broken' | 'hung up'): void {
     // After GOAWAY, a disconnect is expected and does not mean that responses were lost.
-    if (!this.leaving) this.unconfirmed.lost(how);
+    if (!this.leaving) this.unconfirmed.lost(reason);
   }
 
   /** Shuts down gracefully: sends GOAWAY, finishes the calls in flight, and closes. */
@@ -304,7 +304,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   override pingReceived(isAck: boolean, opaque: Buffer): void {
     super.pingReceived(isAck, opaque);
     if (!isAck) return;
-    if (opaque.equals(RESPONSE_PING)) this.unconfirmed.heard();
+    if (opaque.equals(RESPONSE_PING)) this.unconfirmed.pingAcknowledged();
     else if (this.#drainingMs !== null && opaque.equals(DRAIN_PING)) this.#drain();
   }
 

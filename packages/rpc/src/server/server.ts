@@ -21,7 +21,7 @@ import { CallRunner, type RpcServerProbe } from './call-runner.js';
 import { type TlsSource } from '../certificate.js';
 import { Connections } from './connections.js';
 import { Listener, type ListenerProbe } from './listener.js';
-import { affordableConnections } from './open-files.js';
+import { connectionsWithinFileLimit } from './open-files.js';
 import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.js';
 import { protoMethods } from '../proto-method.js';
 import { type RpcStatus } from '../status.js';
@@ -172,7 +172,7 @@ export class RpcServer {
       unauthenticated,
       host: options.host,
       port: options.port,
-      maxConnections: affordableConnections(limits.maxConnections, logger),
+      maxConnections: connectionsWithinFileLimit(limits.maxConnections, logger),
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
       peekTimeoutMs: limits.peekTimeoutMs,
       trustedProxies: options.trustedProxies,

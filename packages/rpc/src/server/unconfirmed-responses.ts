@@ -5,11 +5,11 @@ import { type ResponseWatch } from '../call.js';
  * writes even when its peer is gone, so only an acknowledged PING proves that the responses before
  * it arrived. Most connections have no watched responses and send no such PING.
  *
- *   written ─► `#fresh` ─ PING sent ─► `#asked` ─ PING acknowledged ─► forgotten
+ *   written ─► `#fresh` ─ PING sent ─► `#awaitingAck` ─ PING acknowledged ─► forgotten
  */
 export class UnconfirmedResponses {
   #fresh = new Map<number, ResponseWatch>();
-  #asked = new Map<number, ResponseWatch>();
+  #awaitingAck = new Map<number, ResponseWatch>();
 
   written(streamId: number, watch: ResponseWatch): void {
     this.#fresh.set(streamId, watch);
@@ -21,30 +21,30 @@ export class UnconfirmedResponses {
    * @returns whether to send a PING now
    */
   ask(): boolean {
-    if (this.#fresh.size === 0 || this.#asked.size > 0) return false;
-    [this.#fresh, this.#asked] = [this.#asked, this.#fresh];
+    if (this.#fresh.size === 0 || this.#awaitingAck.size > 0) return false;
+    [this.#fresh, this.#awaitingAck] = [this.#awaitingAck, this.#fresh];
     return true;
   }
 
   /** The PING was acknowledged. */
-  heard(): void {
-    this.#asked.clear();
+  pingAcknowledged(): void {
+    this.#awaitingAck.clear();
   }
 
   /** The client canceled the call while its response was in flight. */
   canceled(streamId: number): void {
-    const watch = this.#fresh.get(streamId) ?? this.#asked.get(streamId);
+    const watch = this.#fresh.get(streamId) ?? this.#awaitingAck.get(streamId);
     if (watch === undefined) return;
     this.#fresh.delete(streamId);
-    this.#asked.delete(streamId);
+    this.#awaitingAck.delete(streamId);
     watch('cut off');
   }
 
   /** The connection closed before the client confirmed the responses. */
-  lost(how: 'broken' | 'hung up'): void {
-    const watches = [...this.#asked.values(), ...this.#fresh.values()];
-    this.#asked.clear();
+  lost(reason: 'broken' | 'hung up'): void {
+    const watches = [...this.#awaitingAck.values(), ...this.#fresh.values()];
+    this.#awaitingAck.clear();
     this.#fresh.clear();
-    for (const watch of watches) watch(how);
+    for (const watch of watches) watch(reason);
   }
 }

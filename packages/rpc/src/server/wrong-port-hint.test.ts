@@ -43,9 +43,9 @@ function newServer(): RpcServer {
 test('an HTTP/1 client gets the hint as a page', async () => {
   const server = newServer();
   await server.start();
-  const asked = request({ host: '127.0.0.1', port: server.port, path: '/metrics' });
-  asked.end();
-  const [response] = (await once(asked, 'response')) as [
+  const httpRequest = request({ host: '127.0.0.1', port: server.port, path: '/metrics' });
+  httpRequest.end();
+  const [response] = (await once(httpRequest, 'response')) as [
     NodeJS.ReadableStream & { statusCode: number },
   ];
   let text = '';

@@ -30,8 +30,8 @@ export interface SeenDelivery {
 interface CheckerOptions {
   readonly violate: (invariant: string, message: string) => never;
   readonly wants: (group: string, message: LoggedMessage) => boolean;
-  /** See {@link OracleOptions.lapsed}. */
-  readonly lapsed?: (group: string, message: LoggedMessage) => void;
+  /** See {@link OracleOptions.renewalMissed}. */
+  readonly renewalMissed?: (group: string, message: LoggedMessage) => void;
   /** Retention deletes nothing, so a group must consume all messages again after a reset. */
   readonly keepsLog?: boolean;
   /** Called when a write is acknowledged: the entry must be durable. */
@@ -39,7 +39,7 @@ interface CheckerOptions {
 }
 
 /** What is known when a call for a group's offset begins. */
-interface OffsetAsked {
+interface OffsetQuery {
   readonly topicEpoch: number;
   /** The last offset returned. This call must not return less. */
   readonly before: OffsetKnown | null;
@@ -202,7 +202,7 @@ export class BrokerChecker {
   }
 
   /** Checks a returned consumer offset: it never decreases, except by a reset. */
-  offsetRead(name: DeliveryName, offset: number | null, asked = this.offsetAsked(name)): void {
+  offsetRead(name: DeliveryName, offset: number | null, asked = this.offsetQueried(name)): void {
     const { group, topic, queueId } = name;
     const topicEpoch = this.oracle.topics.get(topic)?.epoch ?? 0;
     // The topic was deleted after the response was produced.
@@ -226,7 +226,7 @@ export class BrokerChecker {
   }
 
   /** A call for the group's offset begins. */
-  offsetAsked({ group, topic, queueId }: DeliveryName): OffsetAsked {
+  offsetQueried({ group, topic, queueId }: DeliveryName): OffsetQuery {
     const topicEpoch = this.oracle.topics.get(topic)?.epoch ?? 0;
     return { topicEpoch, before: this.#offsetsRead.get(`${group}/${topic}/${queueId}`) ?? null };
   }
@@ -257,11 +257,11 @@ export class BrokerChecker {
       this.#violate('no-uncommitted-read', `a pull of ${topic}/${queueId} ends at ${nextOffset}`);
     for (const logged of queue.slice(fromOffset, nextOffset)) {
       const wanted = this.#options.wants(group, logged) ? logged.messageId : undefined;
-      const got = offsets.get(logged.queueOffset);
-      if (got !== wanted && records.length > 0)
+      const actual = offsets.get(logged.queueOffset);
+      if (actual !== wanted && records.length > 0)
         this.#violate(
           'no-uncommitted-read',
-          `a pull of ${topic}/${queueId} by ${group} has ${got ?? 'nothing'} at ${logged.queueOffset}, not ${wanted ?? 'nothing'}`,
+          `a pull of ${topic}/${queueId} by ${group} has ${actual ?? 'nothing'} at ${logged.queueOffset}, not ${wanted ?? 'nothing'}`,
         );
     }
   }

@@ -70,9 +70,9 @@ export class ConcurrentModel implements DeliveryModel {
       const attempt = held === undefined ? 1 : held.attempt + (held.suspended ? 0 : 1);
       // Its attempts ran out while the command was in flight, so it goes to the dead-letter queue.
       if (attempt > this.#subject.maxAttempts()) continue;
-      const fault = this.#reach(offset);
+      const fault = this.#skipTo(offset);
       if (fault !== null) return fault;
-      if (held?.autoRenew === true) this.#subject.lapsed(offset);
+      if (held?.autoRenew === true) this.#subject.renewalMissed(offset);
       this.#next = Math.max(this.#next, offset + 1);
       const visibleAtMs = nowMs + invisibleMs;
       const leases = [leaseId];
@@ -80,7 +80,7 @@ export class ConcurrentModel implements DeliveryModel {
       expected.push(offset);
       attempts.push(attempt);
     }
-    return this.#reach(facts.endOffset) ?? compareGrant(expected, attempts, facts);
+    return this.#skipTo(facts.endOffset) ?? compareGrant(expected, attempts, facts);
   }
 
   ack(offset: number, leaseId: number): ModelOutcome {
@@ -130,7 +130,7 @@ export class ConcurrentModel implements DeliveryModel {
   }
 
   /** Skips the new messages below `offset`, which must all be filtered out. */
-  #reach(offset: number): string | null {
+  #skipTo(offset: number): string | null {
     for (; this.#next < offset; this.#next++) {
       if (this.#subject.wants(this.#next)) return `message ${this.#next} was skipped`;
     }

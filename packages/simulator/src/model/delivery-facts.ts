@@ -25,7 +25,7 @@ export interface DeliverySubject {
   wants(offset: number): boolean;
   readonly maxAttempts: () => number;
   /** Called when a message is redelivered although its lease should have been renewed. */
-  lapsed(offset: number): void;
+  renewalMissed(offset: number): void;
 }
 
 /**
@@ -75,7 +75,7 @@ export function compareGrant(
   facts: DeliveryFacts,
 ): string | null {
   const expected = offsets.map((offset, i) => `${offset}#${attempts[i]}`).join(' ');
-  const got = facts.offsets.map((offset, i) => `${offset}#${facts.attempts[i]}`).join(' ');
-  if (expected === got) return null;
-  return `the lease is for [${got}] (offset#delivery), expected [${expected}]`;
+  const actual = facts.offsets.map((offset, i) => `${offset}#${facts.attempts[i]}`).join(' ');
+  if (expected === actual) return null;
+  return `the lease is for [${actual}] (offset#delivery), expected [${expected}]`;
 }

@@ -29,7 +29,7 @@ interface OracleOptions {
   /** What a group's filter lets through. */
   readonly wants: (group: string, message: LoggedMessage) => boolean;
   /** Called when a message is redelivered although its lease should have been renewed. */
-  readonly lapsed?: (group: string, message: LoggedMessage) => void;
+  readonly renewalMissed?: (group: string, message: LoggedMessage) => void;
   /** Called before a command sets a group's offset in a queue, or (with 0) deletes it. */
   readonly moving?: (name: DeliveryName, offset: number, cause: Command['kind']) => void;
   /** Called after an operator's reset. A consumer that moves its own offset back is not one. */
@@ -600,9 +600,9 @@ export class LogOracle {
       const subject = {
         wants: (offset: number) => this.#wants(name.group, topic, queueId, offset),
         maxAttempts: () => group.maxAttempts,
-        lapsed: (offset: number) => {
+        renewalMissed: (offset: number) => {
           const message = this.#deliverable(topic, queueId, offset);
-          if (message !== null) this.#options.lapsed?.(name.group, message);
+          if (message !== null) this.#options.renewalMissed?.(name.group, message);
         },
       };
       model = newDeliveryModel(group.fifo, subject, start);

@@ -94,7 +94,7 @@ export class OrderedModel implements DeliveryModel {
     if (fault !== null) return fault;
     for (const { offset, changed } of repeats ? [] : open)
       if (before?.autoRenew === true && !changed && wanted.includes(offset))
-        this.#subject.lapsed(offset);
+        this.#subject.renewalMissed(offset);
     const items = wanted.map((offset): OrderedItem => {
       const visibleAtMs = facts.nowMs + facts.invisibleMs;
       const rest = { acked: false, changed: false, suspended: false };

@@ -176,8 +176,8 @@ export class SimDisk {
     const planned = this.#planned;
     // Never fail the log's index files, which may be lost, nor reads, nor directory operations: a
     // file system whose journal fails accepts nothing until a reboot, and power loss models that.
-    const matters = kind === 'sync' ? /^(sync |kv sync)/ : /^(write |kv write)/;
-    if (planned?.operation !== kind || !matters.test(label) || label.includes('.idx')) return null;
+    const pattern = kind === 'sync' ? /^(sync |kv sync)/ : /^(write |kv write)/;
+    if (planned?.operation !== kind || !pattern.test(label) || label.includes('.idx')) return null;
     if (planned.where?.test(label) === false) return null;
     this.#planned = null;
     return failure(planned, label);

@@ -144,8 +144,8 @@ export class SimNetwork {
 
   /** Opens every link, and from now on nothing is lost, doubled, reordered or slow. */
   heal(): void {
-    const flawless = { loss: 0, duplicates: 0, reorders: false, bytesPerMs: Infinity };
-    this.#times = { ...this.#times, ...flawless };
+    const reliable = { loss: 0, duplicates: 0, reorders: false, bytesPerMs: Infinity };
+    this.#times = { ...this.#times, ...reliable };
     for (const from of this.#nodes)
       for (const to of this.#nodes) {
         if (from === to) continue;
@@ -207,8 +207,8 @@ export class SimNetwork {
     }
   }
 
-  #inform(endpoint: Endpoint, tell: (receiver: TransportReceiver) => void): void {
-    this.#world.schedule(0, endpoint.simProcess, 'connection', () => tell(endpoint.receiver));
+  #inform(endpoint: Endpoint, notify: (receiver: TransportReceiver) => void): void {
+    this.#world.schedule(0, endpoint.simProcess, 'connection', () => notify(endpoint.receiver));
   }
 
   #send(message: PeerMessage): void {

@@ -95,8 +95,8 @@ export class World {
 
   /** Writes a line for the reader of a trace or a failure report. */
   note(node: number | null, text: string): void {
-    const who = node === null ? '  ' : `n${node}`;
-    const line = `${this.#nowMs.toFixed(3).padStart(11)} ${who} ${text}`;
+    const nodeLabel = node === null ? '  ' : `n${node}`;
+    const line = `${this.#nowMs.toFixed(3).padStart(11)} ${nodeLabel} ${text}`;
     this.#recent.push(line);
     if (this.#recent.length > RECENT_MAX) this.#recent.shift();
     this.#trace?.(line);

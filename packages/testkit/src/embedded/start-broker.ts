@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { currentSettingName, loadConfig, silentLogger } from '@raftmq/base';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { AdminClient, type TopicInfo } from '@raftmq/client';
-import { TurnableClock } from './turnable-clock.js';
+import { AdjustableClock } from './adjustable-clock.js';
 
 /** A broker that runs in this process. */
 export interface TestBroker {
@@ -72,7 +72,7 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
   );
   const settings = [...defaults, ...Object.entries(options.settings ?? {})];
   const flags = Object.fromEntries(settings.map(([name, value]) => [name, String(value)]));
-  const clock = new TurnableClock();
+  const clock = new AdjustableClock();
   const broker = await Broker.start({
     settings: loadConfig(brokerSettings, { flags }),
     logger: silentLogger,

@@ -18,7 +18,7 @@ import { MessageIndex } from '../message-index.js';
 import { type MessageIndexLimits } from '../run-store.js';
 
 /** Timers fire in the next turn, however long they are. */
-export const hastyClock: Clock = {
+export const fastClock: Clock = {
   monotonicMs: () => 0,
   wallMs: () => 0,
   setTimer(_delayMs, fire): CancelTimer {
@@ -150,7 +150,7 @@ export class IndexedLog implements IndexLog {
       log: this,
       appliedIndex,
       collect: this.collect,
-      clock: hastyClock,
+      clock: fastClock,
       logger: silentLogger,
       limits,
     });

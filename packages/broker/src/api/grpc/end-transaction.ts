@@ -48,8 +48,8 @@ async function decide(
   const groups = await groupsToAsk(services, call, topic);
   const [only] = groups;
   if (groups.length === 1) return askGroup(services, call, bytes, request, topic, only!);
-  const asked = groups.map((group) => askGroup(services, call, bytes, request, topic, group));
-  return ownerResponse(asked, call.language);
+  const calls = groups.map((group) => askGroup(services, call, bytes, request, topic, group));
+  return ownerResponse(calls, call.language);
 }
 
 /** Whether an error could crash the client, because it may be responding to a transaction check. */
@@ -135,13 +135,13 @@ function askGroup(
  * precedence over "unknown transaction": the broker group that failed may be the owner.
  */
 async function ownerResponse(
-  asked: readonly Promise<Buffer>[],
+  calls: readonly Promise<Buffer>[],
   language: ClientLanguage,
 ): Promise<Buffer> {
-  assert(asked.length > 0, 'there is a group to ask');
+  assert(calls.length > 0, 'there is a group to ask');
   let unknownResponse: Buffer | null = null;
   let failure: unknown = null;
-  const knowing = asked.map(async (pending) => {
+  const ownerResponses = calls.map(async (pending) => {
     let response: Buffer;
     try {
       response = await pending.catch((error: unknown) => {
@@ -158,7 +158,7 @@ async function ownerResponse(
     throw new MqError('INVALID_TRANSACTION_ID', 'unknown transaction');
   });
   try {
-    return await Promise.any(knowing);
+    return await Promise.any(ownerResponses);
   } catch {
     if (failure !== null) throw failure as Error;
     return unknownResponse!;

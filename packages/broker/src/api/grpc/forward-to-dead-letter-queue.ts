@@ -44,9 +44,10 @@ function causeOf(
 ): { readonly reason: string; readonly attempts: number } {
   const { deliveryAttempt, maxDeliveryAttempts } = request;
   const usedUp = maxDeliveryAttempts > 0 && deliveryAttempt >= maxDeliveryAttempts;
-  const told = reasonOf(call.context.header(DEAD_LETTER_REASON_HEADER) ?? '');
+  const clientReason = reasonOf(call.context.header(DEAD_LETTER_REASON_HEADER) ?? '');
   return {
-    reason: told || (usedUp ? deadLetterReason.ATTEMPTS_USED_UP : deadLetterReason.REJECTED),
+    reason:
+      clientReason || (usedUp ? deadLetterReason.ATTEMPTS_USED_UP : deadLetterReason.REJECTED),
     attempts: Math.min(Math.max(0, deliveryAttempt), ATTEMPTS_MAX),
   };
 }

@@ -22,9 +22,9 @@ export function heartbeat(
   pushSettings: (clientId: string) => void,
 ): RawMethod {
   return unaryMethod(services, 'Heartbeat', async (call, request) => {
-    const { group, clientType: told } = decodeHeartbeatRequest(request);
+    const { group, clientType: declared } = decodeHeartbeatRequest(request);
     services.registry.owners.claim(call.clientId, call.caller);
-    const type = typeOf(told, services.registry.grpc.describe(call.clientId)?.clientType ?? 0);
+    const type = typeOf(declared, services.registry.grpc.describe(call.clientId)?.clientType ?? 0);
     const consumer = type !== clientType.PRODUCER;
     const groupName = consumer && group !== null ? groupOf(group, call) : null;
     services.registry.grpc.seen(call.clientId, {
@@ -39,8 +39,8 @@ export function heartbeat(
   });
 }
 
-function typeOf(told: number, known: number): number {
-  const type = told === clientType.UNSPECIFIED ? known : told;
+function typeOf(declared: number, known: number): number {
+  const type = declared === clientType.UNSPECIFIED ? known : declared;
   if (type >= clientType.PRODUCER && type <= clientType.LITE_SIMPLE_CONSUMER) return type;
   throw new MqError(
     'UNRECOGNIZED_CLIENT_TYPE',

@@ -25,7 +25,7 @@ const headers = { 'x-mq-client-id': 'client', 'x-mq-language': 'GO' };
 const HOUR_MS = 3_600_000;
 const limits = { keepaliveMs: 100, keepaliveTimeoutMs: 100 };
 
-const deaf = { message: () => undefined, closed: () => undefined };
+const noopListener = { message: () => undefined, closed: () => undefined };
 
 /** Passes bytes on, until it is told to swallow them. It closes nothing by itself. */
 class Relay {
@@ -208,7 +208,7 @@ test('the messages of a client whose machine vanished are released', async () =>
   const response = channel.serverStream(PATH, request(true, null), { deadlineMs: null, headers });
   for await (const part of response) void part;
   void poll(relay.port, request(true, null));
-  channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(deaf);
+  channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(noopListener);
   await waitFor(
     () => {
       return store.service.waitingPolls === 1 && leader.registry.grpc.streams === 1;

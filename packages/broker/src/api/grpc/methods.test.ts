@@ -51,7 +51,7 @@ import { sendMessage } from './send-message.js';
 
 const topic = { namespace: '', name: 'orders' };
 const group = { namespace: '', name: 'workers' };
-const nowhere = { scheme: 1, addresses: [] };
+const noEndpoints = { scheme: 1, addresses: [] };
 
 let api: ApiFixture;
 beforeEach(() => {
@@ -469,12 +469,12 @@ describe('ReceiveMessage', () => {
 
   it('releases a buffered response when its client cancels, and counts it', async () => {
     const caller = new AbortController();
-    const give = async (attemptId: string | null): Promise<void> => {
+    const deliver = async (attemptId: string | null): Promise<void> => {
       api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
       await receive({ attemptId }, null, new FakeWriter(), 'JAVA', caller.signal);
     };
-    await give(null);
-    await give('asked for again');
+    await deliver(null);
+    await deliver('asked for again');
     expect(api.messaging.changes).toEqual([]);
     caller.abort();
     expect(api.messaging.changes).toEqual(
@@ -506,7 +506,7 @@ describe('ReceiveMessage', () => {
       await callStream(
         method,
         encodeReceiveMessageRequest({ ...receiveRequest, autoRenew: true, attemptId: 'a' }),
-        { ...context, watchResponse: (told) => (watch = told) },
+        { ...context, watchResponse: (registered) => (watch = registered) },
       );
       await api.clock.advance(afterMs);
       watch(loss);
@@ -673,7 +673,7 @@ describe('routes', () => {
     decodeQueryRouteResponse(
       await callUnary(
         queryRoute(api.services),
-        encodeQueryRouteRequest({ namespace: '', name }, nowhere),
+        encodeQueryRouteRequest({ namespace: '', name }, noEndpoints),
       ),
     );
 
@@ -735,7 +735,7 @@ describe('routes', () => {
     const method = queryRoute(api.services);
     const context = callContext(method.path, { 'x-mq-client-id': 'c', 'x-mq-namespace': 'ns' });
     const response = decodeQueryRouteResponse(
-      await callUnary(method, encodeQueryRouteRequest(topic, nowhere), context),
+      await callUnary(method, encodeQueryRouteRequest(topic, noEndpoints), context),
     );
     expect(response.status.code).toBe(statusCode.OK);
     expect(response.queues[0]?.topic).toEqual(topic);
@@ -746,7 +746,7 @@ describe('routes', () => {
       decodeQueryAssignmentResponse(
         await callUnary(
           queryAssignment(api.services),
-          encodeQueryAssignmentRequest({ topic, group, endpoints: nowhere }),
+          encodeQueryAssignmentRequest({ topic, group, endpoints: noEndpoints }),
         ),
       );
     expect((await assign()).queues.map((queue) => queue.queueId)).toEqual([-1]);
@@ -758,7 +758,7 @@ describe('routes', () => {
 });
 
 describe('clients', () => {
-  const beat = async (clientType: number, of: typeof group | null) =>
+  const sendHeartbeat = async (clientType: number, of: typeof group | null) =>
     decodeStatusResponse(
       await callUnary(
         heartbeat(api.services, () => undefined),
@@ -767,7 +767,7 @@ describe('clients', () => {
     ).code;
 
   it('knows a client by its heartbeat alone, and tells who delivers', async () => {
-    expect(await beat(2, group)).toBe(statusCode.OK);
+    expect(await sendHeartbeat(2, group)).toBe(statusCode.OK);
     expect(api.registry.grpc.describe('c1')).toEqual({
       clientType: 2,
       group: 'workers',
@@ -777,10 +777,10 @@ describe('clients', () => {
   });
 
   it('takes the type from what is known, and refuses when nothing is', async () => {
-    expect(await beat(0, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
-    expect(await beat(9, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
+    expect(await sendHeartbeat(0, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
+    expect(await sendHeartbeat(9, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
     api.registry.grpc.seen('c1', { clientType: 1 });
-    expect(await beat(0, null)).toBe(statusCode.OK);
+    expect(await sendHeartbeat(0, null)).toBe(statusCode.OK);
     expect(api.messaging.seen).toEqual([]);
   });
 

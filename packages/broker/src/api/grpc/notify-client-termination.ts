@@ -15,11 +15,11 @@ import { groupOf, type ApiServices } from '../common/services.js';
 export function notifyClientTermination(services: ApiServices): RawMethod {
   return unaryMethod(services, 'NotifyClientTermination', async (call, request) => {
     const group = decodeNotifyClientTerminationRequest(request);
-    const told = group === null ? null : groupOf(group, call);
+    const declaredGroup = group === null ? null : groupOf(group, call);
     services.registry.owners.claim(call.clientId, call.caller);
     services.registry.owners.release(call.clientId);
     const known = services.registry.grpc.terminate(call.clientId);
-    const groupName = told ?? known?.group ?? null;
+    const groupName = declaredGroup ?? known?.group ?? null;
     if (groupName !== null) services.subscriptions.gone(call.clientId, groupName);
     const atLeader = async (): Promise<Buffer> => {
       services.messaging.consumers.clientGone(call.clientId, groupName);

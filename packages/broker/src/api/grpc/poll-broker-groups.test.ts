@@ -25,14 +25,14 @@ const topic = { namespace: '', name: 'orders' };
 const NOTHING: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 let api: ApiFixture;
 /** Requests that other broker groups got, as `group waited`. */
-let asked: string[];
+let polled: string[];
 /** The deadlines that other broker groups were given. */
 let latestMs: number;
 /** A broker group's response. */
 let responses: Record<string, () => readonly Buffer[]>;
 
 beforeEach(() => {
-  asked = [];
+  polled = [];
   latestMs = 0;
   const nothing = (): readonly Buffer[] => [encodeStatusResponse(NOTHING)];
   responses = { 'broker-b': nothing, 'broker-c': nothing };
@@ -55,7 +55,7 @@ beforeEach(() => {
         latestMs = Math.max(latestMs, deadlineMs);
         const { brokerName, longPollingMs } = decodeReceiveMessageRequest(request);
         expect(brokerName).toBe(name);
-        asked.push(`${name} ${longPollingMs}`);
+        polled.push(`${name} ${longPollingMs}`);
         yield* responses[name]!();
       }
       return { serverStream } as unknown as RpcChannel;
@@ -113,19 +113,19 @@ async function receive(
 test('a message in another broker group is found at once', async () => {
   responses['broker-c'] = withMessage;
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
-  expect(asked).toEqual(['broker-b 0', 'broker-c 0']);
+  expect(polled).toEqual(['broker-b 0', 'broker-c 0']);
 });
 
 test('the polling time is split between broker groups, with one empty response', async () => {
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
   expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 1_000]);
-  expect(asked).toEqual(['broker-b 0', 'broker-c 0', 'broker-b 1000', 'broker-c 500']);
+  expect(polled).toEqual(['broker-b 0', 'broker-c 0', 'broker-b 1000', 'broker-c 500']);
 });
 
 test('no other broker group is polled when a local message is available', async () => {
   api.messaging.nextDelivery = [message()];
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
-  expect(asked).toEqual([]);
+  expect(polled).toEqual([]);
 });
 
 test('a broker group that fails is left out', async () => {
@@ -136,7 +136,7 @@ test('a broker group that fails is left out', async () => {
     encodeStatusResponse({ code: statusCode.TOPIC_NOT_FOUND, message: '' }),
   ];
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
-  expect(asked).toEqual(['broker-b 0', 'broker-c 0']);
+  expect(polled).toEqual(['broker-b 0', 'broker-c 0']);
   expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 2_500]);
 });
 
@@ -149,5 +149,5 @@ test('an unresponsive broker group leaves time to respond to the client', async 
 test('a PushConsumer polls each broker group by itself', async () => {
   expect(await receive({ autoRenew: true })).toEqual([statusCode.MESSAGE_NOT_FOUND]);
   expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([2_500]);
-  expect(asked).toEqual([]);
+  expect(polled).toEqual([]);
 });

@@ -24,10 +24,10 @@ export async function pollBrokerGroups(
   const [first] = groups;
   const turns = [...groups];
   let leftMs = waitMs;
-  for (let looks = 0; (looks < groups.length || leftMs > 0) && !writer.closed; looks++) {
+  for (let polls = 0; (polls < groups.length || leftMs > 0) && !writer.closed; polls++) {
     const group = turns.shift()!;
     const isLast = turns.length === 0;
-    const pollingMs = looks < groups.length ? 0 : isLast ? leftMs : Math.min(POLL_SLICE_MS, leftMs);
+    const pollingMs = polls < groups.length ? 0 : isLast ? leftMs : Math.min(POLL_SLICE_MS, leftMs);
     leftMs -= pollingMs;
     const response = new NonEmptyResponseWriter(writer, group === first);
     try {

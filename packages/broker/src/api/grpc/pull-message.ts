@@ -93,7 +93,7 @@ async function pullHere(
   requireTopic(services, checked.topic);
   services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
-  const asked = {
+  const requested = {
     group: checked.group,
     topic: checked.topic,
     queueId: request.queueId,
@@ -104,7 +104,7 @@ async function pullHere(
     signal: call.context.signal,
   };
   const found = await messaging.consumers.pull(
-    quotas.isActive ? await quotas.admitPoll(call.caller, asked, asked.signal) : asked,
+    quotas.isActive ? await quotas.admitPoll(call.caller, requested, requested.signal) : requested,
   );
   const result = await readablePull(services, found, grpcSdk.bodyReader(call));
   const status = statusOfPull(request, result, call.language);

@@ -149,12 +149,12 @@ async function otherGroups(
   services: ApiServices,
   call: ApiCall,
   { topic, autoRenew }: CheckedReceive,
-  asked: string,
+  requested: string,
 ): Promise<readonly string[]> {
   if (autoRenew || call.hops > 0 || !services.directory.mayHaveOthers) return [];
   const groups = await services.directory.groupsOf(topic);
   const others = groups.filter(
-    (other) => other.group !== asked && (other.topic.permission & READABLE) !== 0,
+    (other) => other.group !== requested && (other.topic.permission & READABLE) !== 0,
   );
   if (others.length === 0 || services.forwarder.inFlight >= FORWARDED_MAX) return [];
   return others.map(({ group }) => group);

@@ -55,10 +55,11 @@ export function sendMessage(services: ApiServices): RawMethod {
       );
     const { metadata } = services.messaging;
     const isHere = metadata.topic(topic) !== null;
-    const stays =
+    const storesLocally =
       isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
     const group =
-      owners?.[0] ?? (stays ? services.ownGroup : await otherWritable(services, topic, turn++));
+      owners?.[0] ??
+      (storesLocally ? services.ownGroup : await otherWritable(services, topic, turn++));
     if (services.quotas.isActive && !isAdmitted) {
       const sizeBytes = send.messages.reduce((total, { body }) => total + body.length, 0);
       services.quotas.admitSend(call.caller, topic, group, send.messages.length, sizeBytes);

@@ -22,12 +22,12 @@ const names = ['broker-a', 'broker-b'];
 const messageGroups = Array.from({ length: 20 }, (_, i) => `order-${i}`);
 let api: ApiFixture;
 /** Message groups that each broker group got. */
-let lying: Map<string, string[]>;
+let storedByGroup: Map<string, string[]>;
 let isDown: boolean;
 let registered: readonly string[];
 
 beforeEach(() => {
-  lying = new Map(names.map((name) => [name, []]));
+  storedByGroup = new Map(names.map((name) => [name, []]));
   isDown = false;
   registered = names;
   const group = (name: string, host: string) => ({
@@ -39,7 +39,7 @@ beforeEach(() => {
   const unary = (_: string, request: Buffer): Promise<Buffer> => {
     if (isDown) return Promise.reject(new RpcError('UNAVAILABLE', 'down', { neverBegun: true }));
     const { messages } = decodeSendMessageRequest(request, { peer: 'p', nowMs: 0 });
-    for (const { messageGroup } of messages) lying.get('broker-b')!.push(messageGroup!);
+    for (const { messageGroup } of messages) storedByGroup.get('broker-b')!.push(messageGroup!);
     return Promise.resolve(encodeSendOkResponse(messages, 500));
   };
   api = new ApiFixture({
@@ -71,7 +71,7 @@ async function send(
   const context = callContext(method.path, { 'x-mq-client-id': 'c1', ...headers });
   const response = decodeSendMessageResponse(await callUnary(method, request, context));
   for (const { messages: stored } of api.messaging.sent.splice(0))
-    for (const { messageGroup } of stored) lying.get('broker-a')!.push(messageGroup!);
+    for (const { messageGroup } of stored) storedByGroup.get('broker-a')!.push(messageGroup!);
   return response;
 }
 
@@ -85,16 +85,16 @@ const owners = (): ReadonlyMap<string, readonly string[]> =>
 
 test('a message group is stored in one broker group, whichever the client chose', async () => {
   for (const messageGroup of messageGroups) await send([messageGroup]);
-  expect(lying).toEqual(owners());
+  expect(storedByGroup).toEqual(owners());
 });
 
 test('a call with several message groups is split, and gets one response', async () => {
   const { status, entries } = await send(messageGroups);
   expect(status.code).toBe(statusCode.OK);
-  expect(lying).toEqual(owners());
+  expect(storedByGroup).toEqual(owners());
   expect(entries.map(({ messageId }) => messageId)).toEqual(messageGroups.map((m) => `id-${m}`));
-  const isAway = entries.map(({ offset }) => offset >= 500);
-  expect(messageGroups.filter((_, i) => isAway[i])).toEqual(lying.get('broker-b'));
+  const isRemote = entries.map(({ offset }) => offset >= 500);
+  expect(messageGroups.filter((_, i) => isRemote[i])).toEqual(storedByGroup.get('broker-b'));
 });
 
 test('messages owned by a broker group that is down are not stored elsewhere', async () => {
@@ -103,7 +103,7 @@ test('messages owned by a broker group that is down are not stored elsewhere', a
   expect(messageGroups.filter((_, i) => entries[i]!.status.code === statusCode.OK)).toEqual(
     owners().get('broker-a'),
   );
-  expect(lying.get('broker-a')).toEqual(owners().get('broker-a'));
+  expect(storedByGroup.get('broker-a')).toEqual(owners().get('broker-a'));
 });
 
 test('a broker group that no NameServer names any more keeps its message groups', async () => {
@@ -117,5 +117,5 @@ test('a broker group that no NameServer names any more keeps its message groups'
 
 test('a forwarded send is stored at the broker group that receives it', async () => {
   for (const messageGroup of messageGroups) await send([messageGroup], { [FORWARDED_HEADER]: '1' });
-  expect(lying.get('broker-a')).toEqual(messageGroups);
+  expect(storedByGroup.get('broker-a')).toEqual(messageGroups);
 });

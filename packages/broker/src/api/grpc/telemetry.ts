@@ -142,7 +142,7 @@ class TelemetrySession implements ClientStream {
   #reply: Buffer | null = null;
   /** The last Settings from the client, and the response to them; null before the first. */
   #settings: SettingsMessage | null = null;
-  #told: SettingsMessage | null = null;
+  #sentSettings: SettingsMessage | null = null;
   #cancelRepeats: CancelTimer[] = [];
   #windowStartedMs = 0;
   #settingsInWindow = 0;
@@ -197,13 +197,13 @@ class TelemetrySession implements ClientStream {
     const { probe } = this.#services;
     if (this.#settings === null || !this.#attached || this.#stream.closed) return;
     if (this.#stream.pendingBytes > UNREAD_BYTES_MAX) return;
-    const before = this.#told;
+    const before = this.#sentSettings;
     const now = settingsFor(this.#services, this.#call, this.#settings);
     const command = telemetryCommandCodec().encode({ status: OK_STATUS, settings: now });
     if (this.#reply?.equals(command) === true) return;
     if (grpcSdk.appendsBackoffSteps(this.#call) && !differsBeyondWaits(before, now)) return;
     probe.settingsPushed++;
-    this.#told = now;
+    this.#sentSettings = now;
     this.#reply = command;
     this.#stream.write(command);
   }
@@ -252,9 +252,9 @@ class TelemetrySession implements ClientStream {
     if (filters !== null && description.group !== null && filters.size > 0)
       this.#services.subscriptions.declared(this.#call.clientId, description.group, filters);
     this.#settings = settings;
-    this.#told = settingsFor(this.#services, this.#call, settings);
+    this.#sentSettings = settingsFor(this.#services, this.#call, settings);
     const first = this.#reply === null;
-    this.#reply = this.#write({ status: OK_STATUS, settings: this.#told });
+    this.#reply = this.#write({ status: OK_STATUS, settings: this.#sentSettings });
     if (first && grpcSdk.missesEarlySettings(this.#call)) this.#scheduleRepeats();
   }
 

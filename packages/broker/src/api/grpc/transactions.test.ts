@@ -120,10 +120,13 @@ describe('EndTransaction', () => {
   });
 
   test('the response of the owning broker group takes precedence over a failure of another', async () => {
-    const stands: Status = { code: statusCode.INVALID_TRANSACTION_ID, message: 'was rolled back' };
-    openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': stands });
+    const conflict: Status = {
+      code: statusCode.INVALID_TRANSACTION_ID,
+      message: 'was rolled back',
+    };
+    openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': conflict });
     api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
-    expect(await end()).toEqual(stands);
+    expect(await end()).toEqual(conflict);
   });
 
   test('no broker group knows it: a failure is reported, as that group may be the owner', async () => {
@@ -147,10 +150,10 @@ describe('EndTransaction', () => {
     );
     api.messaging.transactions.refusal = late;
     const unset = { source: transactionSource.UNSPECIFIED };
-    const nowhere = { ...unset, topic: { namespace: '', name: 'nowhere' } };
+    const unknownTopic = { ...unset, topic: { namespace: '', name: 'nowhere' } };
     const csharp = { 'x-mq-language': 'DOTNET' };
     expect(await end(unset, csharp)).toEqual({ code: statusCode.OK, message: late.message });
-    expect((await end(nowhere, csharp)).code).toBe(statusCode.OK);
+    expect((await end(unknownTopic, csharp)).code).toBe(statusCode.OK);
     expect((await end({ ...unset, transactionId: '' }, csharp)).code).not.toBe(statusCode.OK);
     // One that says who decides, other clients, and other replicas, are told.
     expect((await end({}, csharp)).code).toBe(statusCode.INVALID_TRANSACTION_ID);

@@ -59,7 +59,7 @@ export class UndeliveredReturns {
   settle(handles: readonly string[], sent: number, writer: StreamWriter<Buffer>): void {
     if (sent < handles.length) {
       this.#services.probe.receiveAborted++;
-      this.#give(handles.slice(sent), NOT_SENT);
+      this.#release(handles.slice(sent), NOT_SENT);
     }
     if (sent > 0) this.#watch(sent < handles.length ? handles.slice(0, sent) : handles, writer);
   }
@@ -87,12 +87,12 @@ export class UndeliveredReturns {
     }
   }
 
-  #lost(handles: readonly string[], how: Return): void {
+  #lost(handles: readonly string[], options: Return): void {
     this.#services.probe.receiveLost++;
-    this.#give(handles, how);
+    this.#release(handles, options);
   }
 
-  #give(handles: readonly string[], { invisibleMs, countsAsAttempt }: Return): void {
+  #release(handles: readonly string[], { invisibleMs, countsAsAttempt }: Return): void {
     const { clock, forwarder, messaging, logger } = this.#services;
     const path = methodPath('ChangeInvisibleDuration');
     const call = callOnBehalf(this.#call, path, clock.wallMs() + RETURN_TIMEOUT_MS);

@@ -22,8 +22,8 @@ class Bucket {
   /** Negative while the bucket is in debt. */
   tokens(nowMs: number): number {
     if (this.#tokens < this.rate) {
-      const earned = ((nowMs - this.#filledAtMs) * this.rate) / 1_000;
-      this.#tokens = Math.min(this.rate, this.#tokens + earned);
+      const refill = ((nowMs - this.#filledAtMs) * this.rate) / 1_000;
+      this.#tokens = Math.min(this.rate, this.#tokens + refill);
     }
     this.#filledAtMs = nowMs;
     return this.#tokens;

@@ -40,13 +40,13 @@ export class QuotaExceeded extends MqError {
   readonly remedy: string;
 
   constructor({ kind, name, limits, own }: Tenant, limit: QuotaLimit) {
-    const who = name === '' ? 'anonymous clients' : `${kind} ${name}`;
+    const subject = name === '' ? 'anonymous clients' : `${kind} ${name}`;
     const advice = limit.endsWith('PerSecond')
       ? 'slow down and try again'
       : `${limit === 'connections' ? 'close' : 'delete'} some`;
     super(
       'TOO_MANY_REQUESTS',
-      `quota exceeded: the limit for ${who} is ${limits[limit]} ${UNITS[limit]}; ${advice}, or raise the limit with "raftmq quota set"`,
+      `quota exceeded: the limit for ${subject} is ${limits[limit]} ${UNITS[limit]}; ${advice}, or raise the limit with "raftmq quota set"`,
     );
     this.kind = kind;
     this.resource = `Quota:${kind}/${name}`;

@@ -121,7 +121,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       'PRECONDITION_FAILED',
       `group ${group} is not a FIFO group; configure it with --fifo`,
     );
-  const asked = {
+  const requested = {
     group,
     topic,
     signal,
@@ -137,7 +137,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   };
   const { quotas, messaging } = services;
   const leased = await messaging.consumers.receive(
-    quotas.isActive ? await quotas.admitPoll(call.caller, asked, signal) : asked,
+    quotas.isActive ? await quotas.admitPoll(call.caller, requested, signal) : requested,
   );
   const messages = await readableDeliveries(
     services,

@@ -54,7 +54,7 @@ const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
  * A new group starts at offset 0 if the queue's first message is within this distance of the end of
  * the log. RocketMQ does the same while that message is still in memory.
  */
-const YOUNG_BYTES = 1024 * 1024 * 1024;
+const RECENT_LOG_BYTES = 1024 * 1024 * 1024;
 
 /** Nothing arrives at a slave without a master, so an empty pull only pauses for this long. */
 const IDLE_PULL_MS = 2_000;
@@ -117,9 +117,9 @@ export function remotingFilter(type: string, expression: string): MessageFilter 
 }
 
 /** The long polling time: the requested time, capped by the limit and the deadline. */
-export function pollingMs({ clock }: RemotingServices, call: Call, askedMs: number): number {
+export function pollingMs({ clock }: RemotingServices, call: Call, requestedMs: number): number {
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
-  return Math.max(0, Math.min(askedMs, consumeLimits.longPollingMsMax, leftMs));
+  return Math.max(0, Math.min(requestedMs, consumeLimits.longPollingMsMax, leftMs));
 }
 
 /** Counts the records as delivered, and returns them. */
@@ -407,7 +407,10 @@ function offsetResponse(
   offset: number | null,
 ): FrameContent {
   if (offset !== null) return fieldsResponse({ offset });
-  if (fields.flag('setZeroIfNotFound', true) && stored.isYoung(topic, queueId, YOUNG_BYTES))
+  if (
+    fields.flag('setZeroIfNotFound', true) &&
+    stored.startsWithin(topic, queueId, RECENT_LOG_BYTES)
+  )
     return fieldsResponse({ offset: 0 });
   return {
     code: responseCode.QUERY_NOT_FOUND,

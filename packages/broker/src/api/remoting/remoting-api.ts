@@ -54,7 +54,7 @@ import { configMethods } from './tool-config.js';
 import { cleaningMethods } from './tool-cleaning.js';
 import { liteMethods } from './tool-lite.js';
 import { metadataMethods } from './tool-metadata.js';
-import { insightMethods } from './tool-queries.js';
+import { toolQueryMethods } from './tool-queries.js';
 import { statusMethods } from './tool-status.js';
 import { userMethods } from './tool-users.js';
 
@@ -65,7 +65,7 @@ const METHODS: Methods = {
   ...popMethods,
   ...clientMethods,
   ...configMethods,
-  ...insightMethods,
+  ...toolQueryMethods,
   ...statusMethods,
   ...metadataMethods,
   ...cleaningMethods,

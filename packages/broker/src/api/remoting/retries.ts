@@ -253,8 +253,8 @@ function sentCopy(record: Buffer, delayMs = 0): SentMessage {
   return { ...decodeStoredMessage(record), ...unplaced, record, delayMs };
 }
 
-function retriesMax(services: RemotingServices, group: string, asked: number): number {
-  return asked >= 0 ? asked : groupBehavior(services, group).maxAttempts - 1;
+function retriesMax(services: RemotingServices, group: string, requested: number): number {
+  return requested >= 0 ? requested : groupBehavior(services, group).maxAttempts - 1;
 }
 
 function waitMs(services: RemotingServices, group: string, level: number, retries: number): number {

@@ -35,7 +35,7 @@ const QUEUE_ENTRIES_MAX = 10_000;
 const CREDENTIALS: ReadonlySet<string> = new Set(['AccessKey', 'Signature', 'SecurityToken']);
 
 /** Admin requests that inspect queues, consumer groups, clients and messages, or reset offsets. */
-export const insightMethods: Methods = {
+export const toolQueryMethods: Methods = {
   GET_TOPIC_STATS_INFO: { atLeader: topicStats },
   GET_CONSUME_STATS: { atLeader: consumeStats },
   GET_BROKER_CONSUME_STATS: { atLeader: brokerConsumeStats },

@@ -157,8 +157,8 @@ function limitsFor(
   name: string,
   text: string | null,
 ): TopicLimits | null {
-  const asked = new Values({ [RESERVE_TIME]: text });
-  const hours = Math.max(0, asked.between(RESERVE_TIME, -1, Number.MAX_SAFE_INTEGER, -1));
+  const requested = new Values({ [RESERVE_TIME]: text });
+  const hours = Math.max(0, requested.between(RESERVE_TIME, -1, Number.MAX_SAFE_INTEGER, -1));
   const old = limitsOf(messaging.cluster.table, name);
   // Tools write back what they read, which was rounded.
   if (hours === reserveHours(old)) return null;

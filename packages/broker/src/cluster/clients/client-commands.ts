@@ -95,10 +95,10 @@ export class ClientCommands {
   }
 
   #close(clientId: string): PendingCommand | undefined {
-    const question = this.#open.get(clientId);
-    question?.cancelTimeout();
+    const pending = this.#open.get(clientId);
+    pending?.cancelTimeout();
     this.#open.delete(clientId);
-    return question;
+    return pending;
   }
 }
 

@@ -148,13 +148,13 @@ export class RemotingClients {
   heartbeat(
     connection: RemotingConnection,
     identity: Identity,
-    said: { consumers: readonly Membership[]; producers: readonly string[]; sizeBytes: number },
+    declared: { consumers: readonly Membership[]; producers: readonly string[]; sizeBytes: number },
     caller: Caller,
   ): void {
     if (this.#isForeign(connection, identity.clientId, caller))
       caller.refuse(foreignClientId(caller, identity.clientId));
     const client = this.#client(connection, identity, caller);
-    const sizeBytes = this.#sizeBytes - client.sizeBytes + said.sizeBytes;
+    const sizeBytes = this.#sizeBytes - client.sizeBytes + declared.sizeBytes;
     if (sizeBytes > HEARTBEATS_BYTES_MAX) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
@@ -162,12 +162,12 @@ export class RemotingClients {
       );
     }
     this.#sizeBytes = sizeBytes;
-    client.sizeBytes = said.sizeBytes;
+    client.sizeBytes = declared.sizeBytes;
     client.identity = identity;
-    this.#watch(client, caller, said.consumers);
-    client.producers = new Set(said.producers);
+    this.#watch(client, caller, declared.consumers);
+    client.producers = new Set(declared.producers);
     const before = client.consumers;
-    client.consumers = new Map(said.consumers.map((one) => [one.group, one]));
+    client.consumers = new Map(declared.consumers.map((one) => [one.group, one]));
     for (const group of before.keys()) if (!client.consumers.has(group)) this.#leave(client, group);
     for (const group of client.consumers.keys()) {
       if (before.has(group)) continue;

@@ -92,10 +92,10 @@ export class SubscriptionWatch {
     for (const group of this.#inconsistent) {
       const filters = new Map<string, string>();
       let declaredMin = Infinity;
-      let looked = 0;
+      let scanned = 0;
       for (const { topics, declared, lastSeenMs } of this.#groups.get(group)?.members.values() ??
         []) {
-        if (looked++ % MEMBERS_PER_STEP === 0) yield;
+        if (scanned++ % MEMBERS_PER_STEP === 0) yield;
         if (declared) declaredMin = Math.min(declaredMin, topics.size);
         else if (lastSeenMs < oldestMs) continue;
         for (const [topic, filter] of topics) {

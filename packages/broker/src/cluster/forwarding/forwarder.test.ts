@@ -18,7 +18,7 @@ const ok = encodeStatusResponse(OK_STATUS);
 const refused = encodeStatusResponse({ code: statusCode.HA_NOT_AVAILABLE, message: 'not me' });
 const unavailable = (): RpcError => new RpcError('UNAVAILABLE', 'connection refused');
 
-interface Made {
+interface RecordedCall {
   readonly address: string;
   readonly path: string;
   readonly request: Buffer;
@@ -27,21 +27,21 @@ interface Made {
 
 /** Responses by address: a value, a failure, or a promise of one. */
 class FakePeers {
-  readonly calls: Made[] = [];
-  responses = new Map<string, (made: Made) => Promise<Buffer>>();
-  streams = new Map<string, (made: Made) => AsyncIterable<Buffer>>();
+  readonly calls: RecordedCall[] = [];
+  responses = new Map<string, (recorded: RecordedCall) => Promise<Buffer>>();
+  streams = new Map<string, (recorded: RecordedCall) => AsyncIterable<Buffer>>();
 
   channel(address: string): RpcChannel {
     return {
       unary: (path: string, bytes: Buffer, settings: CallSettings) => {
-        const made = { address, path, request: bytes, settings };
-        this.calls.push(made);
-        return this.responses.get(address)!(made);
+        const recorded = { address, path, request: bytes, settings };
+        this.calls.push(recorded);
+        return this.responses.get(address)!(recorded);
       },
       serverStream: (path: string, bytes: Buffer, settings: CallSettings) => {
-        const made = { address, path, request: bytes, settings };
-        this.calls.push(made);
-        return this.streams.get(address)!(made);
+        const recorded = { address, path, request: bytes, settings };
+        this.calls.push(recorded);
+        return this.streams.get(address)!(recorded);
       },
     } as unknown as RpcChannel;
   }
@@ -145,7 +145,7 @@ describe('a unary call', () => {
     api.follow(2, 3);
     await api.clock.advance(60);
     expect(await response).toBe(ok);
-    expect(peers.calls.map((made) => made.address).at(-1)).toBe('10.0.0.2:8081');
+    expect(peers.calls.map((recorded) => recorded.address).at(-1)).toBe('10.0.0.2:8081');
   });
 
   it('cancels a call to an unresponsive deposed leader after a grace period', async () => {
@@ -168,7 +168,10 @@ describe('a unary call', () => {
     expect(peers.calls).toHaveLength(1);
     await api.clock.advance(300);
     expect(await response).toBe(ok);
-    expect(peers.calls.map((made) => made.address)).toEqual(['10.0.0.1:8081', '10.0.0.2:8081']);
+    expect(peers.calls.map((recorded) => recorded.address)).toEqual([
+      '10.0.0.1:8081',
+      '10.0.0.2:8081',
+    ]);
   });
 
   it('looks up the leader again when it does not respond', async () => {
@@ -274,7 +277,7 @@ describe('a unary call', () => {
 
 describe('a streaming call', () => {
   const parts = [ok, Buffer.from([0x12, 0x00]), encodeReceiveDeliveryTimestamp(5)];
-  async function* give(...of: readonly (Buffer | Error)[]): AsyncGenerator<Buffer> {
+  async function* streamOf(...of: readonly (Buffer | Error)[]): AsyncGenerator<Buffer> {
     for (const part of of) {
       if (!Buffer.isBuffer(part)) throw part;
       yield part;
@@ -286,7 +289,7 @@ describe('a streaming call', () => {
   it('forwards every part unchanged', async () => {
     make();
     api.follow(1);
-    peers.streams.set('10.0.0.1:8081', () => give(...parts));
+    peers.streams.set('10.0.0.1:8081', () => streamOf(...parts));
     const writer = new FakeWriter();
     await stream(writer);
     expect(writer.written).toEqual(parts);
@@ -297,9 +300,9 @@ describe('a streaming call', () => {
     api.follow(1);
     let attempt = 0;
     peers.streams.set('10.0.0.1:8081', () =>
-      attempt++ === 0 ? give(refused) : give(unavailable()),
+      attempt++ === 0 ? streamOf(refused) : streamOf(unavailable()),
     );
-    peers.streams.set('10.0.0.2:8081', () => give(...parts));
+    peers.streams.set('10.0.0.2:8081', () => streamOf(...parts));
     const writer = new FakeWriter();
     const done = stream(writer);
     await api.clock.advance(100);
@@ -313,7 +316,7 @@ describe('a streaming call', () => {
   it('fails when it breaks in the middle', async () => {
     make();
     api.follow(1);
-    peers.streams.set('10.0.0.1:8081', () => give(ok, unavailable()));
+    peers.streams.set('10.0.0.1:8081', () => streamOf(ok, unavailable()));
     const writer = new FakeWriter();
     await expect(stream(writer)).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
     expect(writer.written).toEqual([ok]);
@@ -346,14 +349,14 @@ describe('bundled calls', () => {
   const bundled = (text: string, of: ApiCall = call()): Promise<string> =>
     api.forwarder.bundled(of, Buffer.from(text), 'broker-a', local).then(String, String);
   /** Responds to each call of a bundle with its request, the last call first. */
-  async function* echo({ request: bytes }: Made): AsyncIterable<Buffer> {
+  async function* echo({ request: bytes }: RecordedCall): AsyncIterable<Buffer> {
     for (const [index, one] of [...decodeCallBundle(bytes).calls.entries()].reverse())
       yield encodeBundledResults([{ index, status: 0, content: one.request }]);
   }
   function follow(options: Parameters<typeof make>[0] = {}): void {
     make(options);
     api.follow(1);
-    peers.responses.set(leader, (made) => Promise.resolve(made.request));
+    peers.responses.set(leader, (recorded) => Promise.resolve(recorded.request));
     peers.streams.set(leader, echo);
   }
 

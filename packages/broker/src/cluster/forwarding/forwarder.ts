@@ -249,9 +249,10 @@ export class Forwarder {
     const untilMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
-      const made = attempt === 0 ? failed : undefined;
-      const { term, leaderId } = made?.role ?? self.role;
-      const result = made === undefined ? await this.#try(call, group, local, remote) : null;
+      const failedAttempt = attempt === 0 ? failed : undefined;
+      const { term, leaderId } = failedAttempt?.role ?? self.role;
+      const result =
+        failedAttempt === undefined ? await this.#try(call, group, local, remote) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
       if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)

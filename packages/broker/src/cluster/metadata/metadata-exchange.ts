@@ -69,14 +69,14 @@ export class MetadataExchange {
       });
       const formatVersion = response.formatVersion || FORMAT_VERSION_MIN;
       if (!response.open) return { state: 'closed', formatVersion };
-      const theirs = response.records.map(fromWire);
-      const versions = new Map(theirs.map(({ key, version }) => [key, version]));
+      const remoteRecords = response.records.map(fromWire);
+      const versions = new Map(remoteRecords.map(({ key, version }) => [key, version]));
       records = response.buckets.flatMap((bucket) =>
         [...table.inBucket(bucket)]
           .filter(({ key, version }) => isNewer(version, versions.get(key) ?? null))
           .flatMap((record) => withPlacement(table, record)),
       );
-      await this.#take(theirs, response.forgotten);
+      await this.#take(remoteRecords, response.forgotten);
       const last = response.buckets.at(-1);
       if (last === undefined) return { state: response.joined ? 'joined' : 'new', formatVersion };
       fromBucket = Math.max(last, fromBucket) + 1;

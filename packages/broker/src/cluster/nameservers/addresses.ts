@@ -44,10 +44,12 @@ export class GroupAddresses {
     this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
     this.#slaveId = slaveOf(members)?.id ?? null;
     // A single replica uses its configured address, not the one in the log.
-    const isAlone = members.every(({ id }) => id === this.#settings.nodeId);
+    const isSingleReplica = members.every(({ id }) => id === this.#settings.nodeId);
     this.#peers = members.flatMap(
       ({ id, address }) =>
-        (isAlone ? null : readPeer(`${id}@${address}`)) ?? lineOf(this.#configured, id) ?? [],
+        (isSingleReplica ? null : readPeer(`${id}@${address}`)) ??
+        lineOf(this.#configured, id) ??
+        [],
     );
   }
 

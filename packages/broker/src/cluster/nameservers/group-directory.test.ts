@@ -14,13 +14,13 @@ const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRo
 });
 
 let api: ApiFixture;
-let asked: string[];
+let queried: string[];
 let respond: () => Promise<readonly RemoteGroupRoute[]>;
 function make(): void {
-  asked = [];
+  queried = [];
   api = new ApiFixture({
     lookup: (topic) => {
-      asked.push(topic);
+      queried.push(topic);
       return respond();
     },
   });
@@ -48,27 +48,27 @@ describe('the groups of a topic', () => {
       readQueues: 4,
     });
     expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
-    expect(asked).toEqual(['orders']);
+    expect(queried).toEqual(['orders']);
   });
 
   it('must not advertise one address: the log says so', async () => {
-    const complained = jest.spyOn(silentLogger, 'error');
+    const errorLog = jest.spyOn(silentLogger, 'error');
     make();
     api.addTopic({ name: 'orders' });
     respond = () => Promise.resolve([route('broker-b', 1)]);
     await names();
-    expect(complained).not.toHaveBeenCalled();
+    expect(errorLog).not.toHaveBeenCalled();
     const [own] = (await api.directory.groupsOf('orders'))[0]!.replicas;
     const shared = { nodeId: 0, grpcAddress: `${own!.host}:${own!.port}` };
     respond = () => Promise.resolve([{ ...route('broker-b', 1), replicas: [shared] }]);
     await api.clock.advance(5_001);
     await names();
     await settle();
-    expect(complained).toHaveBeenCalledWith(
+    expect(errorLog).toHaveBeenCalledWith(
       { address: shared.grpcAddress, brokerGroup: 'broker-b' },
       expect.stringContaining('advertises the address of this one'),
     );
-    complained.mockRestore();
+    errorLog.mockRestore();
   });
 
   it('come from the cache, which is refreshed in the background when it is old', async () => {
@@ -80,7 +80,7 @@ describe('the groups of a topic', () => {
     expect(await names()).toEqual(['broker-b']);
     await settle();
     expect(await names()).toEqual(['broker-c']);
-    expect(asked).toHaveLength(2);
+    expect(queried).toHaveLength(2);
   });
 
   it('outlive a NameServer that has just started and knows nothing, unless they are really gone', async () => {
@@ -116,7 +116,7 @@ describe('the groups of a topic', () => {
     respond = () => Promise.resolve([]);
     expect(await names()).toEqual([]);
     expect(await names()).toEqual([]);
-    expect(asked).toHaveLength(1);
+    expect(queried).toHaveLength(1);
     await api.clock.advance(300);
     respond = () => Promise.resolve([route('broker-b', 0)]);
     expect(await names()).toEqual(['broker-b']);
@@ -155,7 +155,7 @@ describe('leaders', () => {
     api.directory.suspect('broker-b');
     api.directory.suspect('unheard-of');
     await settle();
-    expect(asked).toHaveLength(2);
+    expect(queried).toHaveLength(2);
     expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
     expect([
       api.directory.knows('broker-b'),

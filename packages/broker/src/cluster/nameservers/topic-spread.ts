@@ -55,8 +55,8 @@ export class TopicSpread {
         { deadlineMs: Date.now() + CREATE_TIMEOUT_MS },
       );
       if (code === statusCode.OK) {
-        const made = { name, type, readQueues: queues, writeQueues: queues, permission };
-        return { ...group, topic: made };
+        const created = { name, type, readQueues: queues, writeQueues: queues, permission };
+        return { ...group, topic: created };
       }
       reason = message;
     } catch (error) {

@@ -16,10 +16,10 @@ beforeEach(() => {
 afterEach(() => api.registry.close());
 
 test('silent clients whose last connection broke are reported to the leader in one call', async () => {
-  const asked: unknown[] = [];
+  const calls: unknown[] = [];
   const peers = {
     nodeId: 0,
-    ask: async (...question: unknown[]) => void asked.push(question.slice(0, 3)),
+    ask: async (...question: unknown[]) => void calls.push(question.slice(0, 3)),
   } as unknown as PeerCalls;
   const { registry, messaging, clock } = api;
   const role = () => messaging.role;
@@ -28,13 +28,13 @@ test('silent clients whose last connection broke are reported to the leader in o
   lost.add('a');
   lost.add('b');
   await clock.advance(1_000);
-  expect(asked).toEqual([[2, 'ClientsLost', { clientIds: ['a', 'b'] }]]);
+  expect(calls).toEqual([[2, 'ClientsLost', { clientIds: ['a', 'b'] }]]);
   api.lead();
   registry.grpc.attach('b', stream());
   lost.add('a');
   lost.add('b');
   await clock.advance(1_000);
-  expect([messaging.lost, asked.length]).toEqual([['a'], 1]);
+  expect([messaging.lost, calls.length]).toEqual([['a'], 1]);
 });
 
 test('a client with recent activity or another local connection is not lost', async () => {

@@ -11,7 +11,7 @@ import { type PeerCalls } from './peer-calls.js';
 
 const clock = new FakeClock();
 let registries: ClientRegistry[];
-let there: ClientCommands;
+let remoteCommands: ClientCommands;
 let finder: MemberFinder;
 
 beforeEach(() => {
@@ -28,10 +28,10 @@ beforeEach(() => {
       }),
   );
   const [own, other] = registries as [ClientRegistry, ClientRegistry];
-  there = new ClientCommands(other.grpc, clock);
+  remoteCommands = new ClientCommands(other.grpc, clock);
   const handlers = peerHandlers({
     registry: other,
-    clientCommands: there,
+    clientCommands: remoteCommands,
     lostClients: { take: () => undefined },
   }) as Record<string, { readonly unary: (request: object) => object }>;
   const ask = async (nodeId: number, method: string, request: object) =>
@@ -54,7 +54,7 @@ function connect(replica: number, clientId: string, group: string | null): void 
   const send = (command: Buffer): boolean => {
     const verifyMessageResult = { nonce: command.toString() };
     const response = { status: { code: 20000, message: `${clientId} at ${replica}` } };
-    setImmediate(() => there.responded(clientId, { ...response, verifyMessageResult }));
+    setImmediate(() => remoteCommands.responded(clientId, { ...response, verifyMessageResult }));
     return true;
   };
   const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send };
@@ -62,7 +62,7 @@ function connect(replica: number, clientId: string, group: string | null): void 
   registries[replica]!.grpc.seen(clientId, { clientType: 2, group, topics: [] });
 }
 
-const question = (clientId: string) => ({
+const commandFor = (clientId: string) => ({
   clientId,
   nonce: 'n',
   command: Buffer.from('n'),
@@ -91,11 +91,14 @@ test('members are found at all replicas, each once', async () => {
 
 test('a member is called through its replica, whose errors are returned unchanged', async () => {
   connect(1, 'd', 'workers');
-  expect(await finder.invokeGrpc(1, question('d'))).toMatchObject({ code: 20000, text: 'd at 1' });
-  await expect(finder.invokeGrpc(1, question('gone'))).rejects.toMatchObject({
+  expect(await finder.invokeGrpc(1, commandFor('d'))).toMatchObject({
+    code: 20000,
+    text: 'd at 1',
+  });
+  await expect(finder.invokeGrpc(1, commandFor('gone'))).rejects.toMatchObject({
     code: 'PRECONDITION_FAILED',
   });
-  await expect(finder.invokeGrpc(2, question('d'))).rejects.toMatchObject({
+  await expect(finder.invokeGrpc(2, commandFor('d'))).rejects.toMatchObject({
     code: 'HA_NOT_AVAILABLE',
   });
 });

@@ -111,14 +111,14 @@ export class MemberFinder {
    * Sends a Telemetry command to a gRPC member and waits for the response.
    * @throws MqError as {@link ClientCommands.ask}; HA_NOT_AVAILABLE if the replica is unreachable
    */
-  async invokeGrpc(nodeId: number, question: ClientCommand): Promise<ClientResponse> {
-    if (nodeId === this.#peers.nodeId) return this.#clientCommands.invoke(question);
-    const timeoutMs = question.timeoutMs + PEER_ROUND_TRIP_MS;
-    const response = await this.#peers.ask(nodeId, 'AskClient', question, timeoutMs);
+  async invokeGrpc(nodeId: number, command: ClientCommand): Promise<ClientResponse> {
+    if (nodeId === this.#peers.nodeId) return this.#clientCommands.invoke(command);
+    const timeoutMs = command.timeoutMs + PEER_ROUND_TRIP_MS;
+    const response = await this.#peers.ask(nodeId, 'AskClient', command, timeoutMs);
     if (response === null) {
       throw new MqError(
         'HA_NOT_AVAILABLE',
-        `replica ${nodeId}, to which client ${question.clientId} is connected, did not respond`,
+        `replica ${nodeId}, to which client ${command.clientId} is connected, did not respond`,
       );
     }
     if (response.error === '') return response;

@@ -50,7 +50,7 @@ export class ProducerFinder implements ProducerLink {
     );
   }
 
-  async hand(
+  async sendCheck(
     { clientId, nodeId, connectionId }: ReachableProducer,
     command: Buffer,
   ): Promise<boolean> {

@@ -65,30 +65,30 @@ export class RemotingFinder {
   /**
    * Sends a reply to the client that sent its request message, at any broker group.
    * @param key a `requestKey`
-   * @param elsewhere the replicas of the other broker groups
+   * @param otherReplicas the replicas of the other broker groups
    * @returns null if no connected client sent that request, or the client did not respond
    */
   async reply(
     key: string,
     frame: Buffer,
     timeoutMs: number,
-    elsewhere: readonly ReplicaAddress[],
+    otherReplicas: readonly ReplicaAddress[],
   ): Promise<FrameContent | null> {
     const search = { kind: 'requester', name: key, publishesTo: '' } as const;
     const [near] = await this.find(search);
     if (near !== undefined) return this.invoke(near, frame, timeoutMs);
     const found = await Promise.all(
-      elsewhere.map((at) =>
+      otherReplicas.map((at) =>
         this.#peers.askAt(at, 'FindClassicClients', search, PEER_ROUND_TRIP_MS),
       ),
     );
     const index = found.findIndex((response) => response?.clients[0] !== undefined);
     if (index < 0) return null;
-    const question = { connectionId: found[index]!.clients[0]!.connectionId, frame, timeoutMs };
+    const invocation = { connectionId: found[index]!.clients[0]!.connectionId, frame, timeoutMs };
     const response = await this.#peers.askAt(
-      elsewhere[index]!,
+      otherReplicas[index]!,
       'AskClassicClient',
-      question,
+      invocation,
       timeoutMs + PEER_ROUND_TRIP_MS,
     );
     return response === null ? null : decodeFrame(response.frame);
@@ -109,12 +109,12 @@ export class RemotingFinder {
     frame: Buffer,
     timeoutMs: number,
   ): Promise<FrameContent | null> {
-    const question = { connectionId, frame, timeoutMs };
-    if (nodeId === this.#peers.nodeId) return this.invokeLocal(question);
+    const invocation = { connectionId, frame, timeoutMs };
+    if (nodeId === this.#peers.nodeId) return this.invokeLocal(invocation);
     const response = await this.#peers.ask(
       nodeId,
       'AskClassicClient',
-      question,
+      invocation,
       timeoutMs + PEER_ROUND_TRIP_MS,
     );
     return response === null ? null : decodeFrame(response.frame);

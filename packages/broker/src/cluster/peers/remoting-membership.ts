@@ -83,8 +83,8 @@ export class RemotingMembership {
   }
 
   #update(group: string): void {
-    const isElsewhere = [...this.#others.values()].some(({ groups }) => groups.has(group));
-    this.#options.setHasMembers(group, this.#local.has(group) || isElsewhere);
+    const hasRemoteMembers = [...this.#others.values()].some(({ groups }) => groups.has(group));
+    this.#options.setHasMembers(group, this.#local.has(group) || hasRemoteMembers);
   }
 
   #reportIn(delayMs: number): void {

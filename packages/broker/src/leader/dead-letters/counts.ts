@@ -31,10 +31,10 @@ export class DeadLetterCounts {
   /** The consumer groups that have dead letters, among those that pass `mayRead`. */
   async groups(mayRead: (group: string) => boolean): Promise<adminProto.DeadLetterCount[]> {
     const counts: adminProto.DeadLetterCount[] = [];
-    let looked = 0;
+    let scanned = 0;
     for (const [topic, row] of this.#options.tables.topics) {
       if (!topic.startsWith(DEAD_LETTER_PREFIX)) continue;
-      if (++looked % TOPICS_PER_TURN === 0) await setImmediate();
+      if (++scanned % TOPICS_PER_TURN === 0) await setImmediate();
       const group = topic.slice(DEAD_LETTER_PREFIX.length);
       const { first, end } = this.#range(row);
       if (first >= end || !mayRead(group)) continue;

@@ -63,7 +63,7 @@ interface DeliveryTimes {
 type Properties = Record<string, string | null>;
 
 /** With more properties than this, those of a dead letter may not all fit. */
-const CROWDED_BYTES = protocolLimits.storedPropertiesSizeBytesMax - 4 * 1024;
+const LARGE_PROPERTIES_BYTES = protocolLimits.storedPropertiesSizeBytesMax - 4 * 1024;
 const SHORT_REASON_LENGTH = 128;
 /** A short origin is a digest of the topic name with this length, followed by the queue id. */
 const DIGEST_LENGTH = 8;
@@ -134,7 +134,10 @@ export class FailedCopies {
    * without space for that property gets its original topic in the topic field.
    */
   shownRetry(record: Buffer): Buffer {
-    if (record.length <= CROWDED_BYTES || storedProperty(record, propertyName.RETRY_TOPIC) !== null)
+    if (
+      record.length <= LARGE_PROPERTIES_BYTES ||
+      storedProperty(record, propertyName.RETRY_TOPIC) !== null
+    )
       return record;
     const topic = this.namedTopic(record);
     return topic === '' ? record : copyStoredMessage(record, { topic });
@@ -165,7 +168,7 @@ export class FailedCopies {
       [propertyName.RETRY_TOPIC]: origin.topic || null,
       [propertyName.DLQ_ORIGIN_TOPIC]: origin.topic || null,
       [propertyName.DLQ_ORIGIN_MESSAGE_ID]: storedMessageId(record),
-      [deadLetterProperty.REASON]: isCrowded(record)
+      [deadLetterProperty.REASON]: hasLargeProperties(record)
         ? reason.slice(0, SHORT_REASON_LENGTH)
         : reason,
       [deadLetterProperty.ATTEMPTS]: String(attempts),
@@ -253,8 +256,8 @@ export function copyAsFits(record: Buffer, changes: CopyChanges): Buffer {
 }
 
 /** Whether a dead letter of this record may lack some of the broker's properties. */
-export function isCrowded(record: Buffer): boolean {
-  return propertiesSizeBytes(record) > CROWDED_BYTES;
+export function hasLargeProperties(record: Buffer): boolean {
+  return propertiesSizeBytes(record) > LARGE_PROPERTIES_BYTES;
 }
 
 function propertiesSizeBytes(record: Buffer): number {

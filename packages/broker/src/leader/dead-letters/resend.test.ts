@@ -15,7 +15,7 @@ beforeEach(async () => {
 afterEach(() => fixture.service.stop());
 
 /** Lets every message of the group fail until it is dead. */
-async function bury(...bodies: readonly string[]): Promise<void> {
+async function makeDeadLetters(...bodies: readonly string[]): Promise<void> {
   for (const body of bodies)
     await fixture.publish(testMessage(body, { userProperties: ['shop', body], tag: 'x' }));
   await fixture.receive({ batchSize: 32 });
@@ -29,7 +29,7 @@ async function bury(...bodies: readonly string[]): Promise<void> {
 describe('dead letters', () => {
   test('carry their origin, the reason, and the times of their attempts', async () => {
     const startedMs = fixture.clock.wallMs();
-    await bury('a');
+    await makeDeadLetters('a');
     const [page] = [await fixture.service.deadLetterResend.page('g', 0, 10)];
     expect(page).toMatchObject({ nextOffset: 1, endOffset: 1 });
     expect(page.letters[0]).toEqual({
@@ -82,7 +82,7 @@ describe('dead letters', () => {
   });
 
   test('stay as they are when their own group reads them and fails', async () => {
-    await bury('a');
+    await makeDeadLetters('a');
     const before = await fixture.service.deadLetterResend.page('g', 0, 10);
     const [letter] = await fixture.receive({ topic: '%DLQ%g' });
     const target = { messageId: 'id-a', receiptHandle: letter!.handle };
@@ -117,7 +117,7 @@ describe('dead letters', () => {
   });
 
   test('are listed in pages', async () => {
-    await bury('a', 'b', 'c');
+    await makeDeadLetters('a', 'b', 'c');
     const { deadLetterResend } = fixture.service;
     const first = await deadLetterResend.page('g', 0, 2);
     expect(first.letters).toHaveLength(2);
@@ -160,7 +160,7 @@ describe('sending dead letters again', () => {
   });
 
   test('does not wait for the end of a long poll, and neither do its retries', async () => {
-    await bury('a');
+    await makeDeadLetters('a');
     const waiting = fixture.receive({ pollingMs: 20_000 });
     await settle();
     await fixture.service.deadLetterResend.resend('g', [0]);
@@ -176,7 +176,7 @@ describe('sending dead letters again', () => {
     const userProperties = ['shop', 'a', 'BUYER_ID', '7', 'CORRELATION_ID', 'c'];
     const fields = { gzip: true, compression: 0x100, flag: 9, bornTimestampMs: 5 };
     await fixture.publish(testMessage('a', { userProperties, ...fields }));
-    await bury();
+    await makeDeadLetters();
     await fixture.service.deadLetterResend.resend('g', [0]);
     const slice = fixture.consumeQueues.read('%RETRY%g', 0, 0, 1);
     const record = fixture.node.log.cachedRecord(slice.positions[0]!, slice.sizesBytes[0]!)!;
@@ -186,7 +186,7 @@ describe('sending dead letters again', () => {
   });
 
   test('is refused for a group that was deleted', async () => {
-    await bury('a');
+    await makeDeadLetters('a');
     await fixture.service.metadata.deleteGroup('g');
     const resent = fixture.service.deadLetterResend.resend('g', [0]).then(([outcome]) => {
       if (outcome!.error !== null) throw outcome!.error;
@@ -195,7 +195,7 @@ describe('sending dead letters again', () => {
   });
 
   test('to the topic restores them unchanged to their original topic, and only once', async () => {
-    await bury('a', 'b');
+    await makeDeadLetters('a', 'b');
     const { deadLetterResend } = fixture.service;
     expect(await deadLetterResend.resend('g', [0, 1], 'topic')).toEqual([
       { queueOffset: 0, error: null, sent: true },
@@ -223,9 +223,9 @@ describe('sending dead letters again', () => {
   });
 
   test('a resent message that fails again becomes a new dead letter', async () => {
-    await bury('a');
+    await makeDeadLetters('a');
     await fixture.service.deadLetterResend.resend('g', [0], 'topic');
-    await bury();
+    await makeDeadLetters();
     const { letters } = await fixture.service.deadLetterResend.page('g', 0, 9);
     expect(letters).toMatchObject([
       { resent: true, originQueueOffset: 0 },
@@ -235,7 +235,7 @@ describe('sending dead letters again', () => {
 
   test('reports those that cannot be resent, and resends the rest', async () => {
     await fixture.service.metadata.putTopic({ ...topic, name: 'U' });
-    await bury('a');
+    await makeDeadLetters('a');
     await fixture.publish(testMessage('u'), 'U');
     for (let attempt = 0; attempt < 3; attempt++) {
       await fixture.receive({ topic: 'U' });
@@ -253,7 +253,7 @@ describe('sending dead letters again', () => {
   });
 
   test('an unknown outcome blocks a second resend', async () => {
-    await bury('a');
+    await makeDeadLetters('a');
     const { deadLetterResend } = fixture.service;
     fixture.node.hold = true;
     const first = deadLetterResend.resend('g', [0]);
@@ -270,7 +270,7 @@ describe('sending dead letters again', () => {
   });
 
   test('two calls at once send a letter once', async () => {
-    await bury('a');
+    await makeDeadLetters('a');
     const { deadLetterResend } = fixture.service;
     const both = await Promise.all([
       deadLetterResend.resend('g', [0]),

@@ -13,7 +13,7 @@ import { READ_WRITE } from '../../messaging.js';
 
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import {
-  isCrowded,
+  hasLargeProperties,
   numberIn,
   proposedCopy,
   type FailedCopies,
@@ -340,7 +340,7 @@ export class DeadLetterResend {
 function letterOf(record: Buffer, origin: Origin, resent: boolean): DeadLetter {
   const message = decodeStoredMessage(record);
   const { properties, userProperties } = message;
-  const isFull = isCrowded(record);
+  const isFull = hasLargeProperties(record);
   const own = userProperties.flatMap((name, i) =>
     i % 2 === 0 && !addedNames.has(name) ? [[name, userProperties[i + 1]!] as const] : [],
   );

@@ -46,7 +46,7 @@ export interface LiteServiceOptions {
 }
 
 const SCAN_INTERVAL_MS = 30_000;
-const LOOKS_PER_STEP = 64;
+const ITEMS_PER_STEP = 64;
 /** The maximum number of lite topics expired by one command. */
 const EXPIRE_BATCH = 1_000;
 /** The maximum number of messages scanned to find the newest messages of a lite topic. */
@@ -206,7 +206,7 @@ export class LiteService {
   *#forgetSilent(): Steps<void> {
     const { tables, clock, clientExpiryMs } = this.#options;
     const oldestMs = clock.monotonicMs() - clientExpiryMs;
-    let looks = 0;
+    let scanned = 0;
     for (const [clientId, seenMs] of this.#seen) {
       const isSilent = seenMs < oldestMs;
       if (isSilent) {
@@ -214,7 +214,7 @@ export class LiteService {
         if (subscriptions.length === 0) this.#seen.delete(clientId);
         for (const client of subscriptions) this.#forget(client);
       }
-      if (isSilent || ++looks % LOOKS_PER_STEP === 0) yield;
+      if (isSilent || ++scanned % ITEMS_PER_STEP === 0) yield;
     }
   }
 
@@ -256,10 +256,10 @@ export class LiteService {
       .filter(({ config }) => config.liteWildcard)
       .map((group) => ({ group, recorded: new Set<string>() }));
     const byTopic = new Map<string, number[]>();
-    let looks = 0;
+    let scanned = 0;
     for (const lite of tables.lite.topics()) {
       const { topic, id, lastMs } = lite;
-      if (++looks % LOOKS_PER_STEP === 0) yield;
+      if (++scanned % ITEMS_PER_STEP === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
       if (wildcards.some(({ group, recorded }) => this.#needs(group, recorded, lite))) continue;
       const ids = byTopic.get(topic);

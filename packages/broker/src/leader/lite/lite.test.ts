@@ -190,7 +190,7 @@ describe('lite topics', () => {
     const moved = names.filter((name) => fifoQueueId(name, 2) !== fifoQueueId(name, 3));
     expect(new Set(moved.map((name) => fifoQueueId(name, 2))).size).toBe(2);
     node.hold = true;
-    const remade = [
+    const recreated = [
       service.metadata.deleteTopic('L'),
       service.metadata.putTopic({ name: 'L', type: 'LITE', queues: 3, permission: 6 }),
     ];
@@ -198,29 +198,29 @@ describe('lite topics', () => {
     await settle();
     node.commit();
     node.hold = false;
-    await Promise.all(remade);
+    await Promise.all(recreated);
     for (const outcome of await sent)
       expect(outcome).toMatchObject({ status: 'rejected', reason: { code: 'TOPIC_NOT_FOUND' } });
     // The queues that took them go on, too.
     await leader.subscribe('one', names);
     for (const name of names) await leader.send(name, `new ${name}`);
-    const got = bodies(await leader.receive('one'));
-    expect(got.sort()).toEqual(names.map((name) => `new ${name}`));
+    const received = bodies(await leader.receive('one'));
+    expect(received.sort()).toEqual(names.map((name) => `new ${name}`));
   });
 
   test('a waiting poll wakes for its own lite topics, and when it subscribes to one that has messages', async () => {
     await leader.subscribe('one', ['a']);
     await leader.send('b', 'b0');
-    let got: readonly DeliveredMessage[] | null = null;
+    let received: readonly DeliveredMessage[] | null = null;
     const polling = leader.receive('one', { pollingMs: 10_000 }).then((messages) => {
-      got = messages;
+      received = messages;
     });
     await settle();
-    expect(got).toBeNull();
+    expect(received).toBeNull();
     await leader.subscribe('one', ['b'], liteAction.PARTIAL_ADD);
     await settle();
     await polling;
-    expect(bodies(got!)).toEqual(['b0']);
+    expect(bodies(received!)).toEqual(['b0']);
     const second = leader.receive('one', { pollingMs: 10_000 });
     await settle();
     await leader.send('a', 'a0');
@@ -411,7 +411,7 @@ describe('lite topics', () => {
     const digest = leader.state.digest();
     await leader.checkpoint();
     expect(leader.state.digest()).toBe(digest);
-    // What was loaded rests as well.
+    // Loaded rows are compacted too.
     await leader.failOver();
     expect([...leader.state.tables.deliveries()].length).toBe(1);
     expect(leader.state.digest()).toBe(digest);
@@ -435,20 +435,20 @@ describe('lite topics', () => {
     const prng = createPrng(20_261_122);
     await leader.service.metadata.putGroup({ name: 'og', fifo: true, maxAttempts: 100 });
     const sent = new Map<string, string[]>();
-    const got = new Map<string, string[]>();
+    const received = new Map<string, string[]>();
     const sets = new Map<string, Set<string>>();
     let held: { group: string; messages: readonly DeliveredMessage[] }[] = [];
     const name = (): string => `t${prng.integer(0, 29)}`;
     for (let step = 0; step < 1_000; step++) {
-      const dice = prng.integer(0, 99);
+      const roll = prng.integer(0, 99);
       const client = `c${prng.integer(0, 2)}`;
-      if (dice < 40) {
+      if (roll < 40) {
         const lite = name();
         const list = sent.get(lite) ?? [];
         list.push(`${lite}-${list.length}`);
         sent.set(lite, list);
         await leader.send(lite, list.at(-1)!);
-      } else if (dice < 50) {
+      } else if (roll < 50) {
         const set = sets.get(client) ?? new Set<string>();
         sets.set(client, set);
         const lite = name();
@@ -457,22 +457,22 @@ describe('lite topics', () => {
         else set.delete(lite);
         const action = add ? liteAction.PARTIAL_ADD : liteAction.PARTIAL_REMOVE;
         await leader.subscribe(client, [lite], action, null, 'og');
-      } else if (dice < 85) {
+      } else if (roll < 85) {
         const batchSize = prng.integer(1, 8);
         const messages = await leader.receive(client, { group: 'og', batchSize });
         for (const { record } of messages) {
           expect(sets.get(client)?.has(storedLiteTopic(record)!)).toBe(true);
         }
         if (messages.length > 0) held.push({ group: 'og', messages });
-      } else if (dice < 96) {
+      } else if (roll < 96) {
         for (const { messages } of held.splice(0, 3)) {
           await leader.ack(messages, 'og');
           for (const { record } of messages) {
             const lite = storedLiteTopic(record)!;
-            got.set(lite, [...(got.get(lite) ?? []), storedBody(record).toString()]);
+            received.set(lite, [...(received.get(lite) ?? []), storedBody(record).toString()]);
           }
         }
-      } else if (dice < 98) await leader.checkpoint();
+      } else if (roll < 98) await leader.checkpoint();
       else await leader.failOver();
     }
     held = [];
@@ -489,11 +489,11 @@ describe('lite topics', () => {
       await leader.ack(messages, 'og');
       for (const { record } of messages) {
         const lite = storedLiteTopic(record)!;
-        got.set(lite, [...(got.get(lite) ?? []), storedBody(record).toString()]);
+        received.set(lite, [...(received.get(lite) ?? []), storedBody(record).toString()]);
       }
     }
-    expect(got.size).toBeGreaterThan(25);
-    expect([...got].sort()).toEqual([...sent].sort());
+    expect(received.size).toBeGreaterThan(25);
+    expect([...received].sort()).toEqual([...sent].sort());
     const digest = leader.state.digest();
     await leader.failOver();
     // The new leader wrote nothing of its own, and everything was saved or replayed.

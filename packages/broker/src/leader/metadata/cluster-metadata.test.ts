@@ -36,13 +36,13 @@ function served({ service }: ServiceFixture): string {
 async function follows(to: ServiceFixture, change: () => Promise<unknown>): Promise<void> {
   const { node } = to;
   node.hold = true;
-  const first = tell(a, to);
+  const first = sendRecords(a, to);
   node.commit();
   await settle();
   const decided = node.take();
   expect(decided).not.toEqual([]);
   await change();
-  const second = tell(a, to);
+  const second = sendRecords(a, to);
   for (const proposal of decided) node.propose(proposal);
   node.commit();
   node.hold = false;
@@ -51,13 +51,13 @@ async function follows(to: ServiceFixture, change: () => Promise<unknown>): Prom
   await Promise.all([first, second]);
 }
 
-async function tell(from: ServiceFixture, to: ServiceFixture): Promise<void> {
+async function sendRecords(from: ServiceFixture, to: ServiceFixture): Promise<void> {
   await to.service.cluster.merge(recordsOf(from), from.service.cluster.table.forgotten);
 }
 
 async function agree(...all: readonly ServiceFixture[]): Promise<void> {
   for (let round = 0; round < 3; round++)
-    for (const from of all) for (const to of all) if (from !== to) await tell(from, to);
+    for (const from of all) for (const to of all) if (from !== to) await sendRecords(from, to);
 }
 
 beforeEach(async () => {
@@ -119,18 +119,18 @@ describe('topics and consumer groups of several broker groups', () => {
   test('a broker group that was down catches up with the others', async () => {
     await a.service.metadata.putTopic(effects);
     await a.service.metadata.putGroup({ name: 'billing', fifo: true, maxAttempts: 5 });
-    await tell(a, b);
+    await sendRecords(a, b);
     expect(served(b)).toBe(served(a));
     await a.service.metadata.putTopic({ ...effects, queues: 4, permission: 4 });
     await a.service.metadata.deleteGroup('billing');
-    await tell(a, b);
+    await sendRecords(a, b);
     expect(served(b)).toBe(served(a));
     expect([...b.service.metadata.groups()]).toEqual([]);
   });
 
   test('a lower queue count applies to all broker groups', async () => {
     await a.service.metadata.putTopic({ ...effects, queues: 4 });
-    await tell(a, b);
+    await sendRecords(a, b);
     await a.service.metadata.putTopic(effects);
     await agree(a, b);
     expect([a, b].map(({ service }) => service.metadata.topic('news')?.queues)).toEqual([2, 2]);
@@ -138,11 +138,11 @@ describe('topics and consumer groups of several broker groups', () => {
 
   test('a local topic change survives the concurrent reconciliation of an older remote change', async () => {
     await a.service.metadata.putTopic({ ...effects, queues: 4 });
-    await tell(a, b);
+    await sendRecords(a, b);
     const { cluster, metadata } = b.service;
     const follow = jest.spyOn(cluster, 'follow').mockResolvedValue();
     await a.service.metadata.putTopic(effects);
-    await tell(a, b);
+    await sendRecords(a, b);
     follow.mockRestore();
     b.node.hold = true;
     const changes = [metadata.putTopic({ ...effects, queues: 5 }), cluster.follow()];
@@ -173,11 +173,11 @@ describe('topics and consumer groups of several broker groups', () => {
 
   test('a topic recreated while a broker group was away starts empty there', async () => {
     await a.service.metadata.putTopic(effects);
-    await tell(a, b);
+    await sendRecords(a, b);
     await b.publish({ ...message, body: Buffer.from('old') }, 'news');
     await a.service.metadata.deleteTopic('news');
     await a.service.metadata.putTopic(effects);
-    await tell(a, b);
+    await sendRecords(a, b);
     expect(await b.receive({ topic: 'news' })).toEqual([]);
     await b.publish({ ...message, messageId: '2', body: Buffer.from('new') }, 'news');
     await agree(a, b);
@@ -198,7 +198,7 @@ describe('topics and consumer groups of several broker groups', () => {
 
   test('queues of one broker group stay there, and no second topic of the name appears', async () => {
     await a.service.metadata.putTopic(orders, { here: true });
-    await tell(a, b);
+    await sendRecords(a, b);
     expect(b.service.metadata.topic('orders')).toBeNull();
     expect(b.service.metadata.clusterTopic('orders')).toEqual({
       topic: orders,
@@ -223,7 +223,7 @@ describe('topics and consumer groups of several broker groups', () => {
     });
     await a.publish(message, 'news');
     expect(await a.receive({ topic: 'news' })).toEqual([]);
-    await tell(a, b);
+    await sendRecords(a, b);
     await b.service.metadata.putTopic(effects);
     await b.publish(message, 'news');
     expect(await b.receive({ topic: 'news' })).toHaveLength(1);
@@ -235,7 +235,7 @@ describe('topics and consumer groups of several broker groups', () => {
     for (let i = 0; i < 150; i++) {
       const at = prng.pick(all);
       await change(at, prng);
-      if (prng.withProbability(0.3)) await tell(at, prng.pick(all));
+      if (prng.withProbability(0.3)) await sendRecords(at, prng.pick(all));
     }
     await agree(...all);
     for (const { service } of all) expect(service.cluster.table.pending.size).toBe(0);
@@ -271,7 +271,7 @@ describe('topics and consumer groups of several broker groups', () => {
     const letters: TopicConfig = { ...effects, name: '%DLQ%billing', queues: 1 };
     await a.service.metadata.putTopic(letters, { onDemand: true });
     b.node.hold = true;
-    const merged = tell(a, b);
+    const merged = sendRecords(a, b);
     b.node.commit();
     const created = b.service.metadata.putTopic(letters, { onDemand: true });
     await settle();
@@ -285,7 +285,7 @@ describe('topics and consumer groups of several broker groups', () => {
 
   test('a resource recreated while a broker group reconciles its deletion still exists', async () => {
     await a.service.metadata.putTopic(effects);
-    await tell(a, b);
+    await sendRecords(a, b);
     await a.service.metadata.deleteTopic('news');
     await follows(b, () => a.service.metadata.putTopic(effects));
     expect(b.service.metadata.topic('news')).toEqual(effects);

@@ -140,11 +140,11 @@ export class ClusterMetadata {
     const owned = !isTopic && !retainOffsets && tables.groups.has(name) ? topicsOfGroup(name) : [];
     const clear: Command[] = [
       isTopic
-        ? { kind: 'delete-topic', name, reach }
-        : { kind: 'delete-group', name, reach, retainOffsets },
+        ? { kind: 'delete-topic', name, scope }
+        : { kind: 'delete-group', name, scope, retainOffsets },
       ...owned
         .filter((topic) => tables.topics.has(topic))
-        .map((topic): Command => ({ kind: 'delete-topic', name: topic, reach })),
+        .map((topic): Command => ({ kind: 'delete-topic', name: topic, scope })),
     ];
     if (value === null) return clear;
     const first = pending === pendingWork.RECREATE ? clear : [];
@@ -190,12 +190,12 @@ export function alsoAt(
   };
 }
 
-const reach = 'followed';
+const scope = 'followed';
 
 function putTopic(topic: TopicConfig): PutTopic {
-  return { kind: 'put-topic', topic, ifMissing: false, reach };
+  return { kind: 'put-topic', topic, ifMissing: false, scope };
 }
 
 function putGroup(group: GroupConfig): Command {
-  return { kind: 'put-group', group, ifMissing: false, reach };
+  return { kind: 'put-group', group, ifMissing: false, scope };
 }

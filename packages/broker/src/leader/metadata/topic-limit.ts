@@ -29,18 +29,18 @@ export class TopicLimit {
 
   /** Describes the limit if it has stopped automatic creation; otherwise null. */
   get reached(): string | null {
-    return this.#obstacle(true);
+    return this.#refusalReason(true);
   }
 
   /** @throws MqError TOPIC_NOT_FOUND (on demand) or PRECONDITION_FAILED for one topic too many */
   check(name: string, onDemand: boolean): void {
     if (this.#options.tables.topics.has(name) || this.#creating.has(name)) return;
-    const obstacle = this.#obstacle(onDemand);
-    if (obstacle === null) return;
+    const reason = this.#refusalReason(onDemand);
+    if (reason === null) return;
     this.#options.probe.topicsRefused++;
     throw new MqError(
       onDemand ? 'TOPIC_NOT_FOUND' : 'PRECONDITION_FAILED',
-      `topic ${name} was not created: ${obstacle}; delete unused topics and consumer groups, or raise the setting`,
+      `topic ${name} was not created: ${reason}; delete unused topics and consumer groups, or raise the setting`,
     );
   }
 
@@ -58,7 +58,7 @@ export class TopicLimit {
     }
   }
 
-  #obstacle(onDemand: boolean): string | null {
+  #refusalReason(onDemand: boolean): string | null {
     const { tables, settings } = this.#options;
     const max = Math.min(settings.maxTopics, this.nameserverMax());
     const allowed = onDemand ? Math.ceil(max * ON_DEMAND_SHARE) : max;

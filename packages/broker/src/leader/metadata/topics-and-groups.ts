@@ -7,7 +7,7 @@ import {
   type Metadata,
   type BrokerGroupState,
   type TopicConfig,
-  type TopicReach,
+  type TopicScope,
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import { retainsOffsets } from '../../state/tables/metadata-table.js';
@@ -137,10 +137,10 @@ export class TopicsAndGroups implements Metadata {
     this.topicLimit.check(topic, true);
   }
 
-  async putTopic(topic: TopicConfig, reach: TopicReach = {}): Promise<void> {
+  async putTopic(topic: TopicConfig, scope: TopicScope = {}): Promise<void> {
     const { proposer, tables, placement } = this.#options;
     this.#requireWritable();
-    const { here = false, onDemand = false } = reach;
+    const { here = false, onDemand = false } = scope;
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
     const put: Command = {
@@ -148,13 +148,13 @@ export class TopicsAndGroups implements Metadata {
       topic: known?.topic ?? topic,
       ifMissing: onDemand,
       ...(shrinks ? { mayShrink: true } : {}),
-      // Until shared metadata is enabled, some replicas may not be able to decode `reach`.
-      ...((here || known !== null) && tables.metadata.isOpen ? { reach: 'here' } : {}),
+      // Until shared metadata is enabled, some replicas may not be able to decode `scope`.
+      ...((here || known !== null) && tables.metadata.isOpen ? { scope: 'here' } : {}),
     };
     const move = placement.moveForPut(
       put.topic,
       this.clusterTopic(topic.name),
-      put.reach === 'here',
+      put.scope === 'here',
     );
     const moves: Command[] =
       move === null ? [] : [{ kind: 'merge-metadata', records: [move], forgotten: 0 }];

@@ -81,9 +81,9 @@ describe('pull', () => {
     await fixture.send('a');
     expect(bodies(await waiting)).toEqual(['a']);
 
-    const inVain = pull({ offset: 1, pollingMs: 5_000 });
+    const emptyPull = pull({ offset: 1, pollingMs: 5_000 });
     await fixture.clock.advance(5_020);
-    expect(await inVain).toEqual({ records: [], nextOffset: 1, misplaced: null });
+    expect(await emptyPull).toEqual({ records: [], nextOffset: 1, misplaced: null });
 
     const abort = new AbortController();
     const gone = pull({ offset: 1, pollingMs: 5_000, signal: abort.signal });

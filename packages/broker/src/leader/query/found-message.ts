@@ -95,7 +95,7 @@ export async function readById(
   if (entry === null) return [];
   const found: FoundMessage[] = [];
   for (const at of recordsOf(entry)) {
-    const waits = entry.position === position && bringsWaiting(entry.frame, at);
+    const waits = entry.position === position && containsPendingMessage(entry.frame, at);
     if (!waits && (entry.position + at !== position || !isStoredMessage(entry.frame, at))) continue;
     // Compare first: finding the state of a delayed message reads the timers.
     if (storedMessageId(messageAt(entry.frame, at)) !== messageId) continue;
@@ -126,7 +126,7 @@ async function readAt(
     const visible = slice.count === 1 && slice.positions[0] === position;
     return { ...found(message), state: visible ? 'VISIBLE' : 'HIDDEN' };
   }
-  if (!bringsWaiting(frame, at)) return null;
+  if (!containsPendingMessage(frame, at)) return null;
   const command = decodeCommand(frame, at, sizeBytes);
 
   if (command.kind === 'put-timer') {
@@ -146,7 +146,7 @@ async function readAt(
   return { ...found(message), state: 'HALF_OVER', outcome };
 }
 
-function bringsWaiting(frame: Buffer, at: number): boolean {
+function containsPendingMessage(frame: Buffer, at: number): boolean {
   return isCommandOfKind(frame, at, 'put-timer', 'put-half');
 }
 

@@ -203,18 +203,18 @@ export class MessageQueries {
     };
     if (fromTopic === '') take(await this.byId(text, topic));
     const names = topic === '' ? [...tables.topics.keys()].sort() : [topic];
-    let looked = 0;
+    let scanned = 0;
     let nextTopic = '';
     for (const name of names) {
       if (name < fromTopic || !this.#hasMessages(name) || !mayRead(name)) continue;
       const isFull = found.size >= countMax || sizeBytes >= settings.maxQueryResponseBytes;
-      if (isFull || looked === TOPICS_PER_CALL) {
+      if (isFull || scanned === TOPICS_PER_CALL) {
         nextTopic = name;
         break;
       }
       const anyTime = { fromMs: 0, throughMs: Infinity, beforePosition: null };
       take(await this.byKey({ topic: name, key: text, countMax, ...anyTime }));
-      if (++looked % TOPICS_PER_TURN === 0) await setImmediate();
+      if (++scanned % TOPICS_PER_TURN === 0) await setImmediate();
     }
     return { messages: [...found.values()], nextTopic, more, missingBytes };
   }
@@ -265,7 +265,7 @@ export class MessageQueries {
   }
 
   /** Whether the queue still starts at offset 0, within the last `sizeBytes` of the log. */
-  isYoung(topic: string, queueId: number, sizeBytes: number): boolean {
+  startsWithin(topic: string, queueId: number, sizeBytes: number): boolean {
     const { consumeQueues, log } = this.#source;
     const first = this.positionsOf(topic, queueId, 0, 1)[0] ?? log.endPosition;
     return consumeQueues.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
@@ -355,12 +355,12 @@ export class MessageQueries {
     let from = ascending ? (continueAt ?? log.firstPosition) : log.firstPosition;
     let end = ascending ? log.endPosition : (continueAt ?? log.endPosition);
     let last = -1;
-    for (let looked = 0; looked < CANDIDATES_MAX;) {
+    for (let scanned = 0; scanned < CANDIDATES_MAX;) {
       const range = { fromPosition: from, endPosition: end, ascending, countMax: PAGE };
       const page = await messageIndex.find(term, range);
       missingBytes = Math.max(missingBytes, page.missingBytes);
       for (const position of page.positions) {
-        looked++;
+        scanned++;
         // A message that repeats a key appears in the index twice.
         if (position === last) continue;
         last = position;

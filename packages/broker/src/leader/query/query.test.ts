@@ -83,7 +83,7 @@ async function openIndex(): Promise<MessageIndex> {
     log,
     appliedIndex: state.appliedIndex,
     collect: collectTerms,
-    clock: { ...clock, monotonicMs: () => 0, wallMs: () => 0, setTimer: hasty },
+    clock: { ...clock, monotonicMs: () => 0, wallMs: () => 0, setTimer: fastTimer },
     logger: silentLogger,
   });
   state.setTermSink(opened);
@@ -93,7 +93,7 @@ async function openIndex(): Promise<MessageIndex> {
   return opened;
 }
 
-const hasty = (_delayMs: number, fire: () => void): (() => void) => {
+const fastTimer = (_delayMs: number, fire: () => void): (() => void) => {
   const immediate = setImmediate(fire);
   return () => clearImmediate(immediate);
 };
@@ -274,17 +274,17 @@ describe('a trace', () => {
     await clock.advance(5);
     await service.transactions.end('X', kept!.transactionId, true, 1);
     await service.transactions.end('X', undone!.transactionId, false, 1);
-    const tell = async (messageId: string): Promise<unknown[]> => {
+    const traceOf = async (messageId: string): Promise<unknown[]> => {
       const { messages } = await queries.byId(messageId, 'X');
-      const told = await Promise.all(messages.map((one) => traces.trace(one.position, null)));
-      return told.map(({ found, events }) => [found.state, events.map(({ what }) => what)]);
+      const traced = await Promise.all(messages.map((one) => traces.trace(one.position, null)));
+      return traced.map(({ found, events }) => [found.state, events.map(({ what }) => what)]);
     };
-    expect(await tell('kept')).toEqual([
+    expect(await traceOf('kept')).toEqual([
       ['HALF_OVER', ['COMMITTED']],
       ['VISIBLE', []],
     ]);
-    expect(await tell('undone')).toEqual([['HALF_OVER', ['ROLLED_BACK']]]);
-    expect(await tell('open')).toEqual([['HALF', []]]);
+    expect(await traceOf('undone')).toEqual([['HALF_OVER', ['ROLLED_BACK']]]);
+    expect(await traceOf('open')).toEqual([['HALF', []]]);
   });
 
   test('reads every delivery, change, ack and dead letter from the log', async () => {
@@ -402,8 +402,10 @@ describe('a trace', () => {
       ['B', 'b'],
     ] as const)
       await service.sends.send(lite.name, [message(id, { liteTopic })]);
-    const [got] = await receive('g', 10_000, 'L');
-    await service.receipts.ack('g', 'L', [{ messageId: 'B', receiptHandle: got!.receiptHandle }]);
+    const [received] = await receive('g', 10_000, 'L');
+    await service.receipts.ack('g', 'L', [
+      { messageId: 'B', receiptHandle: received!.receiptHandle },
+    ]);
     const [b] = (await queries.byId('B', 'L')).messages;
     const trace = await traces.trace(b!.position, null);
     expect(trace.events.map(({ what }) => what)).toEqual(['DELIVERED', 'ACKED']);

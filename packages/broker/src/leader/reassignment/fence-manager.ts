@@ -223,8 +223,9 @@ export class FenceManager {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
     const { record } = metadata.row(`topic/${name}`)!;
-    const lacks = decodeClusterTopic(record.value!).brokerGroups?.includes(brokerGroup) === false;
-    return lacks && placement.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
+    const isMissing =
+      decodeClusterTopic(record.value!).brokerGroups?.includes(brokerGroup) === false;
+    return isMissing && placement.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
   }
 
   /** Creates records for the FIFO consumer groups that reached a new fence or were reset. */

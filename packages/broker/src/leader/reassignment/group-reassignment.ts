@@ -191,8 +191,10 @@ export class GroupReassignment {
   #queuesAt(name: string, brokerGroups: readonly string[]): readonly MetadataRecord[] {
     const { names, tables } = this.#options;
     const have = names.clusterTopic(name)!.brokerGroups ?? brokerGroups;
-    const lacks = brokerGroups.find((one) => !have.includes(one));
-    return lacks === undefined ? [] : [alsoAt(tables.metadata.row(`topic/${name}`)!.record, lacks)];
+    const missing = brokerGroups.find((one) => !have.includes(one));
+    return missing === undefined
+      ? []
+      : [alsoAt(tables.metadata.row(`topic/${name}`)!.record, missing)];
   }
 
   async #change(change: Change): Promise<TopicsProgress> {
@@ -207,14 +209,14 @@ export class GroupReassignment {
     const waiting: string[] = [];
     const awaited = new Set<string>();
     let inFlight = 0;
-    let looked = 0;
+    let scanned = 0;
     for (const { key } of tables.metadata.records('topic')) {
       const topic = key.slice('topic/'.length);
       const missing = placement.of(topic)?.awaited ?? [];
       if (change(topic).length > 0) waiting.push(topic);
       else if (missing.length > 0) inFlight++;
       for (const name of missing) awaited.add(name);
-      if (++looked % TOPICS_PER_STEP === 0) yield;
+      if (++scanned % TOPICS_PER_STEP === 0) yield;
     }
     return { waiting, inFlight, awaited: [...awaited].sort() };
   }

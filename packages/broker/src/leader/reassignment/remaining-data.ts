@@ -32,11 +32,11 @@ export function* readersOf(tables: Tables): Steps<TopicReader[]> {
  *
  * Messages keep moving during the count, so it follows their direction: delayed and half messages
  * first, then queues, then dead-letter queues.
- * @param elsewhere consumer groups at other broker groups, which also need the messages stored here
+ * @param remoteReaders consumer groups at other broker groups, which also need the messages stored here
  */
 export function* countRemainingData(
   store: Store,
-  elsewhere: readonly TopicReader[],
+  remoteReaders: readonly TopicReader[],
 ): Steps<Remainder[]> {
   const { tables } = store;
   const { timers, halves } = tables;
@@ -45,7 +45,7 @@ export function* countRemainingData(
     { kind: 'transactions', topic: '', group: '', count: halves.pendingCount + halves.parkedCount },
   ];
   const readers = new Map<string, Set<string>>();
-  for (const { topic, group } of [...elsewhere, ...(yield* readersOf(tables))])
+  for (const { topic, group } of [...remoteReaders, ...(yield* readersOf(tables))])
     readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(group));
   yield* addLiteTopics(store, readers, remains);
   for (const isDead of [false, true]) {

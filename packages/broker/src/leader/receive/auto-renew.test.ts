@@ -56,11 +56,11 @@ describe('a lease that an earlier leader granted', () => {
 
   test('is still renewed if the earlier leader confirmed its delivery', async () => {
     await fixture.send('a');
-    const [got] = await poll('client', null);
+    const [received] = await poll('client', null);
     await fixture.clock.advance(10_100);
     failover();
     expect(await waitedMs(2 * 3_600_000)).toBe(Infinity);
-    expect(await fixture.ack('g', got!.handle)).toEqual([null]);
+    expect(await fixture.ack('g', received!.handle)).toEqual([null]);
   });
 
   test('is still renewed if the client acknowledges another of its messages, before or after', async () => {
@@ -266,11 +266,11 @@ describe('a call that comes late', () => {
 
     test('does not take the messages of the newer call', async () => {
       await fixture.send('a');
-      const [got] = await fixture.receive({ ...heldBack, ageMs: 0 });
+      const [received] = await fixture.receive({ ...heldBack, ageMs: 0 });
       expect(await codeOf(fixture.receive(heldBack))).toBe('REQUEST_TIMEOUT');
       await fixture.clock.advance(60_000);
       expect(await poll('other', 'attempt-2')).toEqual([]);
-      expect(await fixture.ack('g', got!.handle)).toEqual([null]);
+      expect(await fixture.ack('g', received!.handle)).toEqual([null]);
     });
 
     test('is replaced by the newer call if it arrives first', async () => {

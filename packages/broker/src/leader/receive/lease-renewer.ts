@@ -15,7 +15,7 @@ import { type ProposedRecord, type RecordsProposer } from '../common/proposals.j
 /** The maximum number of records in one proposal. */
 const RECORDS_MAX = 256;
 /** Rows and leases scanned before yielding to the event loop. */
-const LOOKS_PER_STEP = 64;
+const ITEMS_PER_STEP = 64;
 
 export interface LeaseRenewerOptions {
   readonly tables: Tables;
@@ -149,11 +149,11 @@ export class LeaseRenewer {
     this.#responded = new Set();
     const departures = this.#departures;
     this.#departures = new Map();
-    let looks = 0;
+    let scanned = 0;
     for (const row of tables.deliveries()) {
-      if (++looks % LOOKS_PER_STEP === 0) yield;
+      if (++scanned % ITEMS_PER_STEP === 0) yield;
       for (const lease of row.state.renewable()) {
-        if (++looks % LOOKS_PER_STEP === 0) yield;
+        if (++scanned % ITEMS_PER_STEP === 0) yield;
         const seenAtMs = this.#seen.get(lease.clientId) ?? this.#startedAtMs;
         const left = leftAfterGrant(departures.get(lease.clientId), row.group, lease);
         if (left || nowMs - seenAtMs >= clientExpiryMs) {

@@ -151,10 +151,11 @@ test('a queue that holds only filtered messages is removed too', async () => {
   await fixture.service.metadata.putGroup({ ...group, name: 'any', fifo: false });
   await sendRound(0, 'old');
   const filter = { ...ALL_MESSAGES, tagHashes: new Set([javaStringHashCode('new')]) };
-  const look = () => Promise.all(['g', 'any'].map((by) => fixture.receive({ group: by, filter })));
-  await look();
+  const receiveAll = () =>
+    Promise.all(['g', 'any'].map((by) => fixture.receive({ group: by, filter })));
+  await receiveAll();
   await resize(1);
   expect(fixture.service.metadata.readQueues('T')).toBe(4);
-  for (let i = 0; i < 5; i++) expect(await look()).toEqual([[], []]);
+  for (let i = 0; i < 5; i++) expect(await receiveAll()).toEqual([[], []]);
   expect(fixture.service.metadata.readQueues('T')).toBe(1);
 });

@@ -10,7 +10,7 @@ import { scanQueue } from './selection.js';
  * The recheck interval for a FIFO queue that waits for other queues. Acknowledgments in those
  * queues wake the long polls, but messages skipped by a filter do not.
  */
-export const OTHER_QUEUES_LOOK_MS = 500;
+export const OTHER_QUEUES_CHECK_MS = 500;
 
 export interface OlderQueuesRequest {
   readonly topic: TopicRow;

@@ -6,7 +6,7 @@ import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type Placement } from '../placement/placement.js';
-import { openEnd, OTHER_QUEUES_LOOK_MS } from './older-queues.js';
+import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
 import { type FilterSkipTracker } from './filter-skip-tracker.js';
 import {
   newLock,
@@ -153,8 +153,8 @@ export class Planner {
       }
       const end = group.config.fifo ? this.#openEnd(call, topic, group, own, lock) : Infinity;
       if (end !== Infinity) {
-        const lookAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_LOOK_MS;
-        recheckAtMs = Math.min(recheckAtMs, lookAtMs);
+        const checkAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_CHECK_MS;
+        recheckAtMs = Math.min(recheckAtMs, checkAtMs);
       }
       const totals = { scanBudget, messages, sizeBytes, behind, cachedRecordLookup, openEnd: end };
       const plan = this.#planQueue(call, topic, group, lock, totals);

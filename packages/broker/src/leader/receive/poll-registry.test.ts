@@ -77,8 +77,8 @@ describe('the poll registry', () => {
   });
 
   test('polls that find nothing do not block polls with another filter', () => {
-    const picky = park(new TestPoll('picky', 't', 'g', null, 'tagA'));
-    picky.attempt = () => Infinity;
+    const filtered = park(new TestPoll('picky', 't', 'g', null, 'tagA'));
+    filtered.attempt = () => Infinity;
     park(new TestPoll('any'));
     messages = 1;
     polls.wake('t', 'g');

@@ -7,7 +7,7 @@ import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Placement } from '../placement/placement.js';
-import { openEnd, OTHER_QUEUES_LOOK_MS } from './older-queues.js';
+import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
 import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
@@ -28,7 +28,7 @@ export interface PullerOptions {
 }
 
 /** The number of messages that an SQL filter evaluates per batch. */
-const LOOK_INTO_MAX = 1_024;
+const FILTER_BATCH_MAX = 1_024;
 
 /**
  * Serves pull calls, which read one queue from a given offset. A pull takes no lease and writes no
@@ -97,14 +97,14 @@ export class Puller {
       row === undefined || group === undefined
         ? Infinity
         : openEnd({ topic: row, group, consumeQueues, placement, filter, locks: [] }, queueId);
-    if (call.nextOffset >= end) return clock.wallMs() + OTHER_QUEUES_LOOK_MS;
+    if (call.nextOffset >= end) return clock.wallMs() + OTHER_QUEUES_CHECK_MS;
     const found = scanQueue({
       consumeQueues,
       topic,
       queueId,
       filter,
       fromOffset: call.nextOffset,
-      countMax: filter.sql === null ? request.batchSize : LOOK_INTO_MAX,
+      countMax: filter.sql === null ? request.batchSize : FILTER_BATCH_MAX,
       bytesMax: consumeLimits.receiveFrameSizeBytesMax,
     });
     const endOffset = Math.min(found.endOffset, end);

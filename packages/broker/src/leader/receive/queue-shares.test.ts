@@ -32,14 +32,14 @@ test('a poll that waits gets a queue when remoting consumers have not used it fo
   await fixture.send('a', 'b');
   await pull(0);
   await fixture.service.keptOffsets.commit(QUEUE, 1);
-  let got: unknown = null;
-  void fixture.receive({ pollingMs: 3 * HOLD_MS }).then((messages) => (got = messages));
+  let received: unknown = null;
+  void fixture.receive({ pollingMs: 3 * HOLD_MS }).then((messages) => (received = messages));
   await fixture.clock.advance(HOLD_MS - 100);
   fixture.service.shares.used(QUEUE);
   await fixture.clock.advance(HOLD_MS - 100);
-  expect(got).toBeNull();
+  expect(received).toBeNull();
   await fixture.clock.advance(200);
-  expect(got).toMatchObject([{ body: 'b', attempt: 1 }]);
+  expect(received).toMatchObject([{ body: 'b', attempt: 1 }]);
 });
 
 test('a lock keeps a queue for as long as its owner may consume, and no longer', async () => {

@@ -50,7 +50,7 @@ const RECEIVERS_MAX = 1_024;
 /** A pull waits for only a fraction of the hold time, so that the next pull renews the hold. */
 const PULLS_PER_HOLD = 3;
 /** The interval at which a pull checks whether the leases on its new queue have ended. */
-const HANDOVER_LOOK_MS = 100;
+const HANDOVER_CHECK_MS = 100;
 /** The maximum number of consumed messages that one pull skips, which takes about 1 ms. */
 const SKIP_MAX = 50_000;
 
@@ -185,7 +185,7 @@ export class QueueShares {
     const before = stateNow();
     if (clock.monotonicMs() < hold.sinceMs + holdMs && isAnyOut(before, clock.wallMs())) {
       await new Promise<void>((resolve) =>
-        clock.setTimer(Math.min(pollingMs, HANDOVER_LOOK_MS), resolve),
+        clock.setTimer(Math.min(pollingMs, HANDOVER_CHECK_MS), resolve),
       );
       return { records: [], nextOffset: request.offset, misplaced: null };
     }

@@ -17,7 +17,7 @@ test('a recreated group gets every message, even if a delivery to the old group 
   await fixture.ack('g', ...(await fixture.receive()).map(({ handle }) => handle));
   await fixture.send('c');
   node.hold = true;
-  const remade = [
+  const recreated = [
     service.metadata.deleteGroup('g'),
     service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 17 }),
   ];
@@ -25,7 +25,7 @@ test('a recreated group gets every message, even if a delivery to the old group 
   await settle();
   node.hold = false;
   node.commit();
-  await Promise.all(remade);
+  await Promise.all(recreated);
   const first = await receiving;
   const rest = await fixture.receive();
   expect([...first, ...rest].map(({ body }) => body)).toEqual(['a', 'b', 'c']);
@@ -38,12 +38,12 @@ test('an offset that was committed for the old group does not affect the recreat
   await service.metadata.putGroup(group);
   const queue = { group: 'g', topic: 'T', queueId: 0 };
   node.hold = true;
-  const remade = [service.metadata.deleteGroup('g'), service.metadata.putGroup(group)];
+  const recreated = [service.metadata.deleteGroup('g'), service.metadata.putGroup(group)];
   const updated = service.consumers.updateOffset(queue, 2);
   await settle();
   node.hold = false;
   node.commit();
-  await Promise.all(remade);
+  await Promise.all(recreated);
   await expect(updated).rejects.toMatchObject({ code: 'CONSUMER_GROUP_NOT_FOUND' });
   expect(await service.consumers.committedOffset(queue)).toBeNull();
   expect((await fixture.receive()).map(({ body }) => body)).toEqual(['a', 'b']);

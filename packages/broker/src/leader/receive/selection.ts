@@ -123,12 +123,12 @@ export function select(
   const dropped: number[] = [];
   const ordered = state.kind === 'ordered';
   let again = plan.exhausted.length > 0 ? [] : lookUp(request, plan.retries, dropped);
-  const goesAlone = ({ offset }: Candidate): boolean =>
+  const needsOwnBatch = ({ offset }: Candidate): boolean =>
     isSuspectedPoison(state, offset, maxAttempts);
-  const hasPoison = !ordered && again.some(goesAlone);
+  const hasPoison = !ordered && again.some(needsOwnBatch);
   // Other messages go first periodically, and whenever the call already has messages.
   const onlyPoison = hasPoison && request.firstAlways && !preferFresh;
-  if (hasPoison) again = again.filter((candidate) => goesAlone(candidate) === onlyPoison);
+  if (hasPoison) again = again.filter((candidate) => needsOwnBatch(candidate) === onlyPoison);
   const countMax = onlyPoison ? 1 : request.countMax;
   const share = countMax === 1 ? (preferFresh ? 0 : 1) : Math.ceil(countMax / 2);
   let used = 0;
@@ -168,7 +168,7 @@ export function select(
     recheckAtMs: plan.recheckAtMs,
     limited: plan.limited,
     sizeBytes: budget.usedBytes,
-    isLast: hasPoison || scan.metPoison,
+    isLast: hasPoison || scan.stoppedAtPoison,
     unread: nothing ? scan.unread : [],
   };
 }
@@ -250,7 +250,7 @@ class Scan {
   /** The offset of a message that matches the filter but has no attempts left. It ends the scan. */
   exhausted: number | null = null;
   /** Whether the scan ended at or just before a suspected poison message. */
-  metPoison = false;
+  stoppedAtPoison = false;
   /** The next scan may begin where this one ends. */
   readonly remembers: boolean;
   readonly #request: SelectRequest;
@@ -316,13 +316,13 @@ class Scan {
       return 'stop';
     }
     const candidate = candidateOf(slice, i);
-    const alone =
+    const isSuspect =
       state.kind === 'ordered' && isSuspectedPoison(state, candidate.offset, group.maxAttempts);
-    this.metPoison = alone;
-    if (alone && (found.length > 0 || !this.#request.firstAlways)) return 'stop';
+    this.stoppedAtPoison = isSuspect;
+    if (isSuspect && (found.length > 0 || !this.#request.firstAlways)) return 'stop';
     if (!budget.take(candidate)) return 'stop';
     found.push(candidate);
-    return alone ? 'last' : 'next';
+    return isSuspect ? 'last' : 'next';
   }
 
   #passes(filter: MessageFilter, slice: QueueSlice, i: number): boolean | undefined {

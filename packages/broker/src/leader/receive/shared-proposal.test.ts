@@ -122,17 +122,17 @@ test('random calls, departures, refusals and expiries lose nothing and never lea
     let sent = 0;
     const take = async (abort: AbortController, pollingMs: number): Promise<void> => {
       const fields = { batchSize: prng.integer(1, 8), pollingMs };
-      const got = await fixture
+      const received = await fixture
         .receive({ ...fields, signal: abort.signal })
         .catch((): readonly SeenMessage[] => []);
-      for (const { body } of got) {
+      for (const { body } of received) {
         expect(`seed ${seed}: ${body} held until ${heldUntilMs.get(body) ?? 0}`).toBe(
           `seed ${seed}: ${body} held until ${Math.min(heldUntilMs.get(body) ?? 0, clock.wallMs())}`,
         );
         expect(done.has(body)).toBe(false);
         heldUntilMs.set(body, state.tables.appliedAtMs + 10_000);
       }
-      const acked = got.filter(() => prng.withProbability(0.7));
+      const acked = received.filter(() => prng.withProbability(0.7));
       if (acked.length === 0) return;
       const targets = acked.map(({ handle }) => ({ messageId: '', receiptHandle: handle }));
       const responses = await fixture.service.receipts.ack('g', 'T', targets).catch(() => null);

@@ -160,11 +160,11 @@ async function receiveAndAck(filter: MessageFilter, group = 'g'): Promise<number
 
 /** Receives until nothing more comes, without or with acks. */
 async function drain(filter: MessageFilter, group: string, ack = true): Promise<number[]> {
-  const got: number[] = [];
+  const received: number[] = [];
   for (;;) {
     const batch = ack ? await receiveAndAck(filter, group) : await receive(filter, { group });
-    if (batch.length === 0) return got;
-    got.push(...batch);
+    if (batch.length === 0) return received;
+    received.push(...batch);
   }
 }
 
@@ -222,7 +222,9 @@ describe.each([
 
   test('a long poll is completed only by a message that matches its filter', async () => {
     const responses: number[][] = [];
-    const waiting = receive(sql('n = 7'), { pollingMs: 5_000 }).then((got) => responses.push(got));
+    const waiting = receive(sql('n = 7'), { pollingMs: 5_000 }).then((received) =>
+      responses.push(received),
+    );
     await settle();
     await send(1, 6);
     await clock.advance(100);
@@ -237,7 +239,7 @@ describe.each([
 test('a long poll still times out while only non-matching messages arrive', async () => {
   log.warm = () => false;
   const responses: number[][] = [];
-  void receive(sql('n = -1'), { pollingMs: 1_000 }).then((got) => responses.push(got));
+  void receive(sql('n = -1'), { pollingMs: 1_000 }).then((received) => responses.push(received));
   for (let i = 0; i < 9; i++) {
     await send(200, i * 200);
     await clock.advance(100);
@@ -256,11 +258,11 @@ test('a call that times out during a read gets a response, and the next call res
   expect(await receive(filter, { pollingMs: 1_000 })).toEqual([]);
   const readsOfFirst = log.reads;
   expect(readsOfFirst).toBeLessThan(2_500);
-  let got: number[] = [];
-  for (let calls = 0; calls < 40 && got.length === 0; calls++) {
-    got = await receive(filter, { pollingMs: 1_000 });
+  let received: number[] = [];
+  for (let calls = 0; calls < 40 && received.length === 0; calls++) {
+    received = await receive(filter, { pollingMs: 1_000 });
   }
-  expect(got).toEqual([5_900]);
+  expect(received).toEqual([5_900]);
   expect(log.reads).toBeLessThan(6_100);
 });
 
@@ -296,8 +298,8 @@ test('several queues: every match is delivered once, whatever is in memory', asy
     service.stop();
     await start(4);
     const prng = createPrng(seed);
-    const coldness = prng.next();
-    log.warm = () => prng.next() >= coldness;
+    const coldProbability = prng.next();
+    log.warm = () => prng.next() >= coldProbability;
     const expected: number[] = [];
     for (let n = 0; n < 200; n++) {
       const color = prng.pick(['red', 'green', 'blue']);
@@ -307,12 +309,12 @@ test('several queues: every match is delivered once, whatever is in memory', asy
       ]);
     }
     const filter = sql("color = 'red' AND even");
-    const got: number[] = [];
+    const received: number[] = [];
     for (let empty = 0; empty < 3;) {
       const batch = await receiveAndAck(filter);
-      got.push(...batch);
+      received.push(...batch);
       empty = batch.length === 0 ? empty + 1 : 0;
     }
-    expect(got.sort((a, b) => a - b)).toEqual(expected);
+    expect(received.sort((a, b) => a - b)).toEqual(expected);
   }
 });

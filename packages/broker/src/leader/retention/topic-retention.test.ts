@@ -22,7 +22,7 @@ const limit = (retentionMs: number, retentionBytes = 0): Promise<void> =>
 const purge = (beforeMs = Infinity, dryRun = false): Promise<number> =>
   f.service.retention.purge('T', beforeMs, dryRun);
 /** What a group gets; a new one when none is named. */
-const got = async (group = `g${readers++}`): Promise<string> =>
+const received = async (group = `g${readers++}`): Promise<string> =>
   (await f.receive({ group }))
     .map(({ body }) => body)
     .sort()
@@ -44,10 +44,10 @@ test.each([false, true])(
     await f.send('c');
     expect([await purge(Infinity, true), await purge(), await purge()]).toEqual([3, 3, 0]);
     await f.send('d', 'e');
-    expect([await got('g'), await got()]).toEqual(['de', 'de']);
+    expect([await received('g'), await received()]).toEqual(['de', 'de']);
     await f.ack('g', out[0]!.handle);
     await pass(11);
-    expect(await got('g')).toBe('de');
+    expect(await received('g')).toBe('de');
   },
 );
 
@@ -55,7 +55,7 @@ test('a purge before a time is exact, and is in the saved rows', async () => {
   await f.send('a', 'b');
   await pass(1);
   await f.send('c');
-  expect([await purge(f.clock.wallMs()), await got()]).toEqual([2, 'c']);
+  expect([await purge(f.clock.wallMs()), await received()]).toEqual([2, 'c']);
   const loaded = new Tables(new MemoryStateStore());
   loaded.load(new Map([...f.state.tables.rows()].map((row) => [row.key, row.encode()])));
   expect(loaded.topics.get('T')!.queues.map((queue) => queue!.startOffset)).toEqual([1, 1]);
@@ -72,25 +72,25 @@ test('messages expire by age, also under the next leader; an idle topic is not r
   const read = jest.spyOn(f.consumeQueues, 'read');
   await pass(27);
   expect(read).not.toHaveBeenCalled();
-  expect(await got()).toBe('ab');
+  expect(await received()).toBe('ab');
   await pass(3);
-  expect(await got()).toBe('b');
+  expect(await received()).toBe('b');
   await pass(30);
-  expect([await got(), f.service.probe.messagesTrimmed]).toEqual(['', 2]);
+  expect([await received(), f.service.probe.messagesTrimmed]).toEqual(['', 2]);
 });
 
 test('the size limit keeps the newest messages of all queues, until it is removed', async () => {
   await f.send('a', 'b', 'c');
   await limit(0, (await f.service.retention.storage('T')).sizeBytes);
   await pass(6);
-  expect(await got()).toBe('abc');
+  expect(await received()).toBe('abc');
   await f.send('d', 'e', 'f');
   await pass(6);
-  expect(await got()).toBe('def');
+  expect(await received()).toBe('def');
   await limit(0);
   await f.send('g');
   await pass(6);
-  expect(await got()).toBe('defg');
+  expect(await received()).toBe('defg');
 });
 
 test('neither limits nor a purge affect a recreated topic', async () => {
@@ -108,7 +108,7 @@ test('neither limits nor a purge affect a recreated topic', async () => {
   await f.send('b', 'c');
   expect(await purged).toBe('TOPIC_NOT_FOUND');
   await pass(10);
-  expect([await got(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
+  expect([await received(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
 });
 
 test('limits that cannot be enforced are refused', async () => {

@@ -76,7 +76,7 @@ export class TopicRetention {
       this.#due.add(name);
       if (!this.#isWorking) void this.#work();
     });
-    options.tables.metadata.watchKind('retention', (name) => this.#lookWithin(name, 0));
+    options.tables.metadata.watchKind('retention', (name) => this.#checkWithin(name, 0));
   }
 
   /** Called when leadership begins. */
@@ -94,7 +94,7 @@ export class TopicRetention {
   arrived(topics: readonly TopicRow[]): void {
     if (this.#watched.size === 0) return;
     for (const { config } of topics)
-      if (this.#watched.has(config.name)) this.#lookWithin(config.name, INTERVAL_MS);
+      if (this.#watched.has(config.name)) this.#checkWithin(config.name, INTERVAL_MS);
   }
 
   /** @throws MqError TOPIC_NOT_FOUND */
@@ -141,12 +141,12 @@ export class TopicRetention {
 
   *#watchAll(): Steps<void> {
     for (const { key, value } of this.#options.tables.metadata.records('retention')) {
-      if (value !== null) this.#lookWithin(key.slice('retention/'.length), 0);
+      if (value !== null) this.#checkWithin(key.slice('retention/'.length), 0);
       yield;
     }
   }
 
-  #lookWithin(name: string, delayMs: number): void {
+  #checkWithin(name: string, delayMs: number): void {
     const { leadership, clock } = this.#options;
     if (!leadership.serves) return;
     let item = this.#watched.get(name);
@@ -160,8 +160,8 @@ export class TopicRetention {
     this.#isWorking = true;
     for (const name of this.#due) {
       this.#due.delete(name);
-      await this.#look(name).catch((error: unknown) => {
-        this.#lookWithin(name, INTERVAL_MS);
+      await this.#check(name).catch((error: unknown) => {
+        this.#checkWithin(name, INTERVAL_MS);
         if (leadership.serves && this.#logLimiter.pass(clock.monotonicMs()) !== null)
           logger.warn(
             { topic: name, error: errorText(error) },
@@ -173,30 +173,30 @@ export class TopicRetention {
     this.#isWorking = false;
   }
 
-  async #look(name: string): Promise<void> {
+  async #check(name: string): Promise<void> {
     const { tables, clock } = this.#options;
     const record = tables.metadata.row(`retention/${name}`);
     const { retentionMs, retentionBytes } = limitsOf(tables.metadata, name);
     if (retentionMs + retentionBytes === 0) return void this.#watched.delete(name);
     const topic = tables.topics.get(name);
     if (topic === undefined) return;
-    const young =
+    const byAge =
       retentionMs === 0
         ? { starts: this.#sizes.starts(topic), oldestMs: Infinity }
         : await this.#startsAt(topic, clock.wallMs() - retentionMs);
     const starts =
       retentionBytes === 0
-        ? young.starts
+        ? byAge.starts
         : await runYielding(
-            this.#sizes.startsWithin(topic, young.starts, retentionBytes),
+            this.#sizes.startsWithin(topic, byAge.starts, retentionBytes),
             this.#pause,
           );
     // The limits changed in the meantime, which has scheduled another check.
     if (tables.metadata.row(`retention/${name}`) !== record) return;
     await this.#trim(topic, starts);
-    const leftMs = young.oldestMs + retentionMs - clock.wallMs();
+    const leftMs = byAge.oldestMs + retentionMs - clock.wallMs();
     if (leftMs < Infinity)
-      this.#lookWithin(name, Math.min(Math.max(leftMs + 1, INTERVAL_MS), SLEEP_MAX_MS));
+      this.#checkWithin(name, Math.min(Math.max(leftMs + 1, INTERVAL_MS), SLEEP_MAX_MS));
   }
 
   /**
@@ -227,7 +227,7 @@ export class TopicRetention {
   #countBelow(topic: TopicRow, starts: readonly number[]): number {
     return this.#sizes
       .starts(topic)
-      .reduce((blockBytes, start, id) => blockBytes + Math.max(0, (starts[id] ?? 0) - start), 0);
+      .reduce((total, start, id) => total + Math.max(0, (starts[id] ?? 0) - start), 0);
   }
 
   async #trim(topic: TopicRow, startOffsets: readonly number[]): Promise<number> {

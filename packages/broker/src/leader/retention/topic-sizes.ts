@@ -35,7 +35,7 @@ export class TopicSizes {
   *estimate(topic: TopicRow): Steps<{ sizeBytes: number; sizeEstimated: boolean }> {
     const starts = this.starts(topic);
     const messages = starts.reduce(
-      (blockBytes, start, id) => blockBytes + (topic.queues[id]?.endOffset ?? start) - start,
+      (total, start, id) => total + (topic.queues[id]?.endOffset ?? start) - start,
       0,
     );
     const stride = Math.max(1, Math.ceil(messages / BLOCK / SAMPLES_MAX));

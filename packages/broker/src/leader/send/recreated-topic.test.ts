@@ -16,10 +16,10 @@ beforeEach(async () => {
 afterEach(() => fixture.service.stop());
 
 /** Recreates the topic with another number of queues while `work`, which saw the old ones, is in flight. */
-async function remake(queues: number, work: () => void, type?: 'LITE'): Promise<void> {
+async function recreate(queues: number, work: () => void, type?: 'LITE'): Promise<void> {
   const { node, service } = fixture;
   node.hold = true;
-  const remade = [
+  const recreated = [
     service.metadata.deleteTopic('T'),
     service.metadata.putTopic(topic(queues, type)),
   ];
@@ -28,7 +28,7 @@ async function remake(queues: number, work: () => void, type?: 'LITE'): Promise<
   await settle();
   node.hold = false;
   node.commit();
-  await Promise.all(remade);
+  await Promise.all(recreated);
 }
 
 const received = async (): Promise<readonly string[]> =>
@@ -37,7 +37,7 @@ const received = async (): Promise<readonly string[]> =>
 test('an acknowledged message is stored in a queue that consumers read', async () => {
   const bodies = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
   const sent: Promise<string>[] = [];
-  await remake(2, () => {
+  await recreate(2, () => {
     for (const body of bodies) sent.push(codeOf(fixture.send(body)));
   });
   expect(new Set(await Promise.all(sent))).toEqual(new Set(['OK']));
@@ -46,7 +46,7 @@ test('an acknowledged message is stored in a queue that consumers read', async (
 
 test('queues that are added again start at their first message', async () => {
   const sent: Promise<string>[] = [];
-  await remake(1, () => {
+  await recreate(1, () => {
     for (const body of ['a', 'b', 'c', 'd']) sent.push(codeOf(fixture.send(body)));
   });
   await Promise.all(sent);
@@ -73,7 +73,7 @@ test.each([
     for (const liteTopic of names)
       sent.push(codeOf(fixture.publish(testMessage(liteTopic, { liteTopic }))));
   };
-  await remake(8, send, 'LITE');
+  await recreate(8, send, 'LITE');
   expect(state.probe.messagesDropped).toBe(1);
   expect(await Promise.all(sent)).toEqual(
     keepsQueue.map((keeps) => (keeps ? 'OK' : 'TOPIC_NOT_FOUND')),

@@ -213,8 +213,8 @@ export class SendDeduplicator {
     if (topic !== call.topic.config.name) return -1;
     // The record may belong to a deleted topic with the same name.
     const slice = consumeQueues.read(topic, storedQueueId(record), offset, 1);
-    const isThere = slice.count === 1 && slice.fromOffset === offset;
-    return isThere && slice.positions[0] === position ? offset : -1;
+    const exists = slice.count === 1 && slice.fromOffset === offset;
+    return exists && slice.positions[0] === position ? offset : -1;
   }
 
   /** Proposes new messages. */

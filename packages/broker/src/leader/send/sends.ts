@@ -97,12 +97,12 @@ export class Sends implements SendMessaging {
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
-    const way = sendPathOf(name, topic?.config, messages);
+    const path = sendPathOf(name, topic?.config, messages);
     const refusal = placement.refusal(topic!.config, messages);
     if (refusal !== null) throw refusal;
     let result: SendResult;
-    if (way === 'one queue') result = await this.#store(topic!, messages, sender);
-    else if (way === 'transaction') result = await this.#storeHalves(topic!, messages, clientId);
+    if (path === 'one queue') result = await this.#store(topic!, messages, sender);
+    else if (path === 'transaction') result = await this.#storeHalves(topic!, messages, clientId);
     else
       result = await sendInParts(messages, (part, timed) =>
         timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
@@ -329,9 +329,9 @@ export async function sendInParts(
     }),
   );
   const { error, offset: firstQueueOffset } = outcomes[0]!;
-  const isAlike = (other: SendOutcome): boolean =>
+  const hasSameError = (other: SendOutcome): boolean =>
     isMqError(other.error) && isMqError(error) && other.error.code === error.code;
-  if (outcomes.every(isAlike)) throw error;
+  if (outcomes.every(hasSameError)) throw error;
   return { queueId, firstQueueOffset, outcomes };
 }
 

@@ -251,13 +251,13 @@ describe('a message sent before and after its topic is recreated is stored once'
   /** The first send comes into the log behind the new topic, and the second one before it is applied. */
   async function sendTwice(deduplicator: () => Promise<unknown>): Promise<readonly string[]> {
     node.hold = true;
-    const remade = [service.metadata.deleteTopic('T'), service.metadata.putTopic(topic)];
+    const recreated = [service.metadata.deleteTopic('T'), service.metadata.putTopic(topic)];
     const first = codeOf(deduplicator());
     await settle();
     const [deletion, making, sending] = node.take();
     for (const proposal of [deletion!, making!]) node.propose(proposal);
     node.commit();
-    await Promise.all(remade);
+    await Promise.all(recreated);
     const second = codeOf(deduplicator());
     await settle();
     for (const proposal of [sending!, ...node.take()]) node.propose(proposal);

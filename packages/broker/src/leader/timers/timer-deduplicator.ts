@@ -177,8 +177,8 @@ export class TimerDeduplicator {
     const result = storedQueueOffset(record);
     // The record may belong to a deleted topic with the same name.
     const slice = this.#options.consumeQueues.read(name, storedQueueId(record), result, 1);
-    const isThere = slice.count === 1 && slice.fromOffset === result;
-    if (!isThere || slice.positions[0] !== place.position) return null;
+    const exists = slice.count === 1 && slice.fromOffset === result;
+    if (!exists || slice.positions[0] !== place.position) return null;
     return { dueMs: null, result, position: place.position, isNew: false };
   }
 

@@ -58,7 +58,7 @@ export class PutTimersProposal implements Proposal {
   write(frame: Buffer, at: number, context: SealContext): number {
     const { storeTimestampMs } = context;
     this.#sealedIndex = context.index;
-    const nowhere: StoredPlacement = {
+    const unplaced: StoredPlacement = {
       queueId: 0,
       queueOffset: 0,
       physicalOffset: 0,
@@ -81,7 +81,7 @@ export class PutTimersProposal implements Proposal {
       at = writeCommandHeader(frame, at, 'put-timer', recordSize(message));
       at = writeVarint(frame, dueMs, at);
       at = writeVarint(frame, prepared.sizeBytes, at);
-      at = writeStoredMessage(frame, at, prepared, nowhere);
+      at = writeStoredMessage(frame, at, prepared, unplaced);
     }
     return at;
   }

@@ -169,7 +169,7 @@ export class TimerService {
     if (!this.#leading) return;
     for (const timer of effects.put) this.#window.put(timer);
     for (const id of effects.over) this.#over(id);
-    if (effects.over.length > 0 || this.#nextLookMs() < this.#armedForMs) this.#scheduleCheck();
+    if (effects.over.length > 0 || this.#nextCheckMs() < this.#armedForMs) this.#scheduleCheck();
   }
 
   /**
@@ -325,7 +325,7 @@ export class TimerService {
   #fire(timers: readonly WaitingTimer[]): void {
     const { proposer, offsets, clock, queueFor } = this.#options;
     const messages: FiredMessage[] = [];
-    const dues: number[] = [];
+    const dueTimesMs: number[] = [];
     for (const { dueMs, record } of timers) {
       const topic = this.#topicOf(record);
       if (topic === null) continue;
@@ -334,7 +334,7 @@ export class TimerService {
         queueId: queueFor(topic.config, null, storedChosenQueue(record)),
         record,
       });
-      dues.push(dueMs);
+      dueTimesMs.push(dueMs);
     }
     const dropped = timers.length - messages.length;
     const sizeBytes = timers.reduce((sum, { record }) => sum + record.length, 0);
@@ -348,7 +348,7 @@ export class TimerService {
         this.probe.dropped += dropped;
         for (let i = 0; i < results.length; i++) {
           if (typeof results[i] !== 'number') this.probe.dropped++;
-          else countFired(this.probe, Math.max(0, nowMs - dues[i]!), nowMs);
+          else countFired(this.probe, Math.max(0, nowMs - dueTimesMs[i]!), nowMs);
         }
       },
       early: (): void => {
@@ -406,7 +406,7 @@ export class TimerService {
   }
 
   /** The wall-clock time of the next firing or load; Infinity if only an event can cause work. */
-  #nextLookMs(): number {
+  #nextCheckMs(): number {
     const dueMs = this.#hasInFlightCapacity() ? this.#window.nextDueMs : Infinity;
     return Math.min(dueMs, this.#window.nextLoadMs);
   }
@@ -414,7 +414,7 @@ export class TimerService {
   #arm(): void {
     if (!this.#leading || this.#armedForMs === -Infinity) return;
     const { clock } = this.#options;
-    const nextMs = this.#nextLookMs();
+    const nextMs = this.#nextCheckMs();
     if (nextMs === Infinity) return;
     const retryMs = Math.max(this.#retryAtMs, this.#loadAgainAtMs) - clock.monotonicMs();
     const waitMs = Math.max(nextMs - clock.wallMs(), 1, Math.min(retryMs, RETRY_MS));

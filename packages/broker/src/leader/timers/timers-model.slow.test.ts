@@ -69,13 +69,13 @@ interface Replica {
   service: MessagingService;
 }
 
-type Fate = 'waiting' | 'recalled' | 'open';
+type ExpectedState = 'waiting' | 'recalled' | 'open';
 
 /** What the naive model knows of a message: nothing but when it is due, and whether it may come. */
 interface Expected {
   readonly dueMs: number;
   handle: string;
-  fate: Fate;
+  expectedState: ExpectedState;
 }
 
 /** Two replicas over one log, one of them leading; proposals are delayed, lost and left open as Raft may do it. */
@@ -108,15 +108,15 @@ class World {
 
   async step(): Promise<void> {
     const prng = this.#prng;
-    const dice = prng.integer(0, 99);
-    if (dice < 45) this.#send();
-    else if (dice < 60) this.#recall();
-    else if (dice < 78) await this.clock.advance(prng.pick([1, 7, 100, 900, 4_000]));
-    else if (dice < 84) await this.#checkpoint(prng.pick(this.replicas));
-    else if (dice < 87) this.clock.offsetMs += prng.pick([-3_000, -200, 300, 5_000]);
-    else if (dice < 90) this.node.refuse = this.node.refuse === null ? 'overloaded' : null;
-    else if (dice < 94) await this.#holdUp();
-    else if (dice < 98) await this.#changeLeader();
+    const roll = prng.integer(0, 99);
+    if (roll < 45) this.#send();
+    else if (roll < 60) this.#recall();
+    else if (roll < 78) await this.clock.advance(prng.pick([1, 7, 100, 900, 4_000]));
+    else if (roll < 84) await this.#checkpoint(prng.pick(this.replicas));
+    else if (roll < 87) this.clock.offsetMs += prng.pick([-3_000, -200, 300, 5_000]);
+    else if (roll < 90) this.node.refuse = this.node.refuse === null ? 'overloaded' : null;
+    else if (roll < 94) await this.#holdUp();
+    else if (roll < 98) await this.#changeLeader();
     else await this.#restart(1 - this.#leader);
     await settle();
   }
@@ -157,14 +157,14 @@ class World {
       const messageId = `m${this.expected.size}`;
       const bornTimestampMs = this.clock.wallMs();
       messages.push({ ...blank, messageId, bornTimestampMs, deliveryTimestampMs: dueMs });
-      this.expected.set(messageId, { dueMs, handle: '', fate: 'open' });
+      this.expected.set(messageId, { dueMs, handle: '', expectedState: 'open' });
     }
     const call = this.leader.service.sends.send(topic.name, messages).then(
       ({ outcomes }) =>
         outcomes!.forEach(({ recallHandle }, i) => {
           const expected = this.expected.get(messages[i]!.messageId)!;
           expected.handle = recallHandle;
-          expected.fate = 'waiting';
+          expected.expectedState = 'waiting';
         }),
       (error: unknown) => expect(isMqError(error)).toBe(true),
     );
@@ -175,12 +175,12 @@ class World {
     const candidates = [...this.expected.values()].filter(({ handle }) => handle !== '');
     if (candidates.length === 0) return;
     const target = this.#prng.pick(candidates.slice(-60));
-    const before = target.fate;
+    const before = target.expectedState;
     const call = this.leader.service.timers.recall('T', target.handle).then(
-      () => (target.fate = 'recalled'),
+      () => (target.expectedState = 'recalled'),
       (error: unknown) => {
         if (!isMqError(error)) throw error;
-        if (error.code === 'REQUEST_TIMEOUT' && before === 'waiting') target.fate = 'open';
+        if (error.code === 'REQUEST_TIMEOUT' && before === 'waiting') target.expectedState = 'open';
       },
     );
     this.#calls.push(call);
@@ -307,11 +307,12 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])(
     for (let step = 0; step < 400; step++) await world.step();
     await world.finish();
     const delivered = world.delivered();
-    for (const [messageId, { fate, dueMs }] of world.expected) {
+    for (const [messageId, { expectedState, dueMs }] of world.expected) {
       const seen = delivered.get(messageId) ?? [];
       const count = seen.length;
-      const right = fate === 'open' ? count <= 1 : count === (fate === 'waiting' ? 1 : 0);
-      expect({ messageId, fate, count, right }).toMatchObject({ right: true });
+      const right =
+        expectedState === 'open' ? count <= 1 : count === (expectedState === 'waiting' ? 1 : 0);
+      expect({ messageId, expectedState, count, right }).toMatchObject({ right: true });
       for (const { storeMs, dueMs: storedDueMs } of seen) {
         expect(storedDueMs).toBe(dueMs);
         expect(storeMs).toBeGreaterThanOrEqual(dueMs);

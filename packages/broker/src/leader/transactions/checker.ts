@@ -211,7 +211,7 @@ export class TransactionChecker {
     while (topic.list.length > 0) {
       if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
       const producer = this.#choose(row, topic.list);
-      const written = await this.#producers.hand(producer, command);
+      const written = await this.#producers.sendCheck(producer, command);
       if (term !== this.#term) return;
       if (written) return this.#count(row, checksBefore);
       topic.list = topic.list.filter((other) => other !== producer);

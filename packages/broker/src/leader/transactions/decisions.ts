@@ -162,7 +162,7 @@ function unknownTransaction(id: string): MqError {
 }
 
 function conflictingDecision(outcome: TransactionOutcome): MqError {
-  const how = {
+  const description = {
     [outcomeCode.COMMITTED]: 'committed',
     [outcomeCode.ROLLED_BACK]: 'rolled back',
     [outcomeCode.DISCARDED]: 'discarded (too many parked transactions)',
@@ -170,7 +170,7 @@ function conflictingDecision(outcome: TransactionOutcome): MqError {
   const when = new Date(outcome.decidedAtMs).toISOString();
   return new MqError(
     'INVALID_TRANSACTION_ID',
-    `transaction ${outcome.transactionId} was ${how} at ${when}; the first decision stands`,
+    `transaction ${outcome.transactionId} was ${description} at ${when}; the first decision stands`,
   );
 }
 

@@ -12,7 +12,7 @@ export interface OutcomeCleanerOptions {
   readonly settings: TransactionSettings;
 }
 
-const LOOK_MS = 10_000;
+const CLEAN_INTERVAL_MS = 10_000;
 /** The maximum number of outcomes deleted by one command. */
 const FORGET_MAX = 1_000;
 
@@ -37,13 +37,13 @@ export class OutcomeCleaner {
   }
 
   #arm(): void {
-    this.#cancel = this.#options.clock.setTimer(LOOK_MS, () => {
+    this.#cancel = this.#options.clock.setTimer(CLEAN_INTERVAL_MS, () => {
       this.#arm();
-      if (!this.#busy) void this.#look();
+      if (!this.#busy) void this.#clean();
     });
   }
 
-  async #look(): Promise<void> {
+  async #clean(): Promise<void> {
     this.#busy = true;
     try {
       while (await this.#forgetSome());

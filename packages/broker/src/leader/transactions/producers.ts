@@ -14,13 +14,13 @@ export interface ProducerLink {
    * Writes an encoded TelemetryCommand or a remoting frame to the producer.
    * @returns whether it was written
    */
-  hand(producer: ReachableProducer, command: Buffer): Promise<boolean>;
+  sendCheck(producer: ReachableProducer, command: Buffer): Promise<boolean>;
 }
 
 /** The initial link, which reaches no producer. */
 export const noProducers: ProducerLink = {
   find: () => Promise.resolve([]),
-  hand: () => Promise.resolve(false),
+  sendCheck: () => Promise.resolve(false),
 };
 
 /** The prefix of remoting client ids, which are stored. No topic name can start with it. */

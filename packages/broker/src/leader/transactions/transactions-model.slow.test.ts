@@ -46,14 +46,14 @@ const settings = loadConfig(brokerSettings, {
 });
 
 /** One transaction as a person would describe it. */
-interface Told {
+interface Reported {
   state: 'pending' | 'parked' | 'committed' | 'rolled-back' | 'discarded';
   checks: number;
 }
 
 /** Reads the log from its beginning, with nothing but maps: what must be true after it. */
 class NaiveReader {
-  readonly told = new Map<string, Told>();
+  readonly reported = new Map<string, Reported>();
   readonly visible: string[] = [];
   parkedCopies = 0;
   readonly #byNumber = new Map<number, string>();
@@ -102,11 +102,11 @@ class NaiveReader {
 
   #putHalf(message: Buffer): void {
     const id = idOf(message);
-    const state = this.told.get(id)?.state;
+    const state = this.reported.get(id)?.state;
     if (!this.#topics.has(storedTopic(message)) || state === 'pending' || state === 'parked')
       return;
     expect(state).toBeUndefined();
-    this.told.set(id, { state: 'pending', checks: 0 });
+    this.reported.set(id, { state: 'pending', checks: 0 });
     this.#byNumber.set(++this.#last, id);
   }
 
@@ -116,17 +116,17 @@ class NaiveReader {
     expect(half.checks).toBe(CHECK_MAX);
     // Those parked first are at the front.
     const id = this.#byNumber.get(number)!;
-    this.told.delete(id);
+    this.reported.delete(id);
     half.state = 'parked';
-    this.told.set(id, half);
-    const parked = [...this.told.values()].filter((other) => other.state === 'parked');
+    this.reported.set(id, half);
+    const parked = [...this.reported.values()].filter((other) => other.state === 'parked');
     for (const old of parked.slice(0, Math.max(0, parked.length - parkedMax))) {
       old.state = 'discarded';
     }
   }
 
-  #open(number: number): Told | undefined {
-    const half = this.told.get(this.#byNumber.get(number) ?? '');
+  #open(number: number): Reported | undefined {
+    const half = this.reported.get(this.#byNumber.get(number) ?? '');
     return half?.state === 'pending' || half?.state === 'parked' ? half : undefined;
   }
 }
@@ -159,7 +159,7 @@ class World implements ProducerLink {
   readonly refusals = new Set<string>();
   calls: Promise<void>[] = [];
   producersGone = false;
-  asked = 0;
+  checksSent = 0;
 
   constructor(seed: number) {
     this.prng = createPrng(seed);
@@ -212,10 +212,10 @@ class World implements ProducerLink {
   }
 
   /** A producer that sometimes ignores checks, contradicts itself, or responds twice. */
-  hand(_: ReachableProducer, command: Buffer): Promise<boolean> {
+  sendCheck(_: ReachableProducer, command: Buffer): Promise<boolean> {
     if (this.prng.withProbability(0.1)) return Promise.resolve(false);
     const { message, transactionId } = decodeRecoverOrphanedTransaction(command)!;
-    this.asked++;
+    this.checksSent++;
     for (let responses = this.prng.integer(0, 2); responses > 0; responses--) {
       if (this.prng.withProbability(0.6)) continue;
       this.end(`${message.topic.name}/${transactionId}`, this.prng.withProbability(0.5), 2);
@@ -338,25 +338,27 @@ class World implements ProducerLink {
     const [first, second] = this.replicas as [Replica, Replica];
     expect(first.state.digest()).toBe(second.state.digest());
     const { state } = this.replicas[this.leader]!;
-    const open = new Map<string, Told>();
+    const open = new Map<string, Reported>();
     for (const row of state.tables.halves.rows()) {
-      const told = { state: row.parked ? 'parked' : 'pending', checks: row.checks } as const;
-      open.set(`${row.topic}/${row.transactionId}`, told);
+      const reported = { state: row.parked ? 'parked' : 'pending', checks: row.checks } as const;
+      open.set(`${row.topic}/${row.transactionId}`, reported);
     }
-    const wanted = [...naive.told].filter(([, { state: s }]) => s === 'pending' || s === 'parked');
+    const wanted = [...naive.reported].filter(
+      ([, { state: s }]) => s === 'pending' || s === 'parked',
+    );
     expect(Object.fromEntries(open)).toEqual(Object.fromEntries(wanted));
     expect(new Set(naive.visible).size).toBe(naive.visible.length);
-    for (const [key, told] of naive.told) {
+    for (const [key, reported] of naive.reported) {
       const times = naive.visible.filter((id) => id === key).length;
-      expect([key, times]).toEqual([key, told.state === 'committed' ? 1 : 0]);
+      expect([key, times]).toEqual([key, reported.state === 'committed' ? 1 : 0]);
       const [, id] = key.split('/') as [string, string];
       const [found] = (await this.service.transactions.find(id)).filter(
         (status) => `${status.topic}/${id}` === key,
       );
-      expect([key, found?.state, found?.checks]).toEqual([key, told.state, told.checks]);
+      expect([key, found?.state, found?.checks]).toEqual([key, reported.state, reported.checks]);
     }
     for (const [key, promises] of this.promised) {
-      const state = naive.told.get(key)?.state;
+      const state = naive.reported.get(key)?.state;
       expect([key, state]).not.toEqual([key, undefined]);
       if (promises.has('commit')) expect([key, state]).toEqual([key, 'committed']);
       if (promises.has('rollback')) expect([key, state]).toEqual([key, 'rolled-back']);
@@ -404,7 +406,7 @@ describe('transactions against a reader of the log, under changing leaders', () 
     for (const { stateStore } of world.replicas) await world.rebuild(stateStore);
     // The steps went everywhere they should.
     const states = new Set(
-      [...new NaiveReader().read(world.node).told.values()].map((t) => t.state),
+      [...new NaiveReader().read(world.node).reported.values()].map((t) => t.state),
     );
     expect([...states].sort()).toEqual(
       expect.arrayContaining(['committed', 'pending', 'rolled-back']),
@@ -412,7 +414,7 @@ describe('transactions against a reader of the log, under changing leaders', () 
     expect([...world.refusals]).toEqual(
       expect.arrayContaining(['INVALID_TRANSACTION_ID', 'REQUEST_TIMEOUT']),
     );
-    expect(world.asked).toBeGreaterThan(50);
+    expect(world.checksSent).toBeGreaterThan(50);
     for (const { service } of world.replicas) service.stop();
   });
 });

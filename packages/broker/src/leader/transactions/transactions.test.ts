@@ -29,12 +29,12 @@ import { type Transactions } from './transactions.js';
 const topic: TopicConfig = { name: 'T', type: 'TRANSACTION', queues: 1, permission: 6 };
 
 /** Producers that write down what they are asked. */
-class Asked implements ProducerLink {
+class FakeProducers implements ProducerLink {
   producers: ReachableProducer[] = [];
-  readonly asked: { clientId: string; id: string; atMs: number }[] = [];
+  readonly checksSent: { clientId: string; id: string; atMs: number }[] = [];
   commands: Buffer[] = [];
   /** Streams that take nothing. */
-  readonly deaf = new Set<string>();
+  readonly unwritable = new Set<string>();
   finds = 0;
   readonly clock: ManualClock;
 
@@ -47,12 +47,12 @@ class Asked implements ProducerLink {
     return Promise.resolve([...this.producers]);
   }
 
-  hand(producer: ReachableProducer, command: Buffer): Promise<boolean> {
-    if (this.deaf.has(producer.clientId)) return Promise.resolve(false);
+  sendCheck(producer: ReachableProducer, command: Buffer): Promise<boolean> {
+    if (this.unwritable.has(producer.clientId)) return Promise.resolve(false);
     const { transactionId } = decodeRecoverOrphanedTransaction(command)!;
     this.commands.push(command);
     const { clientId } = producer;
-    this.asked.push({ clientId, id: messageIdOf(transactionId), atMs: this.clock.nowMs });
+    this.checksSent.push({ clientId, id: messageIdOf(transactionId), atMs: this.clock.nowMs });
     return Promise.resolve(true);
   }
 }
@@ -64,7 +64,7 @@ let consumeQueues: MemoryConsumeQueueStore;
 let state: BrokerStateMachine;
 let service: MessagingService;
 let transactions: Transactions;
-let producers: Asked;
+let producers: FakeProducers;
 let term: number;
 
 async function start(flags: Record<string, string> = {}): Promise<void> {
@@ -95,7 +95,7 @@ async function start(flags: Record<string, string> = {}): Promise<void> {
     randomBytes: (sizeBytes) => Buffer.alloc(sizeBytes, 7),
   });
   transactions = service.transactions;
-  producers = new Asked(clock);
+  producers = new FakeProducers(clock);
   transactions.connect(producers);
   term = 0;
   lead();
@@ -326,7 +326,7 @@ describe('half messages and decisions', () => {
     expect(await codeOf(commit('a'))).toBe('INVALID_TRANSACTION_ID');
     expect(visible()).toEqual([]);
     await clock.advance(60_000);
-    expect(producers.asked).toEqual([]);
+    expect(producers.checksSent).toEqual([]);
   });
 
   test('an in-flight topic deletion drops the commit that follows it', async () => {
@@ -423,7 +423,7 @@ describe('unknown outcomes', () => {
     ])
       expect(await codeOf(call)).toBe('HA_NOT_AVAILABLE');
     await clock.advance(60_000);
-    expect(producers.asked).toEqual([]);
+    expect(producers.checksSent).toEqual([]);
   });
 });
 
@@ -439,7 +439,7 @@ describe('check-back', () => {
     follow();
     lead();
     await clock.advance(6_031);
-    expect(producers.asked).toHaveLength(2);
+    expect(producers.checksSent).toHaveLength(2);
   });
 
   test('sends a check with the whole message when it is due, and then at every interval', async () => {
@@ -447,11 +447,11 @@ describe('check-back', () => {
     await send('a');
     const bornMs = clock.nowMs;
     await clock.advance(5_999);
-    expect(producers.asked).toEqual([]);
+    expect(producers.checksSent).toEqual([]);
     await clock.advance(31);
-    expect(producers.asked).toHaveLength(1);
-    expect(producers.asked[0]!.atMs - bornMs).toBeGreaterThanOrEqual(6_000);
-    expect(producers.asked[0]!.atMs - bornMs).toBeLessThanOrEqual(6_020);
+    expect(producers.checksSent).toHaveLength(1);
+    expect(producers.checksSent[0]!.atMs - bornMs).toBeGreaterThanOrEqual(6_000);
+    expect(producers.checksSent[0]!.atMs - bornMs).toBeLessThanOrEqual(6_020);
     const { message } = decodeRecoverOrphanedTransaction(producers.commands[0]!)!;
     expect(message).toMatchObject({
       topic: { namespace: '', name: 'T' },
@@ -467,11 +467,11 @@ describe('check-back', () => {
     expect(message.body.toString()).toBe('body of a');
     expect(message.bodyDigest?.type).toBe(2);
     await clock.advance(60_100);
-    expect(producers.asked).toHaveLength(3);
+    expect(producers.checksSent).toHaveLength(3);
     expect((await transactions.find('a'))[0]).toMatchObject({ checks: 3, state: 'pending' });
     expect(await commit('a')).toBeGreaterThan(0);
     await clock.advance(100_000);
-    expect(producers.asked).toHaveLength(3);
+    expect(producers.checksSent).toHaveLength(3);
     expect(visibleIds()).toEqual(['a']);
   });
 
@@ -481,36 +481,36 @@ describe('check-back', () => {
     await send('fast', { transactionRecoveryMs: 1_000 });
     await send('zero', { transactionRecoveryMs: 0 });
     await clock.advance(7_000);
-    expect(producers.asked.map(({ id }) => id)).toEqual(['fast', 'zero']);
+    expect(producers.checksSent.map(({ id }) => id)).toEqual(['fast', 'zero']);
     await clock.advance(52_900);
-    expect(producers.asked.filter(({ id }) => id === 'slow')).toHaveLength(0);
+    expect(producers.checksSent.filter(({ id }) => id === 'slow')).toHaveLength(0);
     await clock.advance(200);
-    expect(producers.asked.filter(({ id }) => id === 'slow')).toHaveLength(1);
+    expect(producers.checksSent.filter(({ id }) => id === 'slow')).toHaveLength(1);
   });
 
   test('checks go to the sender first, if it is connected, and then to all producers in turn', async () => {
     producers.producers = [two, one];
     await send('a');
     await clock.advance(150_000);
-    const order = producers.asked.map(({ clientId }) => clientId);
+    const order = producers.checksSent.map(({ clientId }) => clientId);
     expect(order[0]).toBe('client-1');
     expect(new Set(order.slice(1))).toEqual(new Set(['client-1', 'client-2']));
     producers.producers = [two];
     await send('b');
     await clock.advance(6_100);
-    expect(producers.asked.at(-1)).toMatchObject({ clientId: 'client-2', id: 'b' });
+    expect(producers.checksSent.at(-1)).toMatchObject({ clientId: 'client-2', id: 'b' });
   });
 
   test('a check that cannot be written is not counted, and goes to the next producer', async () => {
     producers.producers = [one, two];
-    producers.deaf.add('client-1');
+    producers.unwritable.add('client-1');
     await send('a');
     await clock.advance(6_100);
-    expect(producers.asked.map(({ clientId }) => clientId)).toEqual(['client-2']);
-    producers.deaf.add('client-2');
+    expect(producers.checksSent.map(({ clientId }) => clientId)).toEqual(['client-2']);
+    producers.unwritable.add('client-2');
     await clock.advance(60_000);
     expect((await transactions.find('a'))[0]!.checks).toBe(1);
-    producers.deaf.clear();
+    producers.unwritable.clear();
     await clock.advance(1_100);
     expect((await transactions.find('a'))[0]!.checks).toBe(2);
   });
@@ -522,8 +522,8 @@ describe('check-back', () => {
     expect(producers.finds).toBeLessThan(620);
     producers.producers = [two];
     await clock.advance(1_100);
-    expect(new Set(producers.asked.map(({ id }) => id)).size).toBe(50);
-    expect(producers.asked).toHaveLength(50);
+    expect(new Set(producers.checksSent.map(({ id }) => id)).size).toBe(50);
+    expect(producers.checksSent).toHaveLength(50);
   });
 
   test('a new leader continues the checks of the previous one', async () => {
@@ -532,10 +532,10 @@ describe('check-back', () => {
     await clock.advance(6_100);
     follow();
     await clock.advance(100_000);
-    expect(producers.asked).toHaveLength(1);
+    expect(producers.checksSent).toHaveLength(1);
     lead();
     await clock.advance(50);
-    expect(producers.asked).toHaveLength(2);
+    expect(producers.checksSent).toHaveLength(2);
     await clock.advance(30_100);
     expect((await transactions.find('a'))[0]!.checks).toBe(3);
   });
@@ -547,9 +547,9 @@ describe('check-back', () => {
     node.refuse = 'overloaded';
     await clock.advance(200);
     node.refuse = null;
-    expect(producers.asked).toHaveLength(1);
+    expect(producers.checksSent).toHaveLength(1);
     await clock.advance(30_200);
-    expect(producers.asked).toHaveLength(2);
+    expect(producers.checksSent).toHaveLength(2);
     expect((await transactions.find('a'))[0]!.checks).toBe(1);
   });
 
@@ -560,12 +560,12 @@ describe('check-back', () => {
     node.hold = true;
     const done = commit('a');
     await clock.advance(3_000);
-    expect(producers.asked).toEqual([]);
+    expect(producers.checksSent).toEqual([]);
     node.hold = false;
     node.commit();
     await done;
     await clock.advance(100_000);
-    expect(producers.asked).toEqual([]);
+    expect(producers.checksSent).toEqual([]);
   });
 });
 
@@ -581,7 +581,7 @@ describe('parked transactions', () => {
   test('are readable but not delivered after the last check, and get all checks again when resumed', async () => {
     await send('a');
     await clock.advance(6_100 + 30_100);
-    expect(producers.asked).toHaveLength(2);
+    expect(producers.checksSent).toHaveLength(2);
     expect(await stateOf('a')).toBe('pending');
     await clock.advance(30_000);
     expect(await stateOf('a')).toBe('parked');
@@ -592,11 +592,11 @@ describe('parked transactions', () => {
     expect(visible(PARKED_TRANSACTIONS_TOPIC)[0]!.properties.get('REAL_TOPIC')).toBe('T');
     expect(visible()).toEqual([]);
     await clock.advance(300_000);
-    expect(producers.asked).toHaveLength(2);
+    expect(producers.checksSent).toHaveLength(2);
     expect(await transactions.resume(null, 'b')).toBe(0);
     expect(await transactions.resume(null, 'a')).toBe(1);
     await clock.advance(50);
-    expect(producers.asked).toHaveLength(3);
+    expect(producers.checksSent).toHaveLength(3);
     await commit('a');
     expect(visibleIds()).toEqual(['a']);
   });

@@ -19,15 +19,15 @@ const commands: readonly Command[] = [
     ifMissing: false,
     mayShrink: true,
     topic: { name: 'T', type: 'FIFO', queues: 4, permission: 6 },
-    reach: 'followed',
+    scope: 'followed',
   },
   { kind: 'delete-topic', name: 'T' },
-  { kind: 'delete-topic', name: 'T', reach: 'followed' },
+  { kind: 'delete-topic', name: 'T', scope: 'followed' },
   {
     kind: 'put-topic',
     ifMissing: true,
     topic: { name: 'T', type: 'NORMAL', queues: 1, permission: 6 },
-    reach: 'here',
+    scope: 'here',
   },
   { kind: 'open-metadata', brokerGroup: 'broker-a', joined: true },
   {
@@ -74,8 +74,8 @@ const commands: readonly Command[] = [
   },
   { kind: 'delete-group', name: 'g' },
   { kind: 'delete-group', name: 'g', retainOffsets: true },
-  { kind: 'delete-group', name: 'g', reach: 'followed', retainOffsets: true },
-  { kind: 'delete-group', name: 'g', reach: 'followed' },
+  { kind: 'delete-group', name: 'g', scope: 'followed', retainOffsets: true },
+  { kind: 'delete-group', name: 'g', scope: 'followed' },
   { kind: 'set-cluster-secret', secret: Buffer.alloc(32, 9) },
   {
     kind: 'deliver',
@@ -263,7 +263,7 @@ describe('commands', () => {
         const cut = Buffer.from(record.subarray(0, sizeBytes));
         if (sizeBytes >= 4) cut.writeUInt32BE(sizeBytes, 0);
         // A reach is the last byte, and was not there in the first builds.
-        const isWhole = 'reach' in command && sizeBytes === record.length - 1;
+        const isWhole = 'scope' in command && sizeBytes === record.length - 1;
         const code = isWhole ? 'OK' : 'LOG_CORRUPTED';
         expect(codeOf(() => decodeCommand(cut, 0, sizeBytes))).toBe(code);
       }

@@ -45,7 +45,7 @@ export const advanceCursorKind: CommandKind<AdvanceCursor> = {
     if (cursor === undefined) {
       cursor = new CursorRow(topic, cursors.size + 1, name, source);
       cursors.set(cursorName(name, source), cursor);
-      tables.unsaved.made(cursor.key);
+      tables.unsaved.cancelDeletion(cursor.key);
     }
     cursor.version++;
     cursor.nextOffset = nextOffset;

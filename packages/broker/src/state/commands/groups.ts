@@ -9,9 +9,9 @@ import {
   noteDeletion,
   noteFollowed,
   noteGroup,
-  readReach,
-  type Reach,
-  writeReach,
+  readScope,
+  type ChangeScope,
+  writeScope,
 } from './metadata.js';
 
 export interface PutGroup {
@@ -19,7 +19,7 @@ export interface PutGroup {
   readonly group: GroupConfig;
   /** Leaves an existing group unchanged. */
   readonly ifMissing: boolean;
-  readonly reach?: Reach;
+  readonly scope?: ChangeScope;
 }
 
 export interface DeleteGroup {
@@ -27,7 +27,7 @@ export interface DeleteGroup {
   readonly name: string;
   /** Keeps the consumer offsets for the next group with this name. */
   readonly retainOffsets?: boolean;
-  readonly reach?: Reach;
+  readonly scope?: ChangeScope;
 }
 
 export const putGroupKind: CommandKind<PutGroup> = {
@@ -35,13 +35,13 @@ export const putGroupKind: CommandKind<PutGroup> = {
   write: (writer, command) => {
     writer.flag(command.ifMissing);
     writeGroup(writer, command.group);
-    writeReach(writer, command.reach);
+    writeScope(writer, command.scope);
   },
   read: (reader) => ({
     kind: 'put-group',
     ifMissing: reader.flag(),
     group: readGroup(reader),
-    ...readReach(reader),
+    ...readScope(reader),
   }),
   needs: ({ group }) => (group.liteWildcard === true ? formatFeature.LITE_WILDCARD : null),
   apply: putGroup,
@@ -52,21 +52,21 @@ const RETAIN_OFFSETS = '';
 
 export const deleteGroupKind: CommandKind<DeleteGroup> = {
   number: 4,
-  write: (writer, { name, reach, retainOffsets = false }) => {
+  write: (writer, { name, scope, retainOffsets = false }) => {
     if (retainOffsets) writer.text(RETAIN_OFFSETS);
     writer.text(name);
-    writeReach(writer, reach);
+    writeScope(writer, scope);
   },
   read: (reader) => {
     const first = reader.text();
     const named =
       first === RETAIN_OFFSETS ? { name: reader.text(), retainOffsets: true } : { name: first };
-    return { kind: 'delete-group', ...named, ...readReach(reader) };
+    return { kind: 'delete-group', ...named, ...readScope(reader) };
   },
   needs: ({ retainOffsets }) => (retainOffsets === true ? formatFeature.RETAINED_OFFSETS : null),
-  apply: (context, { name, reach, retainOffsets = false }) => {
+  apply: (context, { name, scope, retainOffsets = false }) => {
     const { tables } = context;
-    noteDeletion(context, 'group', name, reach, retainOffsets);
+    noteDeletion(context, 'group', name, scope, retainOffsets);
     if (!retainOffsets) tables.takeRetainedOffsets(name);
     const group = tables.groups.get(name);
     if (group === undefined) return null;
@@ -78,10 +78,10 @@ export const deleteGroupKind: CommandKind<DeleteGroup> = {
 
 function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
   const { tables, index } = context;
-  const { group: config, ifMissing, reach } = command;
+  const { group: config, ifMissing, scope } = command;
   const row = tables.groups.get(config.name);
   const note = (): void => {
-    if (reach === 'followed') noteFollowed(tables.metadata, `group/${config.name}`, config);
+    if (scope === 'followed') noteFollowed(tables.metadata, `group/${config.name}`, config);
     else noteGroup(context, config, { onDemand: ifMissing });
   };
   if (row === undefined) {

@@ -61,7 +61,7 @@ export const openMetadataKind: CommandKind<OpenMetadata> = {
       metadata.open(brokerGroup);
       // For conflicts that predate versioning, explicit creation wins over automatic creation.
       for (const { config } of byName(tables.topics))
-        noteTopic(context, config, { onDemand: config.type === 'NORMAL', reach: 'here' });
+        noteTopic(context, config, { onDemand: config.type === 'NORMAL', scope: 'here' });
       for (const { config } of byName(tables.groups))
         noteGroup(context, config, { onDemand: !config.fifo });
     }
@@ -111,25 +111,25 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
  * - `followed`: the change reconciles a record from another broker group.
  * - absent: the change applies to the whole cluster.
  */
-export type Reach = 'here' | 'followed';
+export type ChangeScope = 'here' | 'followed';
 
-const reaches: readonly (Reach | undefined)[] = [undefined, 'here', 'followed'];
+const changeScopes: readonly (ChangeScope | undefined)[] = [undefined, 'here', 'followed'];
 
 /** Writes the optional last byte of a command. Omitting it keeps the older encoding. */
-export function writeReach(writer: BinaryWriter, reach: Reach | undefined): void {
-  if (reach !== undefined) writer.byte(reaches.indexOf(reach));
+export function writeScope(writer: BinaryWriter, scope: ChangeScope | undefined): void {
+  if (scope !== undefined) writer.byte(changeScopes.indexOf(scope));
 }
 
-export function readReach(reader: BinaryReader): { readonly reach?: Reach } {
+export function readScope(reader: BinaryReader): { readonly scope?: ChangeScope } {
   if (reader.remainingBytes === 0) return {};
-  return { reach: reaches[reader.byte()] ?? reader.fail('has an unknown reach') };
+  return { scope: changeScopes[reader.byte()] ?? reader.fail('has an unknown scope') };
 }
 
 /** How a topic or consumer group was created or updated. */
 export interface Change {
   /** Created on first use with defaults, so another broker group's definition takes precedence. */
   readonly onDemand: boolean;
-  readonly reach?: Reach | undefined;
+  readonly scope?: ChangeScope | undefined;
 }
 
 /**
@@ -142,14 +142,14 @@ const orderedTypes: ReadonlySet<TopicType> = new Set(['FIFO', 'LITE', 'MIXED']);
 export function noteTopic(
   { tables, index }: Pick<ApplyContext, 'tables' | 'index'>,
   topic: TopicConfig,
-  { onDemand, reach }: Change,
+  { onDemand, scope }: Change,
 ): void {
   const { metadata } = tables;
   if (!metadata.isOpen) return;
   const key = `topic/${topic.name}`;
   const value = metadata.value(key);
   const known = value === null ? null : decodeClusterTopic(value);
-  const isHere = reach === 'here' || groupOfGroupTopic(topic.name) !== null;
+  const isHere = scope === 'here' || groupOfGroupTopic(topic.name) !== null;
   const isEverywhere = known === null ? !isHere : known.brokerGroups === null || !isHere;
   const brokerGroups =
     isEverywhere && !orderedTypes.has(topic.type) ? null : namesOf(metadata, known, isEverywhere);
@@ -234,13 +234,13 @@ export function noteDeletion(
   { tables, index }: Pick<ApplyContext, 'tables' | 'index'>,
   kind: 'topic' | 'group',
   name: string,
-  reach: Reach | undefined,
+  scope: ChangeScope | undefined,
   retainOffsets = false,
 ): void {
   const { metadata } = tables;
   const key = `${kind}/${name}`;
   const before = metadata.row(key)?.record;
-  if (reach === 'followed') noteFollowed(metadata, key, null);
+  if (scope === 'followed') noteFollowed(metadata, key, null);
   else metadata.remove(key, index, retainOffsets);
   const after = metadata.row(key)?.record;
   if (before === undefined || after === undefined) return;

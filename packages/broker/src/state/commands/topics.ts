@@ -8,9 +8,9 @@ import {
   noteDeletion,
   noteFollowed,
   noteTopic,
-  readReach,
-  type Reach,
-  writeReach,
+  readScope,
+  type ChangeScope,
+  writeScope,
 } from './metadata.js';
 
 export interface PutTopic {
@@ -20,13 +20,13 @@ export interface PutTopic {
   readonly ifMissing: boolean;
   /** Allows reducing the queue count. Older versions cannot decode such a command. */
   readonly mayShrink?: boolean;
-  readonly reach?: Reach;
+  readonly scope?: ChangeScope;
 }
 
 export interface DeleteTopic {
   readonly kind: 'delete-topic';
   readonly name: string;
-  readonly reach?: Reach;
+  readonly scope?: ChangeScope;
 }
 
 /** Stored in the byte of the `ifMissing` flag. */
@@ -37,17 +37,17 @@ export const putTopicKind: CommandKind<PutTopic> = {
   write: (writer, command) => {
     writer.byte(command.mayShrink === true ? MAY_SHRINK : Number(command.ifMissing));
     writeTopic(writer, command.topic);
-    writeReach(writer, command.reach);
+    writeScope(writer, command.scope);
   },
   read: (reader) => {
-    const how = reader.byte();
-    if (how > MAY_SHRINK) reader.fail(`has flag ${how}`);
+    const mode = reader.byte();
+    if (mode > MAY_SHRINK) reader.fail(`has flag ${mode}`);
     return {
       kind: 'put-topic',
-      ifMissing: how === 1,
-      ...(how === MAY_SHRINK ? { mayShrink: true } : {}),
+      ifMissing: mode === 1,
+      ...(mode === MAY_SHRINK ? { mayShrink: true } : {}),
       topic: readTopic(reader),
-      ...readReach(reader),
+      ...readScope(reader),
     };
   },
   needs: ({ topic }) => (topic.minReadQueues === undefined ? null : formatFeature.READ_QUEUES),
@@ -58,12 +58,12 @@ export const deleteTopicKind: CommandKind<DeleteTopic> = {
   number: 2,
   write: (writer, command) => {
     writer.text(command.name);
-    writeReach(writer, command.reach);
+    writeScope(writer, command.scope);
   },
-  read: (reader) => ({ kind: 'delete-topic', name: reader.text(), ...readReach(reader) }),
-  apply: (context, { name, reach }) => {
+  read: (reader) => ({ kind: 'delete-topic', name: reader.text(), ...readScope(reader) }),
+  apply: (context, { name, scope }) => {
     const { tables } = context;
-    noteDeletion(context, 'topic', name, reach);
+    noteDeletion(context, 'topic', name, scope);
     const topic = tables.topics.get(name);
     if (topic === undefined) return null;
     tables.deleteTopic(topic);
@@ -74,12 +74,12 @@ export const deleteTopicKind: CommandKind<DeleteTopic> = {
 
 function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   const { tables, index } = context;
-  const { reach, ifMissing } = command;
+  const { scope, ifMissing } = command;
   const { name } = command.topic;
   const row = tables.topics.get(name);
   const note = (config: TopicConfig): void => {
-    if (reach === 'followed') noteFollowed(tables.metadata, `topic/${name}`, config);
-    else noteTopic(context, config, { onDemand: ifMissing, reach });
+    if (scope === 'followed') noteFollowed(tables.metadata, `topic/${name}`, config);
+    else noteTopic(context, config, { onDemand: ifMissing, scope });
   };
   if (row === undefined) {
     tables.putTopic(new TopicRow(command.topic, index));

@@ -165,10 +165,10 @@ export class BinaryReader {
     if (this.remainingBytes !== 0) this.fail(`has ${this.remainingBytes} bytes too many`);
   }
 
-  fail(how: string): never {
+  fail(problem: string): never {
     throw new MqError(
       'LOG_CORRUPTED',
-      `${this.#what} ${how}; the bytes passed their checksum, so this is a defect: report it`,
+      `${this.#what} ${problem}; the bytes passed their checksum, so this is a defect: report it`,
     );
   }
 }

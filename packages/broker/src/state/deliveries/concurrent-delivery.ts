@@ -104,11 +104,11 @@ export class ConcurrentDelivery implements DeliveryState {
     const capacity = Math.max(0, request.openMax - this.#open.size);
     const retries: number[] = [];
     const exhausted: number[] = [];
-    const looked: Lease[] = [];
+    const scanned: Lease[] = [];
     for (let lease = this.#due.peek(); lease !== undefined; lease = this.#due.peek()) {
       if (lease.dueMs > request.nowMs) break;
       if (retries.length >= request.batchSize || exhausted.length >= request.batchSize) break;
-      looked.push(this.#due.pop()!);
+      scanned.push(this.#due.pop()!);
       for (const offset of lease.offsets) {
         const slot = this.#open.get(offset);
         if (slot?.lease !== lease) continue;
@@ -117,7 +117,7 @@ export class ConcurrentDelivery implements DeliveryState {
       }
     }
     const recheckAtMs = this.#due.peek()?.dueMs ?? Infinity;
-    for (const lease of looked) this.#due.push(lease);
+    for (const lease of scanned) this.#due.push(lease);
     retries.sort((a, b) => a - b);
     return {
       retries,

@@ -218,25 +218,25 @@ class World {
     const committed = firstOpen < 0 ? this.messages.length : firstOpen;
     const open = this.messages.filter((m) => m.state === 'open');
     // What was looked at, and what it has to be: an `expect` for each would take most of the test's time.
-    const looked: unknown[] = [];
+    const scanned: unknown[] = [];
     const expected: unknown[] = [];
-    for (let looks = Math.min(8, this.messages.length); looks > 0; looks--) {
+    for (let remaining = Math.min(8, this.messages.length); remaining > 0; remaining--) {
       const offset = this.prng.integer(committed - 2, this.messages.length - 1);
       const message = this.messages[offset];
       const history =
         message?.state === 'open'
           ? { attempts: message.attempt, firstAtMs: message.firstAtMs, lastAtMs: message.lastAtMs }
           : null;
-      looked.push(this.delivery.history(offset));
+      scanned.push(this.delivery.history(offset));
       expected.push(history);
     }
     const { committedOffset, openCount } = this.delivery;
     const earliestMs = this.delivery.earliestVisibleAtMs();
-    expect({ committedOffset, openCount, earliestMs, looked }).toEqual({
+    expect({ committedOffset, openCount, earliestMs, scanned }).toEqual({
       committedOffset: committed,
       openCount: open.length,
       earliestMs: Math.min(...open.map((m) => m.visibleAtMs), Infinity),
-      looked: expected,
+      scanned: expected,
     });
   }
 }

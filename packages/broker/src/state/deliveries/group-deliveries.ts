@@ -76,20 +76,20 @@ interface Places {
   /** The topic name, shared by all rows to save memory. */
   readonly topic: string;
   readonly rows: Map<number, DeliveryRow>;
-  /** The committed offsets of resting lite topics, which take one number each instead of a row. */
-  resting: Map<number, number>;
-  /** Lite topics, active or resting, with unsaved changes. */
+  /** The committed offsets of compacted lite topics, which take one number each instead of a row. */
+  compacted: Map<number, number>;
+  /** Lite topics, active or compacted, with unsaved changes. */
   unsaved: Set<number>;
 }
 
 /** Shared, always empty containers for topics without lite topics. */
-const NO_LITE = { resting: new Map<number, number>(), unsaved: new Set<number>() };
+const NO_LITE = { compacted: new Map<number, number>(), unsaved: new Set<number>() };
 
 /**
  * The delivery rows of one consumer group, by topic and queue.
  *
  * Lite topics are numerous and mostly idle, so the row of a lite topic with nothing in flight is
- * compacted to its offset ("rests") and is restored on access. This does not affect the saved rows.
+ * compacted to its offset and is restored on access. This does not affect the saved rows.
  */
 export class GroupDeliveries {
   readonly #group: string;
@@ -99,12 +99,12 @@ export class GroupDeliveries {
     this.#group = group;
   }
 
-  /** @param fifo whether the group is FIFO, which is needed to restore a resting row */
+  /** @param fifo whether the group is FIFO, which is needed to restore a compacted row */
   get(topic: string, queueId: number, fifo: boolean): DeliveryRow | undefined {
     const places = this.#topics.get(topic);
     const row = places?.rows.get(queueId);
     if (row !== undefined || places === undefined) return row;
-    const offset = places.resting.get(queueId);
+    const offset = places.compacted.get(queueId);
     return offset === undefined ? undefined : this.#wake(topic, places, queueId, fifo, offset);
   }
 
@@ -113,24 +113,24 @@ export class GroupDeliveries {
     topic: string,
     queueId: number,
     fifo: boolean,
-  ): { readonly row: DeliveryRow; readonly made: boolean } {
+  ): { readonly row: DeliveryRow; readonly created: boolean } {
     const known = this.get(topic, queueId, fifo);
-    if (known !== undefined) return { row: known, made: false };
+    if (known !== undefined) return { row: known, created: false };
     let places = this.#topics.get(topic);
     if (places === undefined) {
-      places = { topic, rows: new Map(), resting: NO_LITE.resting, unsaved: NO_LITE.unsaved };
+      places = { topic, rows: new Map(), compacted: NO_LITE.compacted, unsaved: NO_LITE.unsaved };
       this.#topics.set(topic, places);
     }
     const row = new DeliveryRow(this.#group, places.topic, queueId, newDelivery(fifo));
-    if (row.isLite && places.resting === NO_LITE.resting) {
-      places.resting = new Map();
+    if (row.isLite && places.compacted === NO_LITE.compacted) {
+      places.compacted = new Map();
       places.unsaved = new Set();
     }
     places.rows.set(queueId, row);
-    return { row, made: true };
+    return { row, created: true };
   }
 
-  /** The committed offset and the number of unacknowledged messages. Restores no resting row. */
+  /** The committed offset and the number of unacknowledged messages. Restores no compacted row. */
   progress(
     topic: string,
     queueId: number,
@@ -139,7 +139,7 @@ export class GroupDeliveries {
     const state = places?.rows.get(queueId)?.state;
     if (state !== undefined)
       return { committedOffset: state.committedOffset, open: state.openCount };
-    return { committedOffset: places?.resting.get(queueId) ?? 0, open: 0 };
+    return { committedOffset: places?.compacted.get(queueId) ?? 0, open: 0 };
   }
 
   /**
@@ -152,28 +152,30 @@ export class GroupDeliveries {
     if (places?.rows.get(row.queueId) !== row) return false;
     const { size } = places.unsaved;
     const isNew = places.unsaved.add(row.queueId).size > size;
-    this.rest(row);
+    this.compact(row);
     return isNew;
   }
 
   /** Yields the rows marked by {@link liteChanged} in their current state, and clears each mark. */
   *takeLiteChanged(isFifo: () => boolean): Iterable<SavedRow> {
-    for (const [topic, { rows, resting, unsaved }] of this.#topics) {
+    for (const [topic, { rows, compacted, unsaved }] of this.#topics) {
       for (const queueId of unsaved) {
         unsaved.delete(queueId);
-        yield rows.get(queueId) ?? this.#resting(topic, queueId, isFifo(), resting.get(queueId)!);
+        yield (
+          rows.get(queueId) ?? this.#compactedRow(topic, queueId, isFifo(), compacted.get(queueId)!)
+        );
       }
     }
   }
 
   /** Compacts a lite topic's row to its offset if nothing is in flight. */
-  rest(row: DeliveryRow): void {
+  compact(row: DeliveryRow): void {
     // A row with a nonzero epoch cannot be reduced to its offset.
     if (!row.isLite || !row.state.quiet || row.state.epoch !== 0) return;
     const places = this.#topics.get(row.topic);
     if (places?.rows.get(row.queueId) !== row) return;
     places.rows.delete(row.queueId);
-    places.resting.set(row.queueId, row.state.committedOffset);
+    places.compacted.set(row.queueId, row.state.committedOffset);
   }
 
   /** Whether the group has ever read the topic. */
@@ -181,20 +183,20 @@ export class GroupDeliveries {
     return this.#topics.has(topic);
   }
 
-  /** The rows that are not resting. */
+  /** The rows that are not compacted. */
   *active(): Iterable<DeliveryRow> {
     for (const places of this.#topics.values()) yield* places.rows.values();
   }
 
-  /** The topics that the group has read, each with its rows that are not resting. */
+  /** The topics that the group has read, each with its rows that are not compacted. */
   *topics(): Iterable<readonly [topic: string, rows: Iterable<DeliveryRow>]> {
     for (const [topic, places] of this.#topics) yield [topic, places.rows.values()];
   }
 
-  /** Yields every row, restoring resting rows with the given kind of delivery. */
+  /** Yields every row, restoring compacted rows with the given kind of delivery. */
   *wakeAll(fifo: boolean): Iterable<DeliveryRow> {
     for (const [topic, places] of this.#topics) {
-      for (const [queueId, offset] of places.resting) {
+      for (const [queueId, offset] of places.compacted) {
         this.#wake(topic, places, queueId, fifo, offset);
       }
       yield* places.rows.values();
@@ -205,8 +207,8 @@ export class GroupDeliveries {
   *saved(fifo: boolean): Iterable<SavedRow> {
     for (const [topic, places] of this.#topics) {
       yield* places.rows.values();
-      for (const [queueId, offset] of places.resting) {
-        yield this.#resting(topic, queueId, fifo, offset);
+      for (const [queueId, offset] of places.compacted) {
+        yield this.#compactedRow(topic, queueId, fifo, offset);
       }
     }
   }
@@ -217,20 +219,20 @@ export class GroupDeliveries {
    */
   drop(topic?: string, queueId?: number): string[] {
     const keys: string[] = [];
-    for (const [name, { rows, resting, unsaved }] of this.#topics) {
+    for (const [name, { rows, compacted, unsaved }] of this.#topics) {
       if (topic !== undefined && name !== topic) continue;
-      const ids = queueId === undefined ? [...rows.keys(), ...resting.keys()] : [queueId];
+      const ids = queueId === undefined ? [...rows.keys(), ...compacted.keys()] : [queueId];
       for (const id of ids) {
-        if (!rows.delete(id) && !resting.delete(id)) continue;
+        if (!rows.delete(id) && !compacted.delete(id)) continue;
         unsaved.delete(id);
         keys.push(deliveryKey(this.#group, name, id));
       }
-      if (rows.size + resting.size === 0) this.#topics.delete(name);
+      if (rows.size + compacted.size === 0) this.#topics.delete(name);
     }
     return keys;
   }
 
-  #resting(topic: string, queueId: number, fifo: boolean, offset: number): SavedRow {
+  #compactedRow(topic: string, queueId: number, fifo: boolean, offset: number): SavedRow {
     return {
       key: deliveryKey(this.#group, topic, queueId),
       encode: () => writeDeliveryRow(newDelivery(fifo, offset)),
@@ -245,7 +247,7 @@ export class GroupDeliveries {
     offset: number,
   ): DeliveryRow {
     const row = new DeliveryRow(this.#group, topic, queueId, newDelivery(fifo, offset));
-    places.resting.delete(queueId);
+    places.compacted.delete(queueId);
     places.rows.set(queueId, row);
     return row;
   }

@@ -209,27 +209,27 @@ describe('ordered delivery', () => {
     'seed %i: restoring at any time changes nothing, and order holds',
     (seed) => {
       const prng = createPrng(seed);
-      let twin = new OrderedDelivery();
-      let twinLeaseId = 0;
-      const twinSequence = { take: () => ++twinLeaseId };
+      let restored = new OrderedDelivery();
+      let restoredLeaseId = 0;
+      const restoredSequence = { take: () => ++restoredLeaseId };
       const live: { offset: number; leaseId: number }[] = [];
       let nowMs = T0;
       let committed = 0;
       for (let i = 0; i < 2_000; i++) {
         nowMs += prng.integer(0, 3_000);
         if (prng.withProbability(0.3))
-          twin = readDeliveryRow(writeDeliveryRow(twin), 'row') as OrderedDelivery;
+          restored = readDeliveryRow(writeDeliveryRow(restored), 'row') as OrderedDelivery;
         const attemptId = prng.pick(['a', 'b', null]);
         if (prng.withProbability(0.4)) {
           const planned = plan(nowMs, attemptId, 4, prng.integer(1, 5));
           expect(
-            twin
+            restored
               .plan({ nowMs, batchSize: 5, attemptId, maxAttempts: 4, openMax: 100 })
               .exhausted.slice(0, 1),
           ).toEqual(planned.exhausted.slice(0, 1));
           for (const offset of planned.exhausted) {
             expect(state.complete(offset)).toBe('done');
-            expect(twin.complete(offset)).toBe('done');
+            expect(restored.complete(offset)).toBe('done');
           }
           const fresh = Array.from({ length: planned.newMax }, (_, n) => planned.newFromOffset + n);
           const offsets = planned.retries.length > 0 ? planned.retries : fresh;
@@ -243,28 +243,28 @@ describe('ordered delivery', () => {
             attemptId,
           };
           const grant = state.deliver(order, sequence.take(), nowMs);
-          expect(twin.deliver(order, twinSequence.take(), nowMs)).toEqual(grant);
+          expect(restored.deliver(order, restoredSequence.take(), nowMs)).toEqual(grant);
           // No message is delivered before all earlier messages are consumed.
           if (grant.offsets.length > 0) expect(grant.offsets[0]).toBe(state.committedOffset);
           for (const offset of grant.offsets) live.push({ offset, leaseId: grant.leaseId });
         } else if (prng.withProbability(0.05)) {
           const offset = committed + prng.integer(0, 4);
           state.skipTo(offset);
-          twin.skipTo(offset);
+          restored.skipTo(offset);
           expect(state.committedOffset).toBeGreaterThanOrEqual(offset);
         } else if (live.length > 0) {
           const { offset, leaseId } = prng.pick(live.slice(-6));
           if (prng.withProbability(0.8))
-            expect(twin.ack(offset, leaseId)).toBe(state.ack(offset, leaseId));
+            expect(restored.ack(offset, leaseId)).toBe(state.ack(offset, leaseId));
           else {
             const at = nowMs + prng.integer(0, 9_000);
             const changed = state.changeInvisible([offset], leaseId, at, false, sequence);
-            expect(twin.changeInvisible([offset], leaseId, at, false, twinSequence)).toEqual(
-              changed,
-            );
+            expect(
+              restored.changeInvisible([offset], leaseId, at, false, restoredSequence),
+            ).toEqual(changed);
           }
         }
-        expect(writeDeliveryRow(twin)).toEqual(writeDeliveryRow(state));
+        expect(writeDeliveryRow(restored)).toEqual(writeDeliveryRow(state));
         expect(state.committedOffset).toBeGreaterThanOrEqual(committed);
         committed = state.committedOffset;
       }

@@ -53,8 +53,8 @@ export class DeliveryQueues implements QueueReader {
   #scan(lite: LiteTopicRow, fromOffset: number): QueueSlice {
     const hash = javaStringHashCode(lite.name);
     let at = fromOffset;
-    for (let looked = 0; looked < SCAN_MAX && at < lite.endOffset;) {
-      const chunk = looked === 0 ? 1 : CHUNK;
+    for (let scanned = 0; scanned < SCAN_MAX && at < lite.endOffset;) {
+      const chunk = scanned === 0 ? 1 : CHUNK;
       const slice = this.#index.read(lite.topic, lite.queueId, at, chunk);
       if (slice.count === 0) {
         // Retention may have deleted these entries.
@@ -63,7 +63,7 @@ export class DeliveryQueues implements QueueReader {
       for (let i = 0; i < slice.count; i++) {
         if (slice.tagHashes[i] === hash) return one(slice, i);
       }
-      looked += slice.count;
+      scanned += slice.count;
       at = slice.fromOffset + slice.count;
     }
     return { ...nothing, fromOffset: Math.min(at, lite.endOffset) };

@@ -119,7 +119,7 @@ export class LiteClientRow {
    */
   readonly ready = new Set<number>();
   /** A list of only this client, shared by the lite topics that have no other subscriber. */
-  readonly alone: readonly LiteClientRow[] = [this];
+  readonly singleton: readonly LiteClientRow[] = [this];
 
   constructor(topic: string, group: string, clientId: string) {
     this.topic = topic;

@@ -255,7 +255,7 @@ export class LiteTable {
   #addClient(parent: LiteParent, client: LiteClientRow): void {
     const { group, clientId } = client;
     parent.clients.set(`${group}/${clientId}`, client);
-    this.#ofClient.set(clientId, this.#ofClient.get(clientId)?.concat(client) ?? client.alone);
+    this.#ofClient.set(clientId, this.#ofClient.get(clientId)?.concat(client) ?? client.singleton);
   }
 
   #clientDropped(client: LiteClientRow): void {
@@ -295,7 +295,7 @@ function leave(parent: LiteParent, client: LiteClientRow, id: number): void {
   const lite = parent.byId.get(id);
   if (lite === undefined) return;
   const others = lite.subscribers.filter((subscriber) => subscriber !== client);
-  lite.subscribers = others.length === 1 ? others[0]!.alone : others;
+  lite.subscribers = others.length === 1 ? others[0]!.singleton : others;
 }
 
 function join(parent: LiteParent, client: LiteClientRow, id: number): void {
@@ -306,7 +306,8 @@ function join(parent: LiteParent, client: LiteClientRow, id: number): void {
 function addSubscriber(parent: LiteParent, client: LiteClientRow, id: number): void {
   const lite = parent.byId.get(id);
   if (lite === undefined) return;
-  lite.subscribers = lite.subscribers.length === 0 ? client.alone : [...lite.subscribers, client];
+  lite.subscribers =
+    lite.subscribers.length === 0 ? client.singleton : [...lite.subscribers, client];
   // An empty lite topic becomes ready when its first message arrives.
   if (lite.messages > 0) client.ready.add(id);
 }

@@ -284,15 +284,15 @@ export class HalfTable {
     this.#owner.cold.delete(halfKey(row.number));
     this.#owner.dropped(row);
     row.removed = true;
-    this.#tell(row);
+    this.#markTouched(row);
   }
 
   #touch(row: HalfRow): void {
     this.#owner.changed(row);
-    this.#tell(row);
+    this.#markTouched(row);
   }
 
-  #tell(row: HalfRow): void {
+  #markTouched(row: HalfRow): void {
     if (row.touched) return;
     row.touched = true;
     this.touched.push(row);

@@ -11,9 +11,9 @@ import {
 const tracker = { changed: () => undefined, dropped: () => undefined };
 
 function table(brokerGroup: string): MetadataTable {
-  const made = new MetadataTable(tracker);
-  made.open(brokerGroup);
-  return made;
+  const created = new MetadataTable(tracker);
+  created.open(brokerGroup);
+  return created;
 }
 
 function all(from: MetadataTable): MetadataRecord[] {

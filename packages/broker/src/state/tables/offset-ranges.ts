@@ -5,12 +5,12 @@ const RANGES_MAX = 10_000;
 
 /** A set of offsets as ascending ranges that do not touch: small when offsets come in runs. */
 export class OffsetRanges {
-  readonly #froms: number[] = [];
+  readonly #fromOffsets: number[] = [];
   /** Exclusive. */
   readonly #ends: number[] = [];
 
   get rangeCount(): number {
-    return this.#froms.length;
+    return this.#fromOffsets.length;
   }
 
   has(offset: number): boolean {
@@ -25,24 +25,24 @@ export class OffsetRanges {
 
   /** Whether adding the offset would exceed the limit on ranges. */
   full(offset: number): boolean {
-    if (this.#froms.length < RANGES_MAX || this.has(offset)) return false;
+    if (this.#fromOffsets.length < RANGES_MAX || this.has(offset)) return false;
     const at = this.#find(offset);
-    return this.#ends[at] !== offset && this.#froms[at + 1] !== offset + 1;
+    return this.#ends[at] !== offset && this.#fromOffsets[at + 1] !== offset + 1;
   }
 
   add(offset: number): void {
     const at = this.#find(offset);
     if (at >= 0 && offset < this.#ends[at]!) return;
     const joinsBefore = at >= 0 && this.#ends[at] === offset;
-    const joinsBehind = this.#froms[at + 1] === offset + 1;
+    const joinsBehind = this.#fromOffsets[at + 1] === offset + 1;
     if (joinsBefore && joinsBehind) {
       this.#ends[at] = this.#ends[at + 1]!;
-      this.#froms.splice(at + 1, 1);
+      this.#fromOffsets.splice(at + 1, 1);
       this.#ends.splice(at + 1, 1);
     } else if (joinsBefore) this.#ends[at] = offset + 1;
-    else if (joinsBehind) this.#froms[at + 1] = offset;
+    else if (joinsBehind) this.#fromOffsets[at + 1] = offset;
     else {
-      this.#froms.splice(at + 1, 0, offset);
+      this.#fromOffsets.splice(at + 1, 0, offset);
       this.#ends.splice(at + 1, 0, offset + 1);
     }
   }
@@ -50,18 +50,18 @@ export class OffsetRanges {
   /** The number of offsets in the set that are at least `fromOffset`. */
   countFrom(fromOffset: number): number {
     let count = 0;
-    for (let at = Math.max(0, this.#find(fromOffset)); at < this.#froms.length; at++)
-      count += Math.max(0, this.#ends[at]! - Math.max(fromOffset, this.#froms[at]!));
+    for (let at = Math.max(0, this.#find(fromOffset)); at < this.#fromOffsets.length; at++)
+      count += Math.max(0, this.#ends[at]! - Math.max(fromOffset, this.#fromOffsets[at]!));
     return count;
   }
 
   /** Writes (gap to the end of the range before, count)*. */
   write(writer: BinaryWriter): void {
-    writer.varint(this.#froms.length);
+    writer.varint(this.#fromOffsets.length);
     let end = 0;
-    for (let i = 0; i < this.#froms.length; i++) {
-      writer.varint(this.#froms[i]! - end);
-      writer.varint(this.#ends[i]! - this.#froms[i]!);
+    for (let i = 0; i < this.#fromOffsets.length; i++) {
+      writer.varint(this.#fromOffsets[i]! - end);
+      writer.varint(this.#ends[i]! - this.#fromOffsets[i]!);
       end = this.#ends[i]!;
     }
   }
@@ -72,7 +72,7 @@ export class OffsetRanges {
     for (let left = reader.count(2); left > 0; left--) {
       const from = end + reader.varint();
       end = from + reader.varint();
-      this.#froms.push(from);
+      this.#fromOffsets.push(from);
       this.#ends.push(end);
     }
   }
@@ -80,10 +80,10 @@ export class OffsetRanges {
   /** Index of the last range that begins at or before the offset; -1 without one. */
   #find(offset: number): number {
     let low = 0;
-    let high = this.#froms.length;
+    let high = this.#fromOffsets.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#froms[middle]! <= offset) low = middle + 1;
+      if (this.#fromOffsets[middle]! <= offset) low = middle + 1;
       else high = middle;
     }
     return low - 1;

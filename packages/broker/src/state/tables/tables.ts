@@ -102,7 +102,7 @@ export class Tables {
     this.cold = new ColdRows(coldStore, () => this.changed(this.cold));
     const tracker: RowTracker = {
       changed: (row) => {
-        this.unsaved.made(row.key);
+        this.unsaved.cancelDeletion(row.key);
         this.changed(row);
       },
       dropped: (row) => this.#drop(row),
@@ -202,7 +202,7 @@ export class Tables {
 
   putTopic(row: TopicRow): void {
     this.topics.set(row.config.name, row);
-    this.unsaved.made(row.key);
+    this.unsaved.cancelDeletion(row.key);
     this.changed(row);
   }
 
@@ -228,7 +228,7 @@ export class Tables {
 
   putGroup(row: GroupRow): void {
     this.groups.set(row.config.name, row);
-    this.unsaved.made(row.key);
+    this.unsaved.cancelDeletion(row.key);
     this.changed(row);
   }
 
@@ -246,7 +246,7 @@ export class Tables {
     const row = RetainedOffsetsRow.of(group);
     if (row.topics.size === 0) return;
     this.retainedOffsets.set(row.group, row);
-    this.unsaved.made(row.key);
+    this.unsaved.cancelDeletion(row.key);
     this.changed(row);
   }
 
@@ -276,7 +276,7 @@ export class Tables {
     if (queue === undefined) {
       queue = new QueueRow(topic.config.name, queueId);
       topic.queues[queueId] = queue;
-      this.unsaved.made(queue.key);
+      this.unsaved.cancelDeletion(queue.key);
       this.queuesChanged(topic);
     }
     return queue;
@@ -294,16 +294,16 @@ export class Tables {
 
   /** Returns the delivery row, creating it if necessary. */
   openDelivery(group: GroupRow, topic: string, queueId: number): DeliveryRow {
-    const { row, made } = group.deliveries.open(topic, queueId, group.config.fifo);
-    if (made) this.unsaved.made(row.key);
+    const { row, created } = group.deliveries.open(topic, queueId, group.config.fifo);
+    if (created) this.unsaved.cancelDeletion(row.key);
     return row;
   }
 
   /** The delivery rows with messages in flight or awaiting a retry. */
   *deliveries(): Iterable<DeliveryRow> {
     for (const row of this.#busy) {
-      const isThere = this.delivery(row.group, row.topic, row.queueId) === row;
-      if (isThere && !row.state.quiet) yield row;
+      const exists = this.delivery(row.group, row.topic, row.queueId) === row;
+      if (exists && !row.state.quiet) yield row;
       else this.#busy.delete(row);
     }
   }
@@ -385,7 +385,7 @@ export class Tables {
       const group = this.groups.get(name) ?? openRow(row, key).fail('belongs to no group');
       const delivery = this.openDelivery(group, topicOrQueue, Number(queue));
       delivery.state = readDeliveryRow(row, key);
-      group.deliveries.rest(delivery);
+      group.deliveries.compact(delivery);
       if (!delivery.state.quiet) this.#busy.add(delivery);
     } else openRow(row, key).fail('belongs to an unknown table');
   }

@@ -12,8 +12,8 @@ const MARK = /~[0-9a-f]{8}$/;
  */
 export function transactionIdOf(message: PublishMessage, clientId: string): string {
   const { messageId, body, tag, keys, messageGroup, userProperties } = message;
-  const said = JSON.stringify([clientId, tag, keys, messageGroup, userProperties]);
-  return `${messageId}~${hash('md5', Buffer.concat([Buffer.from(said), body]), 'hex').slice(0, 8)}`;
+  const fields = JSON.stringify([clientId, tag, keys, messageGroup, userProperties]);
+  return `${messageId}~${hash('md5', Buffer.concat([Buffer.from(fields), body]), 'hex').slice(0, 8)}`;
 }
 
 /** The message id within a transaction id. A plain message id is returned unchanged. */

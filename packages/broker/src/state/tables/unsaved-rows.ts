@@ -45,7 +45,7 @@ export class UnsavedRows {
   }
 
   /** Records that a row with this key exists, which cancels a pending deletion. */
-  made(key: string): void {
+  cancelDeletion(key: string): void {
     this.#deletes.delete(key);
   }
 

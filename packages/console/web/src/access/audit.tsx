@@ -31,7 +31,7 @@ const TONES: Record<AuditResult, Tone> = {
   'would-refuse': 'warn',
 };
 
-const who = (user: string, address: string): ReactNode => (
+const callerCell = (user: string, address: string): ReactNode => (
   <>
     {user === '' ? <span className="unknown">{t('anonymous')}</span> : <b>{user}</b>}
     <div className="description">{address}</div>
@@ -107,7 +107,7 @@ export function AuditLog(): ReactNode {
                   {
                     id: 'user',
                     header: t('user'),
-                    cell: ({ user, address }) => who(user, address),
+                    cell: ({ user, address }) => callerCell(user, address),
                   },
                   {
                     id: 'action',
@@ -180,7 +180,7 @@ export function Refusals(): ReactNode {
                   id: 'user',
                   header: t('user'),
                   sort: ({ user }) => user,
-                  cell: ({ user, host }) => who(user, host),
+                  cell: ({ user, host }) => callerCell(user, host),
                 },
                 {
                   id: 'resource',

@@ -92,7 +92,7 @@ export function GroupLetters({ group }: { group: string }): ReactNode {
     conditions,
     disabled: letters.length === 0 && !pages.loadMore,
   };
-  const why = pages.loadMore ? 'noMatchYet' : 'noMatch';
+  const emptyReason = pages.loadMore ? 'noMatchYet' : 'noMatch';
   return (
     <Page
       title={t('groupTitle', { group })}
@@ -121,8 +121,8 @@ export function GroupLetters({ group }: { group: string }): ReactNode {
                 withStatus={!waitingOnly}
                 selection={{ ids: selected.map(letterId), onChange: select }}
                 empty={
-                  <Empty icon="deadLetter" title={t(why)}>
-                    {t(`${why}Help`)}
+                  <Empty icon="deadLetter" title={t(emptyReason)}>
+                    {t(`${emptyReason}Help`)}
                   </Empty>
                 }
               />

@@ -76,15 +76,19 @@ function DelayedPage(): ReactNode {
         <Loaded query={pages.query}>
           {(loaded) => {
             const rows = loaded.flatMap((page) => page.messages);
-            const why = pages.loadMore ? 'noMatchYet' : topic || q || withinMs ? 'noMatch' : 'none';
+            const emptyReason = pages.loadMore
+              ? 'noMatchYet'
+              : topic || q || withinMs
+                ? 'noMatch'
+                : 'none';
             return (
               <>
                 <PartialResult unavailable={loaded.at(-1)!.missing} />
                 <DelayedTable
                   rows={rows}
                   empty={
-                    <Empty icon="clock" title={t(why)}>
-                      {t(`${why}Help`)}
+                    <Empty icon="clock" title={t(emptyReason)}>
+                      {t(`${emptyReason}Help`)}
                     </Empty>
                   }
                 />

@@ -88,7 +88,7 @@ function* stepsOfCopy(
   }
 }
 
-const EVENT_LOOKS = {
+const EVENT_STYLES = {
   DELIVERED: { tone: 'neutral', icon: 'client' },
   ACKED: { tone: 'good', icon: 'check' },
   INVISIBLE_CHANGED: { tone: 'warn', icon: 'clock' },
@@ -113,13 +113,13 @@ function stepOfEvent({
       {common('client')} <Mono>{clientId}</Mono>
     </>
   );
-  return { atMs, title, detail, ...EVENT_LOOKS[what] };
+  return { atMs, title, detail, ...EVENT_STYLES[what] };
 }
 
 /** A message that failed thousands of times shows its first and last steps. */
 const STEPS_AT_EACH_END = 50;
 
-export function Life({ traces }: { traces: readonly Trace[] }): ReactNode {
+export function MessageTimeline({ traces }: { traces: readonly Trace[] }): ReactNode {
   const deadLetterGroups = traces
     .map(({ message }) => groupTopic(message.topic))
     .filter((owner) => owner?.kind === 'DLQ')

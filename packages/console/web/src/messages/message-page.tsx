@@ -25,7 +25,7 @@ import {
 } from '../ui/index.js';
 import { BodyPanel } from './body.js';
 import { commands } from './commands.js';
-import { hasCopies, Life, Outcomes, outcomesOf, type Trace } from './history.js';
+import { hasCopies, MessageTimeline, Outcomes, outcomesOf, type Trace } from './history.js';
 import { ViewCommand } from './lists.js';
 import { MessageState, type Message } from './message-table.js';
 import { SendAction, wholeMessage } from './send.js';
@@ -97,7 +97,7 @@ export function MessagePage(): ReactNode {
                         {traces!.some(
                           ({ complete, missingBytes }) => !complete || missingBytes > 0,
                         ) && <Notice tone="warn">{t('traceIncomplete')}</Notice>}
-                        {traces!.length > 0 && <Life traces={traces!} />}
+                        {traces!.length > 0 && <MessageTimeline traces={traces!} />}
                       </Stack>
                     )}
                   </Loaded>

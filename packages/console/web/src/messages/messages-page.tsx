@@ -271,7 +271,7 @@ function Scan({ view: { topic, tag, sql }, fromMs, throughMs }: Scope): ReactNod
           scanned: format.count(scanned),
           total: format.count(scanned + remaining),
         };
-        const why =
+        const emptyReason =
           remaining > 0
             ? 'noMatchYet'
             : scanned > 0
@@ -285,8 +285,8 @@ function Scan({ view: { topic, tag, sql }, fromMs, throughMs }: Scope): ReactNod
             <MessageTable
               messages={messages}
               empty={
-                <Empty icon="message" title={t(why)}>
-                  {t(`${why}Help`)}
+                <Empty icon="message" title={t(emptyReason)}>
+                  {t(`${emptyReason}Help`)}
                 </Empty>
               }
             />

@@ -62,7 +62,7 @@ function TransactionsPage(): ReactNode {
     </>
   );
   const needsTopic = topic === '' && statusOf(list.error) === 403;
-  const why = topic || state ? 'noMatch' : 'none';
+  const emptyReason = topic || state ? 'noMatch' : 'none';
   return (
     <Page title={t('title')} description={t('description')}>
       {parked > 0 && (
@@ -88,8 +88,8 @@ function TransactionsPage(): ReactNode {
                 <TransactionTable
                   rows={transactions}
                   empty={
-                    <Empty icon="transaction" title={t(why)}>
-                      {t(`${why}Help`)}
+                    <Empty icon="transaction" title={t(emptyReason)}>
+                      {t(`${emptyReason}Help`)}
                     </Empty>
                   }
                 />

@@ -225,10 +225,10 @@ class Interaction {
     group.dropMessages(({ kind }) => kind === 'vote-request' || kind === 'vote-response');
   }
 
-  #deliverWhere(isMeant: (message: Message) => boolean): void {
+  #deliverWhere(matches: (message: Message) => boolean): void {
     const { network } = this.#group;
-    const meant = network.filter(isMeant);
-    for (const message of meant) this.#group.deliver(network.indexOf(message));
+    const matching = network.filter(matches);
+    for (const message of matching) this.#group.deliver(network.indexOf(message));
   }
 
   #receiveVoteRequest(options: ReadonlyMap<string, string>): void {

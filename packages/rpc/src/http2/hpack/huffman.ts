@@ -27,7 +27,7 @@ const EOS = 256;
  * A nibble completes one byte at most, as the shortest code has five bits.
  */
 const COMPLETED = 0x100;
-const NOWHERE = 0x200;
+const INVALID_CODE = 0x200;
 
 interface Tree {
   readonly steps: Uint32Array;
@@ -69,7 +69,7 @@ function buildTree(): Tree {
       let step = 0;
       for (let i = 3; i >= 0; i--) {
         const next = children[2 * node + ((nibble >> i) & 1)]!;
-        if (next < 0 && -1 - next === EOS) step |= NOWHERE;
+        if (next < 0 && -1 - next === EOS) step |= INVALID_CODE;
         else if (next < 0) step |= COMPLETED | (-1 - next);
         node = Math.max(0, next);
       }
@@ -102,7 +102,7 @@ export function decodeHuffman(bytes: Buffer, from: number, end: number, target: 
     if ((low & COMPLETED) !== 0) target[at++] = low & 0xff;
     state = low >>> 16;
   }
-  if ((bad & NOWHERE) !== 0 || mayEnd[state] === 0) {
+  if ((bad & INVALID_CODE) !== 0 || mayEnd[state] === 0) {
     throw new ConnectionError('COMPRESSION_ERROR', 'a Huffman code is cut off or padded wrongly');
   }
   return at;

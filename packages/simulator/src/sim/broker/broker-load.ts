@@ -63,7 +63,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   #consumers: readonly Consumer[] = [];
   #remotingProducers: readonly RemotingProducer[] = [];
   #remotingConsumers: readonly RemotingConsumer[] = [];
-  #lookedAtIndex = -1;
+  #checkedIndex = -1;
   #left: string | null = null;
 
   constructor(
@@ -119,7 +119,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     );
     const host = new BrokerHost(setup, streams, random, this.#mutation, this.#share);
     if (this.#scenario.remoting !== undefined) {
-      const site = { ...this.#surroundings(), nodeId: node, nodes: () => this.#nodes };
+      const site = { ...this.#clientTools(), nodeId: node, nodes: () => this.#nodes };
       host.openRemoting = (parts) => openRemotingServer(site, parts);
     }
     this.#hosts.set(node, host);
@@ -150,7 +150,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
 
   start(nodes: readonly BrokerNode[]): void {
     this.#nodes = nodes;
-    const tools = { ...this.#surroundings(), random: this.#random, nodes };
+    const tools = { ...this.#clientTools(), random: this.#random, nodes };
     this.#administrator =
       this.#share?.administrator(tools) ?? new Administrator('administrator', tools);
     const { producers, groups } = this.#scenario;
@@ -254,7 +254,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     return [...this.#consumers, ...this.#remotingConsumers];
   }
 
-  #surroundings(): Omit<ClientTools, 'random' | 'nodes'> {
+  #clientTools(): Omit<ClientTools, 'random' | 'nodes'> {
     const brokerGroup = this.#share?.brokerGroup ?? 'sim';
     return {
       world: this.#world,
@@ -286,8 +286,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
 
   #unconsumed(): string | null {
     const { oracle } = this.watch;
-    if (this.#lookedAtIndex === oracle.lastIndex) return this.#left;
-    this.#lookedAtIndex = oracle.lastIndex;
+    if (this.#checkedIndex === oracle.lastIndex) return this.#left;
+    this.#checkedIndex = oracle.lastIndex;
     // Sending a message back starts a new timer.
     this.#left = oracle.timers.waiting > 0 ? 'a retry' : null;
     for (const { config, topic } of this.#subscriptions()) {

@@ -33,8 +33,8 @@ export class Consumer extends SimClient {
     let attemptId = this.#nextAttempt();
     while (!this.stopping) {
       if (this.#group.topic === 'lite') await this.#subscribe();
-      const says = scenario.autoRenewProbability > 0 && !this.#push;
-      if (says && this.random.withProbability(this.#wellBehaved ? 0.5 : 0.05))
+      const sendsHeartbeats = scenario.autoRenewProbability > 0 && !this.#push;
+      if (sendsHeartbeats && this.random.withProbability(this.#wellBehaved ? 0.5 : 0.05))
         await this.#terminate();
       const deliveries = await this.#receive(attemptId);
       // A poll whose response was lost is retried with the same attempt id.
@@ -95,9 +95,9 @@ export class Consumer extends SimClient {
     const outcome = await this.call({
       label: `get offset ${this.name}`,
       run: async (messaging) => {
-        const asked = watch.offsetAsked(queue);
+        const query = watch.offsetQueried(queue);
         const offset = await messaging.consumers.committedOffset(queue);
-        watch.offsetRead(queue, offset, asked);
+        watch.offsetRead(queue, offset, query);
         return offset ?? 0;
       },
     });
@@ -107,12 +107,12 @@ export class Consumer extends SimClient {
       await this.call({
         label: `update offset ${this.name}`,
         run: async (messaging) => {
-          const asked = watch.offsetAsked(queue);
+          const query = watch.offsetQueried(queue);
           const moved = await messaging.consumers.updateOffset(
             queue,
             offset + this.random.integer(0, 3),
           );
-          watch.offsetRead(queue, moved, asked);
+          watch.offsetRead(queue, moved, query);
         },
       });
       return;

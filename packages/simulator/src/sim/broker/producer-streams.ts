@@ -19,11 +19,11 @@ export function producerStreams(
       producers()
         .filter(() => random.withProbability(0.9))
         .map(({ name }) => ({ clientId: name, nodeId: 0 })),
-    hand: async ({ clientId }, command) => {
+    sendCheck: async ({ clientId }, command) => {
       const producer = producers().find(({ name }) => name === clientId);
-      const question = decodeRecoverOrphanedTransaction(command);
-      if (producer === undefined || question === null || random.withProbability(0.1)) return false;
-      const { message, transactionId } = question;
+      const check = decodeRecoverOrphanedTransaction(command);
+      if (producer === undefined || check === null || random.withProbability(0.1)) return false;
+      const { message, transactionId } = check;
       world.schedule(latencyMs * (0.5 + random.next()), null, 'check', () => {
         producer.check(message.topic.name, transactionId).catch((error: unknown) => {
           world.report('no-crash', `${clientId}: ${String(error)}`);

@@ -119,8 +119,11 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   messaging.transactions.connect({
     find: (audience) =>
       (producerGroupOf(audience) === null ? producers : apis.producers).find(audience),
-    hand: (producer, command) =>
-      (producer.connectionId === undefined ? producers : apis.producers).hand(producer, command),
+    sendCheck: (producer, command) =>
+      (producer.connectionId === undefined ? producers : apis.producers).sendCheck(
+        producer,
+        command,
+      ),
   });
   const methods = protoMethods(PEER_SERVICE, { ...peerHandlers(apis), ...api.peerHandlers() });
   return {

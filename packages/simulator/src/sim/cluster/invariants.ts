@@ -51,7 +51,7 @@ export interface Invariant {
   acked?(node: WatchedNode, entry: Entry): void;
   /** Like `acked`, but before the commit, with asynchronous replication. */
   ackedEarly?(node: WatchedNode, entry: Entry): void;
-  readServed?(node: WatchedNode, askedMs: number): void;
+  readServed?(node: WatchedNode, requestedMs: number): void;
   /** Time-based retention deleted entries. */
   expired?(node: WatchedNode, throughIndex: number): void;
   /** A process opened its log. The node's chain still describes the previous process. */

@@ -288,9 +288,9 @@ export class Nemesis {
     victim.planDiskError({ operation: 'sync', code: 'EIO', where });
     const unitMs = this.#scenario.core.minElectionTimeoutMs!;
     const giveUpAtMs = this.#world.nowMs + unitMs * 10;
-    const look = (): void => {
+    const poll = (): void => {
       if (victim.simProcess === simProcess) {
-        if (this.#world.nowMs < giveUpAtMs) this.#later(unitMs / 20, look);
+        if (this.#world.nowMs < giveUpAtMs) this.#later(unitMs / 20, poll);
         return;
       }
       victim.boot();
@@ -299,7 +299,7 @@ export class Nemesis {
         this.#later(this.#random.next() * unitMs, () => victim.boot());
       });
     };
-    this.#later(unitMs / 20, look);
+    this.#later(unitMs / 20, poll);
   }
 
   /** Shifts wall clocks, and shifts them back after a finite `lengthMs`. */

@@ -561,9 +561,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#shared.world.report(invariant, `n${this.id}: ${detail}`);
   }
 
-  #die(how: string, noticed: boolean): void {
+  #die(reason: string, noticed: boolean): void {
     if (this.#simProcess === null) return;
-    this.#shared.world.note(this.id, how);
+    this.#shared.world.note(this.id, reason);
     this.#hadState = this.hasState;
     this.#simProcess.alive = false;
     this.#simProcess = null;
@@ -581,7 +581,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#shared.network.nodeDown(this.id, noticed);
     this.disk.processDied();
     this.#shared.onDeath(this);
-    const isRestarting = this.#isRestarting && how === 'stopped';
+    const isRestarting = this.#isRestarting && reason === 'stopped';
     this.#isRestarting = false;
     if (this.#keepUp || isRestarting)
       this.#shared.world.schedule(0, null, 'start again', () => this.boot());

@@ -63,12 +63,12 @@ export class Operator implements Invariant {
   start(): void {
     const { world, scenario } = this.#group;
     const plan = this.#plan();
-    const look = (): void => {
+    const poll = (): void => {
       this.waitsFor = plan.next().value ?? null;
       const pauseMs = (this.#random.next() * scenario.core.minElectionTimeoutMs!) / 2;
-      if (this.waitsFor !== null) world.schedule(pauseMs, null, 'operator', look);
+      if (this.waitsFor !== null) world.schedule(pauseMs, null, 'operator', poll);
     };
-    look();
+    poll();
   }
 
   roleChanged(_node: WatchedNode, { term }: RoleStatus): void {

@@ -50,8 +50,8 @@ export class BackedByMajority implements Invariant {
       this.#sealedMs.set(keyOf(term, index), this.#world.nowMs);
   }
 
-  readServed({ id }: WatchedNode, askedMs: number): void {
-    if (this.#ofMost(id, 'lastMs') < askedMs)
+  readServed({ id }: WatchedNode, requestedMs: number): void {
+    if (this.#ofMost(id, 'lastMs') < requestedMs)
       this.#world.report(
         this.name,
         `n${id} serves a read, but no majority has responded since the read started`,
@@ -61,8 +61,8 @@ export class BackedByMajority implements Invariant {
   ackedEarly({ id, durable }: WatchedNode, entry: Entry): void {
     const { nowMs } = this.#world;
     const { core, driver } = this.#scenario;
-    const wrong = (how: string): void =>
-      this.#world.violate(this.name, `n${id} acknowledges entry ${entry.index} ${how}`);
+    const wrong = (reason: string): void =>
+      this.#world.violate(this.name, `n${id} acknowledges entry ${entry.index} ${reason}`);
     if (!durable.holds(entry)) wrong('before it is on its own disk');
     if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease expired');
     const lacking = this.#ofMost(id, 'matchIndex') + 1;

@@ -40,9 +40,9 @@ export class WatchedMachine implements StateMachine {
     const own = results ?? [];
     const from = own.length;
     this.#machine.apply(entry, own);
-    const made = own.slice(from);
+    const produced = own.slice(from);
     const state = this.#digestAt(entry.index) ? this.#application.digest() : '';
-    this.#watcher.applied(entry, made, `${checksumOf(made)}/${state}`);
+    this.#watcher.applied(entry, produced, `${checksumOf(produced)}/${state}`);
   }
 
   roleChanged(status: RoleStatus): void {

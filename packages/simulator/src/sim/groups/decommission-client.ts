@@ -9,7 +9,7 @@ export class DecommissionClient extends SimClient {
   /** The current operation and its last response. */
   state = '';
   readonly #members: readonly WatchedMember[];
-  #asked: readonly BrokerNode[] = [];
+  #targets: readonly BrokerNode[] = [];
 
   constructor(tools: ClientTools, members: readonly WatchedMember[]) {
     super('mover', tools);
@@ -17,7 +17,7 @@ export class DecommissionClient extends SimClient {
   }
 
   protected override get nodes(): readonly BrokerNode[] {
-    return this.#asked;
+    return this.#targets;
   }
 
   protected override async run(): Promise<void> {
@@ -38,7 +38,7 @@ export class DecommissionClient extends SimClient {
   }
 
   async #join({ brokerGroup, nodes }: WatchedMember): Promise<boolean> {
-    this.#asked = nodes;
+    this.#targets = nodes;
     const outcome = await this.call({
       label: `join ${brokerGroup}`,
       run: ({ moves }) => moves.join(),
@@ -48,10 +48,10 @@ export class DecommissionClient extends SimClient {
   }
 
   async #decommission(member: WatchedMember): Promise<boolean> {
-    this.#asked = this.#members.find((other) => other !== member)!.nodes;
+    this.#targets = this.#members.find((other) => other !== member)!.nodes;
     const readers = await this.call({ label: 'readers', run: ({ moves }) => moves.readers() });
     if (readers.kind !== 'ok') return false;
-    this.#asked = member.nodes;
+    this.#targets = member.nodes;
     const outcome = await this.call({
       label: `decommission ${member.brokerGroup}`,
       run: (messaging) => this.#decommissionAt(member, messaging, readers.value),

@@ -69,7 +69,7 @@ export class MetadataOracle {
    * @returns the log index after which the current topic or group must have been created, because
    *   its name was deleted before; 0 = no constraint
    */
-  madeAfter(brokerGroup: string, key: string): number {
+  createdAfter(brokerGroup: string, key: string): number {
     const deletion = this.#changes.get(key)?.deletion ?? null;
     const known = this.#deletions.get(key)?.find(({ version }) => isSame(version, deletion));
     if (known === undefined) return 0;
@@ -98,13 +98,13 @@ function isSame(a: MetadataVersion, b: MetadataVersion | null): boolean {
 function changedKey(command: Command): string | null {
   switch (command.kind) {
     case 'put-topic':
-      return command.reach === undefined ? `topic/${command.topic.name}` : null;
+      return command.scope === undefined ? `topic/${command.topic.name}` : null;
     case 'delete-topic':
-      return command.reach === undefined ? `topic/${command.name}` : null;
+      return command.scope === undefined ? `topic/${command.name}` : null;
     case 'put-group':
-      return command.reach === undefined ? `group/${command.group.name}` : null;
+      return command.scope === undefined ? `group/${command.group.name}` : null;
     case 'delete-group':
-      return command.reach === undefined ? `group/${command.name}` : null;
+      return command.scope === undefined ? `group/${command.name}` : null;
     default:
       return null;
   }

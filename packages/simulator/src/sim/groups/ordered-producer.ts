@@ -38,7 +38,7 @@ export class OrderedProducer extends SimClient {
   readonly #sent = new Map<string, Sent[]>();
   /** Consecutive messages stored in different broker groups, until the earlier one is consumed. */
   readonly #crossings = new Set<readonly [Sent, Sent]>();
-  #asked: readonly BrokerNode[] = [];
+  #targets: readonly BrokerNode[] = [];
   #sequence = 0;
 
   constructor(
@@ -53,7 +53,7 @@ export class OrderedProducer extends SimClient {
   }
 
   protected override get nodes(): readonly BrokerNode[] {
-    return this.#asked;
+    return this.#targets;
   }
 
   protected override async run(): Promise<void> {
@@ -69,14 +69,14 @@ export class OrderedProducer extends SimClient {
 
   /** The owner according to a random replica of a random broker group. */
   async #ownerOf(messageGroup: string): Promise<WatchedMember | null> {
-    const asked = this.random.pick(this.#members);
-    this.#asked = [this.random.pick(asked.nodes)];
+    const target = this.random.pick(this.#members);
+    this.#targets = [this.random.pick(target.nodes)];
     const outcome = await this.call({
       label: `owner of ${messageGroup}`,
       run: async (messaging) => {
         const sources = mutateSources(this.#mutation, { messaging, directory: this });
         const owners = await ownersOf(sources, TOPIC, [{ messageGroup }]);
-        const name = owners?.[0] ?? this.#nearest(asked, messaging);
+        const name = owners?.[0] ?? this.#nearest(target, messaging);
         return this.#members.find(({ brokerGroup }) => brokerGroup === name)!;
       },
     });
@@ -92,9 +92,9 @@ export class OrderedProducer extends SimClient {
     });
 
   /** The broker group to use when the topic has no list of owners. */
-  #nearest(asked: WatchedMember, { metadata }: MessagingService): string {
-    const other = this.#members.find((member) => member !== asked)!;
-    return (metadata.topic(TOPIC) === null ? other : asked).brokerGroup;
+  #nearest(target: WatchedMember, { metadata }: MessagingService): string {
+    const other = this.#members.find((member) => member !== target)!;
+    return (metadata.topic(TOPIC) === null ? other : target).brokerGroup;
   }
 
   /**
@@ -150,7 +150,7 @@ export class OrderedProducer extends SimClient {
     const { scenario, world } = this.tools;
     const id = `${this.name}.${this.#sequence++}`;
     const message = { ...newMessage(id, world), messageGroup };
-    this.#asked = nodes;
+    this.#targets = nodes;
     for (let attempt = 0; attempt <= scenario.resendMax; attempt++) {
       const before = watch.sends.attempt(TOPIC, [id]);
       const outcome = await this.call({

@@ -172,11 +172,13 @@ export class TwoGroups {
       const done = (): boolean =>
         this.#administrator!.ready && this.#churn!.ended && this.#ordered!.ended && this.#isEqual();
       await world.run(() => world.nowMs >= deadlineMs || done());
-      const unlike = this.groups.map((group) => this.#unlike(group)).find((one) => one !== null);
-      if (!done() || unlike !== undefined) {
+      const difference = this.groups
+        .map((group) => this.#difference(group))
+        .find((one) => one !== null);
+      if (!done() || difference !== undefined) {
         world.violate(
           'metadata-convergence',
-          `the metadata of the broker groups did not converge within ${livenessMs.toFixed(0)} ms${unlike ?? ''}`,
+          `the metadata of the broker groups did not converge within ${livenessMs.toFixed(0)} ms${difference ?? ''}`,
         );
       }
       const fault = this.#ordered!.fault();
@@ -198,7 +200,7 @@ export class TwoGroups {
   }
 
   /** Describes how a broker group differs from its own metadata records; null = no difference. */
-  #unlike({ brokerGroup, nodes }: BrokerGroup): string | null {
+  #difference({ brokerGroup, nodes }: BrokerGroup): string | null {
     const messaging = leaderOf(nodes)?.application?.messaging;
     if (messaging === undefined) return `: ${brokerGroup} has no leader`;
     const { metadata, cluster } = messaging;
@@ -240,12 +242,12 @@ export class TwoGroups {
     for (const record of [...table.records('topic'), ...table.records('group')]) {
       const [kind, name] = [record.key.slice(0, 5), record.key.slice(6)];
       const isTopic = kind === 'topic';
-      const madeAt = (isTopic ? oracle.topics : oracle.groups).get(name)?.epoch ?? Infinity;
-      const madeAfter = this.#metadataOracle.madeAfter(brokerGroup, record.key);
-      if (madeAt > madeAfter) continue;
+      const createdAt = (isTopic ? oracle.topics : oracle.groups).get(name)?.epoch ?? Infinity;
+      const createdAfter = this.#metadataOracle.createdAfter(brokerGroup, record.key);
+      if (createdAt > createdAfter) continue;
       this.#world.violate(
         'deleted-is-gone',
-        `${record.key} in ${brokerGroup} was created at entry ${madeAt}, but was deleted when the log ended at ${madeAfter}`,
+        `${record.key} in ${brokerGroup} was created at entry ${createdAt}, but was deleted when the log ended at ${createdAfter}`,
       );
     }
   }

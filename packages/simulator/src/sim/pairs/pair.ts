@@ -111,15 +111,15 @@ export class Pair {
     const world = this.#world;
     this.nemesis.heal();
     const deadlineMs = world.nowMs + this.scenario.livenessMs;
-    const reach = async (what: string, done: () => boolean): Promise<void> => {
+    const runUntil = async (what: string, done: () => boolean): Promise<void> => {
       await world.run(() => world.nowMs >= deadlineMs || done());
       if (!done()) world.violate('convergence', `${what} after all faults ended`);
     };
     const { counts } = this.load;
     const before = counts.acked;
-    await reach('no send was confirmed', () => counts.acked > before);
+    await runUntil('no send was confirmed', () => counts.acked > before);
     this.#sends = false;
-    await reach('the replicas did not converge', () => this.#hasConverged());
+    await runUntil('the replicas did not converge', () => this.#hasConverged());
     this.#invariants.checkHolds(this.#master()!);
     await world.run(() => true);
   }

@@ -207,13 +207,13 @@ export class ValueLoad implements Load<HashStateMachine> {
 
   #read(node: HashNode): void {
     const { simProcess } = node;
-    const askedMs = this.#world.nowMs;
+    const requestedMs = this.#world.nowMs;
     const { ackedIndexMax: mustSee, losses } = this.history;
     node.driver!.readIndex().then(
       (index) => {
         if (simProcess === null || !simProcess.alive) return;
         this.#reads++;
-        for (const invariant of node.invariants) invariant.readServed?.(node, askedMs);
+        for (const invariant of node.invariants) invariant.readServed?.(node, requestedMs);
         const applied = node.application?.appliedIndex ?? index;
         if (losses !== this.history.losses) return;
         if (index >= mustSee && applied >= index) return;

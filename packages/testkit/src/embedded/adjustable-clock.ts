@@ -13,7 +13,7 @@ interface Timer {
  * The system clock with a monotonic time that can be advanced. The wall-clock time is unchanged;
  * the broker derives its group time from the monotonic time.
  */
-export class TurnableClock implements Clock {
+export class AdjustableClock implements Clock {
   #aheadMs = 0;
   readonly #timers = new Set<Timer>();
 
