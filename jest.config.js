@@ -13,7 +13,9 @@ const swc = [
 const common = {
   testEnvironment: 'node',
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
-  transform: { '^.+\\.ts$': swc },
+  // p-map is an ES module, which Node.js can require and Jest cannot.
+  transform: { '\\.ts$|/p-map/index\\.js$': swc },
+  transformIgnorePatterns: ['/node_modules/(?!p-map/)'],
   testEnvironmentOptions: { customExportConditions: ['source', 'node', 'node-addons'] },
   modulePathIgnorePatterns: ['<rootDir>/.build/', '<rootDir>/examples/'],
   testPathIgnorePatterns: ['/node_modules/', '\\.slow\\.test\\.ts$'],

@@ -6,9 +6,8 @@ export async function each<T>(
   work: (item: T) => Promise<unknown>,
   concurrency = 8,
 ): Promise<void> {
-  await pMap(items, work, { concurrency, stopOnError: false }).catch((error: unknown) => {
-    // p-map 4 rejects with an iterable of its own, not with the built-in AggregateError.
-    const [first] = error as Iterable<unknown>;
-    throw first;
-  });
+  const errors: unknown[] = [];
+  const attempt = async (item: T): Promise<unknown> => work(item);
+  await pMap(items, (item) => attempt(item).catch((error) => errors.push(error)), { concurrency });
+  if (errors.length > 0) throw errors[0];
 }
