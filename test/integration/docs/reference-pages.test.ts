@@ -9,7 +9,11 @@ import { benchmarkChart } from '../../../scripts/reference/benchmark-chart.js';
 import { cliPage } from '../../../scripts/reference/cli-page.js';
 import { errorsPage } from '../../../scripts/reference/errors-page.js';
 import { httpApiPage, openApiDocument } from '../../../scripts/reference/http-api-page.js';
-import { definedMetrics, METRIC_NAME, metricsPage } from '../../../scripts/reference/metrics-page.js';
+import {
+  definedMetrics,
+  METRIC_NAME,
+  metricsPage,
+} from '../../../scripts/reference/metrics-page.js';
 import { rocketMqKeysPage } from '../../../scripts/reference/rocketmq-keys-page.js';
 import { settingsPage } from '../../../scripts/reference/settings-page.js';
 

@@ -1,4 +1,5 @@
 import { type MqError } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
 import {
   type AdminCalls,
   type AdminRequest,
@@ -40,26 +41,10 @@ export interface VerifyMessageOptions extends MemberOptions {
 }
 
 /** The result of {@link ClientsApi.verifyMessage}. */
-export interface VerifiedMessage {
-  /** The member that processed the message. */
-  readonly clientId: string;
-  /** Whether its listener succeeded. */
-  readonly consumed: boolean;
-  /** The failure as the member describes it; may be empty. */
-  readonly reason: string;
-  /** The connected members; a subset if there are many. */
-  readonly clientIds: readonly string[];
-}
+export interface VerifiedMessage extends Omit<adminProto.VerifyMessageResponse, 'result'> {}
 
 /** The result of {@link ClientsApi.getStack}. */
-export interface MemberStack {
-  /** The member that responded. */
-  readonly clientId: string;
-  /** Its thread stacks, or a description of its running listeners, as text. */
-  readonly stack: string;
-  /** The connected members; a subset if there are many. */
-  readonly clientIds: readonly string[];
-}
+export interface MemberStack extends Omit<adminProto.PrintStackResponse, 'result'> {}
 
 const MAX_CLIENTS = 20_000;
 const MEMBER_TIMEOUT_MS = 10_000;

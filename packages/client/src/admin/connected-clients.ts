@@ -3,16 +3,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { describeFailures, type ReplicaResponse } from './every-replica.js';
 
 /** A topic that a client produces to or consumes from. */
-interface ClientTopic {
-  /** The name of the topic. */
-  readonly topic: string;
-  /** The filter: `*`, `TAG a || b` or `SQL a > 5`. Empty for producers. */
-  readonly filter: string;
-  /** The number of in-flight messages: received, unacknowledged and still invisible. */
-  readonly held: number;
-  /** Milliseconds since the oldest in-flight message was delivered. */
-  readonly heldMs: number;
-}
+interface ClientTopic extends adminProto.ClientTopic {}
 
 /** A producer or consumer, as the brokers see it. */
 export interface ConnectedClient {

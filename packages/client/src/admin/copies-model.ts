@@ -1,4 +1,5 @@
 import { type BrokerGroupState, type CopyOrigin } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
 import { type TopicInfo } from './model.js';
 
 /** One broker group, as {@link CopiesApi.describe} reports it. */
@@ -82,22 +83,7 @@ export interface QueueOffset {
 }
 
 /** How far one source has been copied into a topic. It is deleted with the topic. */
-export interface CopyCursor {
-  /** From 1, unique in the topic on its broker group. The origin of each copy names it. */
-  readonly id: number;
-  /** The name of the copy, at most 255 bytes. */
-  readonly name: string;
-  /** Identifies the source, at most 2,048 bytes. */
-  readonly key: string;
-  /** Increases with every append. */
-  readonly version: number;
-  /** The source offset at which copying continues. */
-  readonly nextOffset: number;
-  /** The number of messages appended to queues. */
-  readonly count: number;
-  /** Any text of at most 255 bytes that the tool keeps with the cursor. */
-  readonly note: string;
-}
+export interface CopyCursor extends adminProto.CopyCursor {}
 
 /** Options of {@link CopiesApi.read}. */
 export interface ReadRecordsOptions {

@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { type DeadLetterInfo, type MissingBrokerGroup } from './model.js';
 
 /** Selects dead letters. All given conditions must hold. */
@@ -47,18 +48,7 @@ export interface DeadLetterCounts {
 }
 
 /** The dead letters of a consumer group that share a reason and a topic, and were not resent. */
-export interface DeadLetterReason {
-  /** Why the messages were dead-lettered. */
-  readonly reason: string;
-  /** The topic from which they were consumed. */
-  readonly originTopic: string;
-  /** The number of dead letters. */
-  readonly count: number;
-  /** When the oldest was stored, in Unix milliseconds. */
-  readonly oldestMs: number;
-  /** When the newest was stored, in Unix milliseconds. */
-  readonly newestMs: number;
-}
+export interface DeadLetterReason extends adminProto.DeadLetterReasonCount {}
 
 /** The result of `AdminClient.deadLetters.reasons`. */
 export interface DeadLetterReasons {

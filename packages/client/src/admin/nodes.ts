@@ -4,24 +4,7 @@ import { type ReplicaRole } from './model.js';
 import { versionsOf } from './upgrade.js';
 
 /** The version and resource usage of a replica. */
-export interface NodeFacts {
-  /** The version of RaftMQ. */
-  readonly version: string;
-  /** The version of Node.js. */
-  readonly nodeVersion: string;
-  /** Milliseconds since the process started. */
-  readonly uptimeMs: number;
-  /** The bytes in use on the file system that has the data directory. */
-  readonly diskUsedBytes: number;
-  /** The size of that file system in bytes. */
-  readonly diskTotalBytes: number;
-  /** The size of the retained commit log in bytes. */
-  readonly logBytes: number;
-  /** The resident memory in bytes. */
-  readonly memoryUsedBytes: number;
-  /** The memory limit in bytes: `memoryLimitBytes`, or that of the container or machine. */
-  readonly memoryLimitBytes: number;
-}
+export interface NodeFacts extends adminProto.NodeFacts {}
 
 /** One replica of a broker group. Values that the replica did not report are null. */
 export interface NodeInfo {

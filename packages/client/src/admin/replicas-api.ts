@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMqError, MqError } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
 import { callFailure, isTransportFailure } from '../status-error.js';
 import {
   type AdminCalls,
@@ -81,20 +82,7 @@ export interface PromoteOptions {
 }
 
 /** What a promotion does. Everything that only the old master has after `lastIndex` is lost. */
-export interface Promotion {
-  /** The node ID of the promoted slave. */
-  readonly nodeId: number;
-  /** The node ID of the old master. */
-  readonly oldMasterId: number;
-  /** Whether the master acknowledged a send only after the slave had stored it. */
-  readonly synchronous: boolean;
-  /** The index of the last log entry that the slave received. */
-  readonly lastIndex: number;
-  /** The store time of that entry, in Unix milliseconds. */
-  readonly lastStoredAtMs: number;
-  /** Whether a power loss may have cut off the end of the slave's log. */
-  readonly logUnverified: boolean;
-}
+export interface Promotion extends Omit<adminProto.PromoteSlaveResponse, 'result'> {}
 
 /** Manages the replicas of broker groups. Available as `AdminClient.replicas`. */
 export class ReplicasApi {

@@ -156,19 +156,19 @@ export declare namespace adminProto {
   }
   interface CheckAccessResponse { readonly result: AdminResult | null; readonly checks: readonly AccessCheck[]; }
   interface ClientTopic {
-    readonly topic: string;
-    /** As in SubscriptionChoice; empty = none is known. */ readonly filter: string;
-    /** In-flight messages: received, unacknowledged and still invisible. */ readonly held: number;
+    /** The name of the topic. */ readonly topic: string;
+    /** The filter: `*`, `TAG a || b` or `SQL a > 5`. Empty for producers. */ readonly filter: string;
+    /** The number of in-flight messages: received, unacknowledged and still invisible. */ readonly held: number;
     /** Milliseconds since the oldest in-flight message was delivered. */ readonly heldMs: number;
   }
   interface CopyCursor {
-    /** From 1, unique in the topic. Every copy names it in its origin. */ readonly id: number;
-    /** Chosen by the tool: the name of the copy, and the source of the cursor. */ readonly name: string;
-    readonly key: string;
-    /** The number of appends so far. */ readonly version: number;
+    /** From 1, unique in the topic on its broker group. The origin of each copy names it. */ readonly id: number;
+    /** The name of the copy, at most 255 bytes. */ readonly name: string;
+    /** Identifies the source, at most 2,048 bytes. */ readonly key: string;
+    /** Increases with every append. */ readonly version: number;
     /** The source offset at which copying continues. */ readonly nextOffset: number;
     /** The number of messages appended to queues. */ readonly count: number;
-    /** Kept for the tool; the broker does not read it. */ readonly note: string;
+    /** Any text of at most 255 bytes that the tool keeps with the cursor. */ readonly note: string;
   }
   interface CopyLogRequest {
     /** The entry before the first one to read. Its term must match the log. */ readonly afterIndex: number;
@@ -218,11 +218,11 @@ export declare namespace adminProto {
     readonly newestMs: number;
   }
   interface DeadLetterReasonCount {
-    readonly reason: string;
-    readonly originTopic: string;
-    readonly count: number;
-    /** Unix milliseconds. */ readonly oldestMs: number;
-    readonly newestMs: number;
+    /** Why the messages were dead-lettered. */ readonly reason: string;
+    /** The topic from which they were consumed. */ readonly originTopic: string;
+    /** The number of dead letters. */ readonly count: number;
+    /** When the oldest was stored, in Unix milliseconds. */ readonly oldestMs: number;
+    /** When the newest was stored, in Unix milliseconds. */ readonly newestMs: number;
   }
   /** All conditions must hold. An empty or zero field is no condition. */
   interface DeadLetterSelection {
@@ -600,14 +600,14 @@ export declare namespace adminProto {
     /** The largest, 100 at most. */ readonly remains: readonly Remainder[];
   }
   interface NodeFacts {
-    /** Of RaftMQ. */ readonly version: string;
-    /** Of Node.js. */ readonly nodeVersion: string;
-    /** Since the start of the process. */ readonly uptimeMs: number;
-    /** Of the file system that has the data directory. */ readonly diskUsedBytes: number;
-    readonly diskTotalBytes: number;
-    /** The retained part of the commit log. */ readonly logBytes: number;
-    /** Resident memory, and the limit that the broker stays below. */ readonly memoryUsedBytes: number;
-    readonly memoryLimitBytes: number;
+    /** The version of RaftMQ. */ readonly version: string;
+    /** The version of Node.js. */ readonly nodeVersion: string;
+    /** Milliseconds since the process started. */ readonly uptimeMs: number;
+    /** The bytes in use on the file system that has the data directory. */ readonly diskUsedBytes: number;
+    /** The size of that file system in bytes. */ readonly diskTotalBytes: number;
+    /** The size of the retained commit log in bytes. */ readonly logBytes: number;
+    /** The resident memory in bytes. */ readonly memoryUsedBytes: number;
+    /** The memory limit in bytes: `memoryLimitBytes`, or that of the container or machine. */ readonly memoryLimitBytes: number;
   }
   /** A message that was delivered and is not acknowledged. */
   interface OpenMessage {
@@ -639,9 +639,9 @@ export declare namespace adminProto {
   interface PrintStackRequest { readonly group: string; readonly clientId: string; readonly timeoutMs: number; }
   interface PrintStackResponse {
     readonly result: AdminResult | null;
-    readonly clientId: string;
-    readonly stack: string;
-    readonly clientIds: readonly string[];
+    /** The member that responded. */ readonly clientId: string;
+    /** Its thread stacks, or a description of its running listeners, as text. */ readonly stack: string;
+    /** The connected members; a subset if there are many. */ readonly clientIds: readonly string[];
   }
   interface PromoteSlaveRequest {
     readonly brokerGroup: string;
@@ -649,11 +649,11 @@ export declare namespace adminProto {
   }
   interface PromoteSlaveResponse {
     readonly result: AdminResult | null;
-    /** The node ids of the promoted slave and of its old master. */ readonly nodeId: number;
-    readonly oldMasterId: number;
+    /** The node ID of the promoted slave. */ readonly nodeId: number;
+    /** The node ID of the old master. */ readonly oldMasterId: number;
     /** Whether the master acknowledged a send only after the slave had stored it. */ readonly synchronous: boolean;
-    /** The last entry that the slave received from the master, and its store time. */ readonly lastIndex: number;
-    readonly lastStoredAtMs: number;
+    /** The index of the last log entry that the slave received. */ readonly lastIndex: number;
+    /** The store time of that entry, in Unix milliseconds. */ readonly lastStoredAtMs: number;
     /** Whether a power loss may have cut off the end of the slave's log. */ readonly logUnverified: boolean;
   }
   interface PurgeTopicRequest {
@@ -893,14 +893,14 @@ export declare namespace adminProto {
     /** A tuning setting, which may change or be removed in any release. */ readonly advanced: boolean;
   }
   interface SubscriptionChoice {
-    /** false = these members do not subscribe to the topic. */ readonly subscribed: boolean;
-    /** "*", "TAG a || b" or "SQL a > 5". */ readonly filter: string;
-    readonly clientCount: number;
-    /** Some of them. */ readonly clientIds: readonly string[];
+    /** False if these members do not subscribe to the topic. */ readonly subscribed: boolean;
+    /** `*`, `TAG a || b` or `SQL a > 5`. */ readonly filter: string;
+    /** The number of members with this subscription. */ readonly clientCount: number;
+    /** A sample of these members. */ readonly clientIds: readonly string[];
   }
   interface SubscriptionConflict {
-    readonly topic: string;
-    /** At least two, the most common first. */ readonly choices: readonly SubscriptionChoice[];
+    /** The topic. */ readonly topic: string;
+    /** The different subscriptions: at least two, with the most common first. */ readonly choices: readonly SubscriptionChoice[];
   }
   /** A consumer group in one topic. */
   interface SubscriptionSummary {
@@ -1053,9 +1053,9 @@ export declare namespace adminProto {
   interface VerifyMessageResponse {
     readonly result: AdminResult | null;
     /** The member that processed the message. */ readonly clientId: string;
-    /** False = the client's listener failed. */ readonly consumed: boolean;
-    /** The failure as the client describes it; usually empty. */ readonly reason: string;
-    /** Connected members, some of them if they are many. */ readonly clientIds: readonly string[];
+    /** Whether its listener succeeded. */ readonly consumed: boolean;
+    /** The failure as the member describes it; may be empty. */ readonly reason: string;
+    /** The connected members; a subset if there are many. */ readonly clientIds: readonly string[];
   }
   interface WhoAmIRequest { }
   interface WhoAmIResponse {
