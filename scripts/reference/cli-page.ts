@@ -7,8 +7,8 @@ import { CHECKOUT } from './checkout.js';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
 const CONNECTION_OPTIONS = /^Connection options:\n(.+\n)+\n/m;
-/** The help of the servers lists every setting. The settings have their own page. */
-const SETTINGS = /^Settings:\n(.+\n)+\n/m;
+/** The sections between the options and the notes of a server. Settings have their own page. */
+const SETTINGS = /(?<=^ {2}--print-config(?:.+\n)+\n)[^]*?(?=^A flag overrides)/m;
 
 async function helpOf({ name, load }: (typeof COMMANDS)[number]): Promise<string> {
   const words = [...name.split(' '), '--help'];
