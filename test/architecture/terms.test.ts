@@ -21,7 +21,7 @@ const ROOT_PAGES = readdirSync(root).filter((name) => name.endsWith('.md'));
 const GENERATED =
   /^(node_modules|dist|bundle|target|typedoc|__pycache__|\.venv|order-service|go\.sum|Cargo\.lock|package-lock\.json|.*\.png)$/;
 /** Files whose purpose is to name the terms, and the interface that RocketMQ defines. */
-const EXEMPT = /^test\/architecture\/terms(\.test)?\.ts$|\/config\/aliases\.ts$|^proto\/apache\//;
+const EXEMPT = /^test\/architecture\/terms(\.test)?\.ts$|^proto\/apache\//;
 
 function filesIn(folder: string): string[] {
   return readdirSync(join(root, folder), { withFileTypes: true })

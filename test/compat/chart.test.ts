@@ -31,6 +31,7 @@ const OTHER_VALUES = {
   clusterSecret: 'proof',
   auth: { accessControl: 'audit', allowAnonymous: true, adminUser: 'root' },
   tls: {
+    existingSecret: 'certificate',
     mode: 'enforcing',
     clientAuth: 'required',
     clientCaSecret: 'clients',
@@ -42,7 +43,6 @@ const OTHER_VALUES = {
     replicas: 5,
     settings: { retentionMs: '7d', retentionBytes: 40_000_000_000, autoCreateTopic: true },
     storage: { className: 'fast' },
-    tlsSecret: 'certificate',
     service: {
       type: 'LoadBalancer',
       sourceRanges: ['10.0.0.0/8'],

@@ -68,7 +68,7 @@ const flagsOf = new WeakMap<Machine, readonly string[]>();
 async function createGroup(name: string, count: number): Promise<Machine[]> {
   const group: Machine[] = [];
   while (group.length < count) group.push(await machines.broker(group.length));
-  const flags = [`--group=${name}`, `--peers=${group.map(({ line }) => line).join(';')}`];
+  const flags = [`--broker-group=${name}`, `--peers=${group.map(({ line }) => line).join(';')}`];
   for (const machine of group) flagsOf.set(machine, flags);
   return group;
 }

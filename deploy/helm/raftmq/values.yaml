@@ -101,8 +101,6 @@ broker:
     initialSize: ''
     # Empty = the default of the cluster.
     className: ''
-  # The former name of tls.existingSecret.
-  tlsSecret: ''
   # The Service of each broker group.
   service:
     # LoadBalancer publishes the ports 8081, 10909 and 10911, and needs either access control or sourceRanges.

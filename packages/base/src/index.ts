@@ -40,7 +40,6 @@ export {
 } from './config/config.js';
 export { logUnknownVariables, unknownVariables } from './config/variables.js';
 export { logSettings } from './config/log-settings.js';
-export { COMMAND_ALIASES, currentSettingName, settingNames } from './config/aliases.js';
 export { formatDuration, parseDurationMs } from './duration.js';
 export { type Disk, type DiskFile, type DiskUsage, type FileOrigin } from './disk/disk.js';
 export { makeDirectories } from './disk/make-directories.js';

@@ -6,7 +6,6 @@
  * except `broker`, `namesrv`, `sim` and `chaos`.
  */
 import {
-  COMMAND_ALIASES,
   errorText,
   isMqError,
   nearest,
@@ -146,7 +145,7 @@ async function select(argv: readonly string[]): Promise<Selection> {
 async function descend(argv: readonly string[]): Promise<Selection> {
   const [first = '', second = ''] = argv;
   if (first === '' || first.startsWith('-')) return { spec: ROOT, command: undefined, words: argv };
-  const twoWords = COMMAND_ALIASES[`${first} ${second}`] ?? `${first} ${second}`;
+  const twoWords = `${first} ${second}`;
   const isSubcommand = COMMANDS.some(({ name }) => name === twoWords);
   const name = isSubcommand ? twoWords : first;
   const entry = COMMANDS.find((one) => one.name === name);

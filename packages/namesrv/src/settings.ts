@@ -1,13 +1,4 @@
-import {
-  currentSettingName,
-  count,
-  flag,
-  logSettings,
-  MqError,
-  ms,
-  text,
-  type SettingsOf,
-} from '@raftmq/base';
+import { count, flag, logSettings, MqError, ms, text, type SettingsOf } from '@raftmq/base';
 import { accessSettings, auditSettings } from '@raftmq/auth';
 import { DEFAULT_MAX_TOPICS } from '@raftmq/protocol';
 import { tlsSettings } from '@raftmq/rpc';
@@ -106,7 +97,7 @@ const LIVE_MINIMUMS: Partial<Record<Name, number>> = {
  * @throws MqError BAD_REQUEST
  */
 export function changeSetting(config: NamesrvConfig, name: string, text: string): void {
-  const live = LIVE_SETTINGS.find((one) => one === currentSettingName(name));
+  const live = LIVE_SETTINGS.find((one) => one === name);
   if (live === undefined)
     throw new MqError(
       'BAD_REQUEST',

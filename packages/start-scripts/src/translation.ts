@@ -1,11 +1,4 @@
-import {
-  currentSettingName,
-  errorText,
-  loadConfig,
-  nearest,
-  type SettingsOf,
-  type SettingsTable,
-} from '@raftmq/base';
+import { errorText, loadConfig, nearest, type SettingsOf, type SettingsTable } from '@raftmq/base';
 import { acceptsValue, scaledValue, type KeyRules } from '@raftmq/protocol';
 import { invalid, propertiesIn, type Entry, type Variables } from './entries.js';
 
@@ -123,8 +116,7 @@ export class Translation<T extends SettingsTable> {
     const { key, value } = entry;
     const rule = rules.get(key);
     if (rule === undefined) {
-      const setting = currentSettingName(key);
-      if (Object.hasOwn(this.#table, setting)) return this.set(setting, value, entry);
+      if (Object.hasOwn(this.#table, key)) return this.set(key, value, entry);
       const near = nearest(key, [...rules.keys(), ...Object.keys(this.#table)]);
       return this.refuse(entry, `is not a known key; did you mean ${near}?`);
     }

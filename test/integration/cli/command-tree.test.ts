@@ -1,18 +1,12 @@
-/* Walks the whole command tree: help, examples, hidden aliases and shell completion. */
+/* Walks the whole command tree: help, examples and shell completion. */
 import { describe, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import { parseArguments } from '@raftmq/base/arguments';
-import {
-  COMMAND_ALIASES,
-  FLAG_ALIASES,
-  VALUE_ALIASES,
-} from '../../../packages/base/src/config/aliases.js';
 import { COMMANDS, FAMILIES } from '../../../packages/cli/src/commands/catalog.js';
 import { main } from '../../../packages/cli/src/main.js';
 import { MemoryOutput } from '../../../packages/cli/src/testing.js';
-import { CHECKOUT } from '../../checkout.js';
 
 const root = CHECKOUT;
 const launcher = join(root, 'packages/cli/bin/raftmq.js');
@@ -28,8 +22,6 @@ async function run(line: string): Promise<{ code: number | null; out: string; er
   const code = await main(words, { variables: {}, output, signal: new AbortController().signal });
   return { code, out: output.dataLines.join('\n'), err: output.noteLines.join('\n') };
 }
-
-const wordsOf = (text: string): string[] => text.split(/[^\w-]+/);
 
 async function complete(line: string): Promise<string[]> {
   const { out } = await run(`__complete ${line}`);
@@ -70,56 +62,6 @@ test('every family has help that lists its commands', async () => {
     expect([code, out]).toEqual([0, expect.stringContaining(`\n  ${child} `)]);
     expect(await complete(`${family} `)).toContain(child);
   }
-});
-
-describe('former names', () => {
-  const flatten = (table: typeof FLAG_ALIASES) =>
-    Object.entries(table).flatMap(([where, aliases]) =>
-      Object.entries(aliases).map(([former, current]) => [where, former, current] as const),
-    );
-
-  test.each(Object.entries(COMMAND_ALIASES))('%s is now %s', async (former, current) => {
-    expect(await run(`${former} -h`)).toEqual(await run(`${current} -h`));
-    const [family, word] = former.split(' ');
-    expect(wordsOf((await run('-h')).out + (await run(`${family} -h`)).out)).not.toContain(word);
-    expect(await complete(`${family} `)).not.toContain(word);
-  });
-
-  test.each(flatten(FLAG_ALIASES))('%s --%s is now --%s', async (name, former, current) => {
-    const entry = COMMANDS.find((one) => one.name === name)!;
-    if (entry.load === undefined) {
-      const { code, err } = await run(
-        `${name} --${former} wrong${name === 'chaos' ? ' --clients raftmq' : ''}`,
-      );
-      expect([code, err]).toEqual([2, expect.stringMatching(new RegExp(`${current} "?wrong`))]);
-    } else {
-      const spec = { ...entry, ...(await entry.load()), positionals: [] };
-      expect(parseArguments(spec, [`--${former}`, '7'])).toMatchObject({
-        values: new Map([[current, ['7']]]),
-      });
-    }
-    expect((await run(`${name} --${former} 1 --${current} 2`)).err).toContain('two different');
-    const shown = [...wordsOf((await run(`${name} -h`)).out), ...(await complete(`${name} --`))];
-    expect(shown).toContain(`--${current}`);
-    expect(shown).not.toContain(`--${former}`);
-  });
-
-  test.each(flatten(VALUE_ALIASES))('%s %s is now %s', async (where, former, current) => {
-    const [name = '', flag = ''] = where.split(' --');
-    const spec = {
-      name,
-      summary: '',
-      example: '',
-      aliases: {},
-      options: { [flag]: { value: 'X', doc: '' } },
-    };
-    expect(parseArguments(spec, [`--${flag}`, `x,${former}`])).toMatchObject({
-      values: new Map([[flag, [`x,${current}`]]]),
-    });
-    const shown = wordsOf((await run(`${name} -h`)).out);
-    expect(shown).toContain(current);
-    expect(shown).not.toContain(former);
-  });
 });
 
 describe('shell completion', () => {

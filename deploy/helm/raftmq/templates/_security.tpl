@@ -9,7 +9,7 @@
 {{- end }}
 
 {{- define "raftmq.tlsSecret" -}}
-{{ default .Values.broker.tlsSecret .Values.tls.existingSecret }}
+{{ .Values.tls.existingSecret }}
 {{- end }}
 
 {{- define "raftmq.accessControl" -}}

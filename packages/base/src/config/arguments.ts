@@ -8,7 +8,6 @@
  */
 import { Command, CommanderError, Option } from 'commander';
 import { MqError } from '../errors.js';
-import { FLAG_ALIASES, VALUE_ALIASES } from './aliases.js';
 
 /** One long flag. */
 export interface FlagSpec {
@@ -61,8 +60,6 @@ export interface CommandSpec {
   readonly readsPassword?: true;
   /** Listed in help. The caller selects the subcommand before it parses the arguments. */
   readonly subcommands?: readonly Subcommand[];
-  /** Hidden flags, each with the flag that it stands for. Default: those in `aliases.ts`. */
-  readonly aliases?: Readonly<Record<string, string>>;
 }
 
 /** Text to print on stdout (help or completions), or the arguments to run the command with. */
@@ -71,7 +68,7 @@ export type ParsedArguments =
   | {
       readonly kind: 'run';
       readonly positionals: readonly string[];
-      /** The flags that were given, by current name. A boolean flag has `true` or `false`. */
+      /** The flags that were given, by name. A boolean flag has `true` or `false`. */
       readonly values: ReadonlyMap<string, readonly string[]>;
     };
 
@@ -110,8 +107,8 @@ const MAX_HELP_COLUMNS = 100;
 /**
  * Parses the words after the name of a command.
  *
- * @throws MqError CONFIG_INVALID for an unknown flag (with a suggestion), a missing value, a wrong
- *   number of positional arguments, or different values for the two names of a flag
+ * @throws MqError CONFIG_INVALID for an unknown flag (with a suggestion), a missing value, or a
+ *   wrong number of positional arguments
  */
 export function parseArguments(spec: CommandSpec, words: readonly string[]): ParsedArguments {
   if (words[0] === COMPLETE) return { kind: 'print', text: completions(spec, words.slice(1)) };
@@ -174,51 +171,29 @@ function toCommander(spec: CommandSpec): Command {
   });
 }
 
-/** Adds the flags and their hidden aliases. The returned map is filled while `command` parses. */
+/** Adds the flags. The returned map is filled while `command` parses. */
 function collectFlags(command: Command, spec: CommandSpec): Map<string, readonly string[]> {
   const values = new Map<string, readonly string[]>();
-  const lastSpelling = new Map<string, string>();
-  const add = (spelling: string, name: string): void => {
-    const flag = spec.options[name]!;
-    const take = (given: string): void => {
-      const value = currentValue(spec.name, name, given);
-      const before = values.get(name) ?? [];
-      const other = lastSpelling.get(name) ?? spelling;
-      if (other !== spelling && !flag.multiple && before[0] !== value) {
-        const both = `--${other} ${before[0]!} and --${spelling} ${value}`;
-        throw invalid(`--${name} has two different values: ${both}; remove one`);
-      }
-      lastSpelling.set(name, spelling);
-      values.set(name, flag.multiple ? [...before, value] : [value]);
-    };
+  for (const [name, flag] of Object.entries(spec.options)) {
+    const take = (value: string): void =>
+      void values.set(name, flag.multiple ? [...(values.get(name) ?? []), value] : [value]);
     const placeholder = flag.valueIsOptional ? ` [${flag.value}]` : ` <${flag.value}>`;
-    const short = flag.short !== undefined && spelling === name ? `-${flag.short}, ` : '';
+    const short = flag.short !== undefined ? `-${flag.short}, ` : '';
     const option = new Option(
-      `${short}--${spelling}${flag.value === undefined ? '' : placeholder}`,
+      `${short}--${name}${flag.value === undefined ? '' : placeholder}`,
       describeFlag(flag),
     );
     if (flag.heading !== undefined) option.helpGroup(flag.heading);
-    command.addOption(option.hideHelp(spelling !== name || flag.hidden === true));
-    command.on(`option:${spelling}`, (value?: string | null) => take(value ?? 'true'));
-    if (flag.value !== undefined) return;
+    command.addOption(option.hideHelp(flag.hidden === true));
+    command.on(`option:${name}`, (value?: string | null) => take(value ?? 'true'));
+    if (flag.value !== undefined) continue;
     // Scripts write `--fifo=false`, but commander gives a boolean flag no value.
     for (const value of ['true', 'false']) {
-      command.addOption(new Option(`--${spelling}=${value}`).hideHelp());
-      command.on(`option:${spelling}=${value}`, () => take(value));
+      command.addOption(new Option(`--${name}=${value}`).hideHelp());
+      command.on(`option:${name}=${value}`, () => take(value));
     }
-  };
-  for (const name of Object.keys(spec.options)) add(name, name);
-  for (const [former, name] of Object.entries(spec.aliases ?? FLAG_ALIASES[spec.name] ?? {}))
-    add(former, name);
+  }
   return values;
-}
-
-/** Replaces the former names in a comma-separated flag value. */
-function currentValue(command: string, flag: string, value: string): string {
-  const aliases = VALUE_ALIASES[`${command} --${flag}`];
-  if (aliases === undefined) return value;
-  const items = value.split(',');
-  return items.map((item) => (Object.hasOwn(aliases, item) ? aliases[item] : item)).join(',');
 }
 
 function describeFlag(flag: FlagSpec): string {

@@ -3,7 +3,6 @@
  * `--config` and `--print-config`. This is the entry point `@raftmq/base/command-line`, so that
  * applications that load `@raftmq/client` load neither `commander` nor `yaml`.
  */
-import { SETTING_ALIASES } from './aliases.js';
 import { type CommandSpec, type FlagSpec, parseArguments, PROGRAMS } from './arguments.js';
 import { readConfigFile } from './config-file.js';
 import {
@@ -59,9 +58,6 @@ function specOf(server: Server, table: SettingsTable): CommandSpec {
   const settings = Object.entries(table).map(
     ([name, setting]) => [flagName(name), flagOf(name, setting)] as const,
   );
-  const aliases = Object.entries(SETTING_ALIASES)
-    .filter(([, name]) => Object.hasOwn(table, name))
-    .map(([former, name]) => [flagName(former), flagName(name)] as const);
   return {
     ...PROGRAMS[server],
     options: {
@@ -69,7 +65,6 @@ function specOf(server: Server, table: SettingsTable): CommandSpec {
       'print-config': { doc: 'print the effective settings as JSON and exit' },
       ...Object.fromEntries(settings),
     },
-    aliases: Object.fromEntries(aliases),
     notes: [
       'A flag overrides the environment, which overrides the file. In the file, write setting ' +
         'names in camelCase: "logLevel: debug" for --log-level. Durations accept the units ms, ' +

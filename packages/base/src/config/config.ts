@@ -9,7 +9,6 @@
  */
 import { parseDurationMs } from '../duration.js';
 import { errorText, MqError } from '../errors.js';
-import { currentSettingName, settingNames } from './aliases.js';
 
 /** What every kind of setting declares. */
 interface Common {
@@ -191,8 +190,6 @@ export function flagName(name: string): string {
 
 /** One value that a source gives for a setting. */
 interface Assignment {
-  /** The current or a former name of the setting, or the name of the variable. */
-  readonly name: string;
   /** The source, for error messages. */
   readonly from: string;
   readonly value: string | readonly string[];
@@ -200,7 +197,7 @@ interface Assignment {
 }
 
 /**
- * Loads all settings of `table`. Former names (`aliases.ts`) are accepted in every source.
+ * Loads all settings of `table`.
  *
  * Unknown names in flags and in the file are errors. Unknown environment variables are not,
  * because several programs share an environment; see `unknownVariables`.
@@ -219,40 +216,27 @@ export function loadConfig<T extends SettingsTable>(
     ...entry,
     from: `file ${file!.path}:${entry.line}`,
   }));
-  const inEnvironment = (variables: readonly string[]): Assignment[] =>
-    variables.flatMap((name) => {
-      const value = environment[name];
-      return value === undefined ? [] : [{ name, value, from: name }];
-    });
+  const inEnvironment = (variable: string): Assignment | undefined => {
+    const value = environment[variable];
+    return value === undefined ? undefined : { value, from: variable };
+  };
   for (const { name, from } of [...inFile, ...inFlags]) {
-    if (Object.hasOwn(table, name) || Object.hasOwn(table, currentSettingName(name))) continue;
+    if (Object.hasOwn(table, name)) continue;
     const where = from === 'flag' ? 'flags' : from;
     const near = nearest(name, Object.keys(table));
     throw invalid(`unknown setting "${name}" in ${where}; did you mean "${near}"?`);
   }
   const result: Record<string, unknown> = {};
   for (const [key, entry] of Object.entries(table)) {
-    const names = settingNames(key);
-    const found = [
-      inFlags.filter(({ name }) => names.includes(name)),
-      inEnvironment(names.map(environmentName)),
-      inEnvironment(entry.env === undefined ? [] : [entry.env]),
-      inFile.filter(({ name }) => names.includes(name)),
-    ].find((assignments) => assignments.length > 0);
+    const found =
+      inFlags.find(({ name }) => name === key) ??
+      inEnvironment(environmentName(key)) ??
+      (entry.env === undefined ? undefined : inEnvironment(entry.env)) ??
+      inFile.find(({ name }) => name === key);
     if (found !== undefined) given.add(key);
-    result[key] = found === undefined ? entry.default : agreedValue(key, entry, found);
+    result[key] = found === undefined ? entry.default : parseAssignment(key, entry, found);
   }
   return result as SettingsOf<T>;
-}
-
-/** Parses what one source gives for a setting. Its current and former name must not disagree. */
-function agreedValue(key: string, entry: Setting<unknown>, found: readonly Assignment[]): unknown {
-  const values = found.map((assignment) => parseAssignment(key, entry, assignment));
-  if (values.every((value) => String(value) === String(values[0]))) return values[0];
-  const both = found.map(({ name, value, from }) =>
-    name === from ? `${name}="${String(value)}"` : `${name}="${String(value)}" (${from})`,
-  );
-  throw invalid(`setting "${key}" has two different values: ${both.join(' and ')}; remove one`);
 }
 
 function parseAssignment(key: string, entry: Setting<unknown>, assignment: Assignment): unknown {

@@ -1,6 +1,5 @@
 import { type Logger } from '../logger.js';
-import { SETTING_ALIASES } from './aliases.js';
-import { environmentName, nearest } from './config.js';
+import { nearest } from './config.js';
 
 /**
  * Every environment variable that some RaftMQ program reads, without the prefix `RAFTMQ_`. The
@@ -41,7 +40,6 @@ ZONE
 `;
 
 const KNOWN = new Set([...NAMES.trim().split(/\s+/), 'NO_V8_TUNING']);
-const FORMER = new Set(Object.keys(SETTING_ALIASES).map(environmentName));
 /** Variables of tests, and those that Kubernetes sets for a Service named `raftmq`. */
 const IGNORED = /^(TEST|SIM)_|(^|_)SERVICE_(HOST|PORT)(_|$)|(^|_)PORT_\d+_(TCP|UDP)/;
 const KUBERNETES_PORT = /^(tcp|udp):\/\//;
@@ -57,7 +55,7 @@ export function unknownVariables(
   environment: Readonly<Record<string, string | undefined>>,
 ): readonly UnknownVariable[] {
   return Object.entries(environment).flatMap(([variable, value]) => {
-    if (!variable.startsWith('RAFTMQ_') || FORMER.has(variable)) return [];
+    if (!variable.startsWith('RAFTMQ_')) return [];
     const name = variable.slice('RAFTMQ_'.length);
     if (KNOWN.has(name) || IGNORED.test(name) || KUBERNETES_PORT.test(value ?? '')) return [];
     return [{ variable, nearest: `RAFTMQ_${nearest(name, [...KNOWN])}` }];

@@ -5,7 +5,7 @@ import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { LIVE_SETTINGS, LiveSettings } from './live-settings.js';
 import { brokerSettings } from './settings.js';
 
-/** The record keys that version 0.1.0 (commit bc61999) writes for settings renamed since. */
+/** The record keys that differ from the names of their settings. */
 const STORED_KEYS = {
   maxAutoCreatedGroups: 'setting/autoCreateGroupsMax',
   maxOpenMessages: 'setting/openMessagesMax',
@@ -18,7 +18,6 @@ const STORED_KEYS = {
   maxQueryResponseBytes: 'setting/queryAnswerBytesMax',
   maxTraceScanBytes: 'setting/traceScanBytesMax',
   maxQueries: 'setting/queriesMax',
-  // Shares the former name of the NameServer's setting.
   maxTopics: 'setting/topicsMax',
 };
 const RENAMED = Object.entries(STORED_KEYS) as [keyof typeof STORED_KEYS, string][];
@@ -35,11 +34,11 @@ function follow(records: Map<string, Buffer>) {
   return { live, notify };
 }
 
-test.each(RENAMED)('%s is written as %s, whichever name is given', (name, key) => {
+test.each(RENAMED)('%s is written as %s', (name, key) => {
   const { live } = follow(new Map());
   const text = String(brokerSettings[name].default - 1);
   expect(live.recordOf(name, text)).toEqual([key, Buffer.from(text)]);
-  expect(live.recordOf(nameIn(key), text)).toEqual([key, Buffer.from(text)]);
+  expect(() => live.recordOf(nameIn(key), text)).toThrow('no such setting');
   expect(live.recordOf(name, '')).toEqual([key, null]);
 });
 

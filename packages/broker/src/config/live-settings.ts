@@ -1,11 +1,4 @@
-import {
-  currentSettingName,
-  errorText,
-  type Logger,
-  MqError,
-  nearest,
-  settingNames,
-} from '@raftmq/base';
+import { errorText, type Logger, MqError, nearest } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
@@ -46,7 +39,9 @@ export class LiveSettings {
         );
       }
     };
-    table.watchKind('setting', (storedName) => take(currentSettingName(storedName)));
+    table.watchKind('setting', (storedName) =>
+      take(LIVE_SETTINGS.find((name) => recordKey(name) === `setting/${storedName}`) ?? storedName),
+    );
     for (const name of LIVE_SETTINGS) take(name);
   }
 
@@ -56,8 +51,7 @@ export class LiveSettings {
    * @returns the key and value of the metadata record
    * @throws MqError BAD_REQUEST
    */
-  recordOf(givenName: string, text: string): [key: string, value: Buffer | null] {
-    const name = currentSettingName(givenName);
+  recordOf(name: string, text: string): [key: string, value: Buffer | null] {
     const value = this.#parse(name, text);
     const { diskWarnPercent, diskRefusePercent }: BrokerSettings = {
       ...this.current,
@@ -117,7 +111,22 @@ export class LiveSettings {
   }
 }
 
-/** A renamed setting keeps the record key of its first name, which all broker versions read. */
+/** The record keys that differ from the name of their setting. They are stored, so they cannot change. */
+const RECORD_KEYS = new Map<string, string>([
+  ['maxAutoCreatedGroups', 'setting/autoCreateGroupsMax'],
+  ['maxOpenMessages', 'setting/openMessagesMax'],
+  ['maxPollers', 'setting/pollersMax'],
+  ['maxPollersPerQueue', 'setting/pollersPerQueueMax'],
+  ['maxLiteTopics', 'setting/liteTopicsMax'],
+  ['maxPendingTransactions', 'setting/transactionPendingMax'],
+  ['maxParkedTransactions', 'setting/transactionParkedMax'],
+  ['maxQueryMessages', 'setting/queryMessagesMax'],
+  ['maxQueryResponseBytes', 'setting/queryAnswerBytesMax'],
+  ['maxTraceScanBytes', 'setting/traceScanBytesMax'],
+  ['maxQueries', 'setting/queriesMax'],
+  ['maxTopics', 'setting/topicsMax'],
+] satisfies [Name, string][]);
+
 function recordKey(name: string): string {
-  return `setting/${settingNames(name)[0]!}`;
+  return RECORD_KEYS.get(name) ?? `setting/${name}`;
 }

@@ -160,11 +160,6 @@ describe('AdminClient', () => {
     ]);
   });
 
-  test.each([true, false])('the deprecated putTopic sends createOnly: %s', async (createOnly) => {
-    await admin.putTopic(topic, createOnly);
-    expect(cluster.requests).toMatchObject([{ request: { topic, createOnly, here: false } }]);
-  });
-
   test('an update keeps the other fields of a consumer group, which must exist', async () => {
     await admin.consumerGroups.update('g', { maxAttempts: 7 });
     expect(cluster.requests.at(-1)).toMatchObject({

@@ -21,7 +21,6 @@ import { ReplicasApi } from './replicas-api.js';
 import { SettingsApi } from './settings-api.js';
 import { TopicsApi } from './topics-api.js';
 import { TransactionsApi } from './transactions-api.js';
-import { type TopicInfo } from './model.js';
 
 /**
  * Administers a cluster. An operation applies to every broker group unless it names one. A change
@@ -105,13 +104,5 @@ export class AdminClient {
   /** Closes all connections. The client cannot be used afterward. */
   close(): void {
     this.#calls.close();
-  }
-
-  /**
-   * Creates a topic, or updates it unless `createOnly` is true.
-   * @deprecated Use `topics.create` or `topics.createOrUpdate`.
-   */
-  putTopic(topic: TopicInfo, createOnly: boolean): Promise<void> {
-    return createOnly ? this.topics.create(topic) : this.topics.createOrUpdate(topic);
   }
 }

@@ -6,7 +6,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { currentSettingName, loadConfig, silentLogger } from '@raftmq/base';
+import { loadConfig, silentLogger } from '@raftmq/base';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { AdminClient, type TopicInfo } from '@raftmq/client';
 import { AdjustableClock } from './adjustable-clock.js';
@@ -66,11 +66,7 @@ const READ_AND_WRITE = 6;
  */
 export async function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
   const dataDir = await mkdtemp(join(tmpdir(), 'raftmq-test-'));
-  const given = Object.keys(options.settings ?? {}).map(currentSettingName);
-  const defaults = Object.entries({ ...DEFAULTS, dataDir }).filter(
-    ([name]) => !given.includes(name),
-  );
-  const settings = [...defaults, ...Object.entries(options.settings ?? {})];
+  const settings = Object.entries({ ...DEFAULTS, dataDir, ...options.settings });
   const flags = Object.fromEntries(settings.map(([name, value]) => [name, String(value)]));
   const clock = new AdjustableClock();
   const broker = await Broker.start({
