@@ -34,10 +34,8 @@ const TERMS: readonly (readonly [pattern: string, instead: string])[] = [
 
 /** Text that has such a word and cannot change. */
 const FIXED_NAMES: readonly RegExp[] = [
-  // Paths of gRPC methods, which are on the wire.
+  // Methods that replicas of different builds call during a rolling upgrade.
   /AnswerFrame|FindClassicClients|AskClassicClient|RetireFromCluster/g,
-  // How the admin API spells the state `decommissioning` on the wire.
-  /(ON_WIRE = |'decommissioning', )'retiring'/g,
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
   // The kind in the stored keys of placement records.
@@ -48,8 +46,6 @@ const FIXED_NAMES: readonly RegExp[] = [
   /setting\/queryAnswerBytesMax/g,
   // The same keys, as the simulator matches them.
   /\(homes\|fences\|finished\|standing\)/g,
-  // A feature name that replicas exchange in `Peer.GetFeatures`.
-  /'moving-homes'/g,
   // An event type in the history files of `raftmq chaos`.
   /['`]standstill['`]/g,
   // Fields of RocketMQ's response to QUERY_CONSUME_QUEUE.

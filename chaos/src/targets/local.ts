@@ -177,14 +177,14 @@ async function open(
   const replicas: Replica[] = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
     let starts = id;
     const server = new Machine(env, `${prefix}broker-${id}`, [raft, grpc], (machine) => {
-      // Each start switches the build. An older build knows neither of the next two settings.
+      // Each start switches the build.
       const build = starts++ % 2 === 0 ? oldBuild : undefined;
       return command(
         machine,
         'broker',
         {
-          ...(oldBuild === undefined && { brokerGroup: GROUP }),
-          ...(oldBuild !== build && { initialFormatVersion: FORMAT_VERSION_MIN }),
+          brokerGroup: GROUP,
+          ...(oldBuild !== undefined && { initialFormatVersion: FORMAT_VERSION_MIN }),
           nodeId: replicas[id]!.id,
           ...(replicas.some((one) => one.id >= count) ? { join: true } : { peers }),
           raftPort: raft,

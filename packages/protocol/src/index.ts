@@ -303,8 +303,6 @@ export {
 export { deliveryDelayMs } from './model/delivery-time.js';
 export { TTL_PROPERTY } from './model/message-ttl.js';
 export {
-  decodeGroupStateName,
-  encodeGroupStateName,
   remainderKinds,
   type MoveProgress,
   type Remainder,

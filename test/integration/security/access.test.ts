@@ -21,7 +21,12 @@ import {
   type peerProto,
   type RpcError,
 } from '@raftmq/rpc';
-import { TestRemotingClient, heartbeatOf, pullFields, sendFields } from '../../harness/remoting-client.js';
+import {
+  TestRemotingClient,
+  heartbeatOf,
+  pullFields,
+  sendFields,
+} from '../../harness/remoting-client.js';
 import { LocalGroup } from '../local-group.js';
 import { metricSum } from '../bad-input/mutated-frames.js';
 
@@ -246,10 +251,6 @@ describe('a policy', () => {
       expect(await outcomeOf(channel, ['raftmq.peer.v1.Cluster', 'SyncMetadata'])).toMatch(
         NO_BROKER,
       );
-      const settings = { deadlineMs: null, headers: CLIENT };
-      await expect(
-        channel.unary(`/${ADMIN}/SyncMetadata`, Buffer.alloc(0), settings),
-      ).rejects.toThrow('only brokers');
       expect(await outcomeOf(channel, [ADMIN, 'ListTopics'], {}, FORWARDED)).toMatch(NO_BROKER);
       expect(await outcomeOf(channel, [MESSAGING, 'QueryRoute'], route, FORWARDED)).toMatch(
         /^40100: only brokers/,

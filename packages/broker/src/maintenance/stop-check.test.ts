@@ -57,7 +57,6 @@ test.each<[string, (Partial<OtherReplica> | null)[], Own?]>([
   ['it is the only replica', []],
   ['a majority remains', [{}, {}]],
   ['three of five remain', [{}, {}, null, {}]],
-  ['the others run an older version', [{ stopState: '' }, { stopState: '', recovery: '' }]],
   ['its own vote does not count', [{}, null], { recovery: 'lost-disk' }],
   ['there is no quorum to keep', [{ leaderId: -1 }, null, null, null], { leaderId: null }],
   ['the whole group is stopping', [{ stopState: 'waiting' }, null]],

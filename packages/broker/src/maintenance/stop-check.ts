@@ -10,7 +10,7 @@ const UNCONFIRMED_MS = 45_000;
 /** `waiting` for the quorum to allow a stop, or `stopping`: about to stop, or checking for it. */
 type StopState = 'running' | 'waiting' | 'stopping';
 
-/** The status of another replica. An older version reports an empty `stopState`. */
+/** The status of another replica. */
 export type OtherReplica = Pick<
   adminProto.RaftStatusResponse,
   'leaderId' | 'recovery' | 'installedBytes' | 'appliedIndex' | 'stopState'
@@ -153,7 +153,7 @@ export class StopCheck {
   #problemOf(other: OtherReplica | null, commitIndex: number): string | null {
     if (other === null) return 'does not respond';
     if (other.stopState === 'stopping') return 'is stopping';
-    if (other.recovery !== 'none' && other.recovery !== '') return 'is recovering';
+    if (other.recovery !== 'none') return 'is recovering';
     if (other.installedBytes > 0) return 'is installing a snapshot';
     if (other.leaderId < 0) return 'knows no leader';
     const lag = commitIndex - other.appliedIndex;

@@ -1,10 +1,5 @@
 import { MqError } from '@raftmq/base';
-import {
-  decodeGroupStateName,
-  type BrokerGroupState,
-  type MoveProgress,
-  type RemainderKind,
-} from '@raftmq/protocol';
+import { type BrokerGroupState, type MoveProgress, type RemainderKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import {
   type AdminCalls,
@@ -73,7 +68,7 @@ export class BrokerGroupsApi {
   async getState(name: string): Promise<BrokerGroupState> {
     const [first] = await this.#calls.brokerGroups();
     const response = await this.#call(first!, 'PrepareMove', { brokerGroup: name });
-    return decodeGroupStateName(response.brokerGroupState);
+    return response.brokerGroupState as BrokerGroupState;
   }
 
   /**
@@ -132,7 +127,7 @@ export class BrokerGroupsApi {
       prepared[i]!.brokerGroupState === brokerGroupState ? [] : group.name,
     );
     return {
-      brokerGroupState: decodeGroupStateName(brokerGroupState),
+      brokerGroupState: brokerGroupState as BrokerGroupState,
       topicsMoving,
       awaited: [...new Set([...awaited, ...outdated])],
       remains: remains.map((one) => ({ ...one, kind: one.kind as RemainderKind })),

@@ -261,7 +261,7 @@ function toProto(group: ConsumerGroupInfo): ProtoInput<adminProto.Group> {
   };
 }
 
-/** Fields that have their default value, or that an older broker does not send, are omitted. */
+/** Fields that have their default value are omitted. */
 function fromProto(group: adminProto.Group): ConsumerGroupInfo {
   const { name, fifo, maxAttempts, retryPolicy, consumeFrom, consumeFromTimestampMs } = group;
   const waitsMs = retryPolicy?.waitsMs ?? [];

@@ -1,6 +1,6 @@
 import {
   type CopyOrigin,
-  decodeGroupStateName,
+  type BrokerGroupState,
   decodeOrigin,
   parseTopicType,
   storedSizeBytes,
@@ -67,7 +67,7 @@ export class CopiesApi {
     return [...states.keys()].sort().map((brokerGroup) => {
       const response = responses.get(brokerGroup);
       const own = response?.brokerGroups.find(({ name }) => name === brokerGroup);
-      const state = decodeGroupStateName(own?.state ?? states.get(brokerGroup)!);
+      const state = (own?.state ?? states.get(brokerGroup)!) as BrokerGroupState;
       if (response === undefined && state !== 'left') this.#known = null;
       const group = known.find(({ name }) => name === brokerGroup);
       return {

@@ -25,11 +25,3 @@ export function decodeCursor(cursor: string | undefined): Positions {
   }
   throw new MqError('BAD_REQUEST', 'the cursor is not valid; use the cursor of the previous page');
 }
-
-/** The error for a broker group that would silently ignore part of a request. */
-export function tooOld(brokerGroup: string, feature: string): MqError {
-  return new MqError(
-    'UNSUPPORTED',
-    `broker group ${brokerGroup} runs a version that cannot ${feature}; upgrade it`,
-  );
-}

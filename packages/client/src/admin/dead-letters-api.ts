@@ -9,7 +9,7 @@ import {
   resultError,
   notFoundOr,
 } from './admin-calls.js';
-import { decodeCursor, encodeCursor, tooOld } from './cursor.js';
+import { decodeCursor, encodeCursor } from './cursor.js';
 import {
   type DeadLetterCount,
   type DeadLetterCounts,
@@ -133,7 +133,7 @@ export class DeadLettersApi {
     );
     if (responses.length === 0) throw notFoundOr(noGroup(options.consumerGroup), missing);
     const letters = responses
-      .flatMap(({ brokerGroup: name, response }) => lettersOf(options, name, response))
+      .flatMap(({ brokerGroup: name, response }) => lettersOf(name, response))
       .sort((a, b) => a.storedMs - b.storedMs);
     const surplus = letters.splice(countMax);
     let isLast = true;
@@ -170,7 +170,7 @@ export class DeadLettersApi {
         }
         if (failure !== null) throw failure;
         found = true;
-        yield* lettersOf(options, broker.name, response);
+        yield* lettersOf(broker.name, response);
         fromOffset = response.nextOffset;
         if (fromOffset >= response.endOffset) break;
       }
@@ -237,13 +237,9 @@ function listRequest(options: ListDeadLettersOptions): AdminRequest<'ListDeadLet
   return { group, selection: { reason, originTopic: topic, fromMs, throughMs, waitingOnly } };
 }
 
-/** @throws MqError UNSUPPORTED if the broker ignored the selection */
 function lettersOf(
-  options: ListDeadLettersOptions,
   brokerGroup: string,
-  { letters, selected }: AdminResponse<'ListDeadLetters'>,
+  { letters }: AdminResponse<'ListDeadLetters'>,
 ): DeadLetterInfo[] {
-  if (!selected && 'selection' in listRequest(options))
-    throw tooOld(brokerGroup, 'select dead letters');
   return letters.map((letter) => ({ brokerGroup, ...letter }));
 }

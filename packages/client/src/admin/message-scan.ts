@@ -1,6 +1,6 @@
 import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, type AdminRequest, notFoundOr } from './admin-calls.js';
-import { decodeCursor, encodeCursor, type Positions, tooOld } from './cursor.js';
+import { decodeCursor, encodeCursor, type Positions } from './cursor.js';
 import {
   byStoreTime,
   DEFAULT_COUNT,
@@ -40,13 +40,12 @@ export async function scan(calls: AdminCalls, options: ScanMessagesOptions): Pro
   let scanned = 0;
   let remaining = 0;
   for (const { brokerGroup: name, response } of responses) {
-    if (response.progress === null) throw tooOld(name, 'scan messages');
     const offsets = [...new Array<number>(queueId ?? 0).fill(0), ...response.nextOffsets];
     const own = surplus.filter((message) => message.brokerGroup === name);
     const returned = rewind(offsets, own, order === 'newest');
     positions.set(name, offsets);
-    scanned += response.progress.scanned - returned;
-    remaining += response.progress.remaining + returned;
+    scanned += response.progress!.scanned - returned;
+    remaining += response.progress!.remaining + returned;
   }
   if (order === 'tail' && !positions.has(STARTED)) positions.set(STARTED, [Date.now()]);
   return { messages: found, cursor: encodeCursor(positions), scanned, remaining, missing };

@@ -2,7 +2,6 @@ import { setTimeout } from 'node:timers/promises';
 import { type ErrorCode, isMqError, type MqError } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, checkResult } from './admin-calls.js';
-import { tooOld } from './cursor.js';
 import { byStoreTime, DEFAULT_MAX_BODY_BYTES, foundMessage } from './found-message.js';
 import { type FoundMessage } from './message-model.js';
 import { type BrokerGroupInfo } from './model.js';
@@ -90,7 +89,6 @@ export class MessageTail {
         ...start,
       });
       checkResult(page.result);
-      if (tag + sql !== '' && page.progress === null) throw tooOld(group, 'filter messages');
       this.#offsets.set(group, page.nextOffsets);
       this.#hasMore ||= page.nextPosition > 0;
       if (offsets === undefined && last === 0) return [];

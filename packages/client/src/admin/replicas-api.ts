@@ -144,8 +144,8 @@ export class ReplicasApi {
   /**
    * Checks whether the broker group keeps its quorum if this replica stops now.
    * @returns null if the replica may stop; otherwise the reason
-   * @throws MqError `BAD_REQUEST` if the replica is unknown, `HA_NOT_AVAILABLE` if it does not
-   * respond, or `UNSUPPORTED` if it runs an older version
+   * @throws MqError `BAD_REQUEST` if the replica is unknown, or `HA_NOT_AVAILABLE` if it does not
+   * respond
    */
   async checkStop({ brokerGroup, nodeId }: CheckStopOptions): Promise<string | null> {
     const { replicas } = await this.#calls.brokerGroup(brokerGroup);
@@ -155,17 +155,13 @@ export class ReplicasApi {
       const known = replicas.map((one) => one.nodeId).join(', ');
       throw new MqError('BAD_REQUEST', `${name} is not running; known are ${known}`);
     }
-    const { stopState, stopObstacle } = await this.#calls.unary(
+    const { stopObstacle } = await this.#calls.unary(
       [replica.grpcAddress],
       'GetRaftStatus',
       { withoutDigest: true, checkStop: true },
       CHANGE_TIMEOUT_MS,
     );
-    if (stopState !== '') return stopObstacle === '' ? null : stopObstacle;
-    throw new MqError(
-      'UNSUPPORTED',
-      `${name} runs a version without this check; see "raftmq raft status" instead`,
-    );
+    return stopObstacle === '' ? null : stopObstacle;
   }
 
   /**

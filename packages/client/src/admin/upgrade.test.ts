@@ -4,16 +4,15 @@ import { diagnose } from './diagnosis.js';
 import { type ReplicaResponse } from './every-replica.js';
 import { upgradeStatusOf } from './upgrade.js';
 
-/** @param text for each replica: `down`, `old`, or its format version and the newest that it reads */
+/** @param text for each replica: `down`, or its format version and the newest that it reads */
 function groupsOf(
   text: string,
   findings: readonly string[] = [],
 ): ReplicaResponse<adminProto.GetHealthResponse>[][] {
   return text.split(' | ').map((group, at) =>
     group.split(' ').map((replica, nodeId) => {
-      const [formatVersion = 0, formatVersionMax = 0] =
-        replica === 'old' ? [] : replica.split('/').map(Number);
-      const version = replica === 'old' ? '' : `v${formatVersionMax}`;
+      const [formatVersion = 0, formatVersionMax = 0] = replica.split('/').map(Number);
+      const version = `v${formatVersionMax}`;
       const status = { leaderId: 0, version, formatVersion, formatVersionMax };
       const response = { findings: findings.map((code) => ({ code })), leaderChanges: [] };
       return {
@@ -26,15 +25,15 @@ function groupsOf(
 }
 
 test.each([
-  ['2/2 2/2 2/2', 'finalized', 2, []],
-  ['old old old', 'finalized', 1, []],
-  ['2/2 1/2 down', 'finalized', 2, ['replica-down']],
-  ['1/2 1/2 1/2', 'pending', 1, ['upgrade-pending']],
-  ['2/2 down | 1/2 1/2', 'pending', 1, ['replica-down', 'upgrade-pending']],
-  ['1/2 1/2 old', 'incomplete', 1, ['versions-differ']],
-  ['1/2 1/2 down', 'incomplete', 1, ['replica-down']],
-  ['1/2 | old', 'incomplete', 1, ['versions-differ']],
-  ['2/2 | down', 'unknown', 2, ['group-down', 'replica-down']],
+  ['4/4 4/4 4/4', 'finalized', 4, []],
+  ['3/3 3/3 3/3', 'finalized', 3, []],
+  ['4/4 3/4 down', 'finalized', 4, ['replica-down']],
+  ['3/4 3/4 3/4', 'pending', 3, ['upgrade-pending']],
+  ['4/4 down | 3/4 3/4', 'pending', 3, ['replica-down', 'upgrade-pending']],
+  ['3/4 3/4 3/3', 'incomplete', 3, ['versions-differ']],
+  ['3/4 3/4 down', 'incomplete', 3, ['replica-down']],
+  ['3/4 | 3/3', 'incomplete', 3, ['versions-differ']],
+  ['4/4 | down', 'unknown', 4, ['group-down', 'replica-down']],
 ])('%s is %s at format version %d', (text, state, formatVersion, codes) => {
   const status = upgradeStatusOf(groupsOf(text));
   expect(status).toMatchObject({ state, formatVersion });
@@ -43,10 +42,10 @@ test.each([
 });
 
 test('the status names the broker groups that an interrupted finalization has reached', () => {
-  const status = upgradeStatusOf(groupsOf('1/2 2/2 down | 1/2 | down'));
+  const status = upgradeStatusOf(groupsOf('3/4 4/4 down | 3/4 | down'));
   expect(status.finalizedGroups).toEqual(['g0']);
 });
 
 test('a new broker group that is still joining has no upgrade pending', () => {
-  expect(diagnose(groupsOf('1/2', ['joining'])).findings).toMatchObject([{ code: 'joining' }]);
+  expect(diagnose(groupsOf('3/4', ['joining'])).findings).toMatchObject([{ code: 'joining' }]);
 });

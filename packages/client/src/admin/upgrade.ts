@@ -7,10 +7,7 @@ export interface ReplicaVersions {
   readonly brokerGroup: string;
   /** The ID of the replica within its broker group. */
   readonly nodeId: number;
-  /**
-   * The version of its build, such as `0.1.0+g1a2b3c4d5e6f`; `unknown` for a build from before format
-   * versions.
-   */
+  /** The version of its build, such as `0.1.0+g1a2b3c4d5e6f`. */
   readonly version: string | null;
   /** The format version of its broker group, as far as the replica has applied the log. */
   readonly formatVersion: number | null;
@@ -48,9 +45,9 @@ export function versionsOf({
   return {
     brokerGroup,
     nodeId,
-    version: status && (status.version || 'unknown'),
-    formatVersion: status && (status.formatVersion || FORMAT_VERSION_MIN),
-    formatVersionMax: status && (status.formatVersionMax || FORMAT_VERSION_MIN),
+    version: status && status.version,
+    formatVersion: status && status.formatVersion,
+    formatVersionMax: status && status.formatVersionMax,
   };
 }
 

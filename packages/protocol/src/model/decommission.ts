@@ -1,21 +1,8 @@
 /**
  * A `decommissioning` broker group accepts no new sends; a group that has `left` is in no route.
- * The state is stored as a number, and sent as {@link encodeGroupStateName} spells it.
+ * The state is stored as a number, and sent by name.
  */
 export type BrokerGroupState = 'active' | 'decommissioning' | 'left';
-
-/** How the admin API spells `decommissioning`. Brokers and tools of other versions depend on it. */
-const DECOMMISSIONING_ON_WIRE = 'retiring';
-
-/** The name of a state in the admin API. */
-export function encodeGroupStateName(state: BrokerGroupState): string {
-  return state === 'decommissioning' ? DECOMMISSIONING_ON_WIRE : state;
-}
-
-/** The inverse of {@link encodeGroupStateName}. */
-export function decodeGroupStateName(name: string): BrokerGroupState {
-  return name === DECOMMISSIONING_ON_WIRE ? 'decommissioning' : (name as BrokerGroupState);
-}
 
 /**
  * What keeps a broker group from leaving the cluster. `unread`: messages of a topic that no

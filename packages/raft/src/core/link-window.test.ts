@@ -59,12 +59,3 @@ test('stays full until data arrives, whether it is durable or not', () => {
   window.responded(1, 0);
   expect(window.hasCapacity).toBe(true);
 });
-
-test('a follower of an older version gets whole entries, without a limit', () => {
-  const window = new LinkWindow(options);
-  window.responded(null, 0);
-  window.sent(100 * options.minBytes);
-  expect([window.hasCapacity, window.requestBytesMax]).toEqual([true, Infinity]);
-  window.reset();
-  expect(window.requestBytesMax).toBe(options.minBytes / 4);
-});

@@ -36,8 +36,6 @@ export class LinkWindow {
   #measurementStartMs = 0;
   /** The lowest round-trip time seen on this connection. */
   #minRoundTripMs = Infinity;
-  /** Assumed until the follower responds; nothing large is sent before then. */
-  #acceptsParts = true;
 
   constructor(options: LinkWindowOptions) {
     assert(options.minBytes > 0, 'something may always be sent');
@@ -56,12 +54,12 @@ export class LinkWindow {
   }
 
   get hasCapacity(): boolean {
-    return !this.#acceptsParts || this.#sentBytes - this.#arrivedBytes < this.#limitBytes;
+    return this.#sentBytes - this.#arrivedBytes < this.#limitBytes;
   }
 
-  /** Larger entries are split into parts. Infinity if the follower cannot reassemble parts. */
+  /** Larger entries are split into parts. */
   get requestBytesMax(): number {
-    return this.#acceptsParts ? Math.ceil(this.#limitBytes / REQUESTS) : Infinity;
+    return Math.ceil(this.#limitBytes / REQUESTS);
   }
 
   /** Whether a measurement is in flight. A second measurement would add no information. */
@@ -84,12 +82,9 @@ export class LinkWindow {
 
   /**
    * Handles a response.
-   * @param sentBytes the echoed total; null from an older follower, which also does not accept
-   *   parts
+   * @param sentBytes the echoed total
    */
-  responded(sentBytes: number | null, nowMs: number): void {
-    this.#acceptsParts = sentBytes !== null;
-    if (sentBytes === null) return;
+  responded(sentBytes: number, nowMs: number): void {
     // The response may belong to a request sent on an earlier connection.
     this.#arrivedBytes = Math.max(this.#arrivedBytes, Math.min(sentBytes, this.#sentBytes));
     if (!this.#measuring || sentBytes < this.#measuredSentBytes) return;
@@ -105,7 +100,6 @@ export class LinkWindow {
     this.#limitBytes = this.#options.minBytes;
     this.#minRoundTripMs = Infinity;
     this.#measuring = false;
-    this.#acceptsParts = true;
   }
 
   #adjustLimit(aheadBytes: number, tookMs: number): void {

@@ -135,7 +135,7 @@ test.each([
       conflictTerm: 0,
       conflictFirstIndex: 0,
       lastIndex: 0,
-      sentBytes: null,
+      sentBytes: 0,
       sentAtMs: 5_000,
       readRound: 0,
       recovery,

@@ -105,8 +105,8 @@ export interface AppendResponse extends Routed {
   readonly conflictTerm: number;
   readonly conflictFirstIndex: number;
   readonly lastIndex: number;
-  /** Null from an older version, which neither echoes this field nor accepts entries in parts. */
-  readonly sentBytes: number | null;
+  /** The `sentBytes` of the request. */
+  readonly sentBytes: number;
   readonly sentAtMs: number;
   readonly readRound: number;
   /** The ID of the sender's current recovery, or 0 if it participates normally (R22, R23). */

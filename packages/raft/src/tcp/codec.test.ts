@@ -181,20 +181,6 @@ describe.each(messages.map((message, i) => [`${i} ${message.kind}`, message] as 
   },
 );
 
-test('of an older version, without flow control, partial entries or a timestamp', () => {
-  const shortened = (message: PeerMessage, bySizeBytes: number): Buffer => {
-    const head = encodeHead(message);
-    const old = newFrame(head[2]!, head.length - 16 - bySizeBytes, 0);
-    head.copy(old, 16, 16);
-    return sealFrame(old);
-  };
-  const response = messages.find(({ kind }) => kind === 'append-response')!;
-  expect(decode(shortened(response, 8))).toEqual([{ ...response, sentBytes: null }]);
-  const whole = { ...stateRequest, offset: 0, sizeBytesMax: 2 ** 32 - 1 };
-  expect(decode(shortened(stateRequest, 8))).toEqual([whole]);
-  const heartbeat = { ...append, entries: [], sentBytes: 9 };
-  expect(decode(shortened(heartbeat, 16))).toEqual([{ ...heartbeat, sentBytes: 0, wallMs: 0 }]);
-});
 
 test('a stream is split into messages at any chunk boundaries', () => {
   const stream = Buffer.concat(messages.map(encode));

@@ -1,4 +1,4 @@
-import { assert, isMqError, MqError, writeInt64 } from '@raftmq/base';
+import { isMqError, MqError, writeInt64 } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX, readEntry, type Entry } from '../core/entry.js';
 import {
   type Admission,
@@ -52,8 +52,6 @@ const SUCCESS = 1;
 const LOG_UNVERIFIED = 4;
 /** Flag bit of append requests. */
 const NEEDS_INSTALL = 1;
-/** The largest size that the 32-bit wire field can hold. */
-const BLOCK_SIZE_BYTES_MAX = 2 ** 32 - 1;
 const BLOCK_OUTCOMES = ['more', 'end', 'unknown'] as const satisfies StateBlock['outcome'][];
 
 const KINDS_WITH_BODY: ReadonlySet<number> = new Set([
@@ -190,7 +188,6 @@ function writeAppendResponse(head: Buffer, message: AppendResponse, at: number):
   at = writeInt64(head, message.readRound, at);
   at = writeInt64(head, message.recovery, at);
   head[at++] = (message.success ? SUCCESS : 0) | (message.logUnverified ? LOG_UNVERIFIED : 0);
-  assert(message.sentBytes !== null, 'this version always echoes sentBytes');
   writeInt64(head, message.sentBytes, at);
 }
 
@@ -233,7 +230,7 @@ function readVoteResponse(reader: ControlReader): VoteResponse {
     pre,
     granted,
     logUnverified,
-    wallMs: readTime(reader),
+    wallMs: reader.number(),
   };
 }
 
@@ -246,7 +243,7 @@ function readAppendRequest(reader: ControlReader, body: Buffer): AppendRequest {
     request.prevTerm,
     request.term,
   );
-  request.wallMs = readTime(reader);
+  request.wallMs = reader.number();
   return request;
 }
 
@@ -255,7 +252,7 @@ function readAppendPart(reader: ControlReader, frame: Buffer): AppendPart {
   const [head, entryCount] = readFromLeader(reader);
   const offset = reader.uint32();
   const entrySizeBytes = reader.uint32();
-  const wallMs = readTime(reader);
+  const wallMs = reader.number();
   if (entryCount !== 1 || entrySizeBytes > ENTRY_SIZE_BYTES_MAX)
     throw malformed('an entry part with an invalid entry count or size');
   if (frame.length === 0 || offset + frame.length > entrySizeBytes)
@@ -276,10 +273,9 @@ function readFromLeader(
   const sentAtMs = reader.double();
   const readRound = reader.number();
   const entryCount = reader.uint32();
-  const flags = reader.ended ? 0 : reader.byte();
+  const flags = reader.byte();
   const needsInstall = (flags & NEEDS_INSTALL) !== 0;
-  // An older leader does not send this field.
-  const sentBytes = reader.ended ? 0 : reader.number();
+  const sentBytes = reader.number();
   return [
     {
       kind: 'append-request',
@@ -298,11 +294,6 @@ function readFromLeader(
     },
     entryCount,
   ];
-}
-
-/** Reads group time, which older versions do not send. */
-function readTime(reader: ControlReader): number {
-  return reader.ended ? 0 : reader.number();
 }
 
 function readEntries(
@@ -362,7 +353,7 @@ function readAppendResponse(reader: ControlReader): AppendResponse {
   const flags = reader.byte();
   const success = (flags & SUCCESS) !== 0;
   const logUnverified = (flags & LOG_UNVERIFIED) !== 0;
-  const sentBytes = reader.ended ? null : reader.number();
+  const sentBytes = reader.number();
   return {
     kind: 'append-response',
     from,
@@ -409,9 +400,8 @@ function readStateRequest(reader: ControlReader): StateRequest {
     term: reader.number(),
     transfer: reader.number(),
     block: reader.uint32(),
-    // An older version asks for whole blocks.
-    offset: reader.ended ? 0 : reader.uint32(),
-    sizeBytesMax: reader.ended ? BLOCK_SIZE_BYTES_MAX : reader.uint32(),
+    offset: reader.uint32(),
+    sizeBytesMax: reader.uint32(),
   };
 }
 
@@ -424,8 +414,8 @@ function readStateBlock(reader: ControlReader, body: Buffer): StateBlock {
   const block = reader.uint32();
   const outcome = BLOCK_OUTCOMES[reader.byte()];
   if (outcome === undefined) throw malformed('a snapshot block has an unknown outcome');
-  const blockSizeBytes = reader.ended ? body.length : reader.uint32();
-  const offset = reader.ended ? 0 : reader.uint32();
+  const blockSizeBytes = reader.uint32();
+  const offset = reader.uint32();
   const isPiece = offset + body.length <= blockSizeBytes && (body.length > 0 || offset === 0);
   if (!isPiece) throw malformed('a snapshot piece outside the bounds of its block');
   const place = { transfer, block, outcome, blockSizeBytes, offset };

@@ -92,7 +92,7 @@ export class ControlReader {
     return this.#control.readUInt32BE(this.#advance(4));
   }
 
-  /** Whether all bytes have been read. Older versions omit trailing fields. */
+  /** Whether all bytes have been read. */
   get ended(): boolean {
     return this.#at === this.#control.length;
   }

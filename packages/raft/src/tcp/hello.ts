@@ -29,7 +29,7 @@ export interface Claim {
   readonly hasMembershipEntry: boolean;
 }
 
-/** The claim assumed for an older version, which sends none. */
+/** The claim of a replica that advertises no address. */
 export const NO_CLAIM: Claim = {
   address: '',
   lastTerm: 0,
@@ -145,7 +145,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const group = reader.text();
   const incarnation = reader.text();
   const session = reader.text();
-  const clientAddress = reader.ended ? '' : reader.text();
+  const clientAddress = reader.text();
   const claim = readClaim(reader);
   const signature = reader.ended ? '' : reader.text();
   const peerEpoch = { incarnation, session, admittedAt, starts };
@@ -249,7 +249,6 @@ function writeClaim(frame: Buffer, claim: Claim, from: number): number {
 }
 
 function readClaim(reader: ControlReader): Claim {
-  if (reader.ended) return NO_CLAIM;
   const lastTerm = reader.number();
   const lastIndex = reader.number();
   const hasMembershipEntry = reader.byte() !== 0;

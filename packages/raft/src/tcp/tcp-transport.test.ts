@@ -394,7 +394,7 @@ test('a new session of a peer closes the connection to its old process', async (
   expect(restarted.responses.map((response) => response.refused)).toEqual(['']);
 });
 
-test('peers exchange their client addresses, which an older version omits', async () => {
+test('peers exchange their client addresses', async () => {
   const notifications: string[] = [];
   const listen = {
     clientAddressOf: (id: NodeId, at: string) => void notifications.push(`${id} ${at}`),
@@ -402,9 +402,6 @@ test('peers exchange their client addresses, which an older version omits', asyn
   const { a } = await startPair({ ...listen, clientAddress: () => 'mq.example.org:443' });
   expect(notifications.sort()).toEqual(['0 mq.example.org:443', '1 mq.example.org:443']);
   await a.transport.stop();
-  // Without the address, 2 bytes, and the claim, 19.
-  const older = encodeHello(peer, 0).subarray(FRAME_PREFIX_SIZE_BYTES, -21);
-  expect(decodeHello(frameKind.hello, older)).toMatchObject({ session: 's1', clientAddress: '' });
 });
 
 describe('replica identity (R22):', () => {

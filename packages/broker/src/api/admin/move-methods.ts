@@ -1,6 +1,6 @@
-import { encodeGroupStateName, type MoveProgress, type RemainderKind } from '@raftmq/protocol';
+import { type RemainderKind } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { type AdminContext, atLeader, inResult, type Reply } from './admin-method.js';
+import { type AdminContext, atLeader, inResult } from './admin-method.js';
 import { type AdminSource } from './admin-source.js';
 
 /** The methods that add a broker group to its cluster and decommission it. */
@@ -8,19 +8,13 @@ export function moveMethods(context: AdminContext, source: AdminSource): readonl
   return [
     atLeader(context, 'PrepareMove', inResult, async ({ brokerGroup }) => {
       return {
-        brokerGroupState: encodeGroupStateName(
-          context.services.messaging.metadata.brokerGroupState(brokerGroup),
-        ),
+        brokerGroupState: context.services.messaging.metadata.brokerGroupState(brokerGroup),
         readers: await source.moves.readers(),
       };
     }),
-    atLeader(context, 'JoinCluster', inResult, () => source.moves.join().then(onWire)),
+    atLeader(context, 'JoinCluster', inResult, () => source.moves.join()),
     atLeader(context, 'RetireFromCluster', inResult, ({ readers, abandon }) =>
-      source.moves.decommission(readers, abandon as readonly RemainderKind[]).then(onWire),
+      source.moves.decommission(readers, abandon as readonly RemainderKind[]),
     ),
   ];
-}
-
-function onWire(progress: MoveProgress): Reply<'JoinCluster'> {
-  return { ...progress, brokerGroupState: encodeGroupStateName(progress.brokerGroupState) };
 }

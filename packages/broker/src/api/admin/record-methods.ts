@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { encodeGroupStateName, noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
+import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
 import { checkDiskSpace } from '../common/send-admission.js';
@@ -16,9 +16,7 @@ export function recordMethods(context: AdminContext, source: RecordSource): read
       const { snapshots } = source;
       return {
         topics: await snapshots.topics(topic, withOffsets),
-        brokerGroups: snapshots
-          .brokerGroups()
-          .map(({ name, state }) => ({ name, state: encodeGroupStateName(state) })),
+        brokerGroups: snapshots.brokerGroups().map(({ name, state }) => ({ name, state })),
         groups: withOffsets ? snapshots.groups() : [],
       };
     }),

@@ -3,12 +3,12 @@ import {
   type MetadataExchange,
   type SyncMetadataRequest,
 } from '../../cluster/metadata/metadata-exchange.js';
-import { CLUSTER_SERVICE, LEGACY_SYNC_PATH } from '../../cluster/metadata/sync-call.js';
+import { CLUSTER_SERVICE } from '../../cluster/metadata/sync-call.js';
 import { type ApiServices } from '../common/services.js';
 import { inResult, leaderMethod } from './admin-method.js';
 import { type UserSource } from './user-methods.js';
 
-/** Serves `Cluster.SyncMetadata`, also at the path that older brokers call. */
+/** Serves `Cluster.SyncMetadata`. */
 export function syncMetadataMethods(
   services: ApiServices,
   exchange: Pick<MetadataExchange, 'respond'>,
@@ -25,5 +25,5 @@ export function syncMetadataMethods(
       return response;
     },
   );
-  return [method, { ...method, path: LEGACY_SYNC_PATH }];
+  return [method];
 }

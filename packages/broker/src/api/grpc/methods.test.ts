@@ -165,7 +165,7 @@ describe('SendMessage', () => {
     expect(status.code).toBe(statusCode.HA_NOT_AVAILABLE);
     expect(status.message).toContain('a request for broker group broker-b came to broker-a');
     expect(api.messaging.sent).toEqual([]);
-    // Older versions do not say which.
+    // The header is optional.
     expect((await send([message()], forwarded)).status.code).toBe(statusCode.OK);
   });
 

@@ -254,7 +254,6 @@ export class RemotingApi {
     const { peer, caller, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
     const request = wholeFrame(frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
-      // Older versions identify a connection by its address.
       const connectionId = request.fields[CONNECTION_FIELD] ?? peer;
       const serve = (signal: CallContext['signal']): Promise<FrameContent> =>
         this.#respond(

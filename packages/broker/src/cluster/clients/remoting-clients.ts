@@ -33,7 +33,7 @@ interface Identity {
 
 /** A client as the member of one group; `raftmq.peer.v1.RemotingClientInfo`. */
 export interface RemotingClientInfo extends Identity, Membership {
-  /** The `id` of its connection; from a replica of an older version, its `host:port`. */
+  /** The `id` of its connection. */
   readonly connectionId: string;
 }
 

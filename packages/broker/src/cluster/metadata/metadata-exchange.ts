@@ -1,4 +1,4 @@
-import { FORMAT_VERSION_MIN, MqError, type Logger } from '@raftmq/base';
+import { MqError, type Logger } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
@@ -67,7 +67,7 @@ export class MetadataExchange {
         forgotten,
         awaitFollowers: false,
       });
-      const formatVersion = response.formatVersion || FORMAT_VERSION_MIN;
+      const { formatVersion } = response;
       if (!response.open) return { state: 'closed', formatVersion };
       const remoteRecords = response.records.map(fromWire);
       const versions = new Map(remoteRecords.map(({ key, version }) => [key, version]));

@@ -1,22 +1,13 @@
-import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, VERSION } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, VERSION } from '@raftmq/base';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from './peer-calls.js';
 
 const CALL_TIMEOUT_MS = 3_000;
 
-/** Leaders from before format versions ask for these parts of version 1 by name. */
-const FORMAT_1_FEATURES = [
-  'members',
-  'cluster-metadata',
-  'fewer-queues',
-  'trim-topic',
-  'moving-homes',
-];
-
 /** What a running replica supports. */
 export interface ReplicaFormat {
   readonly nodeId: number;
-  /** The version of its build; '' for a build from before format versions. */
+  /** The version of its build. */
   readonly version: string;
   readonly formatVersionMax: number;
   /** The format version that its data directory is marked with. */
@@ -28,7 +19,6 @@ export function formatHandlers(dataFormatVersion: () => number): UnaryHandlers<p
   return {
     GetFeatures: {
       unary: () => ({
-        features: FORMAT_1_FEATURES,
         version: VERSION,
         formatVersionMax: FORMAT_VERSION_MAX,
         dataFormatVersion: dataFormatVersion(),
@@ -45,7 +35,7 @@ export async function formatsOfOthers(
   return responses.map(({ nodeId, response }) => ({
     nodeId,
     version: response.version,
-    formatVersionMax: response.formatVersionMax || FORMAT_VERSION_MIN,
-    dataFormatVersion: response.dataFormatVersion || FORMAT_VERSION_MIN,
+    formatVersionMax: response.formatVersionMax,
+    dataFormatVersion: response.dataFormatVersion,
   }));
 }

@@ -3,7 +3,7 @@
  * replica, and master-slave pairs. The membership in the log takes precedence over the settings.
  */
 
-import { errorText, FORMAT_VERSION_MIN, formatHostPort, MqError, type Clock } from '@raftmq/base';
+import { errorText, formatHostPort, MqError, type Clock } from '@raftmq/base';
 import {
   type ChangeRefusal,
   type MemberChange,
@@ -161,7 +161,7 @@ export class ReplicaChanges {
         `the broker at ${address} is replica ${found.nodeId} of ${found.group} in ${found.cluster}: correct the address, or ${advice}`,
       );
     const formatVersion = this.#options.formatVersion();
-    if ((found.formatVersionMax || FORMAT_VERSION_MIN) < formatVersion)
+    if (found.formatVersionMax < formatVersion)
       throw refused(
         `the broker at ${address} is too old for format version ${formatVersion} of ${group}: upgrade it`,
       );
