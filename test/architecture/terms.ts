@@ -35,7 +35,7 @@ const TERMS: readonly (readonly [pattern: string, instead: string])[] = [
 /** Text that has such a word and cannot change. */
 const FIXED_NAMES: readonly RegExp[] = [
   // Methods that replicas of different builds call during a rolling upgrade.
-  /AnswerFrame|FindClassicClients|AskClassicClient|RetireFromCluster/g,
+  /AnswerFrame|FindClassicClients|AskClassicClient/g,
   // The key of a replicated metadata record.
   /['`]standing[/'`]/g,
   // The kind in the stored keys of placement records.

@@ -18,10 +18,11 @@ const ADDRESS_LENGTH_MAX = 255;
  * @returns the reason why the registration is invalid, or null
  */
 export function validateRegistration(registration: BrokerRegistration): string | null {
-  const { cluster, group, nodeId, startedAtMs, term, leaderId, topicsVersion, topics } =
+  const { cluster, brokerGroup, nodeId, startedAtMs, term, leaderId, topicsVersion, topics } =
     registration;
   if (!BROKER_NAME_PATTERN.test(cluster)) return `cluster name ${quote(cluster)} is not allowed`;
-  if (!BROKER_NAME_PATTERN.test(group)) return `group name ${quote(group)} is not allowed`;
+  if (!BROKER_NAME_PATTERN.test(brokerGroup))
+    return `group name ${quote(brokerGroup)} is not allowed`;
   if (!inRange(nodeId, 0, NODE_ID_MAX)) return `node id ${nodeId} is not in 0 .. ${NODE_ID_MAX}`;
   if (!inRange(leaderId, -1, NODE_ID_MAX))
     return `leader id ${leaderId} is not in -1 .. ${NODE_ID_MAX}`;

@@ -84,7 +84,7 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
       return jsonResponse({ topicList: table.topicNames(fields.text('cluster')) });
     case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS: {
       const all = table.cluster(clock.monotonicMs());
-      const names = new Set(all.flatMap(({ cluster, group }) => [cluster, group]));
+      const names = new Set(all.flatMap(({ cluster, brokerGroup }) => [cluster, brokerGroup]));
       return jsonResponse({ topicList: [TRACE_TOPIC, PARKED_TRANSACTIONS_TOPIC, ...names] });
     }
     case requestCode.DELETE_TOPIC_IN_NAMESRV:
@@ -127,12 +127,12 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
   }
 }
 
-function wipe({ table, logger }: ApiParts, group: string, isWiped: boolean): number {
+function wipe({ table, logger }: ApiParts, brokerGroup: string, isWiped: boolean): number {
   logger.info(
-    { group, isWritable: !isWiped },
+    { group: brokerGroup, isWritable: !isWiped },
     'write permission for remoting producers changed by an operator',
   );
-  return table.setWiped(group, isWiped);
+  return table.setWiped(brokerGroup, isWiped);
 }
 
 /**
@@ -151,8 +151,8 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   const isOneCluster = all.every(({ cluster }) => cluster === all[0]!.cluster);
   const isEverywhere = name === TEMPLATE_TOPIC || (isOneCluster && name.startsWith(retryTopic('')));
   const groups = all.filter(
-    ({ cluster, group }) =>
-      isEverywhere || [group, cluster, `${cluster}_REPLY_TOPIC`].includes(name),
+    ({ cluster, brokerGroup }) =>
+      isEverywhere || [brokerGroup, cluster, `${cluster}_REPLY_TOPIC`].includes(name),
   );
   if (groups.length === 0) throw topicNotFound(name);
   const queues = name === TEMPLATE_TOPIC ? TEMPLATE_QUEUES : 1;
@@ -163,8 +163,10 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
     writeQueues: queues,
     permission: READ_WRITE,
   };
-  const lacking = groups.filter(({ group }) => !routes.some((route) => route.group === group));
-  return [...routes, ...lacking.map((group) => ({ ...group, topic }))];
+  const lacking = groups.filter(
+    ({ brokerGroup }) => !routes.some((route) => route.brokerGroup === brokerGroup),
+  );
+  return [...routes, ...lacking.map((route) => ({ ...route, topic }))];
 }
 
 function routeResponse({ table, clock, config, kv }: ApiParts, name: string): FrameContent {
@@ -176,7 +178,7 @@ function routeResponse({ table, clock, config, kv }: ApiParts, name: string): Fr
       ? kv.namespace(ORDER_NAMESPACE)?.get(name)
       : undefined,
     queueDatas: groups.map((route) => ({
-      brokerName: route.group,
+      brokerName: route.brokerGroup,
       perm: route.topic!.permission & ~(table.isWiped(route) ? WRITABLE : 0),
       readQueueNums: route.topic!.readQueues,
       topicSysFlag: 0,
@@ -187,10 +189,12 @@ function routeResponse({ table, clock, config, kv }: ApiParts, name: string): Fr
 
 function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
   const clusters = new Map<string, string[]>();
-  for (const { cluster, group } of groups)
-    clusters.set(cluster, [...(clusters.get(cluster) ?? []), group]);
+  for (const { cluster, brokerGroup } of groups)
+    clusters.set(cluster, [...(clusters.get(cluster) ?? []), brokerGroup]);
   return jsonResponse({
-    brokerAddrTable: Object.fromEntries(groups.map((route) => [route.group, brokerData(route)])),
+    brokerAddrTable: Object.fromEntries(
+      groups.map((route) => [route.brokerGroup, brokerData(route)]),
+    ),
     clusterAddrTable: Object.fromEntries(clusters),
   });
 }
@@ -200,7 +204,7 @@ function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
  * requests. A pair whose master is down has no id 0, as in RocketMQ: producers then avoid it, and
  * consumers read from the slave.
  */
-function brokerData({ cluster, group, leaderId, replicas }: GroupRoute): object {
+function brokerData({ cluster, brokerGroup, leaderId, replicas }: GroupRoute): object {
   const addresses = replicas
     .filter(({ nodeId, pairRole }) => pairRole !== 'master' || nodeId === leaderId)
     // Replicas behind a load balancer share an address.
@@ -216,7 +220,7 @@ function brokerData({ cluster, group, leaderId, replicas }: GroupRoute): object 
     });
   return {
     brokerAddrs: Object.fromEntries(addresses),
-    brokerName: group,
+    brokerName: brokerGroup,
     cluster,
     enableActingMaster: false,
   };

@@ -14,7 +14,7 @@ function registration(change: Partial<BrokerRegistration> = {}): BrokerRegistrat
   const nodeId = change.nodeId ?? 0;
   return {
     cluster: 'c',
-    group: 'g',
+    brokerGroup: 'g',
     nodeId,
     startedAtMs: 1_000,
     grpcAddress: `h${nodeId}:8081`,
@@ -63,7 +63,7 @@ describe('the leader', () => {
     expect(table.topicRoute('t', 450)).toEqual([
       {
         cluster: 'c',
-        group: 'g',
+        brokerGroup: 'g',
         term: 1,
         leaderId: 1,
         replicas: [
@@ -171,16 +171,16 @@ describe('topics', () => {
   });
 
   test('of several groups make one route each, in order of their names', () => {
-    register({ group: 'g2', topics: [topic('t', 8)] }, {});
-    register({ group: 'g1' }, {});
-    register({ group: 'g3', topics: [] }, {});
-    expect(table.topicRoute('t', 0).map((route) => [route.group, route.topic?.readQueues])).toEqual(
-      [
-        ['g1', 4],
-        ['g2', 8],
-      ],
-    );
-    expect(table.cluster(0).map((route) => [route.group, route.topic])).toEqual([
+    register({ brokerGroup: 'g2', topics: [topic('t', 8)] }, {});
+    register({ brokerGroup: 'g1' }, {});
+    register({ brokerGroup: 'g3', topics: [] }, {});
+    expect(
+      table.topicRoute('t', 0).map((route) => [route.brokerGroup, route.topic?.readQueues]),
+    ).toEqual([
+      ['g1', 4],
+      ['g2', 8],
+    ]);
+    expect(table.cluster(0).map((route) => [route.brokerGroup, route.topic])).toEqual([
       ['g1', null],
       ['g2', null],
       ['g3', null],
@@ -237,7 +237,7 @@ describe('a replica', () => {
 describe('refuses', () => {
   test.each<[string, Partial<BrokerRegistration>]>([
     ['cluster name', { cluster: '' }],
-    ['group name', { group: '../../etc' }],
+    ['group name', { brokerGroup: '../../etc' }],
     ['node id', { nodeId: 32 }],
     ['node id', { nodeId: -1 }],
     ['leader id', { leaderId: -2 }],
@@ -256,9 +256,9 @@ describe('refuses', () => {
   });
 
   test('more groups than allowed, but not replicas of those it has', () => {
-    for (const group of ['a', 'b', 'c']) expect(register({ group }, {})).toBe('');
-    expect(register({ group: 'd' }, {})).toContain('maxGroups');
-    expect(register({ group: 'c', nodeId: 1 }, {})).toBe('');
+    for (const group of ['a', 'b', 'c']) expect(register({ brokerGroup: group }, {})).toBe('');
+    expect(register({ brokerGroup: 'd' }, {})).toContain('maxGroups');
+    expect(register({ brokerGroup: 'c', nodeId: 1 }, {})).toBe('');
     expect(table.groupCount).toBe(3);
   });
 

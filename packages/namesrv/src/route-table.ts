@@ -23,7 +23,7 @@ interface ReplicaRecord {
 
 interface GroupRecord {
   readonly cluster: string;
-  readonly group: string;
+  readonly brokerGroup: string;
   /** The highest term reported by any replica, and the first leader reported for it (-1 = none). */
   term: number;
   leaderId: number;
@@ -96,12 +96,12 @@ export class RouteTable {
   register(registration: BrokerRegistration, stream: StreamToken, nowMs: number): RegistrationAck {
     const fault = validateRegistration(registration);
     if (fault !== null) return refused(fault);
-    const key = `${registration.cluster}\n${registration.group}`;
+    const key = `${registration.cluster}\n${registration.brokerGroup}`;
     const group = this.#groups.get(key) ?? newGroup(registration);
     const before = group.replicas.get(registration.nodeId);
     if (before !== undefined && before.registration.startedAtMs > registration.startedAtMs) {
       return refused(
-        `node ${registration.nodeId} of ${registration.group} was registered by a newer start: stop the older process`,
+        `node ${registration.nodeId} of ${registration.brokerGroup} was registered by a newer start: stop the older process`,
       );
     }
     const all = topicsOf(registration, before, stream);
@@ -182,14 +182,14 @@ export class RouteTable {
    * @returns the number of topics of these groups
    */
   setWiped(name: string, isWiped: boolean): number {
-    const groups = this.#sorted().filter(({ group }) => group === name);
+    const groups = this.#sorted().filter(({ brokerGroup }) => brokerGroup === name);
     for (const group of groups) group.isWiped = isWiped;
     return groups.reduce((sum, { topics }) => sum + topics.size, 0);
   }
 
   /** See {@link setWiped}. */
-  isWiped({ cluster, group }: GroupRoute): boolean {
-    return this.#groups.get(`${cluster}\n${group}`)?.isWiped ?? false;
+  isWiped({ cluster, brokerGroup }: GroupRoute): boolean {
+    return this.#groups.get(`${cluster}\n${brokerGroup}`)?.isWiped ?? false;
   }
 
   #sorted(): GroupRecord[] {
@@ -216,10 +216,10 @@ export class RouteTable {
   }
 }
 
-function newGroup({ cluster, group, pairRole }: BrokerRegistration): GroupRecord {
+function newGroup({ cluster, brokerGroup, pairRole }: BrokerRegistration): GroupRecord {
   return {
     cluster,
-    group,
+    brokerGroup,
     term: 0,
     leaderId: -1,
     topicsVersion: -1,
@@ -325,7 +325,7 @@ function routeOf(group: GroupRecord, topic: RouteTopic | null, nowMs: number): G
     );
   return {
     cluster: group.cluster,
-    group: group.group,
+    brokerGroup: group.brokerGroup,
     term: group.term,
     leaderId,
     replicas,

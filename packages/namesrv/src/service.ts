@@ -55,17 +55,19 @@ export function namesrvHandlers(parts: ServiceParts): ProtoHandlers {
       bidi: (stream) => receiveRegistrations(parts, stream),
     },
     GetTopicRoute: {
-      unary({ topic }: { readonly topic: string }): { groups: GroupRoute[] } {
+      unary({ topic }: { readonly topic: string }): { brokerGroups: GroupRoute[] } {
         probe.topicQueries++;
-        return { groups: table.topicRoute(topic, clock.monotonicMs()) };
+        return { brokerGroups: table.topicRoute(topic, clock.monotonicMs()) };
       },
     },
     GetDebugInfo: { unary: parts.debugInfo },
     GetCluster: {
-      unary({ withAbsentPairs }: { readonly withAbsentPairs: boolean }): { groups: GroupRoute[] } {
+      unary({ withAbsentPairs }: { readonly withAbsentPairs: boolean }): {
+        brokerGroups: GroupRoute[];
+      } {
         probe.clusterQueries++;
         const absent = withAbsentPairs ? table.absentPairs() : [];
-        return { groups: [...table.cluster(clock.monotonicMs()), ...absent] };
+        return { brokerGroups: [...table.cluster(clock.monotonicMs()), ...absent] };
       },
     },
   };
@@ -84,7 +86,7 @@ function receiveRegistrations(
       if (registration.verdict) return checks.responded(registration.verdict);
       checks.registered(stream, registration.accessControl ?? '');
       probe.registrations++;
-      const { group, nodeId, term, leaderId } = registration;
+      const { brokerGroup: group, nodeId, term, leaderId } = registration;
       const ack = table.register(registration, stream, clock.monotonicMs());
       stream.write(ack);
       if (ack.refused !== '') {

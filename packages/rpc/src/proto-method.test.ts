@@ -33,14 +33,16 @@ test('handlers of decoded messages get camelCase keys, numbers and defaults', as
     GetTopicRoute: {
       unary: (request: { readonly topic: string }) => {
         seen.push({ ...request });
-        return { groups: [{ group: 'g', term: 2 ** 40, leaderId: -1, replicas: [] }] };
+        return { brokerGroups: [{ brokerGroup: 'g', term: 2 ** 40, leaderId: -1, replicas: [] }] };
       },
     },
   });
   const response = await service.unary('GetTopicRoute', {}, soon());
   expect(seen).toEqual([{ topic: '' }]);
   expect(response).toEqual({
-    groups: [{ cluster: '', group: 'g', term: 2 ** 40, leaderId: -1, replicas: [], topic: null }],
+    brokerGroups: [
+      { cluster: '', brokerGroup: 'g', term: 2 ** 40, leaderId: -1, replicas: [], topic: null },
+    ],
   });
 });
 
@@ -60,7 +62,7 @@ test('optional fields and members of a oneof stay absent, and the oneof names th
 
 test('bytes that are no such message fail their call alone', async () => {
   const { server, channel, service } = await serve(SERVICE, {
-    GetTopicRoute: { unary: () => ({ groups: [] }) },
+    GetTopicRoute: { unary: () => ({ brokerGroups: [] }) },
     Register: {
       bidi: (stream) => stream.listen({ message: () => undefined, closed: () => undefined }),
     },
@@ -88,7 +90,9 @@ test('bytes that are no such message fail their call alone', async () => {
     stream.write(bytes);
     expect(await end).toMatchObject({ status: 'INVALID_ARGUMENT' });
   }
-  expect(await service.unary('GetTopicRoute', { topic: 't' }, soon())).toEqual({ groups: [] });
+  expect(await service.unary('GetTopicRoute', { topic: 't' }, soon())).toEqual({
+    brokerGroups: [],
+  });
   expect(server.connections).toBe(1);
   expect(server.probe.foreignErrors).toBe(0);
 });
@@ -99,7 +103,7 @@ test('unknown fields are skipped', async () => {
     GetTopicRoute: {
       unary: (request: { readonly topic: string }) => {
         topic = request.topic;
-        return { groups: [] };
+        return { brokerGroups: [] };
       },
     },
   });

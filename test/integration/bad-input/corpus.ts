@@ -154,7 +154,7 @@ export const REQUESTS: Readonly<
       'Register',
       {
         cluster: 'other',
-        group: 'other',
+        brokerGroup: 'other',
         grpcAddress: '127.0.0.1:1',
         topics: [{ name: 'other', type: 'NORMAL', readQueues: 1, writeQueues: 1, permission: 6 }],
       },

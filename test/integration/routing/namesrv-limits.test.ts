@@ -149,7 +149,7 @@ describe('the memory of a NameServer', () => {
       .service(NAMESRV_SERVICE)
       .bidi<RegistrationAck, object>('Register', { deadlineMs: null });
     const ack = new Promise((message, closed) => stream.listen({ message, closed }));
-    stream.write({ cluster: 'c', group: 'g', startedAtMs: 1, grpcAddress: 'h:1', topics });
+    stream.write({ cluster: 'c', brokerGroup: 'g', startedAtMs: 1, grpcAddress: 'h:1', topics });
     expect(await ack).toMatchObject({ refused: '' });
     await remotingTo(addressOf(namesrv)).ok('GET_ROUTEINFO_BY_TOPIC', { topic: topics[0]!.name });
   });

@@ -40,7 +40,7 @@ function clientOf(...namesrvs: readonly (Namesrv | string)[]): NameserverClient 
 
 const broker: BrokerRegistration = {
   cluster: 'c',
-  group: 'g',
+  brokerGroup: 'g',
   nodeId: 0,
   startedAtMs: 1,
   grpcAddress: '127.0.0.1:8081',
@@ -88,7 +88,7 @@ describe('a NameServer', () => {
     const [route] = await client.topicRoute('t');
     expect(route).toMatchObject({
       cluster: 'c',
-      group: 'g',
+      brokerGroup: 'g',
       term: 2,
       leaderId: 0,
       topic: broker.topics[0],
@@ -97,7 +97,9 @@ describe('a NameServer', () => {
       expect.objectContaining({ nodeId: 0, grpcAddress: '127.0.0.1:8081' }),
     ]);
     expect(await client.topicRoute('unknown')).toEqual([]);
-    expect(await client.cluster()).toEqual([expect.objectContaining({ group: 'g', topic: null })]);
+    expect(await client.cluster()).toEqual([
+      expect.objectContaining({ brokerGroup: 'g', topic: null }),
+    ]);
     stream.end();
     await waitFor(async () => (await client.cluster()).length === 0, 'the group is gone');
   });

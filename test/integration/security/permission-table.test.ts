@@ -132,7 +132,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   FinalizeUpgrade: '',
   PrepareMove: '',
   JoinCluster: '',
-  RetireFromCluster: '',
+  DecommissionBrokerGroup: '',
   ForgetBrokerGroup: '',
   CopyState: '',
   CopyLog: '',

@@ -35,7 +35,9 @@ export function openStopCheck(parts: QuorumParts): StopCheck {
         .unary('GetRaftStatus', { withoutDigest: true, checkStop: false }, { deadlineMs })
         .catch(() => null);
       // A cached address may belong to another broker by now.
-      return status?.group === settings.brokerGroup && status.nodeId === nodeId ? status : null;
+      return status?.brokerGroup === settings.brokerGroup && status.nodeId === nodeId
+        ? status
+        : null;
     },
     draining,
     maxLagEntries: settings.maxReadyLagEntries,

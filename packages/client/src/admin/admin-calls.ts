@@ -152,7 +152,10 @@ export class AdminCalls {
     const groups =
       this.#namesrv === null
         ? await this.#discover(this.#brokers)
-        : (await this.#namesrv.cluster()).map(({ group, ...rest }) => ({ name: group, ...rest }));
+        : (await this.#namesrv.cluster()).map(({ brokerGroup, ...rest }) => ({
+            name: brokerGroup,
+            ...rest,
+          }));
     if (groups.length === 0) {
       throw new MqError(
         'PRECONDITION_FAILED',
@@ -195,7 +198,7 @@ export class AdminCalls {
         () => null,
       );
       if (response === null) continue;
-      let absent = response.groups.filter(({ name }) => !names.has(name));
+      let absent = response.brokerGroups.filter(({ name }) => !names.has(name));
       if (this.#namesrv === null) {
         // A broker group that is missing from `endpoints` may still be running.
         const addresses = absent.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
@@ -218,9 +221,9 @@ export class AdminCalls {
       addresses.map(async (address) => {
         try {
           const response = await this.unaryAt(address, 'GetRaftStatus', { withoutDigest: true });
-          const before = found.get(response.group);
+          const before = found.get(response.brokerGroup);
           if (before === undefined || response.term > before.term) {
-            found.set(response.group, brokerGroupOf(response, address));
+            found.set(response.brokerGroup, brokerGroupOf(response, address));
           }
         } catch (error) {
           failure = error;

@@ -20,7 +20,7 @@ class FakeCluster {
       const server = new RpcServer({ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger });
       server.registerProto('raftmq.admin.v1.Admin', this.#admin(nodeId));
       server.registerProto('raftmq.namesrv.v1.NameServer', {
-        GetCluster: { unary: () => ({ groups: [this.#group()] }) },
+        GetCluster: { unary: () => ({ brokerGroups: [this.#group()] }) },
       });
       await server.start();
       this.servers.push(server);
@@ -34,7 +34,7 @@ class FakeCluster {
   #group(): object {
     return {
       cluster: 'c',
-      group: 'broker-a',
+      brokerGroup: 'broker-a',
       term: 3,
       leaderId: 1,
       replicas: this.registered.map((nodeId) => ({
@@ -76,7 +76,7 @@ class FakeCluster {
         ],
       })),
       MeasureProcess: record('MeasureProcess', () => ({
-        group: 'broker-a',
+        brokerGroup: 'broker-a',
         nodeId,
         leads: nodeId === 1,
         cpuMs: 12.5,
@@ -84,14 +84,14 @@ class FakeCluster {
       })),
       ListBrokerGroups: record('ListBrokerGroups', () => ({
         cluster: 'c',
-        groups: this.remembered.map((name) => ({
+        brokerGroups: this.remembered.map((name) => ({
           name,
           replicas: [{ nodeId: 0, grpcAddress: this.address(this.rememberedAt) }],
         })),
       })),
       GetRaftStatus: record('GetRaftStatus', () => ({
         cluster: 'c',
-        group: this.brokerGroupOf(nodeId),
+        brokerGroup: this.brokerGroupOf(nodeId),
         nodeId,
         role: nodeId === 1 ? 'leader' : 'follower',
         recovery: nodeId === 1 ? 'none' : 'log-unverified',

@@ -88,7 +88,7 @@ export class BrokerGroupsApi {
    */
   decommission(name: string, { abandon }: DecommissionOptions = {}): Promise<MoveProgress> {
     return this.#step(name, (group, readers) =>
-      this.#call(group, 'RetireFromCluster', { readers, abandon }),
+      this.#call(group, 'DecommissionBrokerGroup', { readers, abandon }),
     );
   }
 

@@ -49,10 +49,10 @@ export async function callEveryReplica<M extends AdminMethod>(
       status = await calls.unaryAt(address, 'GetRaftStatus', {
         withoutDigest: true,
       });
-      if (status.group !== brokerGroup || status.nodeId !== nodeId)
+      if (status.brokerGroup !== brokerGroup || status.nodeId !== nodeId)
         return {
           ...replica,
-          failure: `the address belongs to replica ${status.nodeId} of ${status.group}`,
+          failure: `the address belongs to replica ${status.nodeId} of ${status.brokerGroup}`,
         };
       if (isPolled) await calls.rest(1);
       return {

@@ -26,7 +26,7 @@ export function brokerGroupOf(
   };
   return {
     cluster: status.cluster,
-    name: status.group,
+    name: status.brokerGroup,
     term: status.term,
     leaderId: status.leaderId,
     replicas: replicas.length === 0 ? [own] : replicas,

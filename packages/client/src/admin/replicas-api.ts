@@ -172,7 +172,7 @@ export class ReplicasApi {
     const uses = (await this.#calls.brokerGroups()).flatMap(({ replicas }) =>
       replicas.map(async ({ grpcAddress }) => {
         try {
-          const { group: brokerGroup, ...use } = await this.#calls.unaryAt(
+          const { brokerGroup, ...use } = await this.#calls.unaryAt(
             grpcAddress,
             'MeasureProcess',
             { durationMs },

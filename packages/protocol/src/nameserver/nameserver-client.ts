@@ -87,7 +87,11 @@ export class NameserverClient {
       const { address, service } = this.#nameservers[at]!;
       try {
         const settings = { deadlineMs: Date.now() + this.#timeoutMs };
-        const { groups } = await service.unary<{ groups: GroupRoute[] }>(method, request, settings);
+        const { brokerGroups: groups } = await service.unary<{ brokerGroups: GroupRoute[] }>(
+          method,
+          request,
+          settings,
+        );
         if (groups.length === 0) continue;
         this.#preferred = at;
         return groups;

@@ -23,7 +23,7 @@ export interface RouteTopic {
 /** A replica's addresses and Raft state and, if it is the leader, the topics of its group. */
 export interface BrokerRegistration {
   readonly cluster: string;
-  readonly group: string;
+  readonly brokerGroup: string;
   readonly nodeId: number;
   /** Wall clock at the start of the process: an older start never replaces a newer one. */
   readonly startedAtMs: number;
@@ -105,7 +105,7 @@ interface RouteReplica {
 /** A broker group, leader first among its replicas. */
 export interface GroupRoute {
   readonly cluster: string;
-  readonly group: string;
+  readonly brokerGroup: string;
   readonly term: number;
   /** -1 while no leader is known. */
   readonly leaderId: number;

@@ -354,7 +354,7 @@ describe('Raft', () => {
     for (const endsAt = performance.now() + 50; performance.now() < endsAt;);
     const use = await measured;
     const { cpuMs, longestPauseMs } = use as object as ProcessUse;
-    expect(use).toMatchObject({ group: 'broker-a', nodeId: 0, leads: true });
+    expect(use).toMatchObject({ brokerGroup: 'broker-a', nodeId: 0, leads: true });
     expect(cpuMs).toBeGreaterThan(0);
     expect(longestPauseMs).toBeGreaterThan(25);
   });

@@ -96,7 +96,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
     atLeader(context, 'ChangeReplicas', inResult, (request) => source.changes.advance(request)),
     here(context, 'ListBrokerGroups', () => ({
       cluster: source.cluster,
-      groups: messaging.metadata.brokerGroups().map(({ name, replicas }) => ({
+      brokerGroups: messaging.metadata.brokerGroups().map(({ name, replicas }) => ({
         name,
         replicas: replicas.map(({ nodeId, host, port }) => ({
           nodeId,
@@ -112,7 +112,7 @@ export function adminMethods(services: ApiServices, source: AdminSource): readon
     here(context, 'MeasureProcess', async ({ durationMs }) => {
       const { group, nodeId } = source;
       const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
-      return { group, nodeId, leads: source.raft.status().role === 'leader', ...use };
+      return { brokerGroup: group, nodeId, leads: source.raft.status().role === 'leader', ...use };
     }),
     ...userMethods(context, source.users, source.cluster),
     ...moveMethods(context, source),
@@ -292,7 +292,7 @@ async function raftStatus(
   const { installedBytes } = status;
   return {
     cluster: source.cluster,
-    group: source.group,
+    brokerGroup: source.group,
     nodeId: source.nodeId,
     role: status.role,
     recovery: status.recovery,

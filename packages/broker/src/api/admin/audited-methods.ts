@@ -156,7 +156,7 @@ export const ADMIN_AUDIT: { readonly [M in keyof Admin]: Describe<M> | null } = 
     details: { state: response?.brokerGroupState },
     repeats: 'operation',
   }),
-  RetireFromCluster: ({ abandon }, response) => ({
+  DecommissionBrokerGroup: ({ abandon }, response) => ({
     resource: CLUSTER,
     details: { abandon: abandon.join(','), state: response?.brokerGroupState },
     repeats: 'operation',

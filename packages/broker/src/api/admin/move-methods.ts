@@ -13,7 +13,7 @@ export function moveMethods(context: AdminContext, source: AdminSource): readonl
       };
     }),
     atLeader(context, 'JoinCluster', inResult, () => source.moves.join()),
-    atLeader(context, 'RetireFromCluster', inResult, ({ readers, abandon }) =>
+    atLeader(context, 'DecommissionBrokerGroup', inResult, ({ readers, abandon }) =>
       source.moves.decommission(readers, abandon as readonly RemainderKind[]),
     ),
   ];

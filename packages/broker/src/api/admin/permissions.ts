@@ -138,7 +138,7 @@ export const ADMIN_PERMISSIONS = {
   FinalizeUpgrade: superUser,
   PrepareMove: cluster('Update'),
   JoinCluster: cluster('Update'),
-  RetireFromCluster: cluster('Update'),
+  DecommissionBrokerGroup: cluster('Update'),
   ForgetBrokerGroup: cluster('Update'),
   // A backup contains everything, including the key that signs receipt handles.
   CopyState: superUser,

@@ -704,7 +704,7 @@ describe('routes', () => {
         expect(api.messaging.topic(name)).toBeNull();
         spread.push(name);
         const topic = { name, type, readQueues: queues, writeQueues: queues, permission };
-        return [{ group: 'broker-b', leaderId: 4, replicas, topic }];
+        return [{ brokerGroup: 'broker-b', leaderId: 4, replicas, topic }];
       },
     });
     const { queues } = await route('fresh');
@@ -719,7 +719,8 @@ describe('routes', () => {
     const replicas = [{ nodeId: 0, grpcAddress: '10.1.0.0:80' }];
     api.registry.close();
     api = new ApiFixture({
-      lookup: () => Promise.resolve([{ group: 'broker-b', leaderId: 0, replicas, topic: fresh }]),
+      lookup: () =>
+        Promise.resolve([{ brokerGroup: 'broker-b', leaderId: 0, replicas, topic: fresh }]),
     });
     api.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
     api.services.forwarder.unary = (_call, _request, _group, atLeader) => {

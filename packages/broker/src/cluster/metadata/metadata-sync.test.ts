@@ -26,7 +26,7 @@ const nameservers = {
     if (!nameserverResponses) throw new Error('connection refused');
     return registered.map((group) => ({
       cluster: 'c',
-      group,
+      brokerGroup: group,
       term: 1,
       leaderId: 0,
       replicas: [

@@ -261,7 +261,7 @@ export class MetadataSync {
       );
       others.set(name, { brokerGroup: name, addresses: isRestored ? [] : addresses, hasLed: true });
     }
-    for (const { cluster: of, group, replicas, term } of this.#routes) {
+    for (const { cluster: of, brokerGroup: group, replicas, term } of this.#routes) {
       if (of !== cluster || group === brokerGroup) continue;
       const addresses = replicas.map(({ grpcAddress }) => grpcAddress).filter((one) => one !== '');
       others.set(group, { brokerGroup: group, addresses, hasLed: term > 0 });

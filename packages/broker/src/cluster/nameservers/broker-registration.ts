@@ -73,7 +73,7 @@ export type Registration = Omit<BrokerRegistration, 'topics'> & {
 export function brokerRegistration(source: RegistrationSource): Registration {
   const { settings, addresses, messaging, lists, knownVersion } = source;
   const { metadata } = messaging;
-  const { cluster, brokerGroup: group, nodeId } = settings;
+  const { cluster, brokerGroup, nodeId } = settings;
   const { term, leaderId } = messaging.role;
   const { host, port } = addresses.own;
   const topicsVersion = lists.versionOf(metadata);
@@ -81,7 +81,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
   const topics = changed?.flatMap((name) => metadata.topic(name) ?? []) ?? [...metadata.topics()];
   return {
     cluster,
-    group,
+    brokerGroup,
     nodeId,
     startedAtMs: source.startedAtMs,
     grpcAddress: formatHostPort(host, port),
@@ -94,7 +94,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     term,
     leaderId: leaderId ?? -1,
     topicsVersion,
-    topics: routeTopics(topics, metadata, metadata.brokerGroupState(group)),
+    topics: routeTopics(topics, metadata, metadata.brokerGroupState(brokerGroup)),
     topicsUnchanged: changed !== null,
     changedSinceVersion: knownVersion ?? 0,
     changedTopics: changed ?? [],

@@ -4,7 +4,7 @@ import { ApiFixture, settle } from '../../testing/api-fixture.js';
 import { type RemoteGroupRoute } from './group-directory.js';
 
 const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRoute => ({
-  group,
+  brokerGroup: group,
   leaderId,
   replicas: [
     { nodeId: 1, grpcAddress: '10.1.0.1:81' },

@@ -24,7 +24,7 @@ export interface TopicGroup {
 
 /** A route as the NameServer gives it; the part that is needed here. */
 export interface RemoteGroupRoute {
-  readonly group: string;
+  readonly brokerGroup: string;
   readonly leaderId: number;
   readonly replicas: readonly { readonly nodeId: number; readonly grpcAddress: string }[];
   readonly topic: {
@@ -310,7 +310,7 @@ function toTopicGroup(route: RemoteGroupRoute): TopicGroup | null {
   }
   if (replicas.length === 0) return null;
   return {
-    group: route.group,
+    group: route.brokerGroup,
     leaderId: route.leaderId < 0 ? null : route.leaderId,
     replicas: replicas.sort((a, b) => a.nodeId - b.nodeId),
     topic: {

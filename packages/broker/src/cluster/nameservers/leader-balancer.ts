@@ -118,7 +118,7 @@ export class LeaderBalancer {
     const { settings, driver, cluster, logger } = this.#options;
     if (settings.leaderBalanceIntervalMs === 0 || this.#candidates().length === 0) return;
     const groups = (await cluster()).filter((one) => one.cluster === settings.cluster);
-    const own = groups.find(({ group }) => group === settings.brokerGroup);
+    const own = groups.find(({ brokerGroup }) => brokerGroup === settings.brokerGroup);
     if (own?.leaderId !== settings.nodeId || this.#isClosed) return;
     const target = betterLeader(groups, own, this.#candidates());
     if (target === null) return;

@@ -61,7 +61,7 @@ let client: RegistrationClient;
 beforeEach(async () => {
   now = {
     cluster: 'c',
-    group: 'g',
+    brokerGroup: 'g',
     nodeId: 1,
     startedAtMs: 1,
     grpcAddress: 'h:1',

@@ -30,7 +30,9 @@ export class TopicSpread {
     if (nameservers === null) return [];
     try {
       const groups = await nameservers.cluster();
-      const others = groups.filter((one) => one.cluster === cluster && one.group !== ownGroup);
+      const others = groups.filter(
+        (one) => one.cluster === cluster && one.brokerGroup !== ownGroup,
+      );
       const created = await Promise.all(others.map((group) => this.#createAt(group, topic)));
       return created.filter((group) => group !== null);
     } catch (error) {
@@ -63,7 +65,7 @@ export class TopicSpread {
       reason = errorText(error);
     }
     this.#options.logger.warn(
-      { topic: name, brokerGroup: group.group, reason },
+      { topic: name, brokerGroup: group.brokerGroup, reason },
       'failed to auto-create a topic at another broker group; run "raftmq topic create" to add its queues',
     );
     return null;

@@ -54,7 +54,7 @@ export async function joinsGroup(
     return [];
   });
   nameservers.close();
-  const running = groups.find((one) => one.cluster === cluster && one.group === group);
+  const running = groups.find((one) => one.cluster === cluster && one.brokerGroup === group);
   if (running?.replicas.some((replica) => replica.nodeId !== nodeId) !== true) return false;
   logger.warn(
     {},

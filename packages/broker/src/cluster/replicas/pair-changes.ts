@@ -118,7 +118,7 @@ export class PairChanges {
     const master = addresses.forPeers().find(({ nodeId }) => addresses.voters.includes(nodeId))!;
     // Only the path between the Raft ports may be broken.
     const found = await raftStatusAt(channel(formatHostPort(master.host, master.port)));
-    if (found?.group === brokerGroup && found.role === 'leader' && found.pairMode !== '')
+    if (found?.brokerGroup === brokerGroup && found.role === 'leader' && found.pairMode !== '')
       this.#check('master-alive');
     const { lastIndex, recovery, members, slaveId } = driver.status();
     const promotion = {

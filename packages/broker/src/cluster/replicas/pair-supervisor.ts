@@ -140,7 +140,8 @@ export class PairSupervisor {
       group?.replicas.find(({ nodeId }) => nodeId === slaveId)?.grpcAddress ??
       (logged && formatHostPort(logged.host, logged.port));
     const found = slaveAddress === undefined ? null : await raftStatusAt(channel(slaveAddress));
-    const slave = found?.group === settings.brokerGroup && found.nodeId === slaveId ? found : null;
+    const slave =
+      found?.brokerGroup === settings.brokerGroup && found.nodeId === slaveId ? found : null;
     // A master that never had a slave is not bound by the last term of an earlier pair.
     const isBound = slaveId !== null || (group?.leaderId ?? -1) >= 0;
     const knownTerm = Math.max(slave?.term ?? 0, isBound ? (group?.term ?? 0) : 0);
@@ -195,7 +196,7 @@ export class PairSupervisor {
     const groups = await nameservers?.cluster(true).catch(() => undefined);
     if (groups === undefined) return undefined;
     const { cluster, brokerGroup } = settings;
-    return groups.find((one) => one.cluster === cluster && one.group === brokerGroup) ?? null;
+    return groups.find((one) => one.cluster === cluster && one.brokerGroup === brokerGroup) ?? null;
   }
 
   #setHeld(isHeld: boolean, obstacle: string | null): void {

@@ -156,9 +156,9 @@ export class ReplicaChanges {
           `the leader cannot reach a broker at ${address} (${errorText(error)}): ${advice}`,
         );
       });
-    if (found.cluster !== cluster || found.group !== group || found.nodeId !== nodeId)
+    if (found.cluster !== cluster || found.brokerGroup !== group || found.nodeId !== nodeId)
       throw refused(
-        `the broker at ${address} is replica ${found.nodeId} of ${found.group} in ${found.cluster}: correct the address, or ${advice}`,
+        `the broker at ${address} is replica ${found.nodeId} of ${found.brokerGroup} in ${found.cluster}: correct the address, or ${advice}`,
       );
     const formatVersion = this.#options.formatVersion();
     if (found.formatVersionMax < formatVersion)

@@ -117,7 +117,7 @@ export class GroupLinks {
         raftAddress: '',
         ageMs: 0,
       }));
-      return [{ cluster: CLUSTER, group, term, leaderId, replicas, topic: null }];
+      return [{ cluster: CLUSTER, brokerGroup: group, term, leaderId, replicas, topic: null }];
     });
   }
 
