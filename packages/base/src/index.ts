@@ -72,4 +72,11 @@ export { RingQueue } from './ring-queue.js';
 export { Pacer } from './pacer.js';
 export { atOnce, runYielding, pauseOn, type Steps } from './steps.js';
 export { stopSignal } from './stop-signal.js';
-export { checkFormatVersion, FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, VERSION } from './version.js';
+export {
+  checkFormatVersion,
+  FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
+  FORMAT_VERSION_UNSET,
+  refuseOlderFormat,
+  VERSION,
+} from './version.js';

@@ -12,8 +12,11 @@ const PACKAGE_VERSION = '0.1.0';
  */
 export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
+/** The version of a broker group until its log has a `set-format` command. */
+export const FORMAT_VERSION_UNSET = 1;
+
 /** The oldest format version that this build reads and writes. */
-export const FORMAT_VERSION_MIN = 1;
+export const FORMAT_VERSION_MIN = 3;
 
 /**
  * The newest format version that this build reads and writes. A format version covers everything
@@ -30,5 +33,18 @@ export function checkFormatVersion(subject: string, version: number): void {
   throw new MqError(
     'VERSION_UNSUPPORTED',
     `${subject} has format version ${version}, and RaftMQ ${VERSION} reads up to ${FORMAT_VERSION_MAX}; start the newer version`,
+  );
+}
+
+/**
+ * @param subject what has the version, such as a path
+ * @throws MqError VERSION_UNSUPPORTED if the format version is too old for this build
+ */
+export function refuseOlderFormat(subject: string, version: number): void {
+  if (version >= FORMAT_VERSION_MIN) return;
+  throw new MqError(
+    'VERSION_UNSUPPORTED',
+    `${subject} has format version ${version}, and RaftMQ ${VERSION} needs at least ${FORMAT_VERSION_MIN}; ` +
+      'start this data with an earlier build that supports both versions, and run "raftmq cluster upgrade finalize"',
   );
 }

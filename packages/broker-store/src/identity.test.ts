@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { FORMAT_VERSION_MAX, nodeDisk } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, nodeDisk } from '@raftmq/base';
 import { createIdentity, readIdentity } from './identity.js';
 
 let directory: string;
@@ -18,7 +18,7 @@ describe('identity', () => {
   it('is null in a new directory, then what was created, with another incarnation each time', async () => {
     expect(await readIdentity(nodeDisk, directory, me)).toBeNull();
     const first = await create();
-    expect(first).toMatchObject({ ...me, createdAtMs: 1234, formatVersion: 1 });
+    expect(first).toMatchObject({ ...me, createdAtMs: 1234, formatVersion: FORMAT_VERSION_MIN });
     expect(first.incarnation).toMatch(/^[0-9a-f]{16}$/);
     expect(await readIdentity(nodeDisk, directory, me)).toEqual(first);
     expect(existsSync(join(directory, 'identity.json.tmp'))).toBe(false);

@@ -47,6 +47,16 @@ export async function readIdentity(
   return identity;
 }
 
+/** The format version in `<data>/identity.json`; null without that file. Throws like {@link readIdentity}. */
+export async function markedFormatVersion(
+  disk: Disk,
+  dataDirectory: string,
+): Promise<number | null> {
+  const path = `${dataDirectory}/${FILE_NAME}`;
+  if (!(await disk.exists(path))) return null;
+  return decodeIdentity(path, await readText(disk, path)).formatVersion;
+}
+
 /**
  * Durably creates the identity of a new data directory. Create the log and the hard state first: a
  * directory with an identity must have both.

@@ -1,9 +1,24 @@
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { crc32, defaultsOf, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
+import {
+  crc32,
+  FORMAT_VERSION_MIN,
+  defaultsOf,
+  nodeDisk,
+  silentLogger,
+  systemClock,
+} from '@raftmq/base';
 import { FileHardStateStore, type Entry } from '@raftmq/raft';
 import { CommitLog } from '../commitlog/commit-log.js';
 import { commitLogSettings } from '../commitlog/settings.js';
@@ -59,9 +74,10 @@ class FakeReplica implements CopiedReplica {
         : { index: before.index, endPosition, ...at(before), membership: null };
     yield encodeHead({ appliedIndex: last.index, at: at(last), base });
     yield encodeRows([
+      { key: Buffer.from('r/shared/values'), value: Buffer.of(FORMAT_VERSION_MIN) },
       { key: Buffer.from('r/topic/T'), value: Buffer.from(`as of ${last.index}`) },
     ]);
-    yield encodeEnd(1);
+    yield encodeEnd(2);
   }
 
   async entries(afterIndex: number, afterTerm: number): Promise<Buffer | null> {
@@ -381,40 +397,29 @@ describe('generations', () => {
     expect(await restorable(replica)).toEqual([600]);
   });
 
-  test('a backup of format 1 is restored, continued and expired', async () => {
-    const replica = new FakeReplica(makeEntries({ count: 1_000 }));
-    const last = replica.log.at(-1)!;
-    const blocks = [];
-    for await (const block of replica.state()) blocks.push(block);
-    await store.write(`${directory}/state-1000`, blocks);
-    const manifest = {
-      ...{ formatVersion: 1, ...ME, raftmqVersion: '1', takenAtMs: nowMs, index: 1_000, term: 1 },
-      storeTimestampMs: last.storeTimestampMs,
-      fromPosition: 0,
-      endPosition: last.position + last.frame.length,
-      stateSha256: createHash('sha256').update(Buffer.concat(blocks)).digest('hex'),
-    };
+  function writeFormat1Manifest(): void {
+    const manifest = { formatVersion: 1, ...ME, raftmqVersion: '0.0.1' };
     const checksum = crc32(Buffer.from(JSON.stringify(manifest)))
       .toString(16)
       .padStart(8, '0');
+    mkdirSync(directory, { recursive: true });
     writeFileSync(`${directory}/manifest.json`, JSON.stringify({ ...manifest, checksum }));
-    // An interrupted run has continued the log past the manifest.
-    grow(replica, 50);
-    const log = await CommitLog.open({
-      ...{ disk: nodeDisk, clock: systemClock, logger: silentLogger },
-      directory: `${directory}/commitlog`,
-      config: { ...defaultsOf(commitLogSettings), segmentSizeBytes: SEGMENT_BYTES },
-    });
-    for (let at = 0; at < 1_050; at += 150) await log.append(replica.log.slice(at, at + 150));
-    await log.close();
-    expect(await restorable(replica)).toEqual([1_000]);
+  }
 
-    grow(replica, 450);
-    await backup(replica);
-    expect(replica.askedAfter[0]).toBe(1_000);
-    expect(await restorable(replica)).toEqual([1_000, 1_500]);
-    await expire(1);
-    expect(files()).not.toContain('state-1000');
-    expect(await restorable(replica)).toEqual([1_500]);
+  test('a backup of format 1 is refused, and is not continued', async () => {
+    writeFormat1Manifest();
+    const refusal = 'has format 1, and this program reads 2: use RaftMQ 0.0.1';
+    await expect(listGenerations(store, directory)).rejects.toThrow(refusal);
+    await expect(backup(new FakeReplica(makeEntries({ count: 9 })))).rejects.toThrow(refusal);
+    expect(readdirSync(directory)).toEqual(['manifest.json']);
+  });
+
+  test('the generations after one of format 1 stay usable', async () => {
+    const manifest = await backup(new FakeReplica(makeEntries({ count: 9 })));
+    writeFormat1Manifest();
+    expect(await listGenerations(store, directory)).toMatchObject([
+      { error: { code: 'VERSION_UNSUPPORTED' } },
+      { manifest },
+    ]);
   });
 });

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { refuseOlderFormat } from '@raftmq/base';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
@@ -6,6 +7,7 @@ import {
   SEGMENT_HEAD_SIZE_BYTES,
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
+import { snapshotFormatVersion } from '../stored-format.js';
 import { type BackupStore } from './backup-store.js';
 import {
   damaged,
@@ -66,7 +68,7 @@ async function segmentsOf(
 
 /**
  * Reads the whole backup and verifies all checksums.
- * @throws MqError BACKUP_DAMAGED naming the file and the position in it
+ * @throws MqError BACKUP_DAMAGED naming the file and the position in it; VERSION_UNSUPPORTED
  */
 export async function checkBackup(
   store: BackupStore,
@@ -75,6 +77,8 @@ export async function checkBackup(
   progress: (readBytes: number) => void = () => undefined,
 ): Promise<readonly BackupSegment[]> {
   await checkState(store, directory, manifest);
+  const version = await withPart(store, stateFileOf(directory, manifest), snapshotFormatVersion);
+  refuseOlderFormat(`the backup ${directory}`, version);
   const segments = await segmentsOf(store, directory, manifest);
   let { index: lastIndex, term: lastTerm } = manifest;
   let end = manifest.endPosition;

@@ -2,7 +2,7 @@ import { crc32, isMqError, MqError } from '@raftmq/base';
 import { type BackupFile, type BackupStore } from './backup-store.js';
 
 const FORMAT_VERSION = 2;
-/** Format 1 had a single generation, in `manifest.json`. */
+/** Also matches `manifest.json` of the unsupported format 1, so that it is reported. */
 const MANIFEST_NAME = /^manifest(-\d{8}T\d{6}\.\d{3}Z)?\.json$/;
 const GENERATION = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z/;
 
@@ -51,7 +51,7 @@ export function generationAt(timeMs: number): string {
   return new Date(timeMs).toISOString().replace(/[-:]/g, '');
 }
 
-/** The start time of the run that wrote a file, in Unix milliseconds; 0 for format 1. */
+/** The start time of the run that wrote a file, in Unix milliseconds; 0 if its name has none. */
 export function writtenAtMs(path: string): number {
   const [id] = GENERATION.exec(path.slice(path.lastIndexOf('/') + 1)) ?? [];
   return id === undefined ? 0 : Date.parse(id.replace(GENERATION, '$1-$2-$3T$4:$5:$6Z'));
@@ -59,10 +59,8 @@ export function writtenAtMs(path: string): number {
 
 /** The paths within a broker group's backup. */
 export const logDirectoryOf = (directory: string): string => `${directory}/commitlog`;
-export const stateFileOf = (
-  directory: string,
-  of: Pick<BackupManifest, 'generation'> & Partial<BackupManifest>,
-): string => `${directory}/state-${of.formatVersion === 1 ? of.index : of.generation}`;
+export const stateFileOf = (directory: string, of: Pick<BackupManifest, 'generation'>): string =>
+  `${directory}/state-${of.generation}`;
 
 /** The position of the first entry of a segment file. */
 export const startOf = (name: string): number => Number(name.slice(0, 20));
@@ -97,14 +95,17 @@ export async function listGenerations(
   directory: string,
 ): Promise<readonly Generation[]> {
   const generations: Generation[] = [];
-  for (const name of await store.list(directory)) {
-    if (!MANIFEST_NAME.test(name)) continue;
+  const names = (await store.list(directory)).filter((name) => MANIFEST_NAME.test(name));
+  for (const name of names) {
     const path = `${directory}/${name}`;
     try {
-      const manifest = await readManifest(store, directory, path);
+      const bytes = await withPart(store, path, (file) => file.read(0, file.sizeBytes()));
+      const manifest = decodeManifest(path, bytes.toString('utf8'));
       generations.push({ id: manifest.generation, path, manifest, error: null });
     } catch (error) {
-      if (!isMqError(error) || error.code !== 'BACKUP_DAMAGED') throw error;
+      // A generation of format 1 does not affect the generations that continue it.
+      const isContinued = name === 'manifest.json' && names.length > 1;
+      if (!isMqError(error) || !(error.code === 'BACKUP_DAMAGED' || isContinued)) throw error;
       generations.push({ id: generationAt(writtenAtMs(name)), path, manifest: null, error });
     }
   }
@@ -115,32 +116,16 @@ export async function listGenerations(
   return generations.map((one) => (one.manifest === null ? one : intact.shift()!));
 }
 
-async function readManifest(
-  store: BackupStore,
-  directory: string,
-  path: string,
-): Promise<BackupManifest> {
-  const bytes = await withPart(store, path, (file) => file.read(0, file.sizeBytes()));
-  const manifest = decodeManifest(path, bytes.toString('utf8'));
-  if (manifest.formatVersion > 1) return manifest;
-  const { endPosition, takenAtMs } = manifest;
-  const names = (await store.list(logDirectoryOf(directory))).filter(
-    (name) => /^\d{20}$/.test(name) && startOf(name) < endPosition,
-  );
-  const ends = [...names.slice(1).map(startOf), endPosition];
-  const segments = names.map((name, i) => ({ name, end: ends[i]! }));
-  return { ...manifest, generation: generationAt(takenAtMs), segments };
-}
-
 function decodeManifest(path: string, text: string): BackupManifest {
   try {
     const { checksum, ...manifest } = JSON.parse(text) as BackupManifest & { checksum: string };
-    if (manifest.formatVersion > FORMAT_VERSION)
+    const isIntact = checksum === checksumOf(manifest);
+    if (isIntact && manifest.formatVersion === FORMAT_VERSION) return manifest;
+    if (isIntact || manifest.formatVersion > FORMAT_VERSION)
       throw new MqError(
         'VERSION_UNSUPPORTED',
         `${path} has format ${manifest.formatVersion}, and this program reads ${FORMAT_VERSION}: use RaftMQ ${manifest.raftmqVersion}`,
       );
-    if (checksum === checksumOf(manifest)) return manifest;
   } catch (error) {
     if (isMqError(error)) throw error;
     // Invalid JSON is reported like a checksum mismatch.

@@ -118,10 +118,7 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     }
   }
 
-  /**
-   * Uses the journal from the next flush on, and after restarts. Builds that do not know the
-   * journal must not open the directory afterward.
-   */
+  /** Uses the journal from the next flush on, and after restarts. */
   useJournal(): void {
     this.#usesJournal = true;
   }

@@ -47,9 +47,7 @@ export interface ApisOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly draining: () => boolean;
-  /** See `ForwarderOptions.mayBundle`. Default: never. */
-  readonly mayBundle?: () => boolean;
-  /** Default: network connections. The simulator passes its own. */
+  /** Default: network connections. The simulator passes its own, which carry no bundles. */
   readonly channels?: Pick<PeerChannels, 'to' | 'close'>;
 }
 
@@ -99,7 +97,7 @@ export function openApis(options: ApisOptions): Apis {
     clock,
     holdMs: settings.forwardHoldMs,
     inFlightMax: settings.maxInflightForwards,
-    mayBundle: options.mayBundle ?? (() => false),
+    mayBundle: options.channels === undefined,
   });
   lifecycle.opened('forwarding', () => {
     forwarder.close();

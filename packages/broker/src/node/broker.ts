@@ -50,7 +50,6 @@ import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
-import { formatFeature } from '../state/common/format.js';
 import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
 import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
 
@@ -318,7 +317,6 @@ export class Broker {
       audit,
       addresses: this.#addresses,
       messaging: this.#messaging,
-      mayBundle: () => this.#messaging.format.has(formatFeature.FORWARDED_BUNDLES),
       disk: groupDisks,
       memory,
       clock: this.#clock,

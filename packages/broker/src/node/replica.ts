@@ -5,6 +5,7 @@ import {
   createPrng,
   errorText,
   FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
   formatHostPort,
   isMqError,
   MqError,
@@ -47,10 +48,10 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { Checkpoints } from '../state/checkpoints.js';
-import { formatFeature, hasFormat } from '../state/common/format.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
+import { requireSupportedData } from '../state/supported-data.js';
 import { collectTerms } from '../state/index-terms.js';
 import {
   continueAlone,
@@ -113,6 +114,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
+  await requireSupportedData(nodeDisk, dataDir);
   const rejoins = await setAsideSuperseded(nodeDisk, dataDir, settings.diskRefusePercent, logger);
   const expected = { cluster, group, nodeId };
   const known = await readIdentity(nodeDisk, dataDir, expected);
@@ -194,13 +196,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   });
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
-  const raiseFormat = async (formatVersion: number): Promise<void> => {
-    await dataFormat.raise(formatVersion);
-    // Only now do older builds refuse the directory.
-    if (hasFormat({ formatVersion }, formatFeature.QUEUE_JOURNAL)) consumeQueues.useJournal();
-  };
-  await raiseFormat(state.tables.shared.formatVersion);
-  state.setFormatWatch((version) => void raiseFormat(version).catch(onFatal));
+  await dataFormat.raise(Math.max(FORMAT_VERSION_MIN, state.tables.shared.formatVersion));
+  state.setFormatWatch((version) => void dataFormat.raise(version).catch(onFatal));
+  consumeQueues.useJournal();
   const messageIndex = await MessageIndex.open({
     disk: nodeDisk,
     directory: `${dataDir}/index`,

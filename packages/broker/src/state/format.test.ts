@@ -1,15 +1,29 @@
-import { expect, test } from '@jest/globals';
-import { FORMAT_VERSION_MAX } from '@raftmq/base';
+import { expect, jest, test } from '@jest/globals';
+import type * as Base from '@raftmq/base';
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN } from '@raftmq/base';
 import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
 import { ServiceFixture } from '../testing/service-fixture.js';
 import { MemoryStateStore } from '../testing/single-node.js';
+import { advanceCursorKind } from './commands/copies.js';
 import { type Command } from './commands/index.js';
 import { Tables } from './tables/tables.js';
 
-async function startAtFormat1(): Promise<
+// A build that also supports the next format version.
+jest.mock('@raftmq/base', () => {
+  const base = jest.requireActual<typeof Base>('@raftmq/base');
+  return {
+    ...base,
+    FORMAT_VERSION_MAX: base.FORMAT_VERSION_MAX + 1,
+    checkFormatVersion: (subject: string, version: number) =>
+      base.checkFormatVersion(subject, version - 1),
+  };
+});
+advanceCursorKind.needs = () => ({ version: FORMAT_VERSION_MAX, action: 'copy messages' });
+
+async function startAtOldestFormat(): Promise<
   ServiceFixture & { propose: (command: Command) => Promise<unknown> }
 > {
-  const f = await ServiceFixture.start({ initialFormatVersion: 1 });
+  const f = await ServiceFixture.start({ initialFormatVersion: FORMAT_VERSION_MIN });
   await f.service.metadata.putTopic({ name: 'T', type: 'DELAY', queues: 1, permission: 6 });
   const { tables } = f.state;
   const proposer = new RecordsProposer(f.node, new NextOffsets(tables), tables);
@@ -24,21 +38,21 @@ function reloaded(tables: Tables): Tables {
 }
 
 test('a command of a newer format is refused, with the remedy, until the version is raised', async () => {
-  const f = await startAtFormat1();
+  const f = await startAtOldestFormat();
   const names = { topic: 'T', name: 'n', source: 's', note: '' };
   const command = { kind: 'advance-cursor', ...names, nextOffset: 1, count: 0 } as const;
   const { appliedIndex } = f.state;
   await expect(f.propose(command)).rejects.toThrow('run "raftmq cluster upgrade finalize"');
   expect(f.state.appliedIndex).toBe(appliedIndex);
-  await f.service.format.raise(2);
+  await f.service.format.raise(FORMAT_VERSION_MAX);
   await expect(f.propose(command)).resolves.toMatchObject({ nextOffset: 1 });
 });
 
 test('the version never falls, and survives a restart', async () => {
-  const f = await startAtFormat1();
-  await f.propose({ kind: 'set-format', version: 2 });
-  await f.propose({ kind: 'set-format', version: 1 });
-  expect(reloaded(f.state.tables).shared.formatVersion).toBe(2);
+  const f = await startAtOldestFormat();
+  await f.propose({ kind: 'set-format', version: FORMAT_VERSION_MAX });
+  await f.propose({ kind: 'set-format', version: FORMAT_VERSION_MIN });
+  expect(reloaded(f.state.tables).shared.formatVersion).toBe(FORMAT_VERSION_MAX);
 });
 
 test('a state of a newer format is refused before any other row is read', () => {

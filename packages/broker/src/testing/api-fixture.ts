@@ -186,7 +186,7 @@ export class ApiFixture {
       clock,
       holdMs: options.holdMs ?? 5_000,
       inFlightMax: options.inFlightMax ?? 100,
-      mayBundle: () => true,
+      mayBundle: true,
     });
     this.registry = new ClientRegistry({
       clock,

@@ -38,8 +38,8 @@ export interface ForwarderOptions {
   /** The longest time that a request waits for a reachable leader. */
   readonly holdMs: number;
   readonly inFlightMax: number;
-  /** Whether all replicas of the own group accept bundles. */
-  readonly mayBundle: () => boolean;
+  /** Whether the channels can carry bundles, which need streams. */
+  readonly mayBundle: boolean;
 }
 
 interface InFlight {
@@ -165,7 +165,7 @@ export class Forwarder {
   ): void {
     const { ownGroup, self, mayBundle, leaderAddress, clock } = this.#options;
     const { role } = self;
-    if (role.writable || !mayBundle())
+    if (role.writable || !mayBundle)
       return notify(listener, this.unary(call, request, ownGroup, local, hasMoved));
     const hold = (failed?: FailedAttempt): void => {
       const remote = (address: string): Promise<Buffer | null> =>

@@ -1,11 +1,28 @@
-import { afterEach, expect, test } from '@jest/globals';
-import { silentLogger } from '@raftmq/base';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import type * as Base from '@raftmq/base';
+import {
+  FORMAT_VERSION_MAX as NEXT,
+  FORMAT_VERSION_MIN as OLDEST,
+  FORMAT_VERSION_UNSET,
+  silentLogger,
+} from '@raftmq/base';
 import { statusCode, type GroupRoute } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { settle } from '../../testing/single-node.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { type SyncMetadataRequest } from './metadata-exchange.js';
 import { MetadataSync, type MetadataSyncOptions } from './metadata-sync.js';
+
+// A build that also supports the next format version.
+jest.mock('@raftmq/base', () => {
+  const base = jest.requireActual<typeof Base>('@raftmq/base');
+  return {
+    ...base,
+    FORMAT_VERSION_MAX: base.FORMAT_VERSION_MAX + 1,
+    checkFormatVersion: (subject: string, version: number) =>
+      base.checkFormatVersion(subject, version - 1),
+  };
+});
 
 const orders = { name: 'orders', type: 'NORMAL', queues: 2, permission: 6 } as const;
 
@@ -54,7 +71,7 @@ const channel = (address: string): RpcChannel => {
 };
 
 async function start(name: string, options: Partial<MetadataSyncOptions> = {}): Promise<Member> {
-  const fixture = await ServiceFixture.start({ initialFormatVersion: 1 });
+  const fixture = await ServiceFixture.start({ initialFormatVersion: FORMAT_VERSION_UNSET });
   const { service, state, clock } = fixture;
   const { topics, groups } = state.tables;
   const sync = new MetadataSync({
@@ -67,7 +84,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     nameservers,
     peers: { askOthers: async () => [] },
     format: service.format,
-    initialFormatVersion: 2,
+    initialFormatVersion: NEXT,
     replicas: () => [{ nodeId: 0, host: name, port: 1 }],
     channel,
     joinAlone: false,
@@ -170,17 +187,17 @@ test('what changes while a broker group is away reaches it later, also without N
 
 const formatOf = ({ fixture }: Member): number => fixture.service.format.version;
 
-/** A replica of a build from before format versions. */
+/** A replica of a build without the next format version. */
 const oldPeer = {
-  askOthers: async () => [{ nodeId: 1, response: { formatVersionMax: 0 } as never }],
+  askOthers: async () => [{ nodeId: 1, response: { formatVersionMax: OLDEST } as never }],
 };
 
 test.each([
-  ['with NameServers', {}, 2],
-  ['without NameServers', { nameservers: null }, 2],
-  ['with a lower initial version', { initialFormatVersion: 1 }, 1],
-  ['with an older replica', { peers: oldPeer }, 1],
-  ['with an older replica and no NameServers', { peers: oldPeer, nameservers: null }, 1],
+  ['with NameServers', {}, NEXT],
+  ['without NameServers', { nameservers: null }, NEXT],
+  ['with a lower initial version', { initialFormatVersion: OLDEST }, OLDEST],
+  ['with an older replica', { peers: oldPeer }, OLDEST],
+  ['with an older replica and no NameServers', { peers: oldPeer, nameservers: null }, OLDEST],
 ])('the format version of a new cluster %s', async (_name, options, version) => {
   const a = await start('a', options);
   await until(() => joined(a));
@@ -188,8 +205,8 @@ test.each([
 });
 
 test.each([
-  [1, 2],
-  [2, 1],
+  [OLDEST, NEXT],
+  [NEXT, OLDEST],
 ])('a new broker group takes format version %d from its cluster', async (version, other) => {
   const a = await start('a', { initialFormatVersion: version });
   await until(() => joined(a));
@@ -202,6 +219,14 @@ test('a broker group with an older replica does not join a finalized cluster', a
   const a = await start('a');
   await until(() => joined(a));
   const b = await start('b', { peers: oldPeer });
-  await until(() => b.sync.waitsFor?.includes('has format version 2') === true);
-  expect([joined(b), formatOf(b)]).toEqual([false, 1]);
+  await until(() => b.sync.waitsFor?.includes(`has format version ${NEXT}`) === true);
+  expect([joined(b), formatOf(b)]).toEqual([false, FORMAT_VERSION_UNSET]);
+});
+
+test('a new broker group does not join a cluster with an unsupported format version', async () => {
+  const a = await start('a', { initialFormatVersion: OLDEST - 1, nameservers: null });
+  await until(() => joined(a));
+  const b = await start('b');
+  await until(() => b.sync.waitsFor?.includes(`needs at least ${OLDEST}`) === true);
+  expect(joined(b)).toBe(false);
 });

@@ -10,6 +10,7 @@
 import {
   errorText,
   FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
   formatHostPort,
   LogRateLimiter,
   MqError,
@@ -333,6 +334,11 @@ export class MetadataSync {
     if (version > supported) {
       this.#waitsFor = `the cluster has format version ${version}, and a replica of this broker group reads up to ${supported}; upgrade it`;
       this.#warn('new broker group is too old for its cluster', this.#waitsFor);
+      return;
+    }
+    if (version < FORMAT_VERSION_MIN) {
+      this.#waitsFor = `the cluster has format version ${version}, and this build needs at least ${FORMAT_VERSION_MIN}; finalize the upgrade of the other broker groups`;
+      this.#warn('new broker group is too new for its cluster', this.#waitsFor);
       return;
     }
     await format.raise(version);

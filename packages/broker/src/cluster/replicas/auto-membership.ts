@@ -25,6 +25,7 @@ import {
 import { FileHardStateStore, isDismissed } from '@raftmq/raft';
 import { advertisedHost, configuredPeers, memberAddress } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
+import { requireSupportedData } from '../../state/supported-data.js';
 
 const RESOLVED = { autoMembership: false, survivor: '' };
 const RETRY_MS = 1_000;
@@ -86,6 +87,7 @@ async function readStored({ settings, logger }: AutoMembershipOptions): Promise<
   try {
     const nodeId = await storedNodeId(nodeDisk, dataDir);
     if (nodeId === null) return null;
+    await requireSupportedData(nodeDisk, dataDir);
     await readIdentity(nodeDisk, dataDir, { cluster, group, nodeId });
     if (positionOf(nodeId) !== settings.nodeId)
       throw invalid(`${dataDir} belongs to position ${positionOf(nodeId)}; correct nodeId`);

@@ -12,7 +12,6 @@ import { adminStub } from '../peers/peer-calls.js';
 import { memberAddress, readPeer } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type ClientManagedOffsets } from '../../leader/offsets/client-managed-offsets.js';
-import { formatFeature, formatRefusal } from '../../state/common/format.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 const STATUS_TIMEOUT_MS = 1_000;
@@ -63,9 +62,8 @@ export class PairChanges {
       return `the leader has brokerRole ${brokerRole}: start it as SYNC_MASTER or ASYNC_MASTER`;
     if (member === undefined && request.hasLog)
       return `the master does not know this slave, whose data belongs to another history of ${brokerGroup}. To keep that data, stop the master and run "raftmq raft promote ${brokerGroup}"; otherwise start the slave with an empty data directory`;
-    const tooOld = member === undefined ? formatRefusal(tables.shared, formatFeature.PAIRS) : null;
-    if (tooOld !== null)
-      return tables.metadata.joined ? tooOld.message : 'the master has not joined its cluster yet';
+    if (member === undefined && !tables.metadata.joined)
+      return 'the master has not joined its cluster yet';
     const refusal = await this.record(id, memberAddress(peer));
     if (refusal === '' && request.offsets.length > 0)
       await offsets.commitFromSlave(request.offsets);

@@ -26,7 +26,6 @@ import {
 import { type TopicConfig } from '../../messaging.js';
 import { commandRefusal, encodeCommand, type Command } from '../../state/commands/index.js';
 import { topicAfter, type PutTopic } from '../../state/commands/topics.js';
-import { formatFeature, hasFormat } from '../../state/common/format.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 
@@ -315,12 +314,11 @@ export class NextOffsets {
   }
 
   /**
-   * Completes the placed message at `frame[at]` with its record checksum, if the format has one.
+   * Completes the placed message at `frame[at]` with its record checksum.
    * @returns the offset after the message
    */
   seal(frame: Buffer, at: number): number {
-    if (hasFormat(this.#tables.shared, formatFeature.RECORD_CHECKSUMS))
-      sealStoredMessage(frame, at);
+    sealStoredMessage(frame, at);
     return at + storedSizeBytes(frame, at);
   }
 

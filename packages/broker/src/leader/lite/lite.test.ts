@@ -14,7 +14,6 @@ import { messagingServiceSettings } from '../settings.js';
 import { type DeliveredMessage, type GroupConfig, type ReceiveRequest } from '../../messaging.js';
 import { findRetained } from '../../maintenance/retained-messages.js';
 import { Checkpoints } from '../../state/checkpoints.js';
-import { formatFeature } from '../../state/common/format.js';
 import { openBrokerState } from '../../state/recovery.js';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { LiteService } from './lite-service.js';
@@ -510,8 +509,6 @@ describe('a wildcard group', () => {
       liteWildcard: true,
       ...more,
     });
-
-  beforeEach(() => leader.service.format.raise(formatFeature.LITE_WILDCARD.version));
 
   test('its members share all lite topics, also older and later ones, across a failover', async () => {
     await leader.send('old', 'o1');

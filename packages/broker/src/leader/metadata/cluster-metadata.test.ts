@@ -107,12 +107,6 @@ describe("what RocketMQ's tools set", () => {
       expect(b.service.cluster.table.pending.size).toBe(0);
     }
   });
-
-  test('both wait for the upgrade to be finalized', async () => {
-    const { metadata } = (await ServiceFixture.start({ initialFormatVersion: 1 })).service;
-    await expect(metadata.putTopic({ ...effects, minReadQueues: 4 })).rejects.toThrow('finalize');
-    await expect(metadata.deleteGroupConfig('billing')).rejects.toThrow('finalize');
-  });
 });
 
 describe('topics and consumer groups of several broker groups', () => {

@@ -1,5 +1,4 @@
 import { type Logger } from '@raftmq/base';
-import { hasFormat, requireFormat, type FormatFeature } from '../../state/common/format.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
 
@@ -9,7 +8,12 @@ export interface GroupFormatOptions {
   readonly logger: Logger;
 }
 
-/** The replicated format version of this broker group. Any replica can read it. */
+/**
+ * The replicated format version of this broker group (ADR 0049). Any replica can read it.
+ *
+ * Invariant: at version N, the log and the rows contain only what the oldest build with version N
+ * can read, and every build computes the same rows from that log.
+ */
 export class GroupFormat {
   readonly #options: GroupFormatOptions;
 
@@ -19,15 +23,6 @@ export class GroupFormat {
 
   get version(): number {
     return this.#options.tables.shared.formatVersion;
-  }
-
-  has(feature: FormatFeature): boolean {
-    return hasFormat(this.#options.tables.shared, feature);
-  }
-
-  /** @throws MqError PRECONDITION_FAILED, with the command to run */
-  require(feature: FormatFeature): void {
-    requireFormat(this.#options.tables.shared, feature);
   }
 
   /** Raises the version, irreversibly. The caller has checked that the replicas support it. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { createPrng, silentLogger, type Prng } from '@raftmq/base';
+import { createPrng, FORMAT_VERSION_UNSET, silentLogger, type Prng } from '@raftmq/base';
 import { hashKey, hashMessageId, TermHash } from '@raftmq/broker-store';
 import {
   encodeSendMessageRequest,
@@ -134,8 +134,8 @@ describe('runs', () => {
     expect((await send(fixture, testMessage('c'))).firstQueueOffset).toBe(0);
   });
 
-  test('have no head before format version 3', async () => {
-    const fixture = await start(2);
+  test('have no head until the format version is set', async () => {
+    const fixture = await start(FORMAT_VERSION_UNSET);
     await Promise.all(['a', 'b'].map((id) => send(fixture, testMessage(id))));
     expect(heads(fixture)).toBe(0);
   });

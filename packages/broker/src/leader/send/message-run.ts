@@ -9,7 +9,7 @@
  *   topics therefore share no run: apply decides for each lite topic.
  */
 
-import { assert, isMqError, LayoutKeeper, type MqError } from '@raftmq/base';
+import { FORMAT_VERSION_UNSET, assert, isMqError, LayoutKeeper, type MqError } from '@raftmq/base';
 import {
   viewOf,
   type PreparedMessage,
@@ -25,7 +25,6 @@ import {
   RUN_ROW_SIZE_BYTES,
   writeRunRow,
 } from '../../state/commands/message-run.js';
-import { formatFeature, hasFormat } from '../../state/common/format.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { rejectionError, type NextOffsets, type Proposer } from '../common/proposals.js';
 
@@ -176,7 +175,7 @@ export class MessageRun implements Proposal {
     this.#messageGroup = messageGroup;
     this.#calls = [records];
     this.#mayHaveHead =
-      hasFormat(options.tables.shared, formatFeature.MESSAGE_RUNS) &&
+      options.tables.shared.formatVersion !== FORMAT_VERSION_UNSET &&
       topic.config.type !== 'LITE' &&
       records.sizeBytes <= RUN_RECORD_BYTES_MAX;
     this.messageCount = records.count;

@@ -15,7 +15,7 @@ export function consumeQueueMetrics({ consumeQueues, group }: MetricsSource): Pr
     ),
     gauge(
       'raftmq_store_queue_journal_bytes',
-      'Size of the ConsumeQueue journal; 0 until the first checkpoint at format version 3.',
+      'Size of the ConsumeQueue journal; 0 until the first checkpoint.',
       () => [{ labels, value: consumeQueues.journalSizeBytes }],
       names,
     ),

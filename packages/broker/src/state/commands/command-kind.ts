@@ -1,6 +1,5 @@
 import { type TermSink } from '@raftmq/broker-store';
 import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
-import { type FormatFeature } from '../common/format.js';
 import { type Tables } from '../tables/tables.js';
 
 /** The tables, and the log entry that contains the command being applied. */
@@ -29,7 +28,12 @@ export interface CommandKind<C> {
    * The feature that this command uses, if builds with an older format version cannot apply it. The
    * leader does not propose the command until the broker group has that version.
    */
-  needs?(command: C): FormatFeature | null;
+  needs?(command: C): {
+    /** The first format version that has the feature. */
+    readonly version: number;
+    /** Completes the error message "cannot ...". */
+    readonly action: string;
+  } | null;
   /** Decodes the body. The result must not reference the reader's buffer. */
   read(reader: BinaryReader): C;
   /**

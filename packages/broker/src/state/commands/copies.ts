@@ -1,4 +1,3 @@
-import { formatFeature } from '../common/format.js';
 import { CursorRow, cursorName } from '../tables/cursor-row.js';
 import { type CommandKind } from './command-kind.js';
 
@@ -19,7 +18,6 @@ export interface AdvanceCursor {
 
 export const advanceCursorKind: CommandKind<AdvanceCursor> = {
   number: 55,
-  needs: () => formatFeature.COPY_CURSORS,
   write: (writer, command) => {
     writer.text(command.topic);
     writer.text(command.name);

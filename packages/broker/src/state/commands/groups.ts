@@ -1,7 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type GroupConfig } from '../../messaging.js';
 import { newDelivery } from '../deliveries/rows.js';
-import { formatFeature } from '../common/format.js';
 import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -43,7 +42,6 @@ export const putGroupKind: CommandKind<PutGroup> = {
     group: readGroup(reader),
     ...readScope(reader),
   }),
-  needs: ({ group }) => (group.liteWildcard === true ? formatFeature.LITE_WILDCARD : null),
   apply: putGroup,
 };
 
@@ -63,7 +61,6 @@ export const deleteGroupKind: CommandKind<DeleteGroup> = {
       first === RETAIN_OFFSETS ? { name: reader.text(), retainOffsets: true } : { name: first };
     return { kind: 'delete-group', ...named, ...readScope(reader) };
   },
-  needs: ({ retainOffsets }) => (retainOffsets === true ? formatFeature.RETAINED_OFFSETS : null),
   apply: (context, { name, scope, retainOffsets = false }) => {
     const { tables } = context;
     noteDeletion(context, 'group', name, scope, retainOffsets);

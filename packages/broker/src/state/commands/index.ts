@@ -11,7 +11,6 @@
 import { MqError, readUInt32 } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
-import { formatRefusal } from '../common/format.js';
 import { type Tables } from '../tables/tables.js';
 import { setClusterSecretKind, type SetClusterSecret } from './cluster-secret.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -211,7 +210,13 @@ export function writeCommandHeader(
 /** The error for a command that needs a newer format version than `tables` have; otherwise null. */
 export function commandRefusal(tables: Tables, command: Command): MqError | null {
   const feature = (kinds[command.kind] as CommandKind<Command>).needs?.(command) ?? null;
-  return feature === null ? null : formatRefusal(tables.shared, feature);
+  const { formatVersion } = tables.shared;
+  if (feature === null || formatVersion >= feature.version) return null;
+  return new MqError(
+    'PRECONDITION_FAILED',
+    `cannot ${feature.action} before the upgrade is finalized: that needs format version ${feature.version}, and this broker group is at ` +
+      `${formatVersion}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
+  );
 }
 
 /** Whether a record's magic is that of a command, of a known kind or not. */

@@ -9,7 +9,6 @@
 import { readInt32, writeInt32 } from '@raftmq/base';
 import { hashKey, hashMessageId, TermHash } from '@raftmq/broker-store';
 import { type StoredView } from '@raftmq/protocol';
-import { formatFeature } from '../common/format.js';
 import { type CommandKind } from './command-kind.js';
 
 /** Precedes the messages of a run. */
@@ -41,7 +40,6 @@ export const rowTerms = {
 
 export const messageRunKind: CommandKind<MessageRunHead> = {
   number: 81,
-  needs: () => formatFeature.MESSAGE_RUNS,
   write: (writer, { rows }) => rows.forEach((byte) => writer.byte(byte)),
   read: (reader) => {
     const count = reader.remainingBytes / RUN_ROW_SIZE_BYTES;

@@ -1,6 +1,5 @@
 import { MqError } from '@raftmq/base';
 import { type TopicConfig } from '../../messaging.js';
-import { formatFeature } from '../common/format.js';
 import { readTopic, writeTopic } from '../tables/config-codec.js';
 import { TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -18,7 +17,7 @@ export interface PutTopic {
   readonly topic: TopicConfig;
   /** Leaves an existing topic unchanged. */
   readonly ifMissing: boolean;
-  /** Allows reducing the queue count. Older versions cannot decode such a command. */
+  /** Allows reducing the queue count. */
   readonly mayShrink?: boolean;
   readonly scope?: ChangeScope;
 }
@@ -50,7 +49,6 @@ export const putTopicKind: CommandKind<PutTopic> = {
       ...readScope(reader),
     };
   },
-  needs: ({ topic }) => (topic.minReadQueues === undefined ? null : formatFeature.READ_QUEUES),
   apply: putTopic,
 };
 

@@ -25,7 +25,7 @@ export class Producer extends SimClient {
 
   protected override async run(): Promise<void> {
     const { scenario } = this.tools;
-    // A run starts in the first format version, and the first producer that gets here raises it.
+    // A run starts without a format version, and the first producer that gets here sets it.
     let finalizeAt = this.random.fork('finalize').pick([0, 20, 100, Infinity]);
     while (!this.stopping) {
       await this.pause(scenario.cluster.thinkMs);
