@@ -7,6 +7,7 @@ import { parseArguments } from '@raftmq/base/arguments';
 import { COMMANDS, FAMILIES } from '../../../packages/cli/src/commands/catalog.js';
 import { main } from '../../../packages/cli/src/main.js';
 import { MemoryOutput } from '../../../packages/cli/src/testing.js';
+import { CHECKOUT } from '../../checkout.js';
 
 const root = CHECKOUT;
 const launcher = join(root, 'packages/cli/bin/raftmq.js');

@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import {
   existsSync,
   mkdirSync,
@@ -20,7 +19,6 @@ import {
   systemClock,
 } from '@raftmq/base';
 import { FileHardStateStore, type Entry } from '@raftmq/raft';
-import { CommitLog } from '../commitlog/commit-log.js';
 import { commitLogSettings } from '../commitlog/settings.js';
 import { sharedBackupIndex } from '../identity.js';
 import { InstallInbox } from '../install/install-inbox.js';

@@ -1,5 +1,5 @@
-import { expect, jest, test } from '@jest/globals';
-import type * as Base from '@raftmq/base';
+import { expect, test } from '@jest/globals';
+import '../testing/next-format.js';
 import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN } from '@raftmq/base';
 import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
 import { ServiceFixture } from '../testing/service-fixture.js';
@@ -8,16 +8,6 @@ import { advanceCursorKind } from './commands/copies.js';
 import { type Command } from './commands/index.js';
 import { Tables } from './tables/tables.js';
 
-// A build that also supports the next format version.
-jest.mock('@raftmq/base', () => {
-  const base = jest.requireActual<typeof Base>('@raftmq/base');
-  return {
-    ...base,
-    FORMAT_VERSION_MAX: base.FORMAT_VERSION_MAX + 1,
-    checkFormatVersion: (subject: string, version: number) =>
-      base.checkFormatVersion(subject, version - 1),
-  };
-});
 advanceCursorKind.needs = () => ({ version: FORMAT_VERSION_MAX, action: 'copy messages' });
 
 async function startAtOldestFormat(): Promise<

@@ -10,10 +10,9 @@ import { type AppendRequest, type PeerMessage, type NodeId } from '../core/types
 import { PeerRegistry } from '../log/peer-registry.js';
 import { encodeHead } from './codec.js';
 import { dial, type Connection } from './connection.js';
-import { FRAME_PREFIX_SIZE_BYTES, frameKind, newFrame, sealFrame } from './frame.js';
+import { newFrame, sealFrame } from './frame.js';
 import {
   decodeResponse,
-  decodeHello,
   encodeResponse,
   encodeHello,
   encodeReplicaState,

@@ -75,7 +75,7 @@ export declare namespace adminProto {
     /** Broker groups that the cluster has, also those that are down. */ ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
     /** Checks that this broker group can take part in a join or decommission. Changes nothing. */ PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
     /** Moves a share of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
-    /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ RetireFromCluster: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
+    /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ DecommissionBrokerGroup: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
     /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
     /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
@@ -323,7 +323,7 @@ export declare namespace adminProto {
     readonly findings: readonly Finding[];
     /** The last 256, oldest first. */ readonly leaderChanges: readonly LeaderChange[];
     /** Time of the broker group, Unix milliseconds. */ readonly nowMs: number;
-    /** Left out by older versions. */ readonly facts: NodeFacts | null;
+    readonly facts: NodeFacts | null;
   }
   interface GetMessageRequest {
     /** The client's message id, or RocketMQ's offset message id. */ readonly messageId: string;
@@ -457,7 +457,7 @@ export declare namespace adminProto {
     /** Newest first. */ readonly events: readonly AuditEvent[];
   }
   interface ListBrokerGroupsRequest { }
-  interface ListBrokerGroupsResponse { readonly cluster: string; readonly groups: readonly KnownBrokerGroup[]; }
+  interface ListBrokerGroupsResponse { readonly cluster: string; readonly brokerGroups: readonly KnownBrokerGroup[]; }
   interface ListClientsRequest {
     /** Each of these three: only those that have it; empty = all. */ readonly group: string;
     readonly topic: string;
@@ -479,7 +479,7 @@ export declare namespace adminProto {
     readonly letters: readonly DeadLetter[];
     /** Where the next page begins. */ readonly nextOffset: number;
     readonly endOffset: number;
-    /** False from older versions, which ignore the selection. */ readonly selected: boolean;
+    /** Always true. Tools check it to confirm that the selection was applied. */ readonly selected: boolean;
   }
   interface ListDelayedMessagesRequest {
     /** Empty = all topics that the caller may read, except retry topics. */ readonly topic: string;
@@ -577,7 +577,7 @@ export declare namespace adminProto {
     /** 1 to 10,000. */ readonly durationMs: number;
   }
   interface MeasureProcessResponse {
-    readonly group: string;
+    readonly brokerGroup: string;
     readonly nodeId: number;
     readonly leads: boolean;
     /** CPU time, of all threads. */ readonly cpuMs: number;
@@ -590,11 +590,11 @@ export declare namespace adminProto {
     /** Where a query by key continues; 0 if there are no more messages. */ readonly nextPosition: number;
     /** Bytes of log that were not searched, because their index is being rebuilt. */ readonly missingBytes: number;
     /** For ListMessages: the next offset of each queue. */ readonly nextOffsets: readonly number[];
-    /** For ListMessages. Left out by older versions, which ignore filters, times and newest_first. */ readonly progress: ScanProgress | null;
+    /** For ListMessages. */ readonly progress: ScanProgress | null;
   }
   interface MoveProgress {
     readonly result: AdminResult | null;
-    /** active, left, or the name of the decommissioning state: see encodeGroupStateName. */ readonly brokerGroupState: string;
+    /** active, decommissioning or left. */ readonly brokerGroupState: string;
     readonly topicsMoving: number;
     /** Broker groups that have yet to confirm a move. */ readonly awaited: readonly string[];
     /** The largest, 100 at most. */ readonly remains: readonly Remainder[];
@@ -745,7 +745,7 @@ export declare namespace adminProto {
   }
   interface RaftStatusResponse {
     readonly cluster: string;
-    readonly group: string;
+    readonly brokerGroup: string;
     readonly nodeId: number;
     /** follower, pre-candidate, candidate, leader. */ readonly role: string;
     readonly term: number;
@@ -757,13 +757,13 @@ export declare namespace adminProto {
     /** Of the state as of applied_index: equal index means equal digest. Empty when it was not asked for. */ readonly digest: string;
     readonly voters: readonly number[];
     /** gRPC addresses of the replicas, by node id. Those that are no voters are being added. */ readonly replicas: readonly ReplicaAddress[];
-    /** The recovery state: none, log-unverified or lost-disk. Empty from older versions. */ readonly recovery: string;
+    /** The recovery state: none, log-unverified or lost-disk. */ readonly recovery: string;
     /** The bytes received, at least 1, while a snapshot is being installed; otherwise 0. */ readonly installedBytes: number;
-    /** running, waiting (until it may stop) or stopping. Empty from older versions. */ readonly stopState: string;
+    /** running, waiting (until it may stop) or stopping. */ readonly stopState: string;
     /** With check_stop: why this replica must not stop now. Empty if it may. */ readonly stopObstacle: string;
     /** In a master-slave pair: sync or async. Otherwise empty. */ readonly pairMode: string;
     /** With pair_mode: the node id of the slave. */ readonly slaveId: number;
-    /** The version of the build. Builds from before format versions leave out this and the next two fields. */ readonly version: string;
+    /** The version of the build. */ readonly version: string;
     /** The format version of the broker group, as of applied_index. */ readonly formatVersion: number;
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
   }

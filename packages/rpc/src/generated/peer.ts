@@ -70,8 +70,7 @@ export declare namespace peerProto {
   interface ForwardCallsResponse { readonly results: readonly BundledResult[]; }
   interface GetFeaturesRequest { }
   interface GetFeaturesResponse {
-    /** The parts of format version 1, for leaders from before format versions. The list is final. */ readonly features: readonly string[];
-    /** Builds from before format versions leave out the following fields. */ readonly version: string;
+    /** The version of the build. */ readonly version: string;
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
     /** The format version that the data directory is marked with. */ readonly dataFormatVersion: number;
   }
@@ -115,7 +114,7 @@ export declare namespace peerProto {
     /** The consumer groups whose members must rebalance. */ readonly changed: readonly string[];
   }
   interface NoteRemotingGroupsResponse { }
-  /** Calls between the replicas of one broker group outside Raft, on their gRPC ports. They are not forwarded: each call concerns the replica that receives it. */
+  /** Calls between the replicas of one broker group outside Raft, on their gRPC ports. They are not forwarded: each call concerns the replica that receives it. Replicas of different builds make these calls during a rolling upgrade, so the method names cannot change. */
   interface Peer {
     /** Producers with an open Telemetry stream at this replica that declared a topic. */ FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
     /** Writes a command to the Telemetry stream of a client of this replica. */ HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
@@ -136,7 +135,7 @@ export declare namespace peerProto {
   }
   /** A client as the member of one group. */
   interface RemotingClientInfo {
-    /** Identifies its connection: host:port/suffix. Older versions send host:port. */ readonly connectionId: string;
+    /** Identifies its connection: host:port/suffix. */ readonly connectionId: string;
     readonly clientId: string;
     readonly language: string;
     readonly version: number;
@@ -180,12 +179,12 @@ export declare namespace peerProto {
   }
   interface SyncMetadataResponse {
     readonly result: SyncResult | null;
-    /** False if the callee keeps no records yet, because some of its replicas cannot read them. */ readonly open: boolean;
+    /** False if the callee keeps no records yet. */ readonly open: boolean;
     /** Whether the callee has received the cluster's metadata. */ readonly joined: boolean;
     /** The buckets that differ, in ascending order. Later buckets may differ too. */ readonly buckets: readonly number[];
     /** All records in them. */ readonly records: readonly MetadataRecord[];
     readonly forgotten: number;
-    /** The callee's format version, or its initial one if it has not joined. Left out = 1. */ readonly formatVersion: number;
+    /** The callee's format version, or its initial one if it has not joined. */ readonly formatVersion: number;
   }
   interface SyncResult {
     /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;

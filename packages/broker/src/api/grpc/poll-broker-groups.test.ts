@@ -37,7 +37,7 @@ beforeEach(() => {
   const nothing = (): readonly Buffer[] => [encodeStatusResponse(NOTHING)];
   responses = { 'broker-b': nothing, 'broker-c': nothing };
   const group = (name: string, host: string) => ({
-    group: name,
+    brokerGroup: name,
     leaderId: 0,
     replicas: [{ nodeId: 0, grpcAddress: `${host}:8081` }],
     topic: { name: 'orders', type: 'NORMAL', readQueues: 4, writeQueues: 4, permission: 6 },

@@ -31,7 +31,7 @@ beforeEach(() => {
   isDown = false;
   registered = names;
   const group = (name: string, host: string) => ({
-    group: name,
+    brokerGroup: name,
     leaderId: 0,
     replicas: [{ nodeId: 0, grpcAddress: `${host}:8081` }],
     topic: { name: 'orders', type: 'FIFO', readQueues: 4, writeQueues: 4, permission: 6 },

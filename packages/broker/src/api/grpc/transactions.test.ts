@@ -40,7 +40,7 @@ function open(options: ApiFixtureOptions = {}): void {
 function openThree(responses: Readonly<Record<string, Status | Error>>): void {
   forwarded = [];
   const group = (name: string, host: string) => ({
-    group: name,
+    brokerGroup: name,
     leaderId: 0,
     replicas: [{ nodeId: 0, grpcAddress: `${host}:8081` }],
     topic: { name: 'orders', type: 'TRANSACTION', readQueues: 1, writeQueues: 1, permission: 6 },

@@ -1,5 +1,5 @@
-import { afterEach, expect, jest, test } from '@jest/globals';
-import type * as Base from '@raftmq/base';
+import { afterEach, expect, test } from '@jest/globals';
+import '../../testing/next-format.js';
 import {
   FORMAT_VERSION_MAX as NEXT,
   FORMAT_VERSION_MIN as OLDEST,
@@ -12,17 +12,6 @@ import { settle } from '../../testing/single-node.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { type SyncMetadataRequest } from './metadata-exchange.js';
 import { MetadataSync, type MetadataSyncOptions } from './metadata-sync.js';
-
-// A build that also supports the next format version.
-jest.mock('@raftmq/base', () => {
-  const base = jest.requireActual<typeof Base>('@raftmq/base');
-  return {
-    ...base,
-    FORMAT_VERSION_MAX: base.FORMAT_VERSION_MAX + 1,
-    checkFormatVersion: (subject: string, version: number) =>
-      base.checkFormatVersion(subject, version - 1),
-  };
-});
 
 const orders = { name: 'orders', type: 'NORMAL', queues: 2, permission: 6 } as const;
 
