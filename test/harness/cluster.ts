@@ -16,10 +16,12 @@ import {
   type ClientCredentials,
   type NewUser,
   type ProducerOptions,
+  type PullConsumerOptions,
   type PushConsumerOptions,
   type RaftGroupStatus,
   type SimpleConsumerOptions,
   type TopicInfo,
+  PullConsumer,
 } from '@raftmq/client';
 import { READ_WRITE } from '@raftmq/protocol';
 import { onCleanup, releaseAll } from './cleanup.js';
@@ -73,6 +75,13 @@ const DEV_OPTIONS: ClusterOptions = {
   clusterSecret: true,
   nameserver: { allowUnsignedChanges: true },
 };
+
+/**
+ * In-process nodes and their clients stall together when the test's process does. That must cause
+ * neither an election nor a timeout. A stopped leader is still replaced at once.
+ */
+const IN_PROCESS_SETTINGS = { electionTimeoutMs: '10s' };
+const IN_PROCESS_CLIENT = { requestTimeoutMs: 30_000 };
 
 /** The options of a client. The endpoints and credentials default to those of the cluster. */
 type OwnOptions<T> = Omit<T, 'endpoints'> & { readonly endpoints?: string };
@@ -184,6 +193,7 @@ export class Cluster {
       ...(dev
         ? { remotingPort: ports.remoting, advertisedHost: HOST, autoCreateTopic: true }
         : { segmentSizeBytes: '16MiB' }),
+      ...(this.#options.processes !== true && IN_PROCESS_SETTINGS),
       ...(secure && { accessControl: 'enforce', adminPasswordFile: this.adminPasswordFile }),
       ...settings,
     }));
@@ -231,7 +241,7 @@ export class Cluster {
       else await this.converged(this.brokers(group));
     }
     if (this.#nameservers.length === 0 || this.groups.length === 0) return;
-    const admin = this.#cachedAdmin({ namesrv: this.nameserver.grpc });
+    const admin = this.adminAt(this.nameserver);
     await this.eventually('all brokers are registered', async () => {
       const groups = (await admin.brokerGroups.list()).filter(({ leaderId }) => leaderId >= 0);
       const registered = groups.flatMap(({ replicas }) => replicas);
@@ -285,6 +295,16 @@ export class Cluster {
     });
   }
 
+  /** The sum of the samples that match, over these nodes. Throws if no sample matches. */
+  async metricSum(pattern: RegExp, nodes = this.brokers()): Promise<number> {
+    const pages = await Promise.all(nodes.map((node) => node.get('/metrics')));
+    const samples = pages
+      .flatMap(({ body }) => body.split('\n'))
+      .filter((line) => !line.startsWith('#') && pattern.test(line));
+    if (samples.length === 0) throw new Error(`no metric matches ${pattern}`);
+    return samples.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
+  }
+
   /** Like `waitFor`, but `read` may throw. A timeout reports the last error and the nodes' output. */
   async eventually<T>(
     what: string,
@@ -303,13 +323,17 @@ export class Cluster {
 
   /** The endpoints and credentials for a client of `@raftmq/client`. */
   get clientOptions(): { endpoints: string; credentials?: ClientCredentials } {
-    const { endpoints, credentials } = this;
-    return { endpoints, ...(credentials !== null && { credentials }) };
+    return { endpoints: this.endpoints, ...this.#clientDefaults };
   }
 
   /** The shared admin client. It stays open as long as the cluster. */
   get admin(): AdminClient {
     return this.#cachedAdmin({ endpoints: this.endpoints });
+  }
+
+  /** The shared admin client that knows only one broker or NameServer. */
+  adminAt({ kind, grpc }: ClusterNode): AdminClient {
+    return this.#cachedAdmin(kind === 'broker' ? { endpoints: grpc } : { namesrv: grpc });
   }
 
   /** The shared admin client of a user. */
@@ -330,6 +354,11 @@ export class Cluster {
   /** A started push consumer. */
   pushConsumer(options: OwnOptions<PushConsumerOptions>): Promise<PushConsumer> {
     return this.#started(new PushConsumer({ ...this.clientOptions, ...options }));
+  }
+
+  /** A started pull consumer. */
+  pullConsumer(options: OwnOptions<PullConsumerOptions>): Promise<PullConsumer> {
+    return this.#started(new PullConsumer({ ...this.clientOptions, ...options }));
   }
 
   /** One remoting connection. With null credentials, its requests are not signed. */
@@ -353,6 +382,12 @@ export class Cluster {
   cli(command: string | readonly string[], user?: string): Promise<CommandResult> {
     const args = typeof command === 'string' ? command.split(' ') : command;
     return raftmqInProcess(args, this.variables(user));
+  }
+
+  /** Like {@link cli}, but returns one string: the exit code, a space, and all output. */
+  async transcript(command: string | readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.cli(command);
+    return `${code} ${stdout}${stderr}`;
   }
 
   /** Runs a `raftmq` command that must succeed, and returns its standard output. */
@@ -381,6 +416,14 @@ export class Cluster {
     }
   }
 
+  get #clientDefaults(): { credentials?: ClientCredentials; requestTimeoutMs?: number } {
+    const { credentials } = this;
+    return {
+      ...(credentials !== null && { credentials }),
+      ...(this.#options.processes !== true && IN_PROCESS_CLIENT),
+    };
+  }
+
   get #nameservers(): ClusterNode[] {
     return this.nodes.filter(({ kind }) => kind === 'namesrv');
   }
@@ -392,31 +435,31 @@ export class Cluster {
   ): Promise<ClusterNode> {
     const { kind, group, id } = identity;
     const { dev = false, secure = false, clusterSecret = secure, recordTraffic = false } = options;
-    const ports = await reservePorts();
-    this.#reservations.push(ports);
+    const reserved = await reservePorts();
+    this.#reservations.push(reserved);
+    const { host, ports } = options.address ?? { host: HOST, ports: reserved };
     const addressOf = async (portKind: typeof kind | 'raft', port: number): Promise<string> =>
-      recordTraffic ? this.traffic.relay(portKind, port) : `${HOST}:${port}`;
+      recordTraffic ? this.traffic.relay(portKind, port) : `${host}:${port}`;
     const [grpc, raft] = [await addressOf(kind, ports.grpc), await addressOf('raft', ports.raft)];
-    const remoting = dev && kind === 'broker' ? `${HOST}:${ports.remoting}` : grpc;
+    const remoting = dev && kind === 'broker' ? `${host}:${ports.remoting}` : grpc;
     let name = kind === 'broker' ? `${group}-${id}` : kind;
     if (this.nodes.some((node) => node.name === name)) name += `.${this.nodes.length}`;
     const dataDir = join(this.directory, 'data', name);
     const logFile = join(this.directory, 'data', 'logs', `${name}.log`);
     const settings = {
-      host: HOST,
+      host,
       metricsPort: ports.metrics,
       ...(clusterSecret && { clusterSecretFile: this.secretFile }),
       ...settingsOf({ ports, dataDir }),
     };
-    const place = { name, ports, grpc, remoting, raft, dataDir, logFile };
+    const place = { name, host, ports, grpc, remoting, raft, dataDir, logFile };
     const node = new ClusterNode({ ...identity, ...place }, settings, options);
     this.nodes.push(node);
     return node;
   }
 
   #cachedAdmin(given: AdminClientOptions): AdminClient {
-    const { credentials } = this;
-    const options = { ...(credentials !== null && { credentials }), ...given };
+    const options = { ...this.#clientDefaults, ...given };
     const key = JSON.stringify(options);
     if (!this.#adminClients.has(key)) this.#adminClients.set(key, new AdminClient(options));
     return this.#adminClients.get(key)!;

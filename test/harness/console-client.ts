@@ -1,7 +1,9 @@
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { type ApiError } from '@raftmq/console';
+import { startConsole, type ApiError, type ConsoleOptions } from '@raftmq/console';
+import { onCleanup } from './cleanup.js';
+import { type Cluster } from './cluster.js';
 
 export interface ConsoleResponse {
   readonly status: number;
@@ -21,6 +23,16 @@ export interface CallOptions {
   /** The CA certificate for HTTPS. */
   readonly ca?: Buffer;
   readonly signal?: AbortSignal;
+}
+
+/** Starts a console in this process, until the current scope ends. @returns its URL */
+export async function startTestConsole(
+  { endpoints }: Cluster,
+  options: Partial<ConsoleOptions> = {},
+): Promise<string> {
+  const running = await startConsole({ cluster: { endpoints }, port: 0, ...options });
+  onCleanup(() => running.stop());
+  return running.url;
 }
 
 /** Sends `METHOD /path` to a server. */

@@ -13,7 +13,7 @@ import { Broker, brokerSettings } from '@raftmq/broker';
 import { NodeProcess, type BrokerPorts, type ProcessPlan } from '@raftmq/cli';
 import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { RAFTMQ, type Variables } from './commands.js';
-import { acceptsConnections, HOST } from './ports.js';
+import { acceptsConnections } from './ports.js';
 
 /** Settings by name. `undefined` removes a setting that the harness would pass. */
 export type Settings = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -30,13 +30,27 @@ export interface RunOptions {
   readonly variables?: Variables;
   /** In-process only: a clock, a logger, a policy. By default, a fatal error fails the test. */
   readonly inject?: Partial<Omit<Parameters<typeof Broker.start>[0], 'settings'>>;
+  /** In-process only: broker settings that bypass validation. */
+  readonly uncheckedSettings?: object;
+  /** For one node: another loopback host, and its ports. Default: new ports on 127.0.0.1. */
+  readonly address?: Pick<ClusterNode, 'host' | 'ports'>;
   /** The limit for a start, for nodes that have much data to read. Default: two minutes. */
   readonly startTimeoutMs?: number;
 }
 
 type NodeIdentity = Pick<
   ClusterNode,
-  'kind' | 'name' | 'group' | 'id' | 'ports' | 'grpc' | 'remoting' | 'raft' | 'dataDir' | 'logFile'
+  | 'kind'
+  | 'name'
+  | 'group'
+  | 'id'
+  | 'host'
+  | 'ports'
+  | 'grpc'
+  | 'remoting'
+  | 'raft'
+  | 'dataDir'
+  | 'logFile'
 >;
 
 const RESTART_DELAY_MS = 1_000;
@@ -48,6 +62,7 @@ export class ClusterNode {
   /** The broker group; empty for a NameServer. */
   declare readonly group: string;
   declare readonly id: number;
+  declare readonly host: string;
   /** The listening ports. With `recordTraffic`, the addresses below are those of relays. */
   declare readonly ports: BrokerPorts;
   /** The client address, as `host:port`. It serves both protocols. */
@@ -63,6 +78,8 @@ export class ClusterNode {
   settings: Settings;
   /** The `raftmq` command of every later start. */
   launcher: string;
+  /** Set before the first start, to run only some nodes of a cluster as processes. */
+  isInProcess: boolean;
   /** In-process only, set before a start: a disk that holds the CommitLog and `otherBytes`. */
   disk: { totalBytes: number; otherBytes?: number } | null = null;
 
@@ -80,12 +97,13 @@ export class ClusterNode {
     Object.assign(this, identity);
     this.settings = settings;
     this.launcher = options.launcher ?? RAFTMQ;
+    this.isInProcess = options.processes !== true;
     this.#options = options;
   }
 
   /** The address of `/metrics` and `/readyz`. */
   get metrics(): string {
-    return `${HOST}:${this.ports.metrics}`;
+    return `${this.host}:${this.ports.metrics}`;
   }
 
   /** Its entry in the `peers` setting. */
@@ -95,10 +113,6 @@ export class ClusterNode {
 
   get isRunning(): boolean {
     return this.#server !== null || this.#process?.running === true;
-  }
-
-  get isInProcess(): boolean {
-    return this.#options.processes !== true;
   }
 
   /** In-process only: the running broker. */
@@ -142,7 +156,7 @@ export class ClusterNode {
       return this;
     }
     this.#spawn(flags);
-    const address = `${flags['host'] ?? HOST}:${this.ports.grpc}`;
+    const address = `${this.host}:${this.ports.grpc}`;
     await waitFor(
       async () => !this.isRunning || (await acceptsConnections(address)),
       `${this.name} listens`,
@@ -244,7 +258,7 @@ export class ClusterNode {
       return;
     }
     this.#server = await Broker.start({
-      settings: loadConfig(brokerSettings, { flags }),
+      settings: { ...loadConfig(brokerSettings, { flags }), ...this.#options.uncheckedSettings },
       logger,
       onFatal: (error) => {
         throw error;

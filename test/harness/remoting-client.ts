@@ -66,31 +66,27 @@ export function batchOf(bodies: readonly string[]): Buffer {
   );
 }
 
-/** The typed client on one connection that is never reopened. Responds to the server with SUCCESS. */
+/**
+ * The typed client on one connection that is never reopened. It connects on first use, because
+ * servers close a connection that stays silent. Responds to the server with SUCCESS.
+ */
 export class TestRemotingClient {
   /** The requests that the server has sent. */
   readonly asked: Frame[] = [];
-  /** For tests that write raw bytes or close the connection. */
-  readonly socket: Socket;
   /** The response to requests from the server. */
   respond = (): FrameContent => SUCCESS;
   readonly #client: TypedRemotingClient;
+  readonly #address: string;
+  #link: RemotingLink | undefined;
 
   constructor(address: string, credentials?: ClientCredentials) {
-    const link = new RemotingLink(address, {
-      idleMs: NO_TIMEOUT_MS,
-      handler: (request) => {
-        this.asked.push(request);
-        return Promise.resolve(this.respond());
-      },
-    });
     let requests = 0;
-    this.socket = link.socket;
+    this.#address = address;
     this.#client = new TypedRemotingClient({
       // Alternates between JSON and binary headers, so that every test covers both.
       transport: {
         invoke: (_address, request, timeoutMs) =>
-          link.invoke(
+          this.#connect().invoke(
             credentials === undefined ? request : signedRequest(request, credentials),
             timeoutMs,
             ++requests % 2 === 0,
@@ -101,8 +97,23 @@ export class TestRemotingClient {
     });
   }
 
+  /** For tests that write raw bytes or close the connection. */
+  get socket(): Socket {
+    return this.#connect().socket;
+  }
+
   close(): void {
-    this.socket.destroy();
+    this.#link?.socket.destroy();
+  }
+
+  #connect(): RemotingLink {
+    return (this.#link ??= new RemotingLink(this.#address, {
+      idleMs: NO_TIMEOUT_MS,
+      handler: (request) => {
+        this.asked.push(request);
+        return Promise.resolve(this.respond());
+      },
+    }));
   }
 
   /** Returns the response, whatever its code. */

@@ -1,0 +1,18 @@
+/* Clocks for `inject`, with which a test skips a long wait of an in-process node. */
+import { systemClock, type Clock } from '@raftmq/base';
+
+export { AdjustableClock } from '../../packages/testkit/src/embedded/adjustable-clock.js';
+
+/**
+ * The system clock plus `aheadMs`. Unlike `AdjustableClock`, it also shifts the wall-clock time, and
+ * fires no timer early.
+ */
+export function shiftedClock(): Clock & { aheadMs: number } {
+  const clock = {
+    ...systemClock,
+    aheadMs: 0,
+    wallMs: (): number => systemClock.wallMs() + clock.aheadMs,
+    monotonicMs: (): number => systemClock.monotonicMs() + clock.aheadMs,
+  };
+  return clock;
+}
