@@ -15,7 +15,7 @@ checkNode();
 ensureInstalled();
 build();
 const require = createRequire(import.meta.url);
-const { DevCluster } = require('@raftmq/simulator');
+const { startCluster } = require('../.build/test/harness/index.js');
 const { ConsoleTab, launchChromium } = require('../.build/test/console/browser.js');
 const { everyView } = require('../.build/test/console/views.js');
 
@@ -53,7 +53,9 @@ async function takeForDocs(newTab, cluster) {
     if (!/\d$/.test(view)) await save(tab, 'docs/images', `console-${view}`, view === 'message');
 
   await tab.open('/cluster');
-  await cluster.whileDown(await cluster.leader(), async () => {
+  await (
+    await cluster.leader()
+  ).whileDown(async () => {
     await tab.page
       .getByText(/^Downtime/)
       .first()
@@ -63,13 +65,15 @@ async function takeForDocs(newTab, cluster) {
   });
 }
 
-const cluster = await DevCluster.start({ console: true, demo: true });
+const cluster = await startCluster({ dev: true });
 let browser;
 try {
+  const { url } = await cluster.spawnConsole();
+  cluster.spawn(['demo']);
   console.error(`Running the demo for ${WARM_UP_MS / 1000} s ...`);
   await pause(WARM_UP_MS);
   browser = await launchChromium();
-  const newTab = (options) => ConsoleTab.create(browser, cluster.ready().console, options);
+  const newTab = (options) => ConsoleTab.create(browser, url, options);
   await (process.argv.includes('--all') ? takeAll : takeForDocs)(newTab, cluster);
 } finally {
   await browser?.close();

@@ -5,7 +5,7 @@ import { Producer } from '@raftmq/client';
 import { isOk, messagingPath, statusToError } from '@raftmq/client/internal';
 import { decodeStatusResponse, encodeGroupOffsetRequest } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
-import { type DevCluster } from '@raftmq/simulator';
+import { type Cluster } from './harness/index.js';
 
 export const TIMEOUT_MS = 60_000;
 
@@ -32,7 +32,7 @@ export async function call(channel: RpcChannel, path: string, request: Buffer, c
 }
 
 /** In production a leader has its own cores, so waiting for the CPU must not count as its pause. */
-export async function giveWayToLeaders(clusters: readonly DevCluster[]): Promise<void> {
+export async function giveWayToLeaders(clusters: readonly Cluster[]): Promise<void> {
   const leaders = await Promise.all(clusters.map(async (one) => (await one.leader()).pid));
   const all = [process.pid, ...clusters.flatMap((one) => one.brokers().map(({ pid }) => pid))];
   for (const pid of all.filter((one) => !leaders.includes(one))) {
@@ -48,11 +48,7 @@ export const LAGGING_TOPICS = 50;
  * Creates the topics `t-N` with 8 queues, and the consumer groups `g-N`. Topic `t-N` has N + 1
  * messages if N is below {@link LAGGING_TOPICS}, and each group lags in one of these topics.
  */
-export async function fillCluster(
-  cluster: DevCluster,
-  topics: number,
-  groups: number,
-): Promise<void> {
+export async function fillCluster(cluster: Cluster, topics: number, groups: number): Promise<void> {
   const channel = new RpcChannel({ address: (await cluster.leader()).grpc, tls: null });
   const admin = channel.service('raftmq.admin.v1.Admin');
   await inParallel(topics, 256, (i) =>

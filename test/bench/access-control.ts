@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq/client';
 import { peekStatusCode } from '@raftmq/protocol';
 import { loadService, RemotingClient, RpcChannel, signedRequest } from '@raftmq/rpc';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { MESSAGING, signedHeaders } from '../harness/grpc-caller.js';
 import { say } from '../say.js';
@@ -60,7 +60,7 @@ function entries(): AclEntryInput[] {
   ];
 }
 
-async function sendersOf(cluster: DevCluster): Promise<Senders> {
+async function sendersOf(cluster: Cluster): Promise<Senders> {
   const { endpoints, credentials: adminCredentials } = cluster;
   const credentials = adminCredentials === null ? null : APP;
   const admin = new AdminClient({
@@ -103,7 +103,7 @@ async function sendersOf(cluster: DevCluster): Promise<Senders> {
  * Sends in waves of a fixed size, so that both clusters commit equally large batches.
  * @returns microseconds of CPU time per message
  */
-async function turn(cluster: DevCluster, prepare: Senders[Protocol]): Promise<number> {
+async function turn(cluster: Cluster, prepare: Senders[Protocol]): Promise<number> {
   const waves = Array.from({ length: Number(values.waves) }, () =>
     Array.from({ length: Number(values['in-flight']) }, prepare),
   );
@@ -118,9 +118,9 @@ type Costs = Record<Protocol, { open: number[]; secured: number[] }>;
 
 /** Starts both clusters, and adds their rounds to `costs`. */
 async function measure(costs: Costs): Promise<void> {
-  const sides: { cluster: DevCluster; senders: Senders }[] = [];
+  const sides: { cluster: Cluster; senders: Senders }[] = [];
   for (const secure of [false, true]) {
-    const cluster = await DevCluster.start({ secure, replicas: Number(values.replicas) });
+    const cluster = await startCluster({ dev: true, secure, replicas: Number(values.replicas) });
     closers.push(() => cluster.stop());
     sides.push({ cluster, senders: await sendersOf(cluster) });
   }

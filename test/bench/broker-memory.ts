@@ -1,9 +1,9 @@
-import { type DevCluster } from '@raftmq/simulator';
+import { type Cluster } from '../harness/index.js';
 
 const MIB = 1024 * 1024;
 
 /** The memory of each broker in MiB: resident, heap used and allocated, and off-heap buffers. */
-export async function brokerMemory(cluster: DevCluster): Promise<string> {
+export async function brokerMemory(cluster: Cluster): Promise<string> {
   const texts = cluster.brokers().map(async ({ id, metrics }) => {
     const page = await (await fetch(`http://${metrics}/metrics`)).text();
     const mib = (name: string): number => {

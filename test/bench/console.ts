@@ -15,7 +15,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
-import { DevCluster, raftmq } from '@raftmq/simulator';
+import { raftmq, startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { fillCluster } from '../large-cluster.js';
 import { say } from '../say.js';
@@ -58,8 +58,8 @@ async function timeMs(work: () => Promise<unknown>): Promise<number> {
 }
 
 /** Browsers run on other machines, so this avoids `fetch`, which takes several times the CPU. */
-async function get(cluster: DevCluster, path: string): Promise<void> {
-  const url = `${cluster.ready().console.replace(/\/$/, '')}/api/v1/${path}`;
+async function get(consoleUrl: string, path: string): Promise<void> {
+  const url = `${consoleUrl}/api/v1/${path}`;
   const [response] = (await once(httpGet(url), 'response')) as [IncomingMessage];
   if (response.statusCode !== 200) throw new Error(await text(response));
   await once(response.resume(), 'end');
@@ -67,20 +67,20 @@ async function get(cluster: DevCluster, path: string): Promise<void> {
 
 /** Polls like open pages until `work` has finished. */
 async function whileOpen<T>(
-  cluster: DevCluster,
+  consoleUrl: string,
   pages: readonly string[][],
   work: Promise<T>,
 ): Promise<T> {
   let isOpen = true;
   const polls = pages.map(async (paths, i) => {
     await sleep((REFRESH_MS * i) / pages.length);
-    for (; isOpen; await sleep(REFRESH_MS)) for (const path of paths) await get(cluster, path);
+    for (; isOpen; await sleep(REFRESH_MS)) for (const path of paths) await get(consoleUrl, path);
   });
   const [result] = await Promise.all([work.finally(() => (isOpen = false)), ...polls]);
   return result;
 }
 
-async function sendP99Ms(cluster: DevCluster, seconds = values.seconds): Promise<number> {
+async function sendP99Ms(cluster: Cluster, seconds = values.seconds): Promise<number> {
   const { code, stdout, stderr } = await raftmq([
     ...['bench', 'produce', '--json', '--duration', `${seconds}s`, '--rate', values.rate],
     ...['--fields', 'none', '--headers', 'raftmq', '--endpoints', cluster.endpoints],
@@ -91,20 +91,19 @@ async function sendP99Ms(cluster: DevCluster, seconds = values.seconds): Promise
 }
 
 /** The console is paused, so that its sampler is not part of the baseline. */
-function sendP99MsAlone(cluster: DevCluster): Promise<number> {
-  const { consolePid } = cluster.ready();
+function sendP99MsAlone(cluster: Cluster, consolePid: number): Promise<number> {
   process.kill(consolePid, 'SIGSTOP');
   return sendP99Ms(cluster).finally(() => process.kill(consolePid, 'SIGCONT'));
 }
 
 /** One more page moves to another topic and group every minute, so that the history fills. */
-async function peakMemoryMb(cluster: DevCluster, minutes: number): Promise<number> {
+async function peakMemoryMb(consoleUrl: string, minutes: number): Promise<number> {
   let peakMb = 0;
   for (let minute = 1; minute <= minutes; minute++) {
     const i = minute % groups;
     const moving = [`topics/t-${i}`, `history?topic=t-${i}`, `history?group=g-${i}`];
-    await whileOpen(cluster, [...PAGES, moving], sleep(60_000 - REFRESH_MS));
-    const metrics = await (await fetch(`${cluster.ready().console}/metrics`)).text();
+    await whileOpen(consoleUrl, [...PAGES, moving], sleep(60_000 - REFRESH_MS));
+    const metrics = await (await fetch(`${consoleUrl}/metrics`)).text();
     const mb = Number(/^process_resident_memory_bytes (\d+)/m.exec(metrics)![1]) / 1e6;
     peakMb = Math.max(peakMb, mb);
     say(
@@ -115,20 +114,21 @@ async function peakMemoryMb(cluster: DevCluster, minutes: number): Promise<numbe
 }
 
 async function main(): Promise<void> {
-  const cluster = await DevCluster.start({ console: true });
+  const cluster = await startCluster({ dev: true });
+  const { url: consoleUrl, pid: consolePid } = await cluster.spawnConsole();
   const admin = new AdminClient({ endpoints: cluster.endpoints });
   try {
     await fillCluster(cluster, Number(values.topics), groups);
     say(`${values.topics} topics, ${groups} consumer groups`);
     if (values['memory-minutes'] !== undefined) {
-      const peakMb = await peakMemoryMb(cluster, Number(values['memory-minutes']));
+      const peakMb = await peakMemoryMb(consoleUrl, Number(values['memory-minutes']));
       process.exitCode = peakMb < MEMORY_MB_MAX ? 0 : 1;
       return;
     }
     const times = { groups: [] as number[], topics: [] as number[], http: [] as number[] };
     for (let round = 0; round < 2; round++) {
       await sleep(CACHE_MS);
-      times.http.push(await timeMs(() => get(cluster, 'groups?sort=lag&limit=50')));
+      times.http.push(await timeMs(() => get(consoleUrl, 'groups?sort=lag&limit=50')));
     }
     for (let round = 0; round < rounds; round++) {
       const page = { sort: 'lag', limit: 50 } as const;
@@ -148,12 +148,12 @@ async function main(): Promise<void> {
 
     const p99s = { closed: [] as number[], open: [] as number[] };
     // The first run warms up.
-    await whileOpen(cluster, PAGES, sendP99Ms(cluster, '10'));
+    await whileOpen(consoleUrl, PAGES, sendP99Ms(cluster, '10'));
     for (let round = 0; round < rounds; round++) {
-      if (round % 2 === 0) p99s.closed.push(await sendP99MsAlone(cluster));
+      if (round % 2 === 0) p99s.closed.push(await sendP99MsAlone(cluster, consolePid));
       const settled = sleep(SETTLE_MS).then(() => sendP99Ms(cluster));
-      p99s.open.push(await whileOpen(cluster, PAGES, settled));
-      if (round % 2 === 1) p99s.closed.push(await sendP99MsAlone(cluster));
+      p99s.open.push(await whileOpen(consoleUrl, PAGES, settled));
+      if (round % 2 === 1) p99s.closed.push(await sendP99MsAlone(cluster, consolePid));
       say(
         `p99 of sends: ${p99s.closed[round]} ms without consoles, ${p99s.open[round]} ms with five`,
       );

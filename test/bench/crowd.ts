@@ -22,7 +22,7 @@ import {
   liteAction,
 } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
-import { DevCluster, raftmq } from '@raftmq/simulator';
+import { raftmq, startCluster, type Cluster } from '../harness/index.js';
 import { call, giveWayToLeaders, inParallel, named, TIMEOUT_MS } from '../large-cluster.js';
 import { say } from '../say.js';
 
@@ -132,7 +132,7 @@ async function wait(address: string, signal: AbortSignal): Promise<void> {
 const refused = new Set<string>();
 
 /** Runs single sends, and returns the message rate and the command's report on the brokers. */
-async function sends(cluster: DevCluster): Promise<{ perSecond: number; brokers: string }> {
+async function sends(cluster: Cluster): Promise<{ perSecond: number; brokers: string }> {
   const { code, stdout, stderr } = await raftmq([
     ...['bench', 'produce', '--json', '--duration', `${values.seconds}s`],
     ...['--fields', 'none', '--headers', 'raftmq', '--endpoints', cluster.endpoints],
@@ -144,7 +144,10 @@ async function sends(cluster: DevCluster): Promise<{ perSecond: number; brokers:
 }
 
 async function main(): Promise<void> {
-  const [empty, full] = await Promise.all([DevCluster.start(), DevCluster.start()]);
+  const [empty, full] = await Promise.all([
+    startCluster({ dev: true }),
+    startCluster({ dev: true }),
+  ]);
   const admin = new AdminClient({ endpoints: full.endpoints });
   const over = new AbortController();
   try {

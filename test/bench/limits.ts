@@ -9,9 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { percentile } from '../percentile.js';
-import { Machines } from '../integration/machines.js';
 import { say } from '../say.js';
 import { bench, BODIES_ONLY } from '../soak/programs.js';
 import { bareLog } from './bare-log.js';
@@ -48,7 +47,7 @@ async function syncP99Ms(directory: string): Promise<number> {
   return percentile(timesMs, 0.99);
 }
 
-async function threeReplicas(cluster: DevCluster, directory: string): Promise<void> {
+async function threeReplicas(cluster: Cluster, directory: string): Promise<void> {
   const { endpoints } = cluster;
   const pids = [...new Set([await cluster.leader(), ...cluster.brokers()].map(({ pid }) => pid))];
   await pause(15_000);
@@ -82,29 +81,28 @@ async function threeReplicas(cluster: DevCluster, directory: string): Promise<vo
 }
 
 /** Uses single-replica groups, so that no follower competes for the cores. */
-async function threads(machines: Machines, groups: number): Promise<void> {
-  await machines.startNameserver();
-  const machine = await (await machines.broker(0)).start(`--groups=${groups}`);
-  await waitFor(() => machine.output.match(/"ready":true/g)?.length === groups, 'all are ready');
-  const pid = Number(/"pid":(\d+)/.exec(machine.output)![1]);
+async function threads(cluster: Cluster, groups: number): Promise<void> {
+  const node = await cluster.createBroker(0);
+  await node.start({ groups, segmentSizeBytes: undefined });
+  await waitFor(() => node.output.match(/"ready":true/g)?.length === groups, 'all are ready');
   const load = {
     ...BATCHES,
-    endpoints: machine.endpoint,
+    endpoints: node.grpc,
     concurrency: groups * BATCHES.concurrency,
   };
   await bench('produce', { ...load, duration: `${groups * SECONDS}s` });
-  say(`--groups ${groups}: ${await timed([pid], load)}`);
+  say(`--groups ${groups}: ${await timed([node.pid], load)}`);
 }
 
 async function main(): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'raftmq-limits-'));
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   await threeReplicas(cluster, directory).finally(() =>
     Promise.all([cluster.stop(), rm(directory, { recursive: true })]),
   );
   for (const groups of [1, 2]) {
-    const machines = new Machines();
-    await threads(machines, groups).finally(() => machines.close());
+    const empty = await startCluster({ groups: 0, nameserver: true, processes: true });
+    await threads(empty, groups).finally(() => empty.stop());
   }
 }
 

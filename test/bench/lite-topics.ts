@@ -8,7 +8,7 @@
  */
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { percentile } from '../percentile.js';
 import { brokerMemory } from './broker-memory.js';
 import { say } from '../say.js';
@@ -28,7 +28,7 @@ const messagesEach = Number(values.messages);
 const sends = Number(values.sends);
 const settleSeconds = Number(values['settle-seconds']);
 
-async function printMemory(cluster: DevCluster, when: string): Promise<void> {
+async function printMemory(cluster: Cluster, when: string): Promise<void> {
   say(`MiB ${when.padEnd(24)} ${await brokerMemory(cluster)}`);
 }
 
@@ -87,7 +87,7 @@ async function plainTraffic(endpoints: string, producer: Producer): Promise<void
 }
 
 async function main(): Promise<void> {
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   const { endpoints } = cluster;
   const admin = new AdminClient({ endpoints });
   const producer = new Producer({ endpoints, topics: ['plain', 'parent'] });

@@ -17,7 +17,7 @@ import { parseArgs } from 'node:util';
 import { isMqError } from '@raftmq/base';
 import { AdminClient, Producer } from '@raftmq/client';
 import { responseCode } from '@raftmq/protocol';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { median, percentile } from '../percentile.js';
 import { sendFields, TestRemotingClient } from '../harness/remoting-client.js';
 
@@ -116,7 +116,7 @@ async function runTurn(turn: Turn): Promise<TurnResult> {
   return { stored: latenciesMs.length, refused, skipped, p99Ms };
 }
 
-async function addTenants({ endpoints, credentials }: DevCluster, quota: number): Promise<void> {
+async function addTenants({ endpoints, credentials }: Cluster, quota: number): Promise<void> {
   const admin = new AdminClient({ endpoints, credentials });
   closers.push(() => admin.close());
   for (const name of TENANTS) {
@@ -139,7 +139,11 @@ async function main(): Promise<void> {
     },
   });
   const [quota, seconds] = [Number(values.quota), Number(values.seconds)];
-  const cluster = await DevCluster.start({ secure: true, replicas: Number(values.replicas) });
+  const cluster = await startCluster({
+    dev: true,
+    secure: true,
+    replicas: Number(values.replicas),
+  });
   const child = fork(__filename, ['noisy'], { execArgv: ['--single-threaded-gc'] });
   // A real tenant has a machine of its own, and does not take CPU time from the brokers.
   setPriority(child.pid!, constants.priority.PRIORITY_LOW);

@@ -12,8 +12,8 @@
 import { parseArgs } from 'node:util';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
 import { SimpleConsumer as OfficialConsumer, type MessageView } from 'rocketmq-client-nodejs';
+import { startCluster } from '../harness/index.js';
 import { percentile } from '../percentile.js';
 
 const INVISIBLE_MS = 5_000;
@@ -183,10 +183,10 @@ async function main(): Promise<void> {
       json: { type: 'boolean', default: false },
     },
   });
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   let overBudget = false;
   try {
-    await cluster.admin('topic', 'create', EMPTY_TOPIC, '--type', 'NORMAL');
+    await cluster.run('topic', 'create', EMPTY_TOPIC, '--type', 'NORMAL');
     const { endpoints } = cluster;
     const print = (client: string, what: string, result: Percentiles, budgetMs: number): void => {
       overBudget ||= !(result.p99 <= budgetMs);
@@ -206,7 +206,7 @@ async function main(): Promise<void> {
         ['polling', 0],
       ] as const) {
         const topic = `Redelivery-${id}-${mode}`;
-        await cluster.admin('topic', 'create', topic, '--type', 'NORMAL');
+        await cluster.run('topic', 'create', topic, '--type', 'NORMAL');
         const [count, rate] = [Number(values.messages), Number(values.rate)];
         const { late, change } = await redelivery(endpoints, open, topic, awaitMs, count, rate);
         print(name, `late after 5 s, ${mode}`, late, LATE_BUDGET_MS);

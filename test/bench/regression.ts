@@ -14,7 +14,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { MESSAGE_FIELDS } from '@raftmq/cli';
 import { RemotingClient } from '@raftmq/rpc';
-import { DevCluster, type ClusterNode } from '@raftmq/simulator';
+import { startCluster, type Cluster, type ClusterNode, type Settings } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { CHECKOUT } from '../checkout.js';
 import { buildCommit, launcherOf } from '../nightly/old-build.js';
@@ -101,7 +101,7 @@ function complete(result: BenchResult, topic: string): BenchResult {
   throw new Error(`${topic}: ${result.ok} messages succeeded, and ${result.failed} failed`);
 }
 
-async function prepare(cluster: DevCluster, topic: string, load: Load): Promise<Side> {
+async function prepare(cluster: Cluster, topic: string, load: Load): Promise<Side> {
   const leader = await cluster.leader();
   const follower = cluster.brokers().find(({ id }) => id !== leader.id)!;
   const client = new BenchClient({
@@ -145,7 +145,7 @@ const warmUpRounds = numberOf('--warm-up-rounds', values['warm-up-rounds'], 0);
 const maxRatio = numberOf('--max-ratio', values['max-ratio'], 0);
 
 /** @param clusters the base, then the candidate */
-async function compare(clusters: readonly DevCluster[], name: keyof typeof LOADS): Promise<void> {
+async function compare(clusters: readonly Cluster[], name: keyof typeof LOADS): Promise<void> {
   const load: Load = LOADS[name];
   const sides: Side[] = [];
   for (const cluster of clusters) sides.push(await prepare(cluster, name, load));
@@ -172,22 +172,27 @@ function lastRelease(): string {
 }
 
 /** A busy machine must not cause an election. An older base has one setting for each timer. */
-function electionSettings(launcher: string): string[] {
+function electionSettings(launcher: string): Settings {
   const help = runTool(process.execPath, [launcher, 'broker', '--help']);
   return help.includes('--election-timeout-ms')
-    ? ['electionTimeoutMs=10000']
-    : ['electionTimeoutMinMs=10000', 'electionTimeoutMaxMs=20000', 'leaseMs=9000'];
+    ? { electionTimeoutMs: 10_000 }
+    : { minElectionTimeoutMs: 10_000, maxElectionTimeoutMs: 20_000, leaseMs: 9_000 };
 }
 
 async function main(): Promise<void> {
   const base = values.base ?? lastRelease();
   say(`the base is ${base}`);
   const checkouts = [existsSync(launcherOf(base)) ? base : buildCommit(base), values.candidate];
-  const clusters: DevCluster[] = [];
+  const clusters: Cluster[] = [];
   try {
     for (const launcher of checkouts.map(launcherOf))
       clusters.push(
-        await DevCluster.start({ launcher, set: electionSettings(launcher), autoRestart: false }),
+        await startCluster({
+          dev: true,
+          launcher,
+          settings: electionSettings(launcher),
+          autoRestart: false,
+        }),
       );
     for (const name of loadNames) await compare(clusters, name);
   } finally {

@@ -11,7 +11,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient, Producer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Settings } from '../harness/index.js';
 import { median, percentile } from '../percentile.js';
 
 const RISE_MS_MAX = 10;
@@ -38,8 +38,8 @@ interface Subject {
 
 const closers: (() => unknown)[] = [];
 
-async function start(set: readonly string[]): Promise<Subject> {
-  const cluster = await DevCluster.start({ set });
+async function start(settings: Settings): Promise<Subject> {
+  const cluster = await startCluster({ dev: true, settings });
   closers.push(() => cluster.stop());
   const { grpc: endpoints, id: leaderId } = await cluster.leader();
   const admin = new AdminClient({ endpoints });
@@ -85,8 +85,8 @@ function typicalMs(turns: readonly number[][], share: number): number {
 async function main(): Promise<void> {
   try {
     const subjects = {
-      default: await start([]),
-      'maxReplicationDelayMs=0': await start(['maxReplicationDelayMs=0']),
+      default: await start({}),
+      'maxReplicationDelayMs=0': await start({ maxReplicationDelayMs: 0 }),
     };
     // Warms up the brokers.
     for (const subject of Object.values(subjects)) await send(subject);

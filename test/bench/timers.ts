@@ -14,7 +14,7 @@
 import { availableParallelism, loadavg } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { percentile } from '../percentile.js';
 import { brokerMemory } from './broker-memory.js';
 import { say } from '../say.js';
@@ -66,9 +66,9 @@ class Seen {
 
 async function lateness(settings: Settings): Promise<boolean> {
   const { count, seconds, consumers: consumerCount } = settings;
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   try {
-    await cluster.admin('topic', 'create', TOPIC, '--type', 'DELAY', '--queues', '8');
+    await cluster.run('topic', 'create', TOPIC, '--type', 'DELAY', '--queues', '8');
     const seen = new Seen(count);
     const startMs = Date.now() + 20_000 + count / 10;
     await load(cluster, count, (i) => {
@@ -86,7 +86,7 @@ async function lateness(settings: Settings): Promise<boolean> {
       await sleepUntil(startMs + seconds * 500);
       const leader = await cluster.leader();
       const killedMs = Date.now();
-      await cluster.kill(leader);
+      await leader.kill();
       await cluster.leader();
       gap = [killedMs, Date.now()];
       say(`leader ${leader.id} killed; another one was known ${gap[1] - gap[0]} ms later`);
@@ -98,7 +98,7 @@ async function lateness(settings: Settings): Promise<boolean> {
     await sleepUntil(Date.now() + 5_000);
     stop.abort();
     await Promise.all(consumers);
-    await cluster.allUp();
+    await cluster.ready();
     return report(seen, count, gap);
   } finally {
     await cluster.stop();
@@ -137,9 +137,9 @@ function percentiles(values: number[]): string {
 }
 
 async function memory(settings: Settings): Promise<boolean> {
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   try {
-    await cluster.admin('topic', 'create', TOPIC, '--type', 'DELAY', '--queues', '8');
+    await cluster.run('topic', 'create', TOPIC, '--type', 'DELAY', '--queues', '8');
     const soonMs = Date.now() + 30 * 86_400_000;
     await sleepUntil(Date.now() + 15_000);
     await printMemory(cluster, 'none wait');
@@ -155,8 +155,8 @@ async function memory(settings: Settings): Promise<boolean> {
     await sleepUntil(Date.now() + 60_000);
     await printMemory(cluster, `${settings.pending} wait, a minute later`);
     const busiest = await cluster.leader();
-    await cluster.kill(busiest);
-    await cluster.allUp();
+    await busiest.kill();
+    await cluster.ready();
     await sleepUntil(Date.now() + 30_000);
     await printMemory(cluster, `the same, after a kill of the leader (broker ${busiest.id})`);
     return true;
@@ -165,13 +165,13 @@ async function memory(settings: Settings): Promise<boolean> {
   }
 }
 
-async function printMemory(cluster: DevCluster, when: string): Promise<void> {
+async function printMemory(cluster: Cluster, when: string): Promise<void> {
   say(`MiB ${when.padEnd(44)} ${await brokerMemory(cluster)}`);
 }
 
 /** Sends messages whose bodies are their numbers, from 0. */
 async function load(
-  cluster: DevCluster,
+  cluster: Cluster,
   count: number,
   dueMs: (index: number) => number,
 ): Promise<void> {
@@ -193,7 +193,7 @@ async function load(
   await producer.close();
 }
 
-async function consume(cluster: DevCluster, seen: Seen, signal: AbortSignal): Promise<void> {
+async function consume(cluster: Cluster, seen: Seen, signal: AbortSignal): Promise<void> {
   const consumer = new SimpleConsumer({
     endpoints: cluster.endpoints,
     group: 'timers-bench',

@@ -18,9 +18,10 @@ const EXCESS_WIDTH_PX = `Math.max(...[...document.querySelectorAll('html, .table
 const ACTIONS = '[data-changes]';
 
 describeWith('chromium')('the console on a secured cluster', () => {
-  const app = useConsole({ secure: true, demo: true });
+  const app = useConsole({ secure: true });
 
   beforeAll(async () => {
+    app.cluster.spawn(['demo']);
     await app.admin.access.createUser({
       name: 'viewer',
       password: PASSWORD,

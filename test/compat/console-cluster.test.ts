@@ -17,9 +17,7 @@ describeWith('chromium')('the console shows the cluster', () => {
       `${group} has a leader`,
     );
   const kill = ({ brokerGroup, nodeId }: NodeInfo): Promise<void> =>
-    app.cluster.kill(
-      app.cluster.brokers().find(({ group, id }) => group === brokerGroup && id === nodeId)!,
-    );
+    app.cluster.node(nodeId, brokerGroup).kill();
   const card = ({ brokerGroup, nodeId }: NodeInfo): Locator =>
     app.tab.page
       .getByRole('list', { name: `Replicas of ${brokerGroup}` })

@@ -20,7 +20,11 @@ const row = (page: Page, text: string): Locator => page.getByRole('row').filter(
 
 describeWith('chromium')('the console: messages', () => {
   const app = useConsole({
-    set: ['transactionCheckFirstMs=100', 'transactionCheckIntervalMs=100', 'transactionCheckMax=1'],
+    settings: {
+      transactionCheckFirstMs: '100',
+      transactionCheckIntervalMs: '100',
+      transactionCheckMax: '1',
+    },
   });
   const clients: { close(): unknown }[] = [];
   let endpoints: string;

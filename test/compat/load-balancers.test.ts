@@ -1,16 +1,21 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { startBroker } from '../integration/local-group.js';
+import {
+  acceptsConnections,
+  autoClose,
+  onCleanup,
+  reservePorts,
+  startCluster,
+  temporaryDirectory,
+} from '../harness/index.js';
 import { toolEnv, type Tool } from '../tools.js';
-import { testWith } from '../with-tools.js';
+import { describeWith } from '../with-tools.js';
 
 /*
  * Runs each load balancer with its configuration from docs/operate/load-balancers.md. Only the addresses,
@@ -41,13 +46,6 @@ const balancers: readonly Balancer[] = [
   { name: 'envoy', language: 'yaml', args: (file) => ['-c', file, '--use-dynamic-base-id'] },
 ];
 
-const ports = new PortAllocator(loopbackPortIsFree, Math.random);
-const closers: (() => Promise<unknown> | void)[] = [];
-
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
-
 /** By default nginx writes to directories that belong to root. */
 function nginxPaths(directory: string): string {
   const kinds = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
@@ -57,56 +55,43 @@ function nginxPaths(directory: string): string {
 
 /** Starts a broker that advertises the balancer in front of it. Returns the balancer's address. */
 async function start({ name, language, args }: Balancer): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), 'raftmq-balancer-'));
-  closers.push(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory();
   // The workers of nginx run as another user when root starts it.
   chmodSync(directory, 0o755);
-  const port = await ports.any();
-  const broker = await startBroker({
-    dataDir: join(directory, 'data'),
-    autoCreateTopic: 'true',
-    advertisedHost: '127.0.0.1',
-    advertisedPort: String(port),
+  const port = autoClose(await reservePorts()).grpc;
+  const cluster = await startCluster({
+    settings: { autoCreateTopic: true, advertisedHost: '127.0.0.1', advertisedPort: port },
   });
-  closers.push(() => broker.stop());
   const settings = new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(PAGE)![1]!;
   const file = join(directory, `settings.${language}`);
   writeFileSync(
     file,
     settings
-      .replace(/10\.0\.0\.\d(:|, port_value: )8081/g, `127.0.0.1$1${broker.grpcPort}`)
+      .replace(/10\.0\.0\.\d(:|, port_value: )8081/g, `127.0.0.1$1${cluster.node().ports.grpc}`)
       .replace(/8081/g, String(port))
       .replace(/maxconn \d+/, 'maxconn 1000')
       .replace(/^http \{/m, `http { ${nginxPaths(directory)}`),
   );
   const balancer = spawn(name, args(file), { env: toolEnv(), stdio: ['ignore', 'ignore', 'pipe'] });
-  let said = '';
-  balancer.stderr.on('data', (bytes) => (said += String(bytes)));
+  let stderr = '';
+  balancer.stderr.on('data', (bytes) => (stderr += String(bytes)));
   const ended = once(balancer, 'exit');
-  closers.push(async () => {
+  onCleanup(async () => {
     balancer.kill('SIGTERM');
     await ended;
   });
   await waitFor(() => {
-    if (balancer.exitCode !== null) throw new Error(`${name} ended: ${said}`);
-    return accepts(port);
+    if (balancer.exitCode !== null) throw new Error(`${name} ended: ${stderr}`);
+    return acceptsConnections(`127.0.0.1:${port}`);
   }, `${name} listens`);
   return `127.0.0.1:${port}`;
 }
 
-function accepts(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => {
-      socket.destroy();
-      resolve(true);
-    }).once('error', () => resolve(false));
-  });
-}
-
-for (const balancer of balancers) {
-  testWith(balancer.name)(
-    `${balancer.name} forwards the largest message and a long poll`,
-    async () => {
+describeWith(...balancers.map(({ name }) => name))('load balancers', () => {
+  // Each test waits for a whole long poll.
+  test.concurrent.each([...balancers])(
+    '$name forwards the largest message and a long poll',
+    async (balancer) => {
       const endpoints = await start(balancer);
       const producer = new Producer({ endpoints, topics: ['large'] });
       const consumer = new SimpleConsumer({
@@ -114,10 +99,8 @@ for (const balancer of balancers) {
         group: 'all',
         subscriptions: { large: '*' },
       });
-      closers.push(
-        () => producer.close(),
-        () => consumer.close(),
-      );
+      autoClose(producer);
+      autoClose(consumer);
       await producer.start();
       await consumer.start();
       const body = Buffer.alloc(BODY_BYTES_MAX, 'large ');
@@ -130,15 +113,12 @@ for (const balancer of balancers) {
       expect(await consumer.receive(1, 60_000, LONGEST_WAIT_MS)).toEqual([]);
     },
   );
-}
+});
 
 test('three quarters of all connections may come from one address, as from a balancer', async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-balancer-'));
-  closers.push(() => rmSync(dataDir, { recursive: true, force: true }));
-  const broker = await startBroker({ dataDir, maxConnections: '8' });
-  closers.push(() => broker.stop());
-  const sockets = Array.from({ length: 7 }, () => connect(broker.grpcPort, '127.0.0.1'));
-  closers.push(() => sockets.forEach((socket) => socket.destroy()));
+  const cluster = await startCluster({ settings: { maxConnections: 8 } });
+  const sockets = Array.from({ length: 7 }, () => connect(cluster.node().ports.grpc, '127.0.0.1'));
+  onCleanup(() => sockets.forEach((socket) => socket.destroy()));
   await Promise.race(sockets.map((socket) => once(socket, 'close')));
   expect(sockets.filter((socket) => socket.closed)).toHaveLength(1);
 });

@@ -6,10 +6,10 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from '@jest/globals';
-import { RAFTMQ } from '@raftmq/simulator';
 import { NAMESPACES } from '../bench/peers/isolated.js';
 import { QUICK_JVM } from '../conformance/harness/maven.js';
 import { launch, remotingJars, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
+import { RAFTMQ } from '../harness/index.js';
 import { testWith } from '../with-tools.js';
 
 const MESSAGES = 1_000;

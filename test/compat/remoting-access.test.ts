@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import {
   ACCESS_CASES,
@@ -19,6 +18,7 @@ import {
   remotingJava,
   SUITE_TIMEOUT_MS,
 } from '../conformance/remoting/java.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { runTool, type Tool } from '../tools.js';
 import { describeWith } from '../with-tools.js';
 
@@ -39,19 +39,19 @@ function goProgram(): Java {
 
 function accessSuite(client: string, tools: readonly Tool[], build: () => Java): void {
   describeWith(...tools)(client, () => {
-    let cluster: DevCluster;
+    let cluster: Cluster;
     let lines: readonly string[] = [];
 
     beforeAll(async () => {
       const start = build();
-      cluster = await DevCluster.start({ secure: true, replicas: 1 });
+      cluster = await startCluster({ dev: true, secure: true, replicas: 1 });
       const admin = new AdminClient({
         endpoints: cluster.endpoints,
         credentials: cluster.credentials,
       });
       await createUsers(admin).finally(() => admin.close());
       await prepareAccess(cluster, 'orders');
-      const program = start(cluster.ready().namesrv.join(';'), 'Access', 'orders', ...CASES);
+      const program = start(cluster.nameserver.grpc, 'Access', 'orders', ...CASES);
       ({ lines } = program);
       // The tests name the lines that are missing.
       await Promise.race([

@@ -1,8 +1,8 @@
 /* The operator commands for connected clients see a real Java remoting client. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
 import { remotingJava, SUITE_TIMEOUT_MS, type Running } from '../conformance/remoting/java.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { describeWith } from '../with-tools.js';
 
 /** The topic, the producer group and the consumer group of `Watched.java`. */
@@ -10,12 +10,12 @@ const NAME = 'shop';
 const TIMEOUT_MS = 300_000;
 
 describeWith('jdk', 'maven')('a Java remoting client 5.5.0', () => {
-  let cluster: DevCluster | undefined;
+  let cluster: Cluster | undefined;
   let application: Running | undefined;
   beforeAll(async () => {
     const java = remotingJava('5.5.0');
-    cluster = await DevCluster.start();
-    application = java(cluster.ready().namesrv.join(';'), 'Watched');
+    cluster = await startCluster({ dev: true });
+    application = java(cluster.nameserver.grpc, 'Watched');
   }, SUITE_TIMEOUT_MS);
   afterAll(async () => {
     application?.kill();
@@ -26,7 +26,7 @@ describeWith('jdk', 'maven')('a Java remoting client 5.5.0', () => {
   async function expectOutput(command: string, pattern: RegExp): Promise<void> {
     let output = '';
     const matches = async (): Promise<boolean> => {
-      output = await cluster!.admin(...command.split(' ')).catch(String);
+      output = await cluster!.run(...command.split(' ')).catch(String);
       return pattern.test(output);
     };
     await waitFor(matches, command, TIMEOUT_MS).catch(() => expect(output).toMatch(pattern));

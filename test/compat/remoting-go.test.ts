@@ -1,9 +1,9 @@
 /* RocketMQ's Go remoting client against three replicas. */
 import { join } from 'node:path';
 import { expect } from '@jest/globals';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { expectLine, launch, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
+import { startCluster } from '../harness/index.js';
 import { runTool } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
@@ -13,8 +13,8 @@ testWith('go')(
     const program = join(CHECKOUT, '.build', 'go-remoting');
     const cwd = join(CHECKOUT, 'test', 'conformance', 'go-remoting');
     runTool('go', ['build', '-mod=readonly', '-o', program, '.'], { cwd });
-    const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
-    const { lines, ended } = launch(program, [], cluster.ready().namesrv.join(';'));
+    const cluster = await startCluster({ dev: true, settings: { transactionCheckFirstMs: '3s' } });
+    const { lines, ended } = launch(program, [], cluster.nameserver.grpc);
     const code = await ended.finally(() => cluster.stop());
     expectLine(lines, 'OK 106 messages came, each once');
     expect(code).toBe(0);

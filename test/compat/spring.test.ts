@@ -1,7 +1,7 @@
 /* A rocketmq-spring application (`Shop.java`) against three replicas. */
 import { beforeAll, test } from '@jest/globals';
-import { DevCluster } from '@raftmq/simulator';
 import { expectLine, springJava, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
+import { startCluster } from '../harness/index.js';
 import { describeWith } from '../with-tools.js';
 
 const VERSION = '2.3.6';
@@ -10,11 +10,11 @@ describeWith('jdk', 'maven')(`rocketmq-spring ${VERSION}`, () => {
   let lines: readonly string[] = [];
   beforeAll(async () => {
     const java = springJava(VERSION);
-    const cluster = await DevCluster.start();
+    const cluster = await startCluster({ dev: true });
     try {
       for (const topic of ['news', 'steps', 'questions', 'shelf'])
-        await cluster.admin('topic', 'create', topic, '--type', 'MIXED');
-      const namesrv = cluster.ready().namesrv.join(';');
+        await cluster.run('topic', 'create', topic, '--type', 'MIXED');
+      const namesrv = cluster.nameserver.grpc;
       const settings = [
         `name-server=${namesrv}`,
         'producer.group=shop',

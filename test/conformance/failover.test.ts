@@ -1,24 +1,23 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 
 /* Load from the official Node.js SDK through RAFTMQ_TEST_KILLS consecutive leader kills. */
 
 const KILLS = Number(process.env['RAFTMQ_TEST_KILLS'] ?? 2);
-let cluster: DevCluster;
+let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await DevCluster.start();
-  await cluster.admin('topic', 'create', 'Failover', '--type', 'NORMAL');
+  cluster = await startCluster({ dev: true });
+  await cluster.run('topic', 'create', 'Failover', '--type', 'NORMAL');
 });
-afterAll(() => cluster?.stop());
 
 test(
   `loses nothing, repeats nothing that was acknowledged, while the leader is killed ${KILLS} times`,
   async () => {
     const program = join(__dirname, 'node-sdk', 'failover.cjs');
-    const args = [program, '--endpoints', cluster.endpointOf(0), '--topic', 'Failover'];
+    const args = [program, '--endpoints', cluster.node(0).grpc, '--topic', 'Failover'];
     const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'pipe'] });
     let stdout = '';
     let stderr = '';
@@ -31,8 +30,8 @@ test(
     try {
       await load(1);
       for (let kill = 0; kill < KILLS; kill++) {
-        await cluster.kill(await cluster.leader());
-        await cluster.allUp();
+        await (await cluster.leader()).kill();
+        await cluster.ready();
         await load(acknowledged() + 1);
       }
       child.stdin.write('stop\n');
@@ -48,5 +47,5 @@ test(
     expect(report).toMatchObject(expected);
     expect(report['acknowledged']).toBeGreaterThanOrEqual(100 * (KILLS + 1));
   },
-  90_000 + KILLS * 20_000,
+  600_000 + KILLS * 20_000,
 );

@@ -1,15 +1,15 @@
 /* The fixture of the browser tests: one cluster and one browser for a suite, and a tab per test. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect } from '@jest/globals';
+import { afterEach, beforeAll, beforeEach, expect } from '@jest/globals';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { AdminClient } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { type AdminClient } from '@raftmq/client';
 import { type Browser } from 'playwright-core';
 import { CHECKOUT } from '../checkout.js';
+import { autoClose, startCluster, type Cluster, type ClusterOptions } from '../harness/index.js';
 import { ConsoleTab, launchChromium } from './browser.js';
 
 export interface ConsoleFixture {
-  cluster: DevCluster;
+  cluster: Cluster;
   /** Signs as the first admin if the cluster is secured. */
   admin: AdminClient;
   browser: Browser;
@@ -23,18 +23,13 @@ export interface ConsoleFixture {
 const SCREENSHOTS = join(CHECKOUT, '.build', 'console-tests');
 
 /** Call it inside `describeWith('chromium')`. The fields are set once the tests run. */
-export function useConsole(options: Parameters<typeof DevCluster.start>[0] = {}): ConsoleFixture {
+export function useConsole(options: ClusterOptions = {}): ConsoleFixture {
   const fixture = {} as ConsoleFixture;
   beforeAll(async () => {
-    const cluster = (fixture.cluster = await DevCluster.start({
-      replicas: 1,
-      console: true,
-      ...options,
-    }));
-    const { endpoints, credentials } = cluster;
-    fixture.url = cluster.ready().console.replace(/\/$/, '');
-    fixture.admin = new AdminClient({ endpoints, ...(credentials && { credentials }) });
-    fixture.browser = await launchChromium();
+    fixture.cluster = await startCluster({ dev: true, replicas: 1, ...options });
+    fixture.url = (await fixture.cluster.spawnConsole()).url;
+    fixture.admin = fixture.cluster.admin;
+    fixture.browser = autoClose(await launchChromium());
   });
   beforeEach(async () => {
     fixture.tab = await ConsoleTab.create(fixture.browser, fixture.url);
@@ -46,11 +41,6 @@ export function useConsole(options: Parameters<typeof DevCluster.start>[0] = {})
     await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true });
     await page.close();
     expect(problems).toEqual([]);
-  });
-  afterAll(async () => {
-    await fixture.browser?.close();
-    fixture.admin?.close();
-    await fixture.cluster?.stop();
   });
   return fixture;
 }

@@ -9,9 +9,9 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { QUICK_JVM, withMavenLock } from '../conformance/harness/maven.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { runTool, toolEnv } from '../tools.js';
 
 const WORK = join(CHECKOUT, '.build', 'examples');
@@ -85,11 +85,11 @@ async function waitForLines(lines: readonly string[], expected: readonly string[
 
 async function checkFailover(
   example: Example,
-  cluster: DevCluster,
+  cluster: Cluster,
   lines: readonly string[],
 ): Promise<void> {
   await waitForLines(lines, range(1, 5).flatMap(linesOf));
-  await cluster.kill(await cluster.leader());
+  await (await cluster.leader()).kill();
   // Orders 12 to 15 repeat the failures of orders 2 to 5, and at least one order is new.
   const last = Math.max(15, lines.filter((line) => line.endsWith(' placed')).length + 2);
   // A delivery that is in flight during the kill may use up an attempt unseen.
@@ -117,14 +117,15 @@ export async function testOrderService(example: Example): Promise<void> {
       expect(page.split('\n')).toContain(command);
   const cwd = build(example);
   // An earlier transaction check only shortens the test.
-  const cluster = await DevCluster.start({
+  const cluster = await startCluster({
+    dev: true,
     autoRestart: false,
     // A response that is lost with the leader delays its messages by renewUnseenMs.
-    set: ['transactionCheckFirstMs=2s', 'renewUnseenMs=60s'],
+    settings: { transactionCheckFirstMs: '2s', renewUnseenMs: '60s' },
   });
   try {
     const addresses = {
-      NAMESRV_ADDR: cluster.ready().namesrv[0]!,
+      NAMESRV_ADDR: cluster.nameserver.grpc,
       RAFTMQ_ENDPOINTS: cluster.endpoints,
     };
     const PATH = [join(CHECKOUT, 'node_modules', '.bin'), process.env['PATH']].join(delimiter);

@@ -6,9 +6,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { DevCluster } from '@raftmq/simulator';
 import { examplesOf } from '../architecture/first-examples.js';
 import { CHECKOUT } from '../checkout.js';
+import { startCluster } from '../harness/index.js';
 
 const SCRIPT_TIMEOUT_MS = 480_000;
 /** The ports of three-node-cluster.md. Moving all by one distance keeps its arithmetic right. */
@@ -87,7 +87,7 @@ test('the raftmq commands of the quickstart and of the guides succeed', async ()
   const pages = ['start/quickstart.md', ...GUIDES.map((name) => `develop/${name}.md`)];
   const commands = pages.flatMap(commandsOf).filter((code) => code.startsWith('raftmq '));
   const setup = readFileSync(join(CHECKOUT, 'examples', 'create-topics.sh'), 'utf8');
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   try {
     const variables = { RAFTMQ_ENDPOINTS: cluster.endpoints };
     const output = await runScript([setup, ...commands].join(''), variables);

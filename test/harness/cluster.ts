@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { assert } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
+import { NodeProcess } from '@raftmq/cli';
 import {
   AdminClient,
   Producer,
@@ -25,7 +26,7 @@ import {
 } from '@raftmq/client';
 import { READ_WRITE } from '@raftmq/protocol';
 import { onCleanup, releaseAll } from './cleanup.js';
-import { raftmqInProcess, type CommandResult, type Variables } from './commands.js';
+import { RAFTMQ, raftmqInProcess, type CommandResult, type Variables } from './commands.js';
 import { GrpcCaller } from './grpc-caller.js';
 import { ClusterNode, type RunOptions, type Settings } from './node.js';
 import { HOST, reservePorts } from './ports.js';
@@ -397,6 +398,30 @@ export class Cluster {
     return stdout;
   }
 
+  /**
+   * Runs a `raftmq` command that does not end by itself, such as `demo`, as a child process.
+   * @returns its process ID
+   */
+  spawn(args: readonly string[], variables = this.variables()): number {
+    const name = args[0]!;
+    const plan = { name, args, logFile: this.#logFile(name) };
+    const { launcher = RAFTMQ } = this.#options;
+    const child = new NodeProcess(plan, launcher, { ...process.env, ...variables }, () => null);
+    child.start();
+    this.#own({ close: () => child.stop(0) });
+    return child.pid;
+  }
+
+  /** Runs `raftmq console` as a child process. Its URL has no final slash. */
+  async spawnConsole(): Promise<{ url: string; pid: number }> {
+    const { grpc: port } = this.#own(await reservePorts());
+    const flags = [`--host=${HOST}`, `--port=${port}`, `--namesrv=${this.nameserver.grpc}`];
+    const pid = this.spawn(['console', ...flags], {});
+    const url = `http://${HOST}:${port}`;
+    await this.eventually('the console serves', async () => (await fetch(`${url}/healthz`)).ok);
+    return { url, pid };
+  }
+
   /** Creates a readable and writable topic, with `queues` queues on each broker group. */
   async createTopic(name: string, type: TopicInfo['type'] = 'NORMAL', queues = 1): Promise<void> {
     await this.admin.topics.create({ name, type, queues, permission: READ_WRITE });
@@ -445,7 +470,7 @@ export class Cluster {
     let name = kind === 'broker' ? `${group}-${id}` : kind;
     if (this.nodes.some((node) => node.name === name)) name += `.${this.nodes.length}`;
     const dataDir = join(this.directory, 'data', name);
-    const logFile = join(this.directory, 'data', 'logs', `${name}.log`);
+    const logFile = this.#logFile(name);
     const settings = {
       host,
       metricsPort: ports.metrics,
@@ -456,6 +481,10 @@ export class Cluster {
     const node = new ClusterNode({ ...identity, ...place }, settings, options);
     this.nodes.push(node);
     return node;
+  }
+
+  #logFile(name: string): string {
+    return join(this.directory, 'data', 'logs', `${name}.log`);
   }
 
   #cachedAdmin(given: AdminClientOptions): AdminClient {

@@ -10,10 +10,9 @@ import { join } from 'node:path';
 import * as s3 from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { raftmq } from '@raftmq/simulator';
+import { type Producer, SimpleConsumer } from '@raftmq/client';
 import { CHECKOUT } from '../checkout.js';
-import { LocalGroup } from '../integration/local-group.js';
+import { createCluster, raftmq, startCluster, type Cluster } from '../harness/index.js';
 import { hasTools } from '../tools.js';
 import { type SeaweedFs, startSeaweedFs } from './s3/seaweedfs.js';
 
@@ -26,7 +25,7 @@ const PREFIX = 'site one/mq/broker-a/';
   const sent: string[] = [];
   let root: string;
   let server: SeaweedFs;
-  let group: LocalGroup;
+  let cluster: Cluster;
   let producer: Producer;
 
   beforeAll(async () => {
@@ -34,15 +33,9 @@ const PREFIX = 'site one/mq/broker-a/';
     closing.push(() => rmSync(root, { recursive: true, force: true }));
     server = await startSeaweedFs(root, Bucket);
     closing.push(() => server.stop());
-    group = await LocalGroup.start();
-    closing.push(() => group.close());
-    await group.leader();
-    const admin = new AdminClient({ endpoints: group.endpoints });
-    await admin.topics.create({ name: 'orders', type: 'NORMAL', queues: 1, permission: 6 });
-    admin.close();
-    producer = new Producer({ endpoints: group.endpoints, topics: ['orders'] });
-    await producer.start();
-    closing.push(() => producer.close());
+    cluster = await startCluster({ replicas: 3 });
+    await cluster.createTopic('orders');
+    producer = await cluster.producer({ topics: ['orders'] });
   }, 180_000);
 
   afterAll(async () => {
@@ -77,7 +70,13 @@ const PREFIX = 'site one/mq/broker-a/';
     return JSON.parse(result.stdout) as T;
   }
 
-  const backupWords = (): string[] => ['backup', '--to', LOCATION, '--endpoints', group.endpoints];
+  const backupWords = (): string[] => [
+    'backup',
+    '--to',
+    LOCATION,
+    '--endpoints',
+    cluster.endpoints,
+  ];
   const backUp = async (...flags: string[]): Promise<string> =>
     (await command<{ generation: string }>([...backupWords(), ...flags])).generation;
 
@@ -150,14 +149,13 @@ const PREFIX = 'site one/mq/broker-a/';
     await once(proxy, 'listening');
     const endpoint = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 
-    let words: string[] = [];
-    const restored = await LocalGroup.start({}, async (directories) => {
-      const places = directories.flatMap((directory) => ['--data-dir', directory]);
-      words = ['restore', '--from', LOCATION, '--if-empty', ...places];
-      expect(await command([...words, '--s3-endpoint', endpoint])).toMatchObject({
-        restored: true,
-      });
+    const restored = await createCluster({ replicas: 3 });
+    const places = restored.brokers().flatMap(({ dataDir }) => ['--data-dir', dataDir]);
+    const words = ['restore', '--from', LOCATION, '--if-empty', ...places];
+    expect(await command([...words, '--s3-endpoint', endpoint])).toMatchObject({
+      restored: true,
     });
+    await restored.start();
     try {
       expect(broken).toBeGreaterThan(1);
       await restored.leader();
@@ -166,7 +164,7 @@ const PREFIX = 'site one/mq/broker-a/';
         restored: false,
       });
     } finally {
-      await restored.close();
+      await restored.stop();
     }
   });
 
@@ -174,9 +172,9 @@ const PREFIX = 'site one/mq/broker-a/';
     const [, older] = await generations();
     await command([
       ...['restore', 'topic', 'orders', '--as', 'again', '--from', LOCATION],
-      ...['--generation', older!, '--endpoints', group.endpoints],
+      ...['--generation', older!, '--endpoints', cluster.endpoints],
     ]);
-    expect(await received(group.endpoints, 'again', sent.length - 5)).toEqual(sent.slice(0, -5));
+    expect(await received(cluster.endpoints, 'again', sent.length - 5)).toEqual(sent.slice(0, -5));
   });
 
   test('a changed object fails the verification and the restore', async () => {

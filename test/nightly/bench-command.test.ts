@@ -2,15 +2,15 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { consumersOf, openTarget, type LoadResult } from '@raftmq/cli';
 import { digestType } from '@raftmq/protocol';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 
-let cluster: DevCluster;
-beforeAll(async () => void (cluster = await DevCluster.start({ replicas: 1 })));
+let cluster: Cluster;
+beforeAll(async () => void (cluster = await startCluster({ dev: true, replicas: 1 })));
 afterAll(() => cluster.stop());
 
 async function bench(words: string): Promise<LoadResult & { sends?: LoadResult }> {
   const flags = ['--json', '--watch=nothing', '--duration=1h'];
-  return JSON.parse(await cluster.admin('bench', ...words.split(' '), ...flags)) as never;
+  return JSON.parse(await cluster.run('bench', ...words.split(' '), ...flags)) as never;
 }
 
 async function calls(method: string): Promise<number> {

@@ -5,9 +5,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from '@jest/globals';
-import { RAFTMQ } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { remotingJars } from '../conformance/remoting/java.js';
+import { RAFTMQ } from '../harness/index.js';
 import { runTool } from '../tools.js';
 import { describeWith, testWith } from '../with-tools.js';
 

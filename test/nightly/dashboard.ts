@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { type Page } from 'playwright-core';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { launch, remotingJava, type Running } from '../conformance/remoting/java.js';
 import { launchChromium } from '../console/browser.js';
+import { startCluster } from '../harness/index.js';
 import { say } from '../say.js';
 import { checkAclRequests } from './dashboard-acl.js';
 
@@ -77,8 +77,8 @@ export async function checkDashboard(classPath: string): Promise<void> {
   const browser = await launchChromium();
   const page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
-  const cluster = await DevCluster.start();
-  const namesrv = cluster.ready().namesrv.join(';');
+  const cluster = await startCluster({ dev: true });
+  const namesrv = cluster.nameserver.grpc;
   const work = join(CHECKOUT, '.build', 'dashboard');
   const application = java(namesrv, 'Watched');
   const dashboard = launch(

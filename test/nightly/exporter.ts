@@ -4,9 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { launch, remotingJava } from '../conformance/remoting/java.js';
+import { startCluster } from '../harness/index.js';
 import { say } from '../say.js';
 
 const TIMEOUT_MS = 300_000;
@@ -50,8 +50,8 @@ const EXPECTED: Readonly<Record<string, number | null>> = {
  */
 export async function checkExporter(classPath: string): Promise<void> {
   const java = remotingJava('5.5.0');
-  const cluster = await DevCluster.start();
-  const namesrv = cluster.ready().namesrv.join(';');
+  const cluster = await startCluster({ dev: true });
+  const namesrv = cluster.nameserver.grpc;
   const ports = new PortAllocator(loopbackPortIsFree, Math.random);
   const port = await ports.any();
   const exporter = launch(

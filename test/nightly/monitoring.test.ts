@@ -3,8 +3,8 @@
  * environment variable gives the class path of a build from source.
  */
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
 import { remotingJava, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
+import { startCluster } from '../harness/index.js';
 import { type Tool } from '../tools.js';
 import { testWith } from '../with-tools.js';
 import { checkDashboard } from './dashboard.js';
@@ -14,8 +14,8 @@ testWith('jdk', 'maven')(
   'the application that both of them monitor produces a dead letter',
   async () => {
     const java = remotingJava('5.5.0');
-    const cluster = await DevCluster.start();
-    const application = java(cluster.ready().namesrv.join(';'), 'Watched');
+    const cluster = await startCluster({ dev: true });
+    const application = java(cluster.nameserver.grpc, 'Watched');
     try {
       await waitFor(() => application.lines.includes('READY'), 'a dead letter', 300_000);
     } finally {

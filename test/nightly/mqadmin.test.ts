@@ -7,7 +7,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../checkout.js';
 import { expectLine, remotingJava, SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
 import {
@@ -16,6 +15,7 @@ import {
   type Step,
 } from '../conformance/remoting/mqadmin-differences.js';
 import { runWithRocketMq } from '../conformance/remoting/with-rocketmq.js';
+import { startCluster } from '../harness/index.js';
 import { describeWith, testWith } from '../with-tools.js';
 
 const sourceOf = (name: string): string =>
@@ -83,19 +83,13 @@ testWith('jdk', 'maven')(
   async () => {
     const java = remotingJava('5.5.0');
     const [cluster, other] = await Promise.all([
-      DevCluster.start({ secure: true, groups: 2 }),
-      DevCluster.start({ secure: true, replicas: 1, set: ['revealPasswords=true'] }),
+      startCluster({ dev: true, secure: true, groups: 2 }),
+      startCluster({ dev: true, secure: true, replicas: 1, settings: { revealPasswords: 'true' } }),
     ]);
     try {
-      const { remoting } = other.ready().nodes.find(({ kind }) => kind === 'broker')!;
+      const { remoting } = other.nodes.find(({ kind }) => kind === 'broker')!;
       const { accessKey, secretKey } = cluster.credentials!;
-      const program = java(
-        cluster.ready().namesrv.join(';'),
-        'UserTools',
-        accessKey,
-        secretKey,
-        remoting,
-      );
+      const program = java(cluster.nameserver.grpc, 'UserTools', accessKey, secretKey, remoting);
       await program.ended;
       expect(stepsOf(program.lines).filter(({ matched }) => !matched)).toEqual([]);
     } finally {
@@ -109,8 +103,8 @@ describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
   let lines: readonly string[] = [];
   beforeAll(async () => {
     const java = remotingJava('5.5.0');
-    const cluster = await DevCluster.start({ replicas: 1 });
-    const { endpoints, namesrv } = cluster.ready();
+    const cluster = await startCluster({ dev: true, replicas: 1 });
+    const { endpoints, nameserver } = cluster;
     const admin = new AdminClient({ endpoints });
     const producer = new Producer({ endpoints });
     const subscriptions = { sessions: '*' };
@@ -130,7 +124,7 @@ describeWith('jdk', 'maven')('the commands that only RaftMQ runs', () => {
       await consumer.ack((await consumer.receive(1, 60_000))[0]!);
       await consumer.lite.subscribe(['bob']);
       const { clients } = await admin.clients.list({ consumerGroup: 'chat' });
-      const program = java(namesrv.join(';'), 'OwnTools', clients[0]!.clientId);
+      const program = java(nameserver.grpc, 'OwnTools', clients[0]!.clientId);
       await program.ended;
       lines = program.lines;
     } finally {

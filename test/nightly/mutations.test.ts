@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { RAFTMQ, runNode } from '@raftmq/simulator';
+import { RAFTMQ, runNode } from '../harness/index.js';
 
 const TIMEOUT_MS = 3_600_000;
 

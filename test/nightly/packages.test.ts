@@ -12,7 +12,6 @@ import {
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { DevCluster } from '@raftmq/simulator';
 import {
   examplesOf,
   firstExamples,
@@ -20,6 +19,7 @@ import {
   WHAT_A_PAGE_NEEDS,
   type Example,
 } from '../architecture/first-examples.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 
 /* The packages as users get them: installed in an empty folder, with nothing of the checkout near. */
 
@@ -30,7 +30,8 @@ const PUBLISHED = readdirSync(join(root, 'packages')).filter((name) => !PRIVATE.
 const EXAMPLE_MS_MAX = 240_000;
 const run = promisify(execFile);
 let folder: string;
-let cluster: DevCluster | undefined;
+let cluster: Cluster | undefined;
+let consoleUrl: string;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'raftmq-installed-'));
@@ -45,10 +46,11 @@ beforeAll(async () => {
   const wanted = [...packages, ...others.map((name) => `${name}@${devDependencies[name]!}`)];
   const options = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
   await run('npm', ['install', ...options, ...wanted], { cwd: folder });
-  cluster = await DevCluster.start({
+  cluster = await startCluster({
+    dev: true,
     launcher: join(folder, 'node_modules', '.bin', 'raftmq'),
-    console: true,
   });
+  consoleUrl = (await cluster.spawnConsole()).url;
 });
 afterAll(async () => {
   await cluster?.stop();
@@ -152,10 +154,10 @@ async function runExample(example: Example): Promise<string> {
   const { language, file = 'example.mjs', packages } = example;
   expect(obstacleOf(example)).toBeNull();
   expect(packages.filter((name) => !existsSync(join(folder, 'node_modules', name)))).toEqual([]);
-  const namesrv = cluster!.ready().namesrv[0]!;
+  const namesrv = cluster!.nameserver.grpc;
   const code = (language === 'sql' ? receiverWith(example.code) : example.code)
-    .replace(/127\.0\.0\.1:808([123])\b/g, (_, n) => cluster!.endpointOf(Number(n) - 1))
-    .replaceAll('http://127.0.0.1:8080', cluster!.ready().console)
+    .replace(/127\.0\.0\.1:808([123])\b/g, (_, n) => cluster!.node(Number(n) - 1).grpc)
+    .replaceAll('http://127.0.0.1:8080', consoleUrl)
     .replaceAll('127.0.0.1:9876', namesrv);
   const cwd = mkdtempSync(join(folder, 'page-'));
   for (const name of readdirSync(packed))

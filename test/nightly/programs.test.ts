@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
-import { DevCluster, runNode } from '@raftmq/simulator';
 import { CHECKOUT, compiled } from '../checkout.js';
+import { runNode, startCluster } from '../harness/index.js';
 import { toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 import { commandOf, PROGRAMS, type Program } from './programs.js';
@@ -17,9 +17,9 @@ const LOGS = join(CHECKOUT, '.build', 'nightly');
 const MAX_RUN_MS = 3_600_000;
 
 async function run(program: Program, log: string): Promise<void> {
-  const cluster = program.needsEndpoint === true ? await DevCluster.start() : null;
+  const cluster = program.needsEndpoint === true ? await startCluster({ dev: true }) : null;
   const args = program.nightlyArgs?.split(' ') ?? [];
-  if (cluster !== null) args.push('--endpoint', cluster.endpointOf(0));
+  if (cluster !== null) args.push('--endpoint', cluster.node(0).grpc);
   mkdirSync(LOGS, { recursive: true });
   const fd = openSync(log, 'w');
   try {

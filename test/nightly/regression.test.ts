@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { runNode } from '@raftmq/simulator';
 import { CHECKOUT, compiled } from '../checkout.js';
+import { runNode } from '../harness/index.js';
 import { launcherOf } from './old-build.js';
 
 const TIMEOUT_MS = 900_000;

@@ -12,7 +12,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
 import { messagesIn, TOOLS_GROUP } from '@raftmq/protocol';
-import { DevCluster } from '@raftmq/simulator';
 import { EXAMPLE_JAR } from '../conformance/remoting/client-suite.js';
 import {
   remotingJava,
@@ -20,6 +19,7 @@ import {
   type Java,
   type Running,
 } from '../conformance/remoting/java.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { pullFields, TestRemotingClient } from '../harness/remoting-client.js';
 import { testWith } from '../with-tools.js';
 
@@ -108,12 +108,12 @@ const ROWS: Readonly<Record<string, Row>> = {
 /** Runs one row, and adds the programs that it starts to `programs`. */
 async function play(
   java: Java,
-  cluster: DevCluster,
+  cluster: Cluster,
   admin: AdminClient,
   row: Row,
   programs: Running[],
 ): Promise<void> {
-  const namesrv = cluster.ready().namesrv.join(';');
+  const namesrv = cluster.nameserver.grpc;
   const start = (words: string): Running => {
     programs.push(java(namesrv, ...`${PACKAGE}.${words} -n ${namesrv}`.split(/ +/)));
     return programs.at(-1)!;
@@ -144,8 +144,8 @@ async function play(
   for (const { lines } of [producer, consumer])
     await waitFor(() => lines.some((line) => /TPS: *[1-9]/.test(line)), 'a rate is reported');
   const before = await stored();
-  await cluster.kill(await cluster.leader());
-  await cluster.allUp();
+  await (await cluster.leader()).kill();
+  await cluster.ready();
   const atReturn = await until(stored, 'the topic is there');
   assert(atReturn >= before, 'the topic has lost messages');
   await until(async () => (await stored()) > atReturn + MESSAGES_AFTER_MIN, 'sends go on');
@@ -173,7 +173,10 @@ for (const version of EXAMPLE_JAR === undefined
     `benchmark programs of RocketMQ ${version}: %s`,
     async (_, row) => {
       const java = remotingJava(version, is5 ? undefined : EXAMPLE_JAR);
-      const cluster = await DevCluster.start({ set: ['transactionCheckFirstMs=3s'] });
+      const cluster = await startCluster({
+        dev: true,
+        settings: { transactionCheckFirstMs: '3s' },
+      });
       const admin = new AdminClient({ endpoints: cluster.endpoints });
       const programs: Running[] = [];
       try {

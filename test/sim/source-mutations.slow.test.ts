@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { raftmq } from '@raftmq/simulator';
+import { raftmq } from '../harness/index.js';
 
 // `raftmq sim --mutation all` has the others too.
 test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])(

@@ -11,8 +11,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
-import { type AddedGroup, addGroup } from '../integration/added-group.js';
+import { addressesOf, startCluster } from '../harness/index.js';
 import { check, SteadyLoad } from './steady-load.js';
 
 const WARM_MS = 8_000;
@@ -23,7 +22,7 @@ const BACKLOG_MS = 2_000;
 const HOLD_MS = 8_000;
 
 /** Whether broker-b has messages of every topic. */
-async function hasShare({ endpoints }: AddedGroup): Promise<boolean> {
+async function hasShare(endpoints: string): Promise<boolean> {
   const admin = new AdminClient({ endpoints });
   const all = await admin.topics.list().finally(() => admin.close());
   const topics = all.filter(({ brokerGroup }) => brokerGroup === 'broker-b');
@@ -44,34 +43,32 @@ async function main(): Promise<boolean> {
     },
   });
   const replicas = Number(values.replicas);
-  const first = await DevCluster.start({ replicas, autoRestart: false });
-  let second: AddedGroup | undefined;
+  const cluster = await startCluster({ dev: true, replicas, autoRestart: false });
   try {
     const load = await SteadyLoad.start({
-      endpoints: first.endpoints,
+      endpoints: cluster.endpoints,
       messagesPerSecond: Number(values.rate),
     });
     const change = async (verb: string, name: string, afterMs: number): Promise<void> => {
       load.holdConsumers(pause(HOLD_MS));
       await pause(BACKLOG_MS);
       await load.phase(verb, async () => {
-        process.stdout.write(await first.admin('cluster', verb, name));
+        process.stdout.write(await cluster.run('cluster', verb, name));
         await pause(afterMs);
       });
     };
     await pause(WARM_MS);
     await load.phase('one group', () => pause(CALM_MS));
-    second = await addGroup(first, 'broker-b', replicas);
+    const second = await cluster.addGroup('broker-b', { replicas });
     await change('join', 'broker-b', ROUTES_MS);
     await load.phase('two groups', () => pause(CALM_MS));
-    const isShared = await hasShare(second);
+    const isShared = await hasShare(addressesOf(second));
     await change('decommission', 'broker-a', 0);
-    for (const node of first.brokers()) await first.kill(node);
+    for (const node of cluster.brokers('broker-a')) await node.kill();
     await load.phase('the new one', () => pause(CALM_MS));
     return check(await load.finish(), 'one group', 'two groups') && isShared;
   } finally {
-    await second?.stop();
-    await first.stop();
+    await cluster.stop();
   }
 }
 

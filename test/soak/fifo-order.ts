@@ -12,7 +12,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster } from '../harness/index.js';
 import { say } from '../say.js';
 
 const TOPIC = 'OrderSoak';
@@ -199,7 +199,7 @@ async function produce(producer: Producer, stopped: () => boolean): Promise<void
 }
 
 async function check(): Promise<void> {
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   const startedAtMs = performance.now();
   const seconds = (): string => ((performance.now() - startedAtMs) / 1_000).toFixed(0);
   const checker = new Checker();
@@ -216,8 +216,8 @@ async function check(): Promise<void> {
   const timers: NodeJS.Timeout[] = [];
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => (stopped = true));
   try {
-    await cluster.admin('topic', 'create', TOPIC, '--type', 'FIFO', '--queues', values.queues);
-    await cluster.admin('group', 'create', GROUP, '--fifo', '--max-attempts', '1000');
+    await cluster.run('topic', 'create', TOPIC, '--type', 'FIFO', '--queues', values.queues);
+    await cluster.run('group', 'create', GROUP, '--fifo', '--max-attempts', '1000');
     await producer.start();
     members = new Members(Number(values.consumers), () => cluster.endpoints, checker);
     const killEveryMs = Number(values['kill-every']) * 1_000;
@@ -225,7 +225,7 @@ async function check(): Promise<void> {
       const kill = async (): Promise<void> => {
         const leader = await cluster.leader().catch(() => null);
         if (leader === null || stopped) return;
-        await cluster.kill(leader).then(
+        await leader.kill().then(
           () => leaderKills++,
           () => undefined,
         );

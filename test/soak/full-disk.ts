@@ -17,7 +17,7 @@ import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer, type Diagnosis } from '@raftmq/client';
-import { DevCluster, raftmq } from '@raftmq/simulator';
+import { raftmq, createCluster, type Cluster } from '../harness/index.js';
 import { secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
 
@@ -48,7 +48,7 @@ function mountDisks(directory: string, images: string): void {
   }
 }
 
-async function fillAndRecover(cluster: DevCluster, advice: string): Promise<void> {
+async function fillAndRecover(cluster: Cluster, advice: string): Promise<void> {
   const { endpoints } = cluster;
   const admin = new AdminClient({ endpoints });
   const producer = new Producer({ endpoints, topics: [TOPIC], requestTimeoutMs: 30_000 });
@@ -90,7 +90,7 @@ async function fillAndRecover(cluster: DevCluster, advice: string): Promise<void
     );
     verdict(isAdvised, `doctor suggests "raftmq ${advice}"`);
     const startMs = performance.now();
-    await cluster.admin(...advice.split(' '));
+    await cluster.run(...advice.split(' '));
     await waitFor(isAccepted, 'sends resume', RECOVERY_MAX_MS);
     say(`sends resume ${secondsSince(startMs).toFixed(1)} s after the start of that command`);
   } finally {
@@ -100,20 +100,22 @@ async function fillAndRecover(cluster: DevCluster, advice: string): Promise<void
 }
 
 async function main(images: string): Promise<void> {
-  const cluster = await DevCluster.start({
+  const cluster = await createCluster({
+    dev: true,
     replicas: Number(values.replicas),
     autoRestart: false,
-    prepare: (directory) => Promise.resolve(mountDisks(directory, images)),
   });
   try {
-    await cluster.admin('topic', 'create', TOPIC, '--queues', '1');
+    mountDisks(cluster.directory, images);
+    await cluster.start();
+    await cluster.run('topic', 'create', TOPIC, '--queues', '1');
     for (const advice of ADVICE) {
       await fillAndRecover(cluster, advice);
-      await cluster.admin('config', 'unset', 'diskRetention');
+      await cluster.run('config', 'unset', 'diskRetention');
     }
-    const [group] = (await cluster.raftStatus()).groups;
+    const { replicas } = await cluster.raftStatus();
     verdict(
-      group!.replicas.every(({ up }) => up),
+      replicas.every(({ up }) => up),
       'no replica has stopped',
     );
   } finally {

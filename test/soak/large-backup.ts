@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { createCluster, startCluster } from '../harness/index.js';
 import { consumeAll } from './consume-all.js';
 import { compareReplicas, output, RAFTMQ, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
@@ -24,7 +24,7 @@ const TOPIC = 'large';
 const SPEED_SHARE_MIN = 0.6;
 /** Consumer groups, and the share of the messages that each has consumed at the time of the backup. */
 const GROUPS = { behind: 0.1, ahead: 0.9 };
-const SETTINGS = ['diskWarnPercent=97', 'diskRefusePercent=98'];
+const SETTINGS = { diskWarnPercent: '97', diskRefusePercent: '98' };
 
 const { values } = parseArgs({
   options: { gb: { type: 'string', default: '10' }, size: { type: 'string', default: '16384' } },
@@ -107,9 +107,9 @@ async function restore(directory: string): Promise<void> {
 }
 
 async function main(): Promise<void> {
-  const old = await DevCluster.start({ set: SETTINGS });
+  const old = await startCluster({ dev: true, settings: SETTINGS });
   try {
-    await old.admin('topic', 'create', TOPIC);
+    await old.run('topic', 'create', TOPIC);
     await timed('sent', allMb, () => fill(old.endpoints));
     for (const [group, share] of Object.entries(GROUPS))
       say(`${group} consumed ${await consume(old.endpoints, group, share * count)}`);
@@ -119,13 +119,15 @@ async function main(): Promise<void> {
   } finally {
     await old.stop();
   }
-  let restoredAtMs = 0;
-  const prepare = async (directory: string): Promise<void> => {
-    await restore(directory);
-    restoredAtMs = performance.now();
-  };
-  const recreated = await DevCluster.start({ set: SETTINGS, prepare, startMsMax: 1_800_000 });
+  const recreated = await createCluster({
+    dev: true,
+    settings: SETTINGS,
+    startTimeoutMs: 1_800_000,
+  });
   try {
+    await restore(recreated.directory);
+    const restoredAtMs = performance.now();
+    await recreated.start();
     say(`the new group is ready ${secondsSince(restoredAtMs).toFixed(1)} s later`);
     await compareReplicas(recreated.endpoints);
     for (const [group, got] of times) {

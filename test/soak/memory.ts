@@ -6,8 +6,8 @@
  *   npm run soak -- memory [--minutes 60]
  */
 import { parseArgs } from 'node:util';
-import { DevCluster } from '@raftmq/simulator';
 import { useOf } from '../bench/peers/processes.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { say } from '../say.js';
 import { bench, BODIES_ONLY, verdict } from './programs.js';
 
@@ -18,7 +18,7 @@ const PARTS = 6;
  */
 const GROWTH_MAX = 1.1;
 
-async function run(cluster: DevCluster, minutes: number): Promise<void> {
+async function run(cluster: Cluster, minutes: number): Promise<void> {
   const { endpoints } = cluster;
   const pids = [...new Set([await cluster.leader(), ...cluster.brokers()].map(({ pid }) => pid))];
   const load = { endpoints, topic: 'bench', duration: `${(60 * minutes) / PARTS}s` };
@@ -50,8 +50,9 @@ async function run(cluster: DevCluster, minutes: number): Promise<void> {
 
 async function main(): Promise<void> {
   const { values } = parseArgs({ options: { minutes: { type: 'string', default: '60' } } });
-  const cluster = await DevCluster.start({
-    set: [`retentionBytes=${4 * 1024 ** 3}`],
+  const cluster = await startCluster({
+    dev: true,
+    settings: { retentionBytes: 4 * 1024 ** 3 },
     autoRestart: false,
   });
   await run(cluster, Number(values.minutes)).finally(() => cluster.stop());

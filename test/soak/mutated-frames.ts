@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { metricSum, sendMutatedFrames } from '../integration/bad-input/mutated-frames.js';
 import { say } from '../say.js';
 
@@ -31,9 +31,10 @@ async function collectGarbage({ pid, metrics }: { pid: number; metrics: string }
   );
 }
 
-async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boolean> {
-  const { nodes } = cluster.ready();
-  const addresses = nodes.map(({ remoting, grpc }) => remoting || grpc);
+async function run(cluster: Cluster, frames: number, prng: Prng): Promise<boolean> {
+  const { nodes } = cluster;
+  const pids = nodes.map(({ pid }) => pid);
+  const addresses = nodes.map(({ remoting }) => remoting);
   const sum = (series: RegExp): Promise<number> =>
     metricSum(
       nodes.map(({ metrics }) => metrics),
@@ -61,7 +62,7 @@ async function run(cluster: DevCluster, frames: number, prng: Prng): Promise<boo
   for (const reason of ['malformed', 'too_large', 'hung_up'])
     say(`closed as ${reason}: ${await sum(new RegExp(`remoting_connections_closed.*${reason}`))}`);
   const faults = {
-    'processes that ended': cluster.ready().nodes.filter(({ pid }, i) => pid !== nodes[i]!.pid)
+    'processes that ended': nodes.filter(({ pid, isRunning }, i) => !isRunning || pid !== pids[i])
       .length,
     'unforeseen failures': await sum(/unexpected_errors|remoting.*reason="failed"/),
     'connections not counted': connections - (await sum(/remoting_connections_closed/)),
@@ -80,12 +81,12 @@ async function main(): Promise<void> {
   });
   process.env['NODE_OPTIONS'] =
     `${process.env['NODE_OPTIONS'] ?? ''} --require "${join(__dirname, 'collect-on-signal.js')}"`;
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   let ok = false;
   try {
     ok = await run(cluster, Number(values.frames), createPrng(Number(values.seed)));
   } finally {
-    if (!ok) say(cluster.output());
+    if (!ok) say(cluster.output);
     await cluster.stop();
   }
   process.exitCode = ok ? 0 : 1;

@@ -16,7 +16,7 @@ import { setTimeout } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer } from '@raftmq/client';
 import { RpcChannel } from '@raftmq/rpc';
-import { DevCluster, raftmq } from '@raftmq/simulator';
+import { raftmq, startCluster, type Cluster } from '../harness/index.js';
 import { say } from '../say.js';
 
 const TOPICS = 20_000;
@@ -30,12 +30,12 @@ async function inBatches(count: number, work: (i: number) => Promise<unknown>): 
     await Promise.all(Array.from({ length: AT_ONCE }, (_, i) => work(at + i)));
 }
 
-async function faults(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
+async function faults(cluster: Cluster, admin: AdminClient, producer: Producer): Promise<void> {
   const run = async (words: string, exitCode: number, expected: RegExp): Promise<void> => {
     const { code, stdout, stderr } = await raftmq([
       ...words.split(' '),
       '--namesrv',
-      cluster.ready().namesrv[0]!,
+      cluster.nameserver.grpc,
     ]);
     say(`$ raftmq ${words}\n${stdout}${stderr}(exit code ${code})`);
     assert.equal(code, exitCode);
@@ -60,7 +60,9 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   await run('doctor', 0, /^all is well: 2 broker groups, 6 replicas/);
   await run('client list', 0, /PRODUCER/);
   await run('message tail --topic orders --last 2 --count 2', 0, /order \d+\n.*order \d+\n$/);
-  await cluster.whileDown(await cluster.leader(), async () => {
+  await (
+    await cluster.leader()
+  ).whileDown(async () => {
     await caused('connection-lost');
     await run('doctor', 3, /does not respond.*lost its connections/s);
   });
@@ -74,15 +76,13 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   }
   await well();
   await run('doctor', 0, /stalled \(its process/);
-  const [first, ...others] = cluster.brokers().filter(({ group }) => group === 'broker-b');
-  await cluster.whileDown(first!, async () => {
-    for (const other of others) process.kill(other.pid, 'SIGKILL');
-    await waitFor(async () => (await admin.brokerGroups.list()).length === 1, 'broker-b is gone');
-    await run('doctor', 1, /^FAILING: broker-b/);
-    await run('config set logLevel debug', 0, /debug/);
-    await run('topic retention orders --age 1s', 0, /[KM]iB of messages, and keeps them for 1s/);
-    await run('topic purge orders --dry-run', 1, /would be/);
-  });
+  await Promise.all(cluster.brokers('broker-b').map((node) => node.stop('SIGKILL')));
+  await waitFor(async () => (await admin.brokerGroups.list()).length === 1, 'broker-b is gone');
+  await run('doctor', 1, /^FAILING: broker-b/);
+  await run('config set logLevel debug', 0, /debug/);
+  await run('topic retention orders --age 1s', 0, /[KM]iB of messages, and keeps them for 1s/);
+  await run('topic purge orders --dry-run', 1, /would be/);
+  await cluster.start();
   await well();
   await waitFor(
     async () => (await admin.topics.getStorage('orders')).sizeBytes === 0,
@@ -97,13 +97,15 @@ async function faults(cluster: DevCluster, admin: AdminClient, producer: Produce
   );
   await waitFor(
     async () =>
-      (await readFile(join(first!.dataDir, '../logs/broker-b-0.log'), 'utf8')).includes(' DEBUG '),
+      (
+        await readFile(join(cluster.node(0, 'broker-b').dataDir, '../logs/broker-b-0.log'), 'utf8')
+      ).includes(' DEBUG '),
     'its log has the new level',
   );
   say('broker-b is back, and follows the setting and the retention');
 }
 
-async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer): Promise<void> {
+async function crowd(cluster: Cluster, admin: AdminClient, producer: Producer): Promise<void> {
   await inBatches(TOPICS, (i) => admin.topics.create({ name: `t-${i}`, ...NORMAL }));
   await inBatches(TOPICS, (i) =>
     admin.topics.setRetention(`t-${i}`, { retentionMs: 3_600_000, retentionBytes: 1e9 }),
@@ -158,11 +160,10 @@ async function crowd(cluster: DevCluster, admin: AdminClient, producer: Producer
 
 async function main(): Promise<void> {
   const isCrowd = process.argv.includes('--crowd');
-  const set = ['diskWarnPercent=99', 'diskRefusePercent=99'];
-  const cluster = await DevCluster.start(
-    isCrowd ? { replicas: 1, set } : { groups: 2, autoRestart: true, set },
-  );
-  const admin = new AdminClient({ namesrv: cluster.ready().namesrv[0]! });
+  const settings = { diskWarnPercent: 99, diskRefusePercent: 99 };
+  const topology = isCrowd ? { replicas: 1 } : { groups: 2 };
+  const cluster = await startCluster({ dev: true, ...topology, settings });
+  const admin = new AdminClient({ namesrv: cluster.nameserver.grpc });
   const producer = new Producer({ endpoints: cluster.endpoints, topics: ['orders'] });
   try {
     await admin.topics.create({ name: 'orders', ...NORMAL });

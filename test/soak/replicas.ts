@@ -15,7 +15,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { AdminClient } from '@raftmq/client';
-import { Machines } from '../integration/machines.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { check, SteadyLoad } from './steady-load.js';
 
 const { values } = parseArgs({
@@ -29,13 +29,12 @@ const { values } = parseArgs({
 const CALM_MS = 15_000;
 const PHASE_MS = Number(values.seconds) * 1_000;
 
-async function run(machines: Machines): Promise<boolean> {
-  await machines.startNameserver();
-  const first = await (await machines.broker(0)).start();
-  await machines.agree(first);
+async function run(cluster: Cluster): Promise<boolean> {
+  const first = cluster.node();
+  const startJoining = async (id: number) => (await cluster.createBroker(id)).start({ join: true });
   // Started in advance: on separate machines, their startup would not take CPU from the others.
-  const all = [first, ...(await Promise.all([1, 2, 3, 4].map((id) => machines.newcomer(id))))];
-  const endpoints = all.map(({ endpoint }) => endpoint).join(';');
+  const all = [first, ...(await Promise.all([1, 2, 3, 4].map(startJoining)))];
+  const { endpoints } = cluster;
   const load = await SteadyLoad.start({ endpoints, messagesPerSecond: Number(values.rate) });
   const admin = new AdminClient({ endpoints });
   const calm = (name: string): Promise<void> => load.phase(name, () => pause(CALM_MS));
@@ -56,34 +55,35 @@ async function run(machines: Machines): Promise<boolean> {
   // Warms up the JIT compiler.
   await pause(CALM_MS);
   await calm('calm, 1');
-  await change('1 to 3', 'add', [all[1]!.line, all[2]!.line]);
+  await change('1 to 3', 'add', [all[1]!.peer, all[2]!.peer]);
   await calm('calm, 3');
-  await change('3 to 5', 'add', [all[3]!.line, all[4]!.line]);
+  await change('3 to 5', 'add', [all[3]!.peer, all[4]!.peer]);
   await calm('calm, 5');
   const oldLeader = await leaderId();
   const leaving = [1, values.leader ? 0 : 2].map((step) => (oldLeader + step) % all.length);
   await change('5 to 3', 'remove', leaving.map(String));
-  await Promise.all(leaving.map((id) => all[id]!.end()));
+  await Promise.all(leaving.map((id) => all[id]!.exited()));
 
   const left = all.filter(({ id }) => !leaving.includes(id));
   const newLeader = await leaderId();
   const lost = left.find(({ id }) => id !== newLeader)!;
-  const successor = await machines.newcomer(lost.id);
-  await load.phase('replace', () => lost.end('SIGKILL'));
-  await change('replace', 'replace', [successor.line]);
+  const successor = await startJoining(lost.id);
+  await load.phase('replace', () => lost.kill());
+  await change('replace', 'replace', [successor.peer]);
   const report = await load.finish();
   admin.close();
-  await machines.agree(successor, ...left.filter((machine) => machine !== lost));
+  await cluster.converged([successor, ...left.filter((node) => node !== lost)]);
   return check(report, 'calm, 1', 'calm, 3', 'calm, 5');
 }
 
 async function main(): Promise<void> {
-  const machines = new Machines(`--flush-disk-type=${values.flush}`);
-  const passed = await run(machines).catch((error: unknown) => {
-    process.stderr.write(`${machines.output}\nFAILED: ${errorText(error)}\n`);
+  const settings = { flushDiskType: values.flush, segmentSizeBytes: undefined };
+  const cluster = await startCluster({ processes: true, nameserver: true, settings });
+  const passed = await run(cluster).catch((error: unknown) => {
+    process.stderr.write(`${cluster.output}\nFAILED: ${errorText(error)}\n`);
     return false;
   });
-  await machines.close();
+  await cluster.stop();
   // After a failure the load still runs.
   process.exit(passed ? 0 : 1);
 }

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { type AclEntryInput, AdminClient, Producer, roleEntries } from '@raftmq/client';
-import { type DevCluster } from '@raftmq/simulator';
+import { type Cluster } from '../../harness/index.js';
 
 const PASSWORD = 'dummy-client-secret';
 const EVERY = { topics: ['*'], groups: ['*'] };
@@ -72,7 +72,7 @@ export async function createUsers(admin: AdminClient): Promise<void> {
 }
 
 /** Creates a topic with one message, and a consumer group `TOPIC-NAME` for each case. */
-export async function prepareAccess(cluster: DevCluster, topic: string): Promise<void> {
+export async function prepareAccess(cluster: Cluster, topic: string): Promise<void> {
   const options = { endpoints: cluster.endpoints, credentials: cluster.credentials };
   const admin = new AdminClient(options);
   const producer = new Producer({ ...options, requestTimeoutMs: 30_000 });
@@ -94,7 +94,7 @@ export async function prepareAccess(cluster: DevCluster, topic: string): Promise
 }
 
 /** Waits until a broker has logged the reason of a case's refusal, with its user. */
-export async function refusalIsLogged(cluster: DevCluster, one: AccessCase): Promise<void> {
+export async function refusalIsLogged(cluster: Cluster, one: AccessCase): Promise<void> {
   const logs = join(cluster.directory, 'data', 'logs');
   const reason = LOGGED[one.name] ?? 'permission';
   const lines = (): string[] =>

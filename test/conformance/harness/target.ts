@@ -1,6 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { AdminClient } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { APPLICATION, createUsers } from './access.js';
 import { type Scenario } from './scenarios.js';
 
@@ -13,7 +12,7 @@ export interface Target {
   /** The variables with the credentials of the programs. */
   readonly env: Readonly<Record<string, string>>;
   /** Null for an external server. */
-  readonly cluster: DevCluster | null;
+  readonly cluster: Cluster | null;
   /** Null for an external server, which the tests cannot kill. */
   readonly killer: LeaderKiller | null;
   stop(): Promise<void>;
@@ -38,22 +37,22 @@ function names(scenario: Scenario, base: string, suffixes: readonly string[]): s
  * Transaction checks start early, so that tests are short, and continue until all programs are
  * halfway. Topics are not created on demand.
  */
-const SETTINGS = [
-  'transactionCheckFirstMs=3s',
-  'transactionCheckIntervalMs=2s',
-  'transactionCheckMax=1000',
-  'autoCreateTopic=false',
-];
+const SETTINGS = {
+  transactionCheckFirstMs: '3s',
+  transactionCheckIntervalMs: '2s',
+  transactionCheckMax: '1000',
+  autoCreateTopic: 'false',
+};
 
 /** A cluster of three replicas on this machine, which enforces authentication. */
 async function ownCluster(): Promise<Target> {
-  const cluster = await DevCluster.start({ set: SETTINGS, secure: true });
-  const admin = new AdminClient({ endpoints: cluster.endpoints, credentials: cluster.credentials });
+  const cluster = await startCluster({ dev: true, settings: SETTINGS, secure: true });
+  const { admin } = cluster;
   await createUsers(admin);
-  let leader: Awaited<ReturnType<DevCluster['leader']>>;
+  let leader: ClusterNode;
   return {
     endpoints: (singleAddress, turn) =>
-      singleAddress ? cluster.endpointOf(turn % 3) : cluster.endpoints,
+      singleAddress ? cluster.node(turn % 3).grpc : cluster.endpoints,
     prepare: async (scenario, topic, group) => {
       for (const name of names(scenario, topic, scenario.topics ?? ['']))
         await admin.topics.createOrUpdate({
@@ -72,13 +71,10 @@ async function ownCluster(): Promise<Target> {
       aim: async () => {
         leader = await cluster.leader();
       },
-      kill: () => cluster.kill(leader),
-      recover: () => cluster.allUp(),
+      kill: () => leader.kill(),
+      recover: () => cluster.ready(),
     },
-    stop: async () => {
-      admin.close();
-      await cluster.stop();
-    },
+    stop: async () => void (await cluster.stop()),
   };
 }
 

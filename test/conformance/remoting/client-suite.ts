@@ -1,8 +1,8 @@
 /* Suites that run RocketMQ's Java remoting client against three replicas. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
 import { compiled } from '../../checkout.js';
+import { startCluster } from '../../harness/index.js';
 import { describeWith, testWith } from '../../with-tools.js';
 import {
   expectLine,
@@ -19,11 +19,11 @@ const QUICKSTART_MESSAGES = 1_000;
 export const EXAMPLE_JAR = process.env['RAFTMQ_TEST_EXAMPLE_JAR'];
 /** Starting a JVM with dozens of clients takes minutes on an overloaded machine. */
 const TIMEOUT_MS = 400_000;
-const SETTINGS = [
-  'transactionCheckFirstMs=3s',
-  'transactionCheckIntervalMs=3s',
-  'defaultMessageRequestMode=POP',
-];
+const SETTINGS = {
+  transactionCheckFirstMs: '3s',
+  transactionCheckIntervalMs: '3s',
+  defaultMessageRequestMode: 'POP',
+};
 
 const SINCE_4 = [
   'sync',
@@ -62,10 +62,10 @@ export function scenarioSuite(version: ClientVersion, round: keyof typeof ROUNDS
     let lines: readonly string[] = [];
     beforeAll(async () => {
       const java = remotingJava(version);
-      const cluster = await DevCluster.start({ set: SETTINGS });
+      const cluster = await startCluster({ dev: true, settings: SETTINGS });
       const options =
         round === 'calm' ? ['-Dtls.enable=true', '-Drocketmq.serialize.type=ROCKETMQ'] : [];
-      const program = java(cluster.ready().namesrv.join(';'), ...options, mainClass);
+      const program = java(cluster.nameserver.grpc, ...options, mainClass);
       lines = program.lines;
       const secondHalf = (word: string): Promise<unknown> => {
         program.writeLine(word);
@@ -75,8 +75,8 @@ export function scenarioSuite(version: ClientVersion, round: keyof typeof ROUNDS
         await waitFor(() => lines.includes('HALF'), 'all scenarios are halfway', TIMEOUT_MS);
         const leader = await cluster.leader();
         if (round === 'calm') await secondHalf('calm');
-        else if (round === 'lost') await cluster.whileDown(leader, () => secondHalf('killed'));
-        else await cluster.kill(leader).then(() => secondHalf('killed'));
+        else if (round === 'lost') await leader.whileDown(() => secondHalf('killed'));
+        else await leader.kill().then(() => secondHalf('killed'));
       } catch (cause) {
         throw new Error(`${String(cause)}\n${lines.join('\n')}`, { cause });
       } finally {
@@ -107,8 +107,8 @@ export function quickstartTest(version: ClientVersion, { kill }: { kill: boolean
     `the quickstart with the Java remoting client ${version}${kill ? `, ${ROUNDS.restarted}` : ''}`,
     async () => {
       const java = remotingJava(version, version === '4.9.8' ? EXAMPLE_JAR : undefined);
-      const cluster = await DevCluster.start();
-      const namesrv = cluster.ready().namesrv.join(';');
+      const cluster = await startCluster({ dev: true });
+      const namesrv = cluster.nameserver.grpc;
       const programs: Running[] = [];
       try {
         const leader = await cluster.leader();
@@ -119,7 +119,7 @@ export function quickstartTest(version: ClientVersion, { kill }: { kill: boolean
         if (kill) {
           const isHalfway = (): boolean => sentIds().length >= QUICKSTART_MESSAGES / 2;
           await waitFor(isHalfway, 'half of the messages are sent', TIMEOUT_MS);
-          await cluster.kill(leader);
+          await leader.kill();
           minSent = sentIds().length + 1;
         }
         await producer.ended;

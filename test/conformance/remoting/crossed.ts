@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { gzipSync } from 'node:zlib';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, Producer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../../harness/index.js';
 import { flags } from '../../integration/messaging/java-bodies.js';
 import { TestRemotingClient } from '../../harness/remoting-client.js';
 import { say } from '../../say.js';
@@ -156,7 +156,7 @@ async function move(
   say(`OK ${name}`);
 }
 
-async function play(java: Java, cluster: DevCluster): Promise<boolean> {
+async function play(java: Java, cluster: Cluster): Promise<boolean> {
   const admin = new AdminClient({ endpoints: cluster.endpoints });
   const names = new Map<string, Kind>([
     ...KINDS.flatMap((kind) => [
@@ -173,7 +173,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   }
   admin.close();
   const leader = await cluster.leader();
-  const program = java(cluster.ready().namesrv.join(';'), 'Crossed');
+  const program = java(cluster.nameserver.grpc, 'Crossed');
   const remoting = remotingSide(program);
   // The official SDK has no way to compress what it sends.
   const compressor = new Producer({ endpoints: cluster.endpoints });
@@ -192,7 +192,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
   };
   try {
     await compressor.start();
-    const v5 = await v5Side(cluster.endpointOf((leader.id + 1) % 3), [...names.keys()]);
+    const v5 = await v5Side(cluster.node((leader.id + 1) % 3).grpc, [...names.keys()]);
     const stream = (name: string): Stream => new Stream(name, names.get(name)!, [remoting, v5]);
     await Promise.all([
       ...KINDS.map((kind) => oneWay(stream(`${kind}-to-v5`), remoting, v5)),
@@ -200,7 +200,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
       oneWay(stream('gzip-to-remoting'), { send: sendCompressed }, remoting),
       ...COMPRESSIONS.map((type) => oneWay(stream(`${type}-to-v5`), remoting, v5)),
     ]);
-    const reader = new TestRemotingClient(cluster.endpointOf(leader.id));
+    const reader = new TestRemotingClient(cluster.node(leader.id).grpc);
     for (const type of COMPRESSIONS) {
       const [first] = await reader.pull(`${type}-to-v5`, { consumerGroup: 'stored' });
       assert.equal(first!.sysFlag, flags[type], `the producer did not use ${type}`);
@@ -211,7 +211,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     const killLeader = async (): Promise<void> => {
       if (++waiting < MOVING.length)
         return void (await waitFor(() => isKilled, 'the leader is killed'));
-      await cluster.kill(await cluster.leader());
+      await (await cluster.leader()).kill();
       isKilled = true;
     };
     await Promise.all(
@@ -219,7 +219,7 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
     );
     return true;
   } catch (error) {
-    say(`FAILED ${(error as Error).stack}\n${await cluster.admin('raft', 'status')}`);
+    say(`FAILED ${(error as Error).stack}\n${await cluster.run('raft', 'status')}`);
     return false;
   } finally {
     program.kill();
@@ -229,8 +229,9 @@ async function play(java: Java, cluster: DevCluster): Promise<boolean> {
 
 async function main(): Promise<void> {
   const java = remotingJava(process.argv[2] as ClientVersion);
-  const cluster = await DevCluster.start({
-    set: ['transactionCheckFirstMs=3s', 'transactionCheckIntervalMs=3s'],
+  const cluster = await startCluster({
+    dev: true,
+    settings: { transactionCheckFirstMs: '3s', transactionCheckIntervalMs: '3s' },
   });
   const ok = await play(java, cluster).finally(() => cluster.stop());
   if (ok) say('DONE');

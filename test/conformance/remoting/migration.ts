@@ -4,10 +4,10 @@
  * test/nightly/migration.test.ts starts it in Linux namespaces.
  */
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster, RAFTMQ } from '@raftmq/simulator';
 import { JARS } from '../../bench/peers/install.js';
 import { workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq } from '../../bench/peers/systems.js';
+import { RAFTMQ, startCluster } from '../../harness/index.js';
 import { say } from '../../say.js';
 import { launch, remotingJava, type Running } from './java.js';
 
@@ -31,8 +31,8 @@ async function move(): Promise<boolean> {
   await rocketMq(
     ['broker-a', 'broker-b'].map((brokerName) => ({ brokerName, brokerFastFailureEnable: false })),
   );
-  const cluster = await DevCluster.start({ groups: 2 });
-  const fresh = cluster.ready().namesrv.join(';');
+  const cluster = await startCluster({ dev: true, groups: 2 });
+  const fresh = cluster.nameserver.grpc;
   const migrate = (): Running =>
     launch(
       process.execPath,
@@ -48,7 +48,7 @@ async function move(): Promise<boolean> {
   const second = migrate();
   await waitForLine(second, /^copied [1-9]/);
   say('OK resumed');
-  await cluster.kill(await cluster.leader());
+  await (await cluster.leader()).kill();
   applications.writeLine('stop');
   await waitForLine(second, /safe to switch/);
   await second.ended;
@@ -56,7 +56,7 @@ async function move(): Promise<boolean> {
   applications.writeLine('switch');
   await waitForLine(applications, /^DONE/);
   say('OK consumed');
-  say(await cluster.admin('dlq', 'list', 'plain'));
+  say(await cluster.run('dlq', 'list', 'plain'));
   say('OK dead letters');
   await cluster.stop();
   return true;

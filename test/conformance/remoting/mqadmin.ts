@@ -3,10 +3,10 @@
  * RocketMQ, and returns both outputs. test/nightly/mqadmin.test.ts starts it in Linux namespaces.
  */
 import { waitFor } from '@raftmq/base/testing';
-import { DevCluster } from '@raftmq/simulator';
 import { JARS } from '../../bench/peers/install.js';
 import { workIsolated } from '../../bench/peers/isolated.js';
 import { rocketMq, SYNC_GROUP } from '../../bench/peers/systems.js';
+import { startCluster } from '../../harness/index.js';
 import { say } from '../../say.js';
 import { remotingJava } from './java.js';
 
@@ -24,16 +24,16 @@ async function playBoth(): Promise<(readonly string[])[]> {
   // The four JVMs of RocketMQ start faster without the optimizing compiler.
   process.env['JDK_JAVA_OPTIONS'] = '-XX:TieredStopAtLevel=1';
   await rocketMq(SYNC_GROUP.map((broker) => ({ ...broker, ...ALIKE })));
-  const cluster = await DevCluster.start();
+  const cluster = await startCluster({ dev: true });
   // A follower's broker id is its node id plus 1: they are RocketMQ's 1 and 2 while the last replica leads.
   await waitFor(async () => {
     if ((await cluster.leader()).id === 2) return true;
     // The transfer is refused while that replica catches up.
-    await cluster.admin('raft', 'transfer', 'broker-a', '--to', '2').catch(() => undefined);
+    await cluster.run('raft', 'transfer', 'broker-a', '--to', '2').catch(() => undefined);
     return false;
   }, 'the last replica leads');
   say('mqadmin runs');
-  const played = await Promise.all([cluster.ready().namesrv.join(';'), '127.0.0.1:9876'].map(play));
+  const played = await Promise.all([cluster.nameserver.grpc, '127.0.0.1:9876'].map(play));
   await cluster.stop();
   return played;
 }
