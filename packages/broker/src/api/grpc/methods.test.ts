@@ -666,6 +666,15 @@ describe('lite subscriptions', () => {
       { topic: 'sessions', group: 'workers', names: ['a', 'b'], start: { kind: 'max' } },
     ]);
   });
+
+  it('reach the leader through a follower that has not applied the topic yet', async () => {
+    api.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
+    api.services.forwarder.unary = (_call, _request, _group, atLeader) => {
+      api.addTopic({ name: 'sessions', type: 'LITE' });
+      return atLeader();
+    };
+    expect(await sync(['a'])).toBe(statusCode.OK);
+  });
 });
 
 describe('routes', () => {

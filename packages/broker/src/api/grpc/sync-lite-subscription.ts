@@ -61,7 +61,11 @@ async function targets(
 ): Promise<readonly string[]> {
   if (forwarded) return [services.ownGroup];
   const groups = await services.directory.groupsOf(topic);
-  if (groups.length === 0) throw topicNotFound(topic);
+  if (groups.length === 0) {
+    // A follower may not know the topic yet, so only the leader reports it as missing.
+    if (services.messaging.role.writable) throw topicNotFound(topic);
+    return [services.ownGroup];
+  }
   const lite = groups.filter((group) => group.topic.type === 'LITE');
   if (lite.length > 0) return lite.map(({ group }) => group);
   throw new MqError(
