@@ -6,38 +6,42 @@ import {
   ASYNC,
   bodiesIn,
   expectRoute,
-  machines,
   pull,
   run,
   send,
   SLAVE,
-  startPair,
-  SYNC,
-  until,
-} from '../integration/pairs.js';
+  TOPIC,
+} from '../integration/replication/pairs.js';
+import { startCluster } from '../harness/index.js';
 
 const { SUCCESS } = responseCode;
 
 test('a paused master steps down after a promotion, and the pair grows to three', async () => {
-  const [a, b] = await startPair(ASYNC);
+  const cluster = await startCluster({ pair: 'ASYNC_MASTER', processes: true });
+  const [a, b] = [cluster.node(0), cluster.node(1)];
+  await cluster.createTopic(TOPIC, 'MIXED');
+  await cluster.converged();
   expect(await send(a, 'one')).toBe(SUCCESS);
-  await machines.agree(a, b);
+  await cluster.converged([a, b]);
   a.signal('SIGSTOP');
   let output = '';
-  await until('promoted', async () => (output = await run('raft promote broker-a'))[0] === '0');
+  await cluster.eventually(
+    'promoted',
+    async () => (output = await run(cluster, 'raft promote broker-a'))[0] === '0',
+  );
   expect(output).toContain('can include messages that got SEND_OK');
   expect(await send(b, 'two')).toBe(SUCCESS);
   a.signal('SIGCONT');
-  expect(await machines.agree(b, a)).toBe(b);
+  expect(await cluster.converged([b, a])).toBe(b);
 
-  const c = await machines.newcomer(2);
-  expect(await run(`raft add broker-a ${c.line}`)).toContain('are 0, 1, 2');
-  await machines.agree(b, a, c);
-  expect(await run('raft status')).not.toMatch(/master|slave/);
-  await b.end('SIGKILL');
-  await until('an election', async () => (await send(a, 'three')) === SUCCESS);
-  await b.start(...SLAVE);
-  expect(bodiesIn(await pull(await machines.agree(a, b, c))).slice(0, 3)).toEqual([
+  const c = await (await cluster.createBroker(2)).start({ join: true });
+  expect(await run(cluster, `raft add broker-a ${c.peer}`)).toContain('are 0, 1, 2');
+  await cluster.converged([b, a, c]);
+  expect(await run(cluster, 'raft status')).not.toMatch(/master|slave/);
+  await b.kill();
+  await cluster.eventually('an election', async () => (await send(a, 'three')) === SUCCESS);
+  await b.start(SLAVE);
+  expect(bodiesIn(await pull(await cluster.converged([a, b, c]))).slice(0, 3)).toEqual([
     'one',
     'two',
     'three',
@@ -45,29 +49,35 @@ test('a paused master steps down after a promotion, and the pair grows to three'
 });
 
 test('a master that lost its disk does not replace the data of its slave', async () => {
-  const [a, b] = await startPair(ASYNC);
+  const cluster = await startCluster({ pair: 'ASYNC_MASTER', processes: true });
+  const [a, b] = [cluster.node(0), cluster.node(1)];
+  await cluster.createTopic(TOPIC, 'MIXED');
+  await cluster.converged();
   expect(await send(a, 'one')).toBe(SUCCESS);
-  await machines.agree(a, b);
-  await a.end('SIGKILL');
-  await expectRoute({ 1: b });
+  await cluster.converged([a, b]);
+  await a.kill();
+  await expectRoute(cluster, { 1: b });
   // Which configuration the new machine has does not matter.
-  const empty = await (await machines.broker(0)).start(ASYNC);
-  await until('it waits', () => empty.output.includes('raftmq raft promote broker-a'));
-  expect(await run('raft promote broker-a')).toMatch(/^0 /);
-  expect(await machines.agree(b, empty)).toBe(b);
-  await empty.end('SIGKILL');
-  const next = await (await machines.broker(0)).start(...SLAVE);
-  expect(await machines.agree(b, next)).toBe(b);
+  const empty = await (await cluster.createBroker(0)).start(ASYNC);
+  await cluster.eventually('it waits', () => empty.output.includes('raftmq raft promote broker-a'));
+  expect(await run(cluster, 'raft promote broker-a')).toMatch(/^0 /);
+  expect(await cluster.converged([b, empty])).toBe(b);
+  await empty.kill();
+  const next = await (await cluster.createBroker(0)).start(SLAVE);
+  expect(await cluster.converged([b, next])).toBe(b);
   expect(bodiesIn(await pull(next))).toEqual(['one']);
 });
 
 test('after a power loss with ASYNC_FLUSH, a master waits for its slave', async () => {
   // Without a boot id, every kill counts as a power loss.
-  const flags = ['--flush-disk-type=ASYNC_FLUSH', '--boot-id-file=/nonexistent'];
-  const [a, b] = await startPair(SYNC, ...flags);
-  await Promise.all([a.end('SIGKILL'), b.end('SIGTERM')]);
-  await a.start(SYNC, ...flags);
-  await until('it waits', () => a.output.includes('may have lost the end of its log'));
-  await b.start(...SLAVE, ...flags);
-  expect(await machines.agree(a, b)).toBe(a);
+  const settings = { flushDiskType: 'ASYNC_FLUSH', bootIdFile: '/nonexistent' };
+  const cluster = await startCluster({ pair: 'SYNC_MASTER', processes: true, settings });
+  const [a, b] = [cluster.node(0), cluster.node(1)];
+  await cluster.createTopic(TOPIC, 'MIXED');
+  await cluster.converged();
+  await Promise.all([a.kill(), b.stop()]);
+  await a.start();
+  await cluster.eventually('it waits', () => a.output.includes('may have lost the end of its log'));
+  await b.start();
+  expect(await cluster.converged([a, b])).toBe(a);
 });

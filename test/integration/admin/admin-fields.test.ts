@@ -1,73 +1,40 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient } from '@raftmq/client';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { type AdminClient } from '@raftmq/client';
 import { type RequestName } from '@raftmq/protocol';
 import { REMOTING_AUDIT } from '../../../packages/auth/src/remoting-audit.js';
-import { ADMIN, GrpcCaller } from '../../harness/grpc-caller.js';
-import { startBroker } from '../local-group.js';
+import { ADMIN, type GrpcCaller } from '../../harness/grpc-caller.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
 import {
   heartbeatOf,
   pullFields,
   sendFields,
-  TestRemotingClient,
+  type TestRemotingClient,
   type Fields,
 } from '../../harness/remoting-client.js';
-import { securedFlags } from '../secured.js';
 import { CHECKOUT } from '../../checkout.js';
 
 /* Every field of every request that changes something takes effect, or is refused by name. */
 
 const HOUR_MS = 3_600_000;
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-fields-'));
-let namesrv: Namesrv;
-let replica: Awaited<ReturnType<typeof startBroker>>;
+let cluster: Cluster;
 let names: TestRemotingClient;
 let broker: TestRemotingClient;
 let grpc: GrpcCaller;
 let admin: AdminClient;
-let address: string;
-const connections: TestRemotingClient[] = [];
-
-function connect(to = address): TestRemotingClient {
-  connections.push(new TestRemotingClient(to));
-  return connections.at(-1)!;
-}
 
 beforeAll(async () => {
-  // Brokers need the secret to store passwords.
-  const clusterSecretFile = securedFlags(directory)['clusterSecretFile']!;
-  const ports = { host: '127.0.0.1', port: '0', metricsPort: '0' };
-  namesrv = new Namesrv(
-    loadConfig(namesrvSettings, {
-      flags: { ...ports, clusterSecretFile, allowUnsignedChanges: 'true' },
-    }),
-    silentLogger,
-  );
-  await namesrv.start();
-  replica = await startBroker({
-    dataDir: join(directory, 'data'),
-    clusterSecretFile,
-    namesrvAddr: `127.0.0.1:${namesrv.port}`,
-    flushDiskType: 'ASYNC_FLUSH',
+  cluster = await startCluster({
+    // Brokers need the secret to store passwords.
+    clusterSecret: true,
+    nameserver: { allowUnsignedChanges: true },
+    settings: { flushDiskType: 'ASYNC_FLUSH' },
   });
-  address = `127.0.0.1:${replica.grpcPort}`;
-  [names, broker] = [connect(`127.0.0.1:${namesrv.port}`), connect()];
-  grpc = new GrpcCaller(address, null);
-  admin = new AdminClient({ endpoints: address });
-});
-
-afterAll(async () => {
-  for (const client of connections) client.socket.destroy();
-  grpc?.close();
-  admin?.close();
-  await replica?.stop();
-  await namesrv?.stop();
-  rmSync(directory, { recursive: true, force: true });
+  [names, broker] = [cluster.remoting(cluster.nameserver), cluster.remoting()];
+  grpc = cluster.grpc();
+  admin = cluster.admin;
 });
 
 type Json = Record<string, unknown>;
@@ -227,7 +194,7 @@ async function assignedTo(name: string, clientId: string): Promise<string> {
 
 async function broadcastPull(name: string): Promise<string> {
   await makeTopic(name);
-  const member = connect();
+  const member = cluster.remoting();
   const heartbeat = JSON.stringify(heartbeatOf('a', name)).replace('CLUSTERING', 'BROADCASTING');
   await member.ok('HEART_BEAT', {}, Buffer.from(heartbeat));
   const { code, remark } = await member.call('PULL_MESSAGE', { ...pullFields(name), sysFlag: 0 });
@@ -558,7 +525,8 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       popShareQueueNum: [
         applies(8, pops),
         applies(1, async (name) => {
-          for (const id of 'abcd') await connect().ok('HEART_BEAT', {}, heartbeatOf(id, name));
+          for (const id of 'abcd')
+            await cluster.remoting().ok('HEART_BEAT', {}, heartbeatOf(id, name));
           expect(await assignedTo(name, 'd')).toBe('3 POP 0 POP');
         }),
         refuses(1, { mode: 'PULL' }),

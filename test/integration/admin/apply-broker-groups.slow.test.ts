@@ -1,36 +1,36 @@
-/* `raftmq apply` and `raftmq export` on two broker groups, through the real command. */
-import { spawnSync } from 'node:child_process';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+/* `raftmq apply` and `raftmq export` on two broker groups. */
+import { execFile } from 'node:child_process';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient } from '@raftmq/client';
-import { DevCluster, RAFTMQ } from '@raftmq/simulator';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { RAFTMQ, startCluster, type Cluster, type CommandResult } from '../../harness/index.js';
 
-let cluster: DevCluster;
-let admin: AdminClient;
+let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start({ groups: 2, replicas: 1 });
-  admin = new AdminClient({ endpoints: cluster.endpoints });
-});
-afterAll(async () => {
-  admin.close();
-  await cluster.stop();
+  cluster = await startCluster({ groups: 2 });
 });
 
 /** Names only the first broker group, so the command has to find the second. */
-function run(line: string, input = ''): { status: number | null; stdout: string; stderr: string } {
-  const words = [...line.split(' '), '--endpoints', cluster.brokers()[0]!.grpc];
-  return spawnSync(process.execPath, [RAFTMQ, ...words], {
-    input,
-    encoding: 'utf8',
-    timeout: 60_000,
-  });
+const run = (line: string) => cluster.cli(`${line} --endpoints ${cluster.node().grpc}`);
+
+function apply(yaml: string): Promise<CommandResult> {
+  const file = join(cluster.directory, 'input.yaml');
+  writeFileSync(file, yaml);
+  return run(`apply -f ${file}`);
 }
 
-const apply = (yaml: string): ReturnType<typeof run> => run('apply -f -', yaml);
+async function applyFromStdin(yaml: string): Promise<string> {
+  const args = [RAFTMQ, 'apply', '-f', '-', '--endpoints', cluster.node().grpc];
+  const running = promisify(execFile)(process.execPath, args);
+  running.child.stdin!.end(yaml);
+  return (await running).stdout;
+}
 
 async function layoutOf(name: string): Promise<string[]> {
-  const parts = await admin.topics.describe(name);
+  const parts = await cluster.admin.topics.describe(name);
   return parts.map(
     ({ brokerGroup, topic }) => `${brokerGroup} ${topic.queues} ${topic.permission}`,
   );
@@ -39,29 +39,29 @@ async function layoutOf(name: string): Promise<string[]> {
 test('topics are placed on all broker groups, or on the named ones', async () => {
   const yaml =
     'topics: [{ name: wide, retention: 1h }, { name: narrow, queues: 2, brokerGroups: [broker-b], retention: 2h }]';
-  expect(apply(yaml).stdout).toContain('2 created');
+  expect(await applyFromStdin(yaml)).toContain('2 created');
   expect(await layoutOf('wide')).toEqual(['broker-a 8 6', 'broker-b 8 6']);
-  expect(apply(yaml).stdout).toContain('2 unchanged');
-  expect(apply('topics: [{ name: narrow, queues: 3 }]').status).toBe(0);
+  expect((await apply(yaml)).stdout).toContain('2 unchanged');
+  expect((await apply('topics: [{ name: narrow, queues: 3 }]')).code).toBe(0);
   expect(await layoutOf('narrow')).toEqual(['broker-b 3 6']);
-  expect(run('export --only topics').stdout).toContain('brokerGroups: [broker-b]');
+  expect((await run('export --only topics')).stdout).toContain('brokerGroups: [broker-b]');
 
-  expect(apply('topics: [{ name: wide, brokerGroups: [broker-a] }]').stderr).toContain(
+  expect((await apply('topics: [{ name: wide, brokerGroups: [broker-a] }]')).stderr).toContain(
     'cannot be removed from broker group broker-b',
   );
-  expect(apply('topics: [{ name: narrow, brokerGroups: all }]').status).toBe(0);
+  expect((await apply('topics: [{ name: narrow, brokerGroups: all }]')).code).toBe(0);
   expect(await layoutOf('narrow')).toEqual(['broker-a 3 6', 'broker-b 3 6']);
 });
 
 test('nothing is applied or exported while a broker group is down', async () => {
-  await cluster.whileDown(cluster.brokers()[1]!, () => {
-    for (const { status, stdout, stderr } of [apply('topics: [{ name: late }]'), run('export')])
-      expect([status, stdout, stderr]).toEqual([
-        1,
-        '',
-        expect.stringContaining('broker-b is down'),
-      ]);
-  });
-  await waitFor(() => run('export').status === 0, 'the broker group is back');
-  expect(run('export').stdout).not.toContain('late');
+  const second = cluster.node(0, 'broker-b');
+  await second.stop();
+  for (const { code, stdout, stderr } of [
+    await apply('topics: [{ name: late }]'),
+    await run('export'),
+  ])
+    expect([code, stdout, stderr]).toEqual([1, '', expect.stringContaining('broker-b is down')]);
+  await second.start();
+  await waitFor(async () => (await run('export')).code === 0, 'the broker group is back');
+  expect((await run('export')).stdout).not.toContain('late');
 });

@@ -1,12 +1,15 @@
 /* `raftmq apply` and `raftmq export` against brokers that enforce access control. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { Producer } from '@raftmq/client';
+import { beforeAll, expect, test } from '@jest/globals';
 import { loadService } from '@raftmq/rpc';
 import { GROUP_FIELDS, TOPIC_FIELDS } from '../../../packages/cli/src/apply/fields.js';
-import { runAs } from '../run-as.js';
-import { awaitLogin, credentialsOf, SecuredCluster } from '../secured.js';
+import {
+  credentialsOf,
+  startCluster,
+  type Cluster,
+  type CommandResult,
+} from '../../harness/index.js';
 
 const EVERYTHING = `
 topics:
@@ -32,35 +35,33 @@ quotas:
   - { kind: namespace, name: '*', limits: { topics: 100 } }
 `;
 
-let cluster: SecuredCluster;
+let cluster: Cluster;
 let passwords: string;
-type Result = Awaited<ReturnType<typeof runAs>>;
 
 beforeAll(async () => {
-  cluster = await SecuredCluster.start();
+  cluster = await startCluster({ secure: true, groups: 2 });
   passwords = join(cluster.directory, 'passwords');
   mkdirSync(passwords);
   for (const name of ['shop', 'former'])
     writeFileSync(join(passwords, name), `${credentialsOf(name).secretKey}\n`);
 });
-afterAll(() => cluster.close());
 
 async function apply(
   yaml: string,
   flags = '',
   { to = cluster, user = 'admin' } = {},
-): Promise<Result> {
+): Promise<CommandResult> {
   const path = join(cluster.directory, 'input.yaml');
   writeFileSync(path, yaml);
-  const result = await runAs(to, user, `apply -f ${path} ${flags}`.trim());
-  expect(result.out + result.err).not.toContain('dummy-');
-  return result;
+  const result = await to.cli(`apply -f ${path} ${flags}`.trim(), user);
+  expect(result.stdout + result.stderr).not.toContain('dummy-');
+  return { ...result, stdout: result.stdout.trimEnd(), stderr: result.stderr.trimEnd() };
 }
 
 async function exported(from = cluster): Promise<string> {
-  const { code, out, err } = await runAs(from, 'admin', 'export');
-  expect([code, err]).toEqual([0, '']);
-  return out;
+  const { code, stdout, stderr } = await from.cli('export');
+  expect([code, stderr]).toEqual([0, '']);
+  return stdout;
 }
 
 const auditedChanges = async (): Promise<number> =>
@@ -69,13 +70,13 @@ const auditedChanges = async (): Promise<number> =>
 test('a dry run shows what apply then does, and a second apply changes nothing', async () => {
   const [empty, flags] = [await exported(), `--password-dir ${passwords}`];
   const dry = await apply(EVERYTHING, `${flags} --dry-run`);
-  expect(dry.out).toContain('+ topic orders\n    type: FIFO\n    queues: 3\n');
-  expect(dry.out).toContain('8 to create');
+  expect(dry.stdout).toContain('+ topic orders\n    type: FIFO\n    queues: 3\n');
+  expect(dry.stdout).toContain('8 to create');
   expect(await exported()).toBe(empty);
 
   const real = await apply(EVERYTHING, flags);
   expect(real.code).toBe(0);
-  expect(real.out.split('\n').slice(0, -1)).toEqual(dry.out.split('\n').slice(0, -1));
+  expect(real.stdout.split('\n').slice(0, -1)).toEqual(dry.stdout.split('\n').slice(0, -1));
   expect(await cluster.admin.topics.inspect('orders')).toMatchObject({
     config: { type: 'FIFO', queues: 3, permission: 4 },
     retention: { retentionMs: 90_061_001, retentionBytes: 1.5 * 1024 ** 3 },
@@ -85,12 +86,12 @@ test('a dry run shows what apply then does, and a second apply changes nothing',
     retryPolicy: { kind: 'list', waitsMs: [1_500, 120_000] },
     consumeFrom: { kind: 'timestamp', timestampMs: Date.UTC(2026, 0, 31, 11) },
   });
-  await awaitLogin(cluster.endpoints, 'shop');
+  await cluster.waitForLogin('shop');
   const both = [{ resource: 'Topic:orders', actions: ['Pub', 'Sub'] as const }];
   expect((await cluster.admin.access.check('shop', both)).allowed).toBe(true);
 
   const before = await auditedChanges();
-  expect((await apply(EVERYTHING, flags)).out).toBe(
+  expect((await apply(EVERYTHING, flags)).stdout).toBe(
     '0 created, 0 updated, 0 deleted, 8 unchanged.',
   );
   expect(await auditedChanges()).toBe(before);
@@ -98,20 +99,18 @@ test('a dry run shows what apply then does, and a second apply changes nothing',
 
 test('an export changes nothing in its cluster, and recreates everything in an empty one', async () => {
   const yaml = await exported();
-  expect((await apply(yaml, '--prune')).out).toBe('0 created, 0 updated, 0 deleted, 9 unchanged.');
-  const to = await SecuredCluster.start();
-  try {
-    const withoutPasswords = await apply(yaml, '', { to });
-    expect(withoutPasswords).toMatchObject({
-      code: 1,
-      err: expect.stringMatching(/input.yaml:\d+: cannot create user shop: .*password/),
-    });
-    expect(await to.admin.topics.describe('orders')).toEqual([]);
-    expect((await apply(yaml, `--password-dir ${passwords}`, { to })).code).toBe(0);
-    expect(await exported(to)).toBe(yaml);
-  } finally {
-    await to.close();
-  }
+  expect((await apply(yaml, '--prune')).stdout).toBe(
+    '0 created, 0 updated, 0 deleted, 9 unchanged.',
+  );
+  const to = await startCluster({ secure: true, groups: 2 });
+  const withoutPasswords = await apply(yaml, '', { to });
+  expect(withoutPasswords).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/input.yaml:\d+: cannot create user shop: .*password/),
+  });
+  expect(await to.admin.topics.describe('orders')).toEqual([]);
+  expect((await apply(yaml, `--password-dir ${passwords}`, { to })).code).toBe(0);
+  expect(await exported(to)).toBe(yaml);
 });
 
 test('every field of a topic or a consumer group in the admin API has a YAML key', () => {
@@ -140,11 +139,11 @@ topics: [{ name: orders, queues: 4, permission: rw }]
 consumerGroups: [{ name: billing, retryPolicy: default, consumeEnabled: true }]
 users: [{ name: shop, passwordFile: passwords/next, permissions: [{ role: producer, topics: [orders] }] }]
 quotas: [{ kind: user, name: shop, limits: { connections: 5 } }]`;
-  const { out } = await apply(yaml);
-  expect(out).toContain('~ topic orders\n    queues: 3 -> 4\n    permission: r -> rw\n');
-  expect(out).toContain('      - { resource: Group:billing, actions: [ Sub ] }');
-  expect(out).toContain('password: (hidden) -> (new)');
-  expect((await apply(yaml)).out).toContain('0 updated');
+  const { stdout } = await apply(yaml);
+  expect(stdout).toContain('~ topic orders\n    queues: 3 -> 4\n    permission: r -> rw\n');
+  expect(stdout).toContain('      - { resource: Group:billing, actions: [ Sub ] }');
+  expect(stdout).toContain('password: (hidden) -> (new)');
+  expect((await apply(yaml)).stdout).toContain('0 updated');
   const { topics, consumerGroups, access, quotas } = cluster.admin;
   expect(await topics.inspect('orders')).toMatchObject({
     config: { type: 'FIFO' },
@@ -163,7 +162,7 @@ quotas: [{ kind: user, name: shop, limits: { connections: 5 } }]`;
 test('minReadQueues is exported, survives a change of queues, and can be removed', async () => {
   expect(await exported()).toContain('queues: 4\n    minReadQueues: 6\n');
   const low = await apply('topics: [{ name: orders, queues: 4, minReadQueues: 4 }]');
-  expect(low.err).toContain('minReadQueues must be none, or above');
+  expect(low.stderr).toContain('minReadQueues must be none, or above');
   await apply('topics: [{ name: orders, minReadQueues: none }]');
   expect(await exported()).not.toContain('minReadQueues: 6');
 });
@@ -177,13 +176,11 @@ test('comparing a password creates no user', async () => {
 });
 
 test('one refused change stops all changes', async () => {
-  const { endpoints } = cluster;
-  const producer = new Producer({ endpoints, topics: ['on'], credentials: credentialsOf('admin') });
-  await producer.start();
-  await producer.send({ topic: 'on', body: 'kept' }).finally(() => producer.close());
+  const producer = await cluster.producer({ topics: ['on'] });
+  await producer.send({ topic: 'on', body: 'kept' });
   await apply('topics: [{ name: lite, type: LITE, queues: 2 }]');
   const before = await exported();
-  const { code, err } = await apply(`topics:
+  const { code, stderr } = await apply(`topics:
   - { name: fine }
   - { name: 'on', retention: 1h }
   - { name: lite, queues: 3 }
@@ -191,7 +188,7 @@ test('one refused change stops all changes', async () => {
   - { name: long, retention: 900d }
 users: [{ name: admin, enabled: false }]`);
   expect(code).toBe(1);
-  expect(err.split('\n')).toEqual(
+  expect(stderr.split('\n')).toEqual(
     [
       /:3: cannot update topic on: .*1 message.*--allow-message-loss/,
       /:4: cannot update topic lite: .*LITE/,
@@ -206,39 +203,39 @@ users: [{ name: admin, enabled: false }]`);
 test('a failure lists what was applied and what was not', async () => {
   await cluster.addUser({ name: 'team', acl: [{ resource: 'Topic:team*', actions: ['All'] }] });
   const yaml = 'topics: [{ name: team-a }, { name: other }, { name: team-b }]';
-  const { code, out, err } = await apply(yaml, '--json', { user: 'team' });
+  const { code, stdout, stderr } = await apply(yaml, '--json', { user: 'team' });
   expect(code).toBe(1);
-  expect(err).toMatch(
+  expect(stderr).toMatch(
     /^applied: create topic team-a\nfailed.*topic other: .*\nnot applied: create topic team-b$/,
   );
-  expect(JSON.parse(out)).toMatchObject({
+  expect(JSON.parse(stdout)).toMatchObject({
     changes: [{ applied: true }, { applied: false }, { applied: false }],
   });
-  expect((await apply(yaml)).out).toContain('2 created, 0 updated, 0 deleted, 1 unchanged');
+  expect((await apply(yaml)).stdout).toContain('2 created, 0 updated, 0 deleted, 1 unchanged');
 });
 
 test('--prune needs confirmation, and deletes only in the sections of the input', async () => {
   const before = await exported();
   const yaml = 'topics: [{ name: orders }]\nusers: []\nconsumerGroups:';
-  expect((await apply(yaml)).out).toContain('0 deleted');
+  expect((await apply(yaml)).stdout).toContain('0 deleted');
   expect(await apply(yaml, '--prune --yes')).toMatchObject({
     code: 1,
-    err: expect.stringContaining('cannot delete topic on: its 1 message'),
+    stderr: expect.stringContaining('cannot delete topic on: its 1 message'),
   });
   expect(await apply(yaml, '--prune --allow-message-loss --json')).toMatchObject({
     code: 2,
-    err: expect.stringContaining('--yes'),
+    stderr: expect.stringContaining('--yes'),
   });
   expect(await exported()).toBe(before);
 
   expect((await apply(yaml, '--prune --yes --allow-message-loss')).code).toBe(0);
-  expect(JSON.parse((await runAs(cluster, 'admin', 'export --json')).out)).toMatchObject({
+  expect(JSON.parse((await cluster.cli('export --json')).stdout)).toMatchObject({
     topics: [{ name: 'orders' }],
     consumerGroups: [{ name: 'billing' }, { name: 'mail' }],
     users: [{ name: 'admin' }],
     quotas: [{}, {}],
   });
-  expect((await apply('consumerGroups: []\nquotas: []', '--prune --yes')).out).toContain(
+  expect((await apply('consumerGroups: []\nquotas: []', '--prune --yes')).stdout).toContain(
     '4 deleted',
   );
 });
@@ -251,7 +248,7 @@ test('a directory is read recursively, without hidden names and other files', as
   }
   writeFileSync(join(directory, 'b.json'), '{"topics": [{"name": "from-json"}]}');
   writeFileSync(join(directory, 'README.md'), 'not: [yaml');
-  expect((await runAs(cluster, 'admin', `apply -f ${directory}`)).out).toContain('2 created');
+  expect((await cluster.cli(`apply -f ${directory}`)).stdout).toContain('2 created');
 });
 
 test.each([
@@ -261,11 +258,11 @@ test.each([
   const name = `former-${type}`;
   const others = await exported();
   await apply(`topics: [{ name: ${name}, type: ${type} }, { name: empty-${type} }]`);
-  await runAs(cluster, 'admin', `message send --topic ${name} --body kept ${flags}`);
+  await cluster.cli(`message send --topic ${name} --body kept ${flags}`);
   await apply(`topics: [{ name: ${name}, type: NORMAL }]`);
   expect(await apply(others, '--prune --yes')).toMatchObject({
     code: 1,
-    err: expect.stringMatching(`^--prune: cannot delete topic ${name}: .*--allow-message-loss$`),
+    stderr: expect.stringMatching(`^--prune: cannot delete topic ${name}: .*--allow-message-loss$`),
   });
 });
 
@@ -278,6 +275,6 @@ test('--prune removes a quota before it creates what the quota would refuse', as
 });
 
 test('export prints the sections of every --only', async () => {
-  const { out } = await runAs(cluster, 'admin', 'export --json --only topics,quotas --only users');
-  expect(Object.keys(JSON.parse(out) as object)).toEqual(['topics', 'users', 'quotas']);
+  const { stdout } = await cluster.cli('export --json --only topics,quotas --only users');
+  expect(Object.keys(JSON.parse(stdout) as object)).toEqual(['topics', 'users', 'quotas']);
 });

@@ -1,28 +1,17 @@
 /* GET_BROKER_CONFIG and UPDATE_BROKER_CONFIG, with RocketMQ's keys. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { Producer } from '@raftmq/client';
-import { startBroker } from '../local-group.js';
-import { TestRemotingClient } from '../../harness/remoting-client.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
+import { type TestRemotingClient } from '../../harness/remoting-client.js';
 
-const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-config-'));
-let broker: Broker;
+let cluster: Cluster;
 let client: TestRemotingClient;
 
 beforeAll(async () => {
-  broker = await startBroker({ dataDir, autoCreateTopic: 'true', advertisedHost: '127.0.0.1' });
-  await waitFor(() => broker.isReady, 'the broker is ready');
-  client = new TestRemotingClient(broker.grpcAddress);
+  const settings = { autoCreateTopic: true, advertisedHost: '127.0.0.1' };
+  cluster = await startCluster({ groups: 2, settings });
+  client = cluster.remoting();
   await waitFor(async () => (await update('logLevel=info')) === '', 'the cluster is formed');
-});
-afterAll(async () => {
-  client.socket.destroy();
-  await broker.stop();
-  rmSync(dataDir, { recursive: true });
 });
 
 /** @returns the remark of the response, which is empty after a success */
@@ -59,18 +48,13 @@ test.each([
 });
 
 test('maxMessageSize limits the sends of both protocols', async () => {
-  const producer = new Producer({ endpoints: broker.grpcAddress });
-  await producer.start();
-  try {
-    await producer.send({ topic: 'sized', body: Buffer.alloc(2_049) });
-    expect(await update('maxMessageSize=2048')).toBe('');
-    await producer.send({ topic: 'sized', body: Buffer.alloc(2_048) });
-    await client.send('sized', Buffer.alloc(2_048));
-    await expect(producer.send({ topic: 'sized', body: Buffer.alloc(2_049) })).rejects.toThrow(
-      'max 2048',
-    );
-    await expect(client.send('sized', Buffer.alloc(2_049))).rejects.toThrow('max 2048');
-  } finally {
-    await producer.close();
-  }
+  const producer = await cluster.producer();
+  await producer.send({ topic: 'sized', body: Buffer.alloc(2_049) });
+  expect(await update('maxMessageSize=2048')).toBe('');
+  await producer.send({ topic: 'sized', body: Buffer.alloc(2_048) });
+  await client.send('sized', Buffer.alloc(2_048));
+  await expect(producer.send({ topic: 'sized', body: Buffer.alloc(2_049) })).rejects.toThrow(
+    'max 2048',
+  );
+  await expect(client.send('sized', Buffer.alloc(2_049))).rejects.toThrow('max 2048');
 });

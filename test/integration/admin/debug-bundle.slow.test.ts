@@ -2,52 +2,49 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, raftmq } from '@raftmq/simulator';
+import { raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
 
 const [BODY, PROPERTY] = ['dummy-body-of-an-order', 'dummy-property-value'];
 const [PASSWORD, WRONG_PASSWORD] = ['dummy-password-of-alice', 'dummy-wrong-password'];
 
-let cluster: DevCluster;
+let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await DevCluster.start({ secure: true, autoRestart: false, set: ['logLevel=debug'] });
-  const options = { endpoints: cluster.endpoints, credentials: cluster.credentials! };
-  const admin = new AdminClient(options);
-  await admin.topics.create({ name: 'orders', type: 'NORMAL', queues: 1, permission: 6 });
-  await admin.access.createUser({ name: 'alice', password: PASSWORD });
-  admin.close();
-  await cluster.admin('acl', 'grant', 'alice', '--resource', 'Cluster:*', '--actions', 'All');
-  const producer = new Producer({ ...options, topics: ['orders'] });
-  const consumer = new SimpleConsumer({
-    ...options,
+  cluster = await startCluster({
+    dev: true,
+    secure: true,
+    autoRestart: false,
+    settings: { logLevel: 'debug' },
+  });
+  await cluster.createTopic('orders');
+  await cluster.admin.access.createUser({ name: 'alice', password: PASSWORD });
+  await cluster.run('acl', 'grant', 'alice', '--resource', 'Cluster:*', '--actions', 'All');
+  const producer = await cluster.producer({ topics: ['orders'] });
+  const consumer = await cluster.simpleConsumer({
     group: 'billing',
     subscriptions: { orders: '*' },
     awaitMs: 1_000,
   });
-  await Promise.all([producer.start(), consumer.start()]);
   await producer.send({ topic: 'orders', body: BODY, properties: { card: PROPERTY } });
   await waitFor(async () => (await consumer.receive(1, 60_000)).length === 1);
   await Promise.all([producer.close(), consumer.close()]);
 });
-afterAll(() => cluster.stop());
 
 test('only a Super user gets a bundle', async () => {
   const file = join(cluster.directory, 'refused.tar.gz');
   const args = ['debug', 'bundle', '--output', file, '--endpoints', cluster.endpoints];
   const as = (password: string) =>
-    raftmq(args, { RAFTMQ_USER: 'alice', RAFTMQ_PASSWORD: password });
+    raftmqInProcess(args, { RAFTMQ_USER: 'alice', RAFTMQ_PASSWORD: password });
   expect(await as(PASSWORD)).toMatchObject({ code: 1, stderr: expect.stringContaining('Super') });
   expect([(await as(WRONG_PASSWORD)).code, existsSync(file)]).toEqual([1, false]);
 });
 
 test('a bundle has all nodes that run, lists the others, and has no secret or body', async () => {
-  const leader = await cluster.leader();
-  const down = cluster.brokers().find(({ id }) => id !== leader.id)!;
-  await cluster.kill(down);
+  const down = await cluster.follower();
+  await down.kill();
   const file = join(cluster.directory, 'bundle.tar.gz');
-  const result = JSON.parse(await cluster.admin('debug', 'bundle', '--output', file, '--json'));
+  const result = JSON.parse(await cluster.run('debug', 'bundle', '--output', file, '--json'));
   const read = (name: string): string =>
     execFileSync('tar', ['-xzOf', file, `raftmq-debug/${name}`], { maxBuffer: 2 ** 24 }).toString();
   const { nodes, missing } = JSON.parse(read('manifest.json')) as {
@@ -84,5 +81,5 @@ test('a bundle has all nodes that run, lists the others, and has no secret or bo
     expect(forms.filter((form) => everything.includes(form))).toEqual([]);
   }
   expect(statSync(file).mode & 0o077).toBe(0);
-  await expect(cluster.admin('debug', 'bundle', '--output', file)).rejects.toThrow('cannot create');
+  await expect(cluster.run('debug', 'bundle', '--output', file)).rejects.toThrow('cannot create');
 });

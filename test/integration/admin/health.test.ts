@@ -1,30 +1,17 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
-import { afterEach, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { Broker, brokerSettings } from '@raftmq/broker';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { autoClose, createCluster, startCluster, type ClusterNode } from '../../harness/index.js';
 
-/* What gRPC's health checks say on the port of each process, beside what its metrics port says. */
-
-const closers: (() => Promise<unknown> | void)[] = [];
-
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
+/* The gRPC health service of each kind of node agrees with its /readyz. */
 
 const bytes = (buffer: Buffer): Buffer => buffer;
 const SERVING = '0801';
 const NOT_SERVING = '0802';
 const EVERYTHING = Buffer.alloc(0);
 
-function clientOf(port: number): Client {
-  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
-  closers.push(() => client.close());
-  return client;
+function clientOf({ grpc }: ClusterNode): Client {
+  return autoClose(new Client(grpc, credentials.createInsecure()));
 }
 
 function check(client: Client): Promise<string> {
@@ -36,64 +23,30 @@ function check(client: Client): Promise<string> {
   });
 }
 
-async function readyz(port: number): Promise<number> {
-  return (await fetch(`http://127.0.0.1:${port}/readyz`)).status;
-}
-
-async function startBroker(peers: string): Promise<Broker> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'raftmq-health-'));
-  closers.push(() => rm(dataDir, { recursive: true, force: true }));
-  const flags = {
-    dataDir,
-    peers,
-    host: '127.0.0.1',
-    grpcPort: '0',
-    metricsPort: '0',
-    raftPort: '0',
-  };
-  const broker = await Broker.start({
-    settings: loadConfig(brokerSettings, { flags }),
-    logger: silentLogger,
-    onFatal: (error) => {
-      throw error;
-    },
-  });
-  closers.push(() => broker.stop());
-  return broker;
-}
-
-test('a broker serves when it is ready, and says so when it stops', async () => {
-  const broker = await startBroker('');
-  const client = clientOf(broker.grpcPort);
-  await waitFor(async () => (await readyz(broker.metricsPort)) === 200, 'that it is ready', 20_000);
+test('a broker reports SERVING when it is ready, and NOT_SERVING when it stops', async () => {
+  const broker = (await startCluster()).node();
+  const client = clientOf(broker);
   expect(await check(client)).toBe(SERVING);
 
-  const told: string[] = [];
+  const statuses: string[] = [];
   const path = '/grpc.health.v1.Health/Watch';
   const watch = client.makeServerStreamRequest(path, bytes, bytes, EVERYTHING);
-  watch.on('data', (response: Buffer) => told.push(response.toString('hex')));
+  watch.on('data', (response: Buffer) => statuses.push(response.toString('hex')));
   const end = new Promise((resolve) => watch.on('end', resolve));
-  await waitFor(() => Promise.resolve(told.length === 1), 'the first word', 20_000);
+  await waitFor(() => statuses.length === 1, 'the first status');
   await broker.stop();
   await end;
-  expect(told).toEqual([SERVING, NOT_SERVING]);
+  expect(statuses).toEqual([SERVING, NOT_SERVING]);
 });
 
-test('a broker without a leader does not serve, and lives', async () => {
-  const broker = await startBroker(
-    [0, 1, 2]
-      .map((nodeId) => `${nodeId}@127.0.0.1:${nodeId + 1}@127.0.0.1:${nodeId + 4}`)
-      .join(';'),
-  );
-  expect(await readyz(broker.metricsPort)).toBe(503);
-  expect(await check(clientOf(broker.grpcPort))).toBe(NOT_SERVING);
+test('a broker without a leader reports NOT_SERVING', async () => {
+  const broker = await (await createCluster({ replicas: 3 })).node().start();
+  expect((await broker.get('/readyz')).status).toBe(503);
+  expect(await check(clientOf(broker))).toBe(NOT_SERVING);
 });
 
-test('a NameServer serves', async () => {
-  const flags = { host: '127.0.0.1', port: '0', metricsPort: '0' };
-  const namesrv = new Namesrv(loadConfig(namesrvSettings, { flags }), silentLogger);
-  await namesrv.start();
-  closers.push(() => namesrv.stop());
-  expect(await readyz(namesrv.metricsPort)).toBe(200);
-  expect(await check(clientOf(namesrv.port))).toBe(SERVING);
+test('a NameServer reports SERVING', async () => {
+  const namesrv = (await startCluster({ groups: 0, nameserver: true })).nameserver;
+  expect((await namesrv.get('/readyz')).status).toBe(200);
+  expect(await check(clientOf(namesrv))).toBe(SERVING);
 });

@@ -1,50 +1,31 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
 import {
-  AdminClient,
+  type AdminClient,
   type FoundMessage,
   type MessageInput,
-  Producer,
-  PushConsumer,
+  type Producer,
   RejectedMessage,
   type ScanMessagesOptions,
   type SendReceipt,
-  SimpleConsumer,
   type TopicInfo,
 } from '@raftmq/client';
-import { raftmq } from '@raftmq/simulator';
-import { startBroker } from '../local-group.js';
-import { credentialsOf, SecuredCluster } from '../secured.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
 
 /* Scans, searches, delayed messages, lite topics and dead-letter counts across two broker groups. */
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-browsing-'));
 const HOUR_MS = 3_600_000;
-let brokers: Broker[];
+let cluster: Cluster;
 let producers: Producer[];
-let endpoints: string;
 let admin: AdminClient;
 
 beforeAll(async () => {
-  brokers = await Promise.all(
-    ['broker-a', 'broker-b'].map((brokerGroup) =>
-      startBroker({ dataDir: join(directory, brokerGroup), brokerGroup }),
-    ),
+  // Without a NameServer, each producer sends only to the broker group of its endpoint.
+  cluster = await startCluster({ groups: 2, nameserver: false });
+  admin = cluster.admin;
+  producers = await Promise.all(
+    cluster.brokers().map(({ grpc }) => cluster.producer({ endpoints: grpc })),
   );
-  endpoints = brokers.map(({ grpcAddress }) => grpcAddress).join(';');
-  admin = new AdminClient({ endpoints });
-  producers = brokers.map(({ grpcAddress }) => new Producer({ endpoints: grpcAddress }));
-  await Promise.all(producers.map((producer) => producer.start()));
-});
-afterAll(async () => {
-  admin.close();
-  await Promise.all(producers.map((producer) => producer.close()));
-  await Promise.all(brokers.map((broker) => broker.stop()));
-  rmSync(directory, { recursive: true, force: true });
 });
 
 const create = (name: string, type: TopicInfo['type'] = 'NORMAL', client = admin): Promise<void> =>
@@ -55,10 +36,7 @@ const send = (i: number, message: MessageInput): Promise<SendReceipt> =>
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 const ascending = (numbers: readonly number[]): number[] => [...numbers].sort((a, b) => a - b);
 
-async function run(...words: string[]): Promise<string> {
-  const { code, stdout, stderr } = await raftmq([...words, '--endpoints', endpoints]);
-  return `${code} ${stdout}${stderr}`;
-}
+const run = (...args: string[]): Promise<string> => cluster.transcript(args);
 
 describe('a topic with 300 messages', () => {
   const ids: string[] = [];
@@ -207,20 +185,22 @@ test('lite topics are listed by name', async () => {
 
 test('dead letters are counted, selected by reason and resent to the failing group only', async () => {
   await create('jobs');
-  const failing = brokers.map(
-    ({ grpcAddress }) =>
-      new PushConsumer({
-        endpoints: grpcAddress,
-        group: 'workers',
-        subscriptions: { jobs: '*' },
-        listener: ({ body }) =>
-          Promise.reject(
-            new RejectedMessage(Number(body.toString()) < 4 ? 'bad address' : 'timeout'),
-          ),
-      }),
-  );
   await Promise.all(range(10).map((i) => send(i, { topic: 'jobs', body: `${i}` })));
-  await Promise.all(failing.map((consumer) => consumer.start()));
+  const failing = await Promise.all(
+    cluster
+      .brokers()
+      .map(({ grpc }) =>
+        cluster.pushConsumer({
+          endpoints: grpc,
+          group: 'workers',
+          subscriptions: { jobs: '*' },
+          listener: ({ body }) =>
+            Promise.reject(
+              new RejectedMessage(Number(body.toString()) < 4 ? 'bad address' : 'timeout'),
+            ),
+        }),
+      ),
+  );
   await waitFor(async () => (await admin.deadLetters.counts()).groups[0]?.total === 10);
   await Promise.all(failing.map((consumer) => consumer.close()));
   expect(await run('dlq', 'counts', '--group', 'workers')).toMatch(
@@ -243,13 +223,12 @@ test('dead letters are counted, selected by reason and resent to the failing gro
   expect((await admin.deadLetters.reasons('workers')).reasons).toMatchObject([{ count: 6 }]);
   expect((await admin.deadLetters.page({ ...selection, waitingOnly: true })).letters).toEqual([]);
   expect((await admin.messages.scan({ topic: 'jobs' })).messages).toHaveLength(10);
-  const consumer = new SimpleConsumer({
-    endpoints: brokers[0]!.grpcAddress,
+  const consumer = await cluster.simpleConsumer({
+    endpoints: cluster.node().grpc,
     group: 'workers',
     subscriptions: { jobs: '*' },
     awaitMs: 100,
   });
-  await consumer.start();
   const bodies: string[] = [];
   await waitFor(
     async () =>
@@ -263,30 +242,21 @@ test('a user finds and recalls only the messages of permitted topics', async () 
     { resource: 'Topic:own', actions: ['Get', 'Update'] },
     { resource: 'Cluster:*', actions: ['Get'] },
   ] as const;
-  const cluster = await SecuredCluster.start({ users: [{ name: 'tenant', acl }] });
-  const producer = new Producer({
-    endpoints: cluster.endpoints,
-    credentials: credentialsOf('admin'),
-  });
-  try {
-    await producer.start();
-    const ids: string[] = [];
-    for (const topic of ['foreign', 'own']) {
-      await create(topic, 'MIXED', cluster.admin);
-      ids.push((await producer.send({ topic, body: 'x', keys: ['k'] })).messageId);
-      await producer.send({ topic, body: 'x', delayMs: HOUR_MS });
-    }
-    const { messages, delayedMessages, deadLetters } = cluster.as('tenant');
-    expect((await messages.search({ text: 'k' })).messages).toMatchObject([{ topic: 'own' }]);
-    expect((await messages.search({ text: ids[0]! })).messages).toEqual([]);
-    expect((await delayedMessages.list()).messages).toMatchObject([{ topic: 'own' }]);
-    const foreign = (await cluster.admin.delayedMessages.list({ topic: 'foreign' })).messages[0]!;
-    await expect(delayedMessages.recall(foreign)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
-    await expect(delayedMessages.recall({ ...foreign, topic: 'own' })).rejects.toThrow('no such');
-    await expect(deadLetters.counts()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
-    expect((await cluster.admin.delayedMessages.list()).messages).toHaveLength(2);
-  } finally {
-    await producer.close();
-    await cluster.close();
+  const cluster = await startCluster({ secure: true, groups: 2, users: [{ name: 'tenant', acl }] });
+  const producer = await cluster.producer();
+  const ids: string[] = [];
+  for (const topic of ['foreign', 'own']) {
+    await create(topic, 'MIXED', cluster.admin);
+    ids.push((await producer.send({ topic, body: 'x', keys: ['k'] })).messageId);
+    await producer.send({ topic, body: 'x', delayMs: HOUR_MS });
   }
+  const { messages, delayedMessages, deadLetters } = cluster.as('tenant');
+  expect((await messages.search({ text: 'k' })).messages).toMatchObject([{ topic: 'own' }]);
+  expect((await messages.search({ text: ids[0]! })).messages).toEqual([]);
+  expect((await delayedMessages.list()).messages).toMatchObject([{ topic: 'own' }]);
+  const foreign = (await cluster.admin.delayedMessages.list({ topic: 'foreign' })).messages[0]!;
+  await expect(delayedMessages.recall(foreign)).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  await expect(delayedMessages.recall({ ...foreign, topic: 'own' })).rejects.toThrow('no such');
+  await expect(deadLetters.counts()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  expect((await cluster.admin.delayedMessages.list()).messages).toHaveLength(2);
 });

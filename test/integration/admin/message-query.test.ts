@@ -1,23 +1,21 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer, type MessageTrace } from '@raftmq/client';
-import { LocalGroup } from '../local-group.js';
+import { type AdminClient, type MessageTrace } from '@raftmq/client';
+import { startCluster, type Cluster } from '../../harness/index.js';
 
-/* Messages are found, and traced, at any replica of a group of three: after a failover, and after the index was lost. */
+/* Every replica finds and traces messages, also after a failover and after the loss of the index. */
 
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
 const ids: string[] = [];
 
 beforeAll(async () => {
-  group = await LocalGroup.start();
-  const { endpoints } = group;
-  admin = new AdminClient({ endpoints });
-  await admin.topics.create({ name: 'orders', type: 'NORMAL', queues: 4, permission: 6 });
-  const producer = new Producer({ endpoints, topics: ['orders'] });
-  await producer.start();
+  cluster = await startCluster({ replicas: 3 });
+  admin = cluster.admin;
+  await cluster.createTopic('orders', 'NORMAL', 4);
+  const producer = await cluster.producer({ topics: ['orders'] });
   for (let i = 0; i < 60; i++) {
     const keys = [`order-${i}`, i % 2 === 0 ? 'even' : 'odd'];
     const properties = { number: String(i) };
@@ -27,22 +25,7 @@ beforeAll(async () => {
   await producer.close();
 });
 
-afterAll(async () => {
-  admin?.close();
-  await group?.close();
-});
-
-/** Queries one replica only, whether it is the leader or not. */
-async function at<T>(id: number, work: (client: AdminClient) => Promise<T>): Promise<T> {
-  const client = new AdminClient({ endpoints: group.endpointOf(id) });
-  try {
-    return await work(client);
-  } finally {
-    client.close();
-  }
-}
-
-const told = ({ events, groups, message }: MessageTrace): unknown => ({
+const summaryOf = ({ events, groups, message }: MessageTrace): unknown => ({
   state: message.state,
   events: events.map(({ what, group, attempt }) => `${what} ${group} ${attempt}`),
   groups,
@@ -50,8 +33,8 @@ const told = ({ events, groups, message }: MessageTrace): unknown => ({
 
 describe('queries', () => {
   test('are served by every replica, by id, offset id, key, offset and time', async () => {
-    for (const id of LocalGroup.ids) {
-      const { messages } = await at(id, (client) => client.messages.findById(ids[7]!));
+    for (const node of cluster.brokers()) {
+      const { messages } = await cluster.adminAt(node).messages.findById(ids[7]!);
       expect(messages).toHaveLength(1);
       const [message] = messages;
       expect(message).toMatchObject({
@@ -63,7 +46,7 @@ describe('queries', () => {
         userProperties: { number: '7' },
       });
       expect(message!.body.toString()).toBe('m7');
-      const again = await at(id, (client) => client.messages.findById(message!.offsetMessageId));
+      const again = await cluster.adminAt(node).messages.findById(message!.offsetMessageId);
       expect(again.messages).toEqual(messages);
     }
     const even = await admin.messages.findByKey({ topic: 'orders', key: 'even', count: 12 });
@@ -97,13 +80,11 @@ describe('queries', () => {
   });
 
   test('and traces are the same after a failover, and after the index directories were deleted', async () => {
-    const consumer = new SimpleConsumer({
-      endpoints: group.endpoints,
+    const consumer = await cluster.simpleConsumer({
       group: 'workers',
       subscriptions: { orders: '*' },
       awaitMs: 1_000,
     });
-    await consumer.start();
     let acked = '';
     const held: string[] = [];
     await waitFor(async () => {
@@ -114,29 +95,28 @@ describe('queries', () => {
         } else held.push(message.messageId);
       }
       return acked !== '' && held.length > 0;
-    }, 'two messages came');
+    }, 'two messages arrive');
     await consumer.close();
-    const before = told((await admin.messages.trace(acked))[0]!);
+    const before = summaryOf((await admin.messages.trace(acked))[0]!);
     expect(before).toEqual({
       state: 'VISIBLE',
       events: ['DELIVERED workers 1', 'ACKED workers 1'],
       groups: [{ group: 'workers', status: 'CONSUMED' }],
     });
-    expect(told((await admin.messages.trace(held[0]!))[0]!)).toMatchObject({
+    expect(summaryOf((await admin.messages.trace(held[0]!))[0]!)).toMatchObject({
       groups: [{ group: 'workers', status: 'IN_FLIGHT' }],
     });
 
-    await group.stop(await group.leader());
-    await group.leader();
-    expect(told((await admin.messages.trace(acked))[0]!)).toEqual(before);
+    await (await cluster.leader()).stop();
+    await cluster.leader();
+    expect(summaryOf((await admin.messages.trace(acked))[0]!)).toEqual(before);
     expect((await admin.messages.findByKey({ topic: 'orders', key: 'odd' })).messages).toHaveLength(
       30,
     );
 
-    await Promise.all(LocalGroup.ids.map((id) => group.stop(id)));
-    for (const id of LocalGroup.ids)
-      rmSync(join(group.directoryOf(id), 'index'), { recursive: true });
-    await Promise.all(LocalGroup.ids.map((id) => group.start(id)));
+    await Promise.all(cluster.brokers().map((node) => node.stop()));
+    for (const node of cluster.brokers()) rmSync(join(node.dataDir, 'index'), { recursive: true });
+    await Promise.all(cluster.brokers().map((node) => node.start()));
     await waitFor(async () => {
       const { missingBytes, messages } = await admin.messages.findByKey({
         topic: 'orders',
@@ -145,8 +125,8 @@ describe('queries', () => {
       // A response must never claim to be complete when it is not.
       if (missingBytes === 0) expect(messages).toHaveLength(30);
       return missingBytes === 0;
-    }, 'the index is whole');
+    }, 'the index is complete');
     for (const id of ids) expect((await admin.messages.findById(id)).messages).toHaveLength(1);
-    expect(told((await admin.messages.trace(acked))[0]!)).toEqual(before);
+    expect(summaryOf((await admin.messages.trace(acked))[0]!)).toEqual(before);
   });
 });

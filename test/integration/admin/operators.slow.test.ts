@@ -1,68 +1,46 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer, type TopicInfo } from '@raftmq/client';
-import { raftmq } from '@raftmq/simulator';
-import { LocalGroup } from '../local-group.js';
+import {
+  type AdminClient,
+  type Producer,
+  type SimpleConsumer,
+  type TopicInfo,
+} from '@raftmq/client';
+import { startCluster, type Cluster } from '../../harness/index.js';
 
-/* The commands of those who look after a cluster, against a group of three. */
+/* The commands of operators, against three replicas. */
 
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
-const clients: (Producer | SimpleConsumer)[] = [];
 
 beforeAll(async () => {
-  // Neither a full disk nor a busy machine under the tests is to be found by the doctor.
-  group = await LocalGroup.start({
-    diskWarnPercent: '99',
-    diskRefusePercent: '99',
-    electionTimeoutMs: '4s',
+  // The doctor must not report the disk of the test machine.
+  cluster = await startCluster({
+    replicas: 3,
+    settings: {
+      diskWarnPercent: 99,
+      diskRefusePercent: 99,
+    },
   });
-  await group.leader();
-  admin = new AdminClient({ endpoints: group.endpoints });
+  admin = cluster.admin;
 });
-afterEach(() => Promise.all(clients.splice(0).map((client) => client.close())));
-afterAll(async () => {
-  admin?.close();
-  await group?.close();
-});
-
-/** Exit code and all that was printed. */
-async function run(words: string): Promise<string> {
-  const { code, stdout, stderr } = await raftmq([
-    ...words.split(' '),
-    '--endpoints',
-    group.endpoints,
-  ]);
-  return `${code} ${stdout}${stderr}`;
-}
-
-async function started<T extends Producer | SimpleConsumer>(client: T): Promise<T> {
-  clients.push(client);
-  await client.start();
-  return client;
-}
 
 async function producerOf(name: string, type: TopicInfo['type'] = 'NORMAL'): Promise<Producer> {
-  await admin.topics.create({ name, type, queues: 3, permission: 6 });
-  return started(
-    new Producer({
-      endpoints: group.endpoints,
-      topics: [name],
-      checker: { check: () => 'unknown' },
-    }),
-  );
+  await cluster.createTopic(name, type, 3);
+  return cluster.producer({
+    topics: [name],
+    checker: { check: () => 'unknown' },
+  });
 }
 
 async function consumerOf(name: string, topic: string, filter = '*'): Promise<SimpleConsumer> {
-  const endpoints = group.endpointOf(await group.follower());
-  return started(
-    new SimpleConsumer({
-      endpoints,
-      group: name,
-      subscriptions: { [topic]: filter },
-      awaitMs: 100,
-    }),
-  );
+  const endpoints = (await cluster.follower()).grpc;
+  return cluster.simpleConsumer({
+    endpoints,
+    group: name,
+    subscriptions: { [topic]: filter },
+    awaitMs: 100,
+  });
 }
 
 function untilFound(code: string | undefined): Promise<boolean> {
@@ -79,7 +57,7 @@ test('client list shows SDK, filter and what is held, until it is acknowledged',
   for (const name of ['workers', 'ordered']) {
     const consumer = await consumerOf(name, 'held', 'a');
     const message = await waitFor(async () => (await consumer.receive(1, 600_000))[0], 'a message');
-    expect(await run(`client list --group ${name}`)).toMatch(
+    expect(await cluster.transcript(`client list --group ${name}`)).toMatch(
       /^0 CLIENT.*\n\S+ +SIMPLE_CONSUMER +grpc +RAFTMQ \S+ +127.0.0.1:\d+ +\w+ +held +1 +\S+s +TAG a\n$/,
     );
     await consumer.ack(message);
@@ -91,7 +69,7 @@ test('client list shows SDK, filter and what is held, until it is acknowledged',
   await untilFound('subscriptions-differ');
 });
 
-test('message trace tells a dead letter from a consumed message', async () => {
+test('message trace distinguishes a dead letter from a consumed message', async () => {
   const { messageId } = await (await producerOf('traced')).send({ topic: 'traced', body: 'm' });
   await admin.consumerGroups.create({ name: 'bad', fifo: false, maxAttempts: 1 });
   const [good, bad] = [await consumerOf('good', 'traced'), await consumerOf('bad', 'traced')];
@@ -104,7 +82,7 @@ test('message trace tells a dead letter from a consumed message', async () => {
     await bad.receive(1, 600_000);
     return (await admin.messages.findById(messageId)).messages.length === 2;
   }, 'a dead letter');
-  expect(await run(`message trace ${messageId} --topic traced`)).toMatch(
+  expect(await cluster.transcript(`message trace ${messageId} --topic traced`)).toMatch(
     /\nbad +DEAD_LETTERED\ngood +CONSUMED\n/,
   );
 });
@@ -115,14 +93,16 @@ test('an operator decides transactions, and the first decision stands', async ()
     (await producer.send({ topic: 'paid', body }, producer.beginTransaction())).messageId;
   const [yes, no] = [await begin('yes'), await begin('no')];
   for (let i = 0; i < 2; i++)
-    expect(await run(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
-  expect(await run(`transaction rollback ${no}`)).toMatch(/^0 .* is rolled-back/);
-  expect(await run(`transaction commit ${no}`)).toMatch(/^1 .*the first decision stands/);
+    expect(await cluster.transcript(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
+  expect(await cluster.transcript(`transaction rollback ${no}`)).toMatch(/^0 .* is rolled-back/);
+  expect(await cluster.transcript(`transaction commit ${no}`)).toMatch(
+    /^1 .*the first decision stands/,
+  );
   const { messages } = await admin.messages.list({ topic: 'paid', start: { kind: 'newest' } });
   expect(messages.map(({ messageId }) => messageId)).toEqual([yes]);
 });
 
-test('a tail gives each message once, through a change of leader and over many pages', async () => {
+test('a tail returns each message once, across a leader change and many pages', async () => {
   const producer = await producerOf('live');
   const bodies = Array.from({ length: 100 }, (_, i) => `m${i}`);
   for (const body of bodies.slice(0, 5)) await producer.send({ topic: 'live', body });
@@ -140,21 +120,21 @@ test('a tail gives each message once, through a change of leader and over many p
     for (const body of bodies.slice(5)) await producer.send({ topic: 'live', body });
   }
   expect(seen).toEqual(bodies.slice(3));
-  expect(await run('message tail --topic live --last 1 --count 1')).toMatch(
+  expect(await cluster.transcript('message tail --topic live --last 1 --count 1')).toMatch(
     /^0 \S+Z +broker-a\/\d\/\d+ .* m99\n$/,
   );
-  expect(await run('message tail --topic none')).toMatch(/^1 .*TOPIC_NOT_FOUND/);
+  expect(await cluster.transcript('message tail --topic none')).toMatch(/^1 .*TOPIC_NOT_FOUND/);
 });
 
-test('settings, limits and a purge reach a replica that was away, and outlast its restart', async () => {
+test('settings, limits and a purge reach a replica that was down, and survive its restart', async () => {
   const producer = await producerOf('cut');
   const send = (): Promise<unknown> => producer.send({ topic: 'cut', body: 'x'.repeat(10_000) });
   const kept = async (): Promise<number> =>
     (await admin.messages.list({ topic: 'cut', start: { kind: 'newest' } })).messages.length;
   for (let i = 0; i < 4; i++) await send();
-  const away = await group.follower();
-  await group.stop(away);
-  expect(await run('config set maxQueryMessages 3')).toMatch(/^0 /);
+  const offline = await cluster.follower();
+  await offline.stop();
+  expect(await cluster.transcript('config set maxQueryMessages 3')).toMatch(/^0 /);
   expect(await kept()).toBe(3);
   await expect(admin.settings.set('grpcPort', '1')).rejects.toThrow('only at startup');
   await expect(admin.settings.set('loglevel', 'info')).rejects.toThrow('"logLevel"');
@@ -162,59 +142,62 @@ test('settings, limits and a purge reach a replica that was away, and outlast it
   await expect(admin.settings.set('diskRefusePercent', '80')).rejects.toThrow(
     'the other one first',
   );
-  expect(await run('topic purge cut --before=')).toMatch(/^2 /);
-  expect(await run('topic purge cut')).toBe('0 4 messages of topic cut are dropped\n');
-  expect(await run('topic retention cut --size 25')).toMatch(/^2 .*unit/);
-  expect(await run('topic retention cut --size 25KiB')).toMatch(
+  expect(await cluster.transcript('topic purge cut --before=')).toMatch(/^2 /);
+  expect(await cluster.transcript('topic purge cut')).toBe(
+    '0 4 messages of topic cut are dropped\n',
+  );
+  expect(await cluster.transcript('topic retention cut --size 25')).toMatch(/^2 .*unit/);
+  expect(await cluster.transcript('topic retention cut --size 25KiB')).toMatch(
     /^0 topic cut has 0B .* 25KiB at most/,
   );
-  for (let i = 0; i < 2; i++) {
-    await group.stop(away);
-    await group.start(away);
-    await waitFor(() => group.broker(away).isReady, 'it is ready');
-  }
+  for (let i = 0; i < 2; i++) await offline.restart();
   await waitFor(
     () =>
-      admin.brokerGroups.transferLeadership('broker-a', { to: away }).then(
+      admin.brokerGroups.transferLeadership('broker-a', { to: offline.id }).then(
         () => true,
         () => false,
       ),
     'it leads',
   );
   expect(await kept()).toBe(0);
-  expect(await run('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
-  expect(await run('config list --all')).not.toContain('tickMs');
-  expect(await run('config list --advanced')).toMatch(/\ntickMs \(advanced\) +default +all +20\n/);
-  expect(await run('config unset maxQueryMessages')).toMatch(/^0 /);
+  expect(await cluster.transcript('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
+  expect(await cluster.transcript('config list --all')).not.toContain('tickMs');
+  expect(await cluster.transcript('config list --advanced')).toMatch(
+    /\ntickMs \(advanced\) +default +all +20\n/,
+  );
+  expect(await cluster.transcript('config unset maxQueryMessages')).toMatch(/^0 /);
   expect(
     (await admin.messages.list({ topic: 'live', start: { kind: 'newest' } })).messages,
   ).toHaveLength(64);
   for (let i = 0; i < 4; i++) await send();
   await waitFor(async () => (await kept()) === 2, 'the topic is within its size');
-  await waitFor(
-    async () =>
-      new Set((await admin.cluster.raftStatus())[0]!.replicas.map(({ digest }) => digest)).size ===
-      1,
-    'replicas are equal',
-  );
+  await cluster.converged();
 });
 
-test('the doctor follows a group from well to gone', async () => {
+test('doctor reports each stage as all replicas stop', async () => {
   await untilFound(undefined);
-  expect(await run('doctor')).toMatch(/^0 all is well: 1 broker group, 3 replicas\n/);
-  const first = await group.leader();
-  await group.stop(first);
-  const second = await group.leader();
-  const lines = (await run('doctor')).trim().split('\n');
-  expect(lines[0]).toMatch(`3 ATTENTION: broker-a replica ${first}: the replica does not respond`);
-  expect(lines.at(-1)).toMatch(
-    new RegExp(`Z broker-a: replica ${second} leads .*: replica ${first} transferred leadership`),
+  expect(await cluster.transcript('doctor')).toMatch(
+    /^0 all is well: 1 broker group, 3 replicas\n/,
   );
-  await group.stop(await group.follower());
+  const first = await cluster.leader();
+  await first.stop();
+  const second = await cluster.leader();
+  const lines = (await cluster.transcript('doctor')).trim().split('\n');
+  expect(lines[0]).toMatch(
+    `3 ATTENTION: broker-a replica ${first.id}: the replica does not respond`,
+  );
+  expect(lines.at(-1)).toMatch(
+    new RegExp(
+      `Z broker-a: replica ${second.id} leads .*: replica ${first.id} transferred leadership`,
+    ),
+  );
+  await (await cluster.follower()).stop();
   await untilFound('group-down');
-  expect(await run('doctor')).toMatch(
+  expect(await cluster.transcript('doctor')).toMatch(
     /^1 FAILING: broker-a: .*1 of 3 replicas respond. To do: start replica \d, \d again\n/,
   );
-  await group.stop(second);
-  expect(await run('doctor --json')).toMatch(/^1 {"verdict":"failing".*"unreachable"/);
+  await second.stop();
+  expect(await cluster.transcript('doctor --json')).toMatch(
+    /^1 {"verdict":"failing".*"unreachable"/,
+  );
 });

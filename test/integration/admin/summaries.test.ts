@@ -1,78 +1,44 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { main } from '@raftmq/cli';
 import {
-  AdminClient,
-  SimpleConsumer,
+  type AdminClient,
+  type SimpleConsumer,
   type ConsumerGroupDetail,
   type GroupDiagnosisCode,
   type MessageView,
 } from '@raftmq/client';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { LocalGroup, startBroker } from '../local-group.js';
-import { heartbeatOf, pullFields, TestRemotingClient } from '../../harness/remoting-client.js';
-import { SecuredCluster } from '../secured.js';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { heartbeatOf, pullFields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
 /* Summaries and diagnoses. In each test, the topic and the consumer group have one name. */
 
 const STALLED_AFTER_MS = 200;
 const LONG_MS = 600_000;
-const closers: (() => unknown)[] = [];
-
-afterAll(async () => {
-  for (const close of closers.reverse()) await close();
-});
-
-function connect(address: string): TestRemotingClient {
-  const client = new TestRemotingClient(address);
-  closers.push(() => client.socket.destroy());
-  return client;
-}
-
-async function raftmq(endpoints: string, line: string) {
-  const [data, notes]: [string[], string[]] = [[], []];
-  const code = await main([...line.split(' '), '--endpoints', endpoints], {
-    variables: {},
-    output: { data: (text) => data.push(text), note: (text) => notes.push(text) },
-    signal: new AbortController().signal,
-  });
-  return { code, data: data.join('\n'), notes: notes.join('\n') };
-}
 
 describe('the diagnosis of a consumer group', () => {
-  let group: LocalGroup;
+  let cluster: Cluster;
   let admin: AdminClient;
   let sender: TestRemotingClient;
   /** Clients connect to a follower, so the leader has to find them. */
-  let follower: string;
+  let follower: ClusterNode;
 
   beforeAll(async () => {
-    group = await LocalGroup.start();
-    closers.push(() => group.close());
-    admin = new AdminClient({ endpoints: group.endpoints });
-    closers.push(() => admin.close());
-    follower = group.endpointOf(await group.follower());
-    sender = connect(follower);
+    cluster = await startCluster({ replicas: 3 });
+    admin = cluster.admin;
+    follower = await cluster.follower();
+    sender = cluster.remoting(follower);
   });
 
   async function fill(name: string, count: number, fifo = false): Promise<void> {
-    await admin.topics.create({ name, type: 'MIXED', queues: 1, permission: 6 });
+    await cluster.createTopic(name, 'MIXED');
     await admin.consumerGroups.create({ name, fifo, maxAttempts: 5 });
     for (let i = 0; i < count; i++)
       await sender.send(name, 'body', { UNIQ_KEY: `${name}-${i}`, KEYS: `k${i}`, TAGS: 'paid' });
   }
 
   async function member(name: string, filter: string | { sql: string } = '*') {
-    const options = { endpoints: follower, group: name, awaitMs: 50 };
-    const consumer = new SimpleConsumer({ ...options, subscriptions: { [name]: filter } });
-    closers.push(() => consumer.close());
-    await consumer.start();
-    return consumer;
+    const options = { endpoints: follower.grpc, group: name, awaitMs: 50 };
+    return cluster.simpleConsumer({ ...options, subscriptions: { [name]: filter } });
   }
 
   function receive(consumer: SimpleConsumer, count: number): Promise<readonly MessageView[]> {
@@ -83,7 +49,7 @@ describe('the diagnosis of a consumer group', () => {
   }
 
   async function remotingMember(name: string, filter = '*', clientId = 'old') {
-    const client = connect(follower);
+    const client = cluster.remoting(follower);
     await client.ok('HEART_BEAT', {}, heartbeatOf(clientId, name, filter));
     const fields = pullFields(name);
     const commit = (commitOffset: number) =>
@@ -137,8 +103,8 @@ describe('the diagnosis of a consumer group', () => {
     expect(summary.diagnosis.message).toContain(`Client ${clientId} has held message stuck-1`);
     expect(openMessages.map(({ messageId }) => messageId)).toEqual(['stuck-1', 'stuck-2']);
     expect(queues).toMatchObject([{ committedOffset: 1, lag: 2, clientId }]);
-    const described = await raftmq(group.endpoints, 'group describe stuck --stalled-after 200ms');
-    expect(described.data).toMatch(/^stuck-consumer: Client .* stuck-1 .*\n.*consumer stack/m);
+    const described = await cluster.cli('group describe stuck --stalled-after 200ms');
+    expect(described.stdout).toMatch(/^stuck-consumer: Client .* stuck-1 .*\n.*consumer stack/m);
 
     const before = Date.now();
     await consumer.changeInvisible(second!, 2 * LONG_MS);
@@ -146,7 +112,7 @@ describe('the diagnosis of a consumer group', () => {
     expect(failing.summary).toMatchObject({ inFlight: 1, retrying: 1 });
     expect(failing.openMessages[0]).toMatchObject({ ...blocker, state: 'retrying' });
     expect(failing.openMessages[0]!.nextDeliveryAtMs).toBeGreaterThan(before + 1.5 * LONG_MS);
-    expect((await raftmq(group.endpoints, 'consumer in-flight stuck')).data).toMatch(
+    expect((await cluster.cli('consumer in-flight stuck')).stdout).toMatch(
       /\nstuck-1 .* retrying .*\nstuck-2 .* in-flight /,
     );
   });
@@ -218,37 +184,17 @@ describe('the diagnosis of a consumer group', () => {
 });
 
 describe('lists over two broker groups', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'raftmq-summaries-'));
-  const brokers: Broker[] = [];
+  let cluster: Cluster;
   let admin: AdminClient;
-  let endpoints: string;
 
   beforeAll(async () => {
-    closers.push(() => rmSync(directory, { recursive: true, force: true }));
-    const flags = { host: '127.0.0.1', port: '0', metricsPort: '0' };
-    const namesrv = new Namesrv(loadConfig(namesrvSettings, { flags }), silentLogger);
-    await namesrv.start();
-    closers.push(() => namesrv.stop());
-    for (const brokerGroup of ['broker-a', 'broker-b']) {
-      const namesrvAddr = `127.0.0.1:${namesrv.port}`;
-      const dataDir = join(directory, brokerGroup);
-      const broker = await startBroker({ brokerGroup, namesrvAddr, dataDir, raftPort: '0' });
-      closers.push(() => broker.stop());
-      brokers.push(broker);
-    }
-    const addresses = brokers.map(({ grpcPort }) => `127.0.0.1:${grpcPort}`);
-    endpoints = addresses.join(';');
-    admin = new AdminClient({ endpoints });
-    closers.push(() => admin.close());
-    await waitFor(
-      async () => (await admin.cluster.diagnose()).verdict === 'well',
-      'both broker groups serve',
-    );
+    cluster = await startCluster({ groups: 2 });
+    admin = cluster.admin;
     // `even` leads on neither broker group, but has the largest total.
     const counts = { left: [5, 0], even: [4, 4], right: [0, 6] };
-    const clients = addresses.map(connect);
+    const clients = cluster.brokers().map((node) => cluster.remoting(node));
     for (const [name, shares] of Object.entries(counts)) {
-      await admin.topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });
+      await cluster.createTopic(name);
       await admin.consumerGroups.create({ name, fifo: false, maxAttempts: 5 });
       for (const [i, client] of clients.entries()) {
         for (let n = 0; n < shares[i]!; n++) await client.send(name, 'body');
@@ -280,8 +226,8 @@ describe('lists over two broker groups', () => {
     expect(topic).toMatchObject({ name: 'even', queues: 2, messages: 8, sizeBytes, maxLag: 8 });
     expect(topic).toMatchObject({ consumerGroups: 1 });
     expect(await admin.cluster.stats()).toMatchObject({ topics: 3, consumerGroups: 3, lag: 19 });
-    expect((await raftmq(endpoints, 'group list --sort lag --limit 1')).data).toMatch(
-      /^GROUP .*\neven .* 8 .*broker-a broker-b$/,
+    expect((await cluster.cli('group list --sort lag --limit 1')).stdout).toMatch(
+      /^GROUP .*\neven .* 8 .*broker-a broker-b\n$/,
     );
   });
 
@@ -289,19 +235,18 @@ describe('lists over two broker groups', () => {
     const lag = async (maxAgeMs: number): Promise<number> =>
       (await admin.cluster.stats({ maxAgeMs })).lag;
     const before = await lag(0);
-    await connect(endpoints.split(';')[0]!).send('left', 'body');
+    await cluster.remoting().send('left', 'body');
     expect(await lag(10_000)).toBe(before);
     expect(await lag(0)).toBe(before + 1);
   });
 
   test('name a broker group that is down, and a reset fails', async () => {
-    const first = new AdminClient({ endpoints: endpoints.split(';')[0]! });
-    closers.push(() => first.close());
+    const first = cluster.adminAt(cluster.node());
     await waitFor(
       async () => (await first.brokerGroups.list({ includeDown: true })).length === 2,
       'broker-a knows broker-b',
     );
-    await brokers[1]!.stop();
+    await cluster.node(0, 'broker-b').stop();
     const missing = [{ brokerGroup: 'broker-b' }];
     const { items, ...page } = await admin.consumerGroups.summarize();
     expect(page).toMatchObject({ missing });
@@ -314,11 +259,11 @@ describe('lists over two broker groups', () => {
     expect(await admin.cluster.stats()).toMatchObject({ missing });
     await expect(admin.topics.inspect('other')).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
     for (const line of ['topic list', 'topic describe even', 'group list', 'group describe even'])
-      expect(await raftmq(endpoints, line)).toMatchObject({
+      expect(await cluster.cli(line)).toMatchObject({
         code: 0,
-        notes: expect.stringMatching(/incomplete.*broker-b/),
+        stderr: expect.stringMatching(/incomplete.*broker-b/),
       });
-    expect((await raftmq(endpoints, 'consumer progress right')).code).toBe(1);
+    expect((await cluster.cli('consumer progress right')).code).toBe(1);
     const reset = { consumerGroup: 'even', topic: 'even', target: { kind: 'end' } } as const;
     await expect(admin.consumerGroups.resetOffsets(reset)).rejects.toThrow(/broker-b is down/);
     expect((await admin.consumerGroups.inspect('even')).summary.lag).toBe(4);
@@ -330,8 +275,7 @@ test('lists and their totals have only what the user may list', async () => {
     resource,
     actions: ['All' as const],
   }));
-  const cluster = await SecuredCluster.start({ users: [{ name: 'tenant', acl }] });
-  closers.push(() => cluster.close());
+  const cluster = await startCluster({ secure: true, groups: 2, users: [{ name: 'tenant', acl }] });
   const { topics, consumerGroups } = cluster.admin;
   for (const name of ['mine', 'other']) {
     await topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });

@@ -1,27 +1,25 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { readdirSync, readFileSync } from 'node:fs';
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer, type AddressInfo } from 'node:net';
-import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { ClusterSecret } from '@raftmq/auth';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import { type AdminClient, type Producer, type SimpleConsumer } from '@raftmq/client';
 import { loadService, type ProtoMethod } from '@raftmq/rpc';
-import { DevCluster } from '@raftmq/simulator';
 import { frameKind, newFrame, sealFrame } from '../../../packages/raft/src/tcp/frame.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
 import { REQUESTS, TOPICS } from './corpus.js';
 import { damaged, variants } from './mutations.js';
 
-/* Whatever comes to a port of a real cluster: no process ends, no handler fails, replicas stay equal, and others are served. */
+/* After any input, no process exits, no handler fails, replicas agree, and other clients are served. */
 
 const random = createPrng(1);
 const TOGETHER = 32;
 const CLUSTER = loadService('raftmq.namesrv.v1.NameServer').get('GetCluster')!;
-let cluster: DevCluster;
+let cluster: Cluster;
 let admin: AdminClient;
 let producer: Producer;
 let consumer: SimpleConsumer;
@@ -29,15 +27,13 @@ let handle: string;
 let secret: ClusterSecret;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start({ autoRestart: false });
+  cluster = await startCluster({ dev: true, autoRestart: false });
   secret = new ClusterSecret(cluster.secretFile);
-  const { endpoints } = cluster;
-  admin = new AdminClient({ endpoints });
+  admin = cluster.admin;
   for (const [name, type] of Object.entries(TOPICS))
     await admin.topics.createOrUpdate({ name, type, queues: 2, permission: 6 });
-  producer = new Producer({ endpoints });
-  consumer = new SimpleConsumer({ endpoints, group: 'readers', subscriptions: { orders: '*' } });
-  await Promise.all([producer.start(), consumer.start()]);
+  producer = await cluster.producer();
+  consumer = await cluster.simpleConsumer({ group: 'readers', subscriptions: { orders: '*' } });
   await producer.send({ topic: 'orders', body: 'held' });
   handle = await waitFor(
     async () => (await consumer.receive(1, 600_000))[0]?.receiptHandle,
@@ -46,16 +42,13 @@ beforeAll(async () => {
 });
 
 afterEach(async () => {
-  const logs = join(cluster.directory, 'data', 'logs');
-  const text = readdirSync(logs)
-    .map((name) => readFileSync(join(logs, name), 'utf8'))
-    .join('');
+  const text = cluster.nodes.map(({ output }) => output).join('');
   expect(
     text.match(
       /^.*(in an unexpected way|unexpected error|internal server error|handler failed|AssertionFailure|"level":60).*$/gm,
     ),
   ).toBeNull();
-  for (const { pid } of cluster.ready().nodes) process.kill(pid, 0);
+  for (const { pid } of cluster.nodes) process.kill(pid, 0);
   await waitFor(
     () => producer.send({ topic: 'orders', body: 'good' }).catch(() => undefined),
     'a good send succeeds',
@@ -66,12 +59,6 @@ afterEach(async () => {
     )!;
     return replicas.every(({ up, digest }) => up && digest === replicas[0]!.digest);
   }, 'replicas are equal');
-});
-
-afterAll(async () => {
-  admin.close();
-  await Promise.allSettled([producer.close(), consumer.close()]);
-  await cluster.stop();
 });
 
 const open = (address: string): ClientHttp2Session =>
@@ -119,7 +106,7 @@ test.each(Object.keys(REQUESTS))(
   '%s responds to each request with an odd field or damaged bytes',
   async (service) => {
     const session = open(
-      service.includes('namesrv') ? cluster.ready().namesrv[0]! : (await cluster.leader()).grpc,
+      service.includes('namesrv') ? cluster.nameserver.grpc : (await cluster.leader()).grpc,
     );
     const requests = REQUESTS[service]!.flatMap(([name, given]) => {
       const method = loadService(service).get(name)!;
@@ -156,7 +143,7 @@ test.each(Object.keys(REQUESTS))(
   },
 );
 
-/** What a real client says first. */
+/** The first bytes that a real client sends. */
 async function recorded(speak: (port: number) => unknown): Promise<Buffer> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -168,12 +155,15 @@ async function recorded(speak: (port: number) => unknown): Promise<Buffer> {
   return bytes;
 }
 
-test('every port bears damaged recordings of every protocol, half requests, and floods of small frames', async () => {
-  const session = open(cluster.ready().namesrv[0]!);
+test('every port survives damaged recordings of every protocol, partial requests, and floods of small frames', async () => {
+  const session = open(cluster.nameserver.grpc);
   const registered = CLUSTER.response.decode((await call(session, CLUSTER, Buffer.alloc(0)))!);
   session.destroy();
   const ports = new Set(
-    JSON.stringify([registered, cluster.ready()])
+    JSON.stringify([
+      registered,
+      cluster.nodes.map(({ grpc, remoting, metrics }) => [grpc, remoting, metrics]),
+    ])
       .match(/(?<=127\.0\.0\.1:)\d{4,5}/g)!
       .map(Number),
   );

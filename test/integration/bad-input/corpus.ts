@@ -1,4 +1,4 @@
-/* Good requests, and the values that take the place of one field of them after the other. */
+/* Valid requests, and the unusual values that replace one field at a time. */
 
 export const ODD_TEXTS = [
   '',

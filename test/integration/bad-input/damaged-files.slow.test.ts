@@ -1,14 +1,11 @@
-import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { createPrng, errorText, isMqError, systemClock } from '@raftmq/base';
+import { beforeAll, expect, test } from '@jest/globals';
+import { createPrng, errorText, isMqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, isAlive } from '@raftmq/simulator';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
-import { startBroker } from '../local-group.js';
+import { createCluster, isAlive, startCluster, temporaryDirectory } from '../../harness/index.js';
 import { FILE_DAMAGES } from './mutations.js';
 
 /*
@@ -20,8 +17,8 @@ const ROUNDS = Number(process.env['DAMAGE_ROUNDS'] ?? 1);
 const SEGMENT = '64KiB';
 /** They fill two files of the log, and begin a third. */
 const BODIES = Array.from({ length: 30 }, (_, i) => `${i} `.padEnd(5_000, '.'));
-const root = mkdtempSync(join(tmpdir(), 'raftmq-damage-'));
-const [whole, dataDir] = [join(root, 'whole'), join(root, 'data')];
+const root = temporaryDirectory();
+const [intact, dataDir] = [join(root, 'intact'), join(root, 'data')];
 const random = createPrng(1);
 
 async function fill(endpoints: string): Promise<void> {
@@ -62,21 +59,23 @@ async function withBroker<T>(
   work: (endpoints: string) => Promise<T>,
 ): Promise<T> {
   const fatal: unknown[] = [];
-  const flags = { dataDir: directory, segmentSizeBytes: SEGMENT };
-  const broker: Broker = await startBroker(flags, systemClock, (error) => void fatal.push(error));
+  const cluster = await createCluster({
+    settings: { dataDir: directory, segmentSizeBytes: SEGMENT },
+    inject: { onFatal: (error) => void fatal.push(error) },
+  });
+  const { broker } = await cluster.node().start();
   try {
-    await waitFor(() => broker.role.writable || fatal.length > 0, 'it takes writes');
+    await waitFor(() => broker.role.writable || fatal.length > 0, 'the broker accepts writes');
     if (fatal.length > 0) throw fatal[0];
     return await work(broker.grpcAddress);
   } catch (error) {
     throw fatal[0] ?? error;
   } finally {
-    await broker.stop();
+    await cluster.stop();
   }
 }
 
-beforeAll(() => withBroker(whole, fill));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+beforeAll(() => withBroker(intact, fill));
 
 const ALL = BODIES.map((_, i) => i);
 
@@ -89,15 +88,15 @@ test.each<[string, RegExp, 'survived' | 'survived or refused']>([
   ['votes and peers', /^raft/, 'survived or refused'],
   ['the other files', /^(?!queues|index|commitlog|state|raft)/, 'survived or refused'],
 ])('in a group of one, damage to %s (%p) is %s', async (_, pattern, outcome) => {
-  const names = filesBelow(whole)
+  const names = filesBelow(intact)
     .filter((path) => statSync(path).size > 0)
-    .map((path) => relative(whole, path))
+    .map((path) => relative(intact, path))
     .filter((name) => pattern.test(name));
   const wrong: string[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     for (const [how, damage] of Object.entries(FILE_DAMAGES)) {
       rmSync(dataDir, { recursive: true, force: true });
-      cpSync(whole, dataDir, { recursive: true });
+      cpSync(intact, dataDir, { recursive: true });
       const path = join(dataDir, random.pick(names));
       const at = random.integer(0, statSync(path).size - 1);
       const bytes = damage(readFileSync(path), at);
@@ -118,47 +117,41 @@ test.each<[string, RegExp, 'survived' | 'survived or refused']>([
   expect(wrong).toEqual([]);
 });
 
-const SMALL_LOG = [`segmentSizeBytes=${SEGMENT}`, 'cacheBytes=64KiB'];
+const SMALL_LOG = { segmentSizeBytes: SEGMENT, cacheBytes: '64KiB', electionTimeoutMs: '10s' };
 
 function damageOldestSegment({ dataDir }: { readonly dataDir: string }): void {
   const path = join(dataDir, 'commitlog', '0'.repeat(20));
   writeFileSync(path, FILE_DAMAGES.flipped(readFileSync(path), 20_000), { flag: 'r+' });
 }
 
-test('a leader that meets damage in an old file of its log ends, and another replica has the message', async () => {
-  const cluster = await DevCluster.start({ autoRestart: false, set: SMALL_LOG });
-  try {
-    await fill(cluster.endpoints);
-    const leader = await cluster.leader();
-    damageOldestSegment(leader);
-    let attempt = 0;
-    await waitFor(
-      async () =>
-        (await drain(cluster.endpoints, `readers-${attempt++}`).catch(() => [])).join() ===
-        ALL.join(),
-      'all messages come',
-    );
-    expect((await cluster.leader()).id).not.toBe(leader.id);
-    await waitFor(() => !isAlive(leader.pid), 'the damaged replica exits');
-  } finally {
-    await cluster.stop();
-  }
+test('a leader that finds damage in an old segment exits, and another replica has the message', async () => {
+  const cluster = await startCluster({ dev: true, autoRestart: false, settings: SMALL_LOG });
+  await fill(cluster.endpoints);
+  const leader = await cluster.leader();
+  const { pid } = leader;
+  damageOldestSegment(leader);
+  let attempt = 0;
+  await waitFor(
+    async () =>
+      (await drain(cluster.endpoints, `readers-${attempt++}`).catch(() => [])).join() ===
+      ALL.join(),
+    'all messages arrive',
+  );
+  expect((await cluster.leader()).id).not.toBe(leader.id);
+  await waitFor(() => !isAlive(pid), 'the damaged replica exits');
 });
 
-test('a leader that meets damage while it rebuilds a replica exits only after the rebuild', async () => {
-  const cluster = await DevCluster.start({ set: SMALL_LOG });
-  try {
-    await fill(cluster.endpoints);
-    const leader = await cluster.leader();
-    damageOldestSegment(leader);
-    const rebuilt = cluster.brokers().find(({ id }) => id !== leader.id)!;
-    await cluster.whileDown(rebuilt, () => rmSync(rebuilt.dataDir, { recursive: true }));
-    await waitFor(() => !isAlive(leader.pid), 'the damaged replica exits');
-    const [group] = (await cluster.raftStatus()).groups;
-    const replica = group!.replicas.find(({ id }) => id === rebuilt.id)!;
-    expect([replica.up, replica.recovery]).toEqual([true, undefined]);
-    expect(group!.leader).not.toBe(leader.id);
-  } finally {
-    await cluster.stop();
-  }
+test('a leader that finds damage while it rebuilds a replica exits only after the rebuild', async () => {
+  const cluster = await startCluster({ dev: true, settings: SMALL_LOG });
+  await fill(cluster.endpoints);
+  const leader = await cluster.leader();
+  const { pid } = leader;
+  damageOldestSegment(leader);
+  const rebuilt = await cluster.follower();
+  await rebuilt.whileDown(() => rmSync(rebuilt.dataDir, { recursive: true }));
+  await waitFor(() => !isAlive(pid), 'the damaged replica exits');
+  const group = await cluster.raftStatus();
+  const replica = group.replicas.find(({ id }) => id === rebuilt.id)!;
+  expect([replica.up, replica.recovery]).toEqual([true, undefined]);
+  expect(group.leader).not.toBe(leader.id);
 });

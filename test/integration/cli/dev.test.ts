@@ -1,33 +1,26 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { getPriority, tmpdir } from 'node:os';
+import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { type DevCluster, raftmq } from '@raftmq/simulator';
 import { call } from '../../harness/console-client.js';
 import { CHECKOUT } from '../../checkout.js';
+import { isAlive, onCleanup, raftmq, temporaryDirectory } from '../../harness/index.js';
 
-/* `raftmq dev` as a process: however it ends, no node stays behind and holds ports, and no temporary directory. */
+/* However `raftmq dev` exits, it leaves no node running and no temporary directory. */
 
-const checkout = CHECKOUT;
 const anyPorts = ['--replicas', '1', '--grpc-port', '0', '--namesrv-port', '0'];
 let directory: string;
 let readyFile: string;
 let child: ChildProcess | null = null;
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'raftmq-dev-test-'));
+  directory = temporaryDirectory();
   mkdirSync(join(directory, 'tmp'));
   readyFile = join(directory, 'run', 'ready.json');
-});
-
-afterEach(() => {
-  child?.kill('SIGKILL');
-  rmSync(directory, { recursive: true, force: true });
 });
 
 /** Starts a cluster; resolves with the process ids of its nodes when it serves. */
@@ -37,25 +30,23 @@ async function start(
   flags: readonly string[] = [],
 ): Promise<readonly number[]> {
   child = spawn(command, [...words, 'dev', ...anyPorts, ...flags, '--ready-file', readyFile], {
-    cwd: checkout,
+    cwd: CHECKOUT,
     stdio: 'ignore',
     // On Node.js 22 and newer, npx would leave its compile cache in the temporary directory.
     env: { ...process.env, TMPDIR: join(directory, 'tmp'), NODE_DISABLE_COMPILE_CACHE: '1' },
   });
+  onCleanup(() => child?.kill('SIGKILL'));
   await waitFor(() => existsSync(readyFile), 'the cluster serves');
   const { nodes, consolePid } = ready();
   return [...nodes.map(({ pid }) => pid), consolePid];
 }
 
-const ready = () => JSON.parse(readFileSync(readyFile, 'utf8')) as ReturnType<DevCluster['ready']>;
-
-function isAlive(pid: number): boolean {
-  try {
-    return process.kill(pid, 0);
-  } catch {
-    return false;
-  }
-}
+const ready = () =>
+  JSON.parse(readFileSync(readyFile, 'utf8')) as {
+    nodes: { pid: number }[];
+    console: string;
+    consolePid: number;
+  };
 
 const nothingIsLeft = (pids: readonly number[]): Promise<boolean> =>
   waitFor(
@@ -100,7 +91,7 @@ test('the console avoids a busy port, and shows the demo', async () => {
   busy.close();
 });
 
-test('wrong settings are wrong usage, and the ready file of another cluster does not stay', async () => {
+test('an invalid setting is a usage error, and a stale ready file is removed', async () => {
   mkdirSync(join(directory, 'run'));
   writeFileSync(readyFile, '{}');
   writeFileSync(join(directory, 'file'), '');

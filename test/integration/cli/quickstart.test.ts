@@ -1,26 +1,21 @@
 /* `raftmq quickstart` as a smoke test, and its producer and consumer, on two broker groups. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, type TopicInfo } from '@raftmq/client';
-import { DevCluster, RAFTMQ } from '@raftmq/simulator';
+import { type AdminClient, type TopicInfo } from '@raftmq/client';
+import { onCleanup, RAFTMQ, startCluster, type Cluster } from '../../harness/index.js';
 
 const ORDERS = { name: 'orders', type: 'NORMAL', queues: 8, permission: 6 } as const;
 const READ_ONLY = 4;
-let cluster: DevCluster;
+let cluster: Cluster;
 let admin: AdminClient;
 
 beforeAll(async () => {
-  const set = ['autoCreateTopic=false', 'autoCreateGroup=false'];
-  cluster = await DevCluster.start({ groups: 2, replicas: 1, set });
-  admin = new AdminClient({ namesrv: cluster.ready().namesrv[0]! });
+  cluster = await startCluster({ groups: 2, settings: { autoCreateGroup: false } });
+  admin = cluster.admin;
   await admin.topics.create(ORDERS);
   await admin.consumerGroups.create({ name: 'billing', fifo: false, maxAttempts: 17 });
-});
-afterAll(async () => {
-  admin.close();
-  await cluster.stop();
 });
 
 /** The topics with their numbers of messages, and the consumer groups with their offsets. */
@@ -32,6 +27,7 @@ async function contents(): Promise<unknown> {
 async function startEndless() {
   const args = ['quickstart', '--count', '1000000000', '--endpoints', cluster.endpoints];
   const child = spawn(process.execPath, [RAFTMQ, ...args], { stdio: 'ignore' });
+  onCleanup(() => child.kill('SIGKILL'));
   const exited = once(child, 'exit').then(([code]) => code as number | null);
   const topic = await waitFor<TopicInfo>(async () => {
     if (child.exitCode !== null) throw new Error('the smoke test exited before it sent a message');
@@ -46,7 +42,7 @@ test.each([[[]], [['--topic', 'orders', '--group', 'billing']]])(
   'the smoke test changes no topic and no consumer group: %j',
   async (flags: string[]) => {
     const before = await contents();
-    const output = await cluster.admin('quickstart', '--count', '100', ...flags);
+    const output = await cluster.run('quickstart', '--count', '100', ...flags);
     expect(output).toMatch(/^sent +100 messages.*\nreceived +100 messages/m);
     expect(await contents()).toEqual(before);
   },
@@ -69,9 +65,9 @@ test('the smoke test cleans up after a failure', async () => {
 });
 
 test('the consumer acknowledges exactly --count messages, and holds no others', async () => {
-  await cluster.admin('quickstart', 'producer', '--topic', 'orders', '--count', '1000');
+  await cluster.run('quickstart', 'producer', '--topic', 'orders', '--count', '1000');
   const flags = ['--topic', 'orders', '--group', 'billing', '--count', '400'];
-  const output = await cluster.admin('quickstart', 'consumer', ...flags);
+  const output = await cluster.run('quickstart', 'consumer', ...flags);
   expect(output).toContain('acknowledged 400 messages');
   const queues = (await admin.consumerGroups.describe('billing')).flatMap((one) => one.progress);
   expect(queues.reduce((total, { committedOffset }) => total + committedOffset, 0)).toBe(400);

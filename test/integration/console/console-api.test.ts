@@ -1,57 +1,44 @@
 /* The console's HTTP API on a cluster without access control: routes, input, and browser defenses. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TestCa, waitFor } from '@raftmq/base/testing';
-import { AdminClient } from '@raftmq/client';
-import {
-  type AnyRoute,
-  type ConsoleOptions,
-  routes,
-  type RunningConsole,
-  startConsole,
-} from '@raftmq/console';
-import { startBroker, type TestBroker } from '@raftmq/testkit';
-import { call, type CallOptions } from '../../harness/console-client.js';
+import { type AdminClient } from '@raftmq/client';
+import { type AnyRoute, type ConsoleOptions, routes } from '@raftmq/console';
+import { call, type CallOptions, startTestConsole } from '../../harness/console-client.js';
+import { AdjustableClock } from '../../harness/clocks.js';
+import { startCluster, temporaryDirectory, type Cluster } from '../../harness/index.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-console-'));
+const directory = temporaryDirectory();
 const pagesDirectory = join(directory, 'pages');
-let broker: TestBroker;
+const clock = new AdjustableClock();
+let cluster: Cluster;
 let admin: AdminClient;
-let main: RunningConsole;
-const others: RunningConsole[] = [];
+let mainUrl: string;
 
-const api = (route: string, body?: CallOptions['body'], headers = {}, url = main.url) =>
+const api = (route: string, body?: CallOptions['body'], headers = {}, url = mainUrl) =>
   call(`${url}/api/v1`, route, { headers, ...(body !== undefined && { body }) });
 
-async function another(options: Partial<ConsoleOptions>): Promise<string> {
-  const cluster = { endpoints: broker.endpoints };
-  others.push(await startConsole({ cluster, port: 0, pagesDirectory, ...options }));
-  return others.at(-1)!.url;
-}
+const startConsole = (options: Partial<ConsoleOptions>): Promise<string> =>
+  startTestConsole(cluster, { pagesDirectory, ...options });
 
 beforeAll(async () => {
   mkdirSync(join(pagesDirectory, 'assets'), { recursive: true });
   writeFileSync(join(pagesDirectory, 'index.html'), '<base href="%BASE%"><meta nonce="%NONCE%">');
   writeFileSync(join(pagesDirectory, 'assets', 'app-1.js'), 'export {};');
   writeFileSync(join(directory, 'private.txt'), 'dummy secret');
-  broker = await startBroker({
-    topics: { fifo: 'FIFO', later: 'DELAY', paid: 'TRANSACTION', chat: 'LITE', urgent: 'PRIORITY' },
-  });
-  admin = new AdminClient({ endpoints: broker.endpoints });
-  const cluster = { endpoints: broker.endpoints };
-  main = await startConsole({ cluster, port: 0, pagesDirectory, sampleIntervalMs: 100 });
-});
-
-afterEach(() => Promise.all(others.splice(0).map((one) => one.stop())));
-
-afterAll(async () => {
-  await main.stop();
-  admin.close();
-  await broker.stop();
-  rmSync(directory, { recursive: true, force: true });
+  cluster = await startCluster({ settings: { autoCreateTopic: true }, inject: { clock } });
+  admin = cluster.admin;
+  const topics = {
+    fifo: 'FIFO',
+    later: 'DELAY',
+    paid: 'TRANSACTION',
+    chat: 'LITE',
+    urgent: 'PRIORITY',
+  } as const;
+  for (const [name, type] of Object.entries(topics)) await cluster.createTopic(name, type, 8);
+  mainUrl = await startConsole({ sampleIntervalMs: 100 });
 });
 
 describe('send, receive and acknowledge', () => {
@@ -69,7 +56,7 @@ describe('send, receive and acknowledge', () => {
     const messages = await receive('billing', { topic: 'orders' });
     expect(messages).toMatchObject([{ ...message, messageId: sent.json.messageId }]);
     const receipts = [messages[0].receipt];
-    const acked = await api('POST /groups/billing/ack', { receipts }, {}, await another({}));
+    const acked = await api('POST /groups/billing/ack', { receipts }, {}, await startConsole({}));
     expect(acked.json).toEqual({ acknowledged: 1 });
     const { summary } = await admin.consumerGroups.inspect('billing');
     expect(summary).toMatchObject({ lag: 0, inFlight: 0 });
@@ -82,7 +69,7 @@ describe('send, receive and acknowledge', () => {
     const foreign = await api('POST /groups/billing/ack', { receipts: [first.receipt] });
     expect(foreign.outcome).toBe('400 INVALID_RECEIPT_HANDLE');
     expect(foreign.json.error.message).toContain('receipts[0] not acknowledged');
-    broker.turnForward(31_000);
+    clock.turnForward(31_000);
     expect(await receive('slow', { topic: 'bytes' })).toMatchObject([{ deliveryAttempt: 2 }]);
     const malformed = await api('POST /groups/slow/ack', { receipts: ['x'] });
     expect(malformed.outcome).toBe('400 INVALID_RECEIPT_HANDLE');
@@ -118,7 +105,7 @@ describe('send, receive and acknowledge', () => {
     const members = async () => (await admin.consumerGroups.inspect('leaver')).summary.members;
     const leaving = new AbortController();
     const body = { topic: 'left', tag: 'mine', waitMs: 20_000 };
-    call(main.url, 'POST /api/v1/groups/leaver/receive', { body, signal: leaving.signal }).catch(
+    call(mainUrl, 'POST /api/v1/groups/leaver/receive', { body, signal: leaving.signal }).catch(
       () => null,
     );
     await waitFor(async () => (await members().catch(() => 0)) === 1, 'the poll has begun');
@@ -204,7 +191,7 @@ describe('every route', () => {
   });
 
   test('that changes something is refused in read-only mode', async () => {
-    const url = await another({ readOnly: true });
+    const url = await startConsole({ readOnly: true });
     const allowed: string[] = [];
     for (const [key] of all.filter(([key]) => !key.startsWith('GET'))) {
       const { outcome } = await api(key.replace(/:\w+/g, 'x'), {}, {}, url);
@@ -238,7 +225,7 @@ describe('a page of another site', () => {
   });
 
   test("cannot pose as a trusted proxy, while the console's own page is served", async () => {
-    const url = await another({ trustedProxies: ['127.0.0.1'] });
+    const url = await startConsole({ trustedProxies: ['127.0.0.1'] });
     const rebound = { host: 'other.example', 'x-forwarded-host': 'localhost' };
     expect((await api('GET /cluster', undefined, rebound, url)).outcome).toBe(
       '403 HOST_NOT_ALLOWED',
@@ -254,7 +241,7 @@ describe('without authentication, other machines', () => {
   const options = { trustedProxies: ['127.0.0.1'], allowedHosts: ['MQ.example'] };
 
   test('are not listened to', async () => {
-    await expect(another({ host: '0.0.0.0' })).rejects.toThrow(/--allow-anonymous/);
+    await expect(startConsole({ host: '0.0.0.0' })).rejects.toThrow(/--allow-anonymous/);
   });
 
   test.each([remote, named])(
@@ -266,7 +253,7 @@ describe('without authentication, other machines', () => {
             'GET /cluster',
             undefined,
             headers,
-            await another({ ...options, allowAnonymous }),
+            await startConsole({ ...options, allowAnonymous }),
           )
         ).outcome;
       expect([await outcome(false), await outcome(true)]).toEqual(['403 LOOPBACK_ONLY', '200']);
@@ -276,10 +263,7 @@ describe('without authentication, other machines', () => {
 
 describe('pages', () => {
   test('every view gets the app, with a strict policy and a new nonce', async () => {
-    const [first, second] = [
-      await call(main.url, 'GET /'),
-      await call(main.url, 'GET /topics/a.b'),
-    ];
+    const [first, second] = [await call(mainUrl, 'GET /'), await call(mainUrl, 'GET /topics/a.b')];
     const nonce = /nonce="(.+?)"/.exec(first.text)![1]!;
     expect(second.text).toContain('<base href="/">');
     expect(second.text).not.toContain(nonce);
@@ -295,17 +279,17 @@ describe('pages', () => {
   });
 
   test('only built files are served', async () => {
-    const asset = await call(main.url, 'GET /assets/app-1.js');
+    const asset = await call(mainUrl, 'GET /assets/app-1.js');
     expect([asset.text, asset.headers['cache-control']]).toEqual([
       'export {};',
       expect.stringContaining('immutable'),
     ]);
-    expect((await call(main.url, 'GET /assets/..%2f..%2fprivate.txt')).status).toBe(404);
+    expect((await call(mainUrl, 'GET /assets/..%2f..%2fprivate.txt')).status).toBe(404);
   });
 
   test('work below a path prefix, over HTTPS', async () => {
     const authority = new TestCa(directory);
-    const url = await another({
+    const url = await startConsole({
       pathPrefix: '/mq/',
       https: authority.issue('console', { names: ['127.0.0.1'] }),
     });
@@ -321,7 +305,7 @@ describe('pages', () => {
 });
 
 test('a console whose cluster is down is healthy, and says why it cannot respond', async () => {
-  const url = await another({ cluster: { endpoints: '127.0.0.1:1' } });
+  const url = await startConsole({ cluster: { endpoints: '127.0.0.1:1' } });
   const { outcome, json } = await api('GET /overview', undefined, {}, url);
   expect([outcome, json.error.retryable]).toEqual(['503 HA_NOT_AVAILABLE', true]);
   expect((await call(url, 'GET /healthz', { headers: { host: 'console' } })).status).toBe(200);
@@ -338,7 +322,7 @@ test('request bodies have a limit each, and unfinished ones have a limit togethe
   const statuses: (number | undefined)[] = [];
   const options = { method: 'POST', headers: { 'content-type': 'application/json' }, agent: false };
   const uploads = Array.from({ length: 14 }, () => {
-    const upload = request(`${main.url}/api/v1/topics`, options, ({ statusCode }) =>
+    const upload = request(`${mainUrl}/api/v1/topics`, options, ({ statusCode }) =>
       statuses.push(statusCode),
     );
     // The console closes the connection after its response, which can fail the write first.

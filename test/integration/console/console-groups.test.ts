@@ -1,28 +1,18 @@
 /* The console's routes for topics, consumer groups and clients. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, PushConsumer } from '@raftmq/client';
-import { type RunningConsole, startConsole } from '@raftmq/console';
-import { startBroker, type TestBroker } from '@raftmq/testkit';
-import { call } from '../../harness/console-client.js';
+import { call, startTestConsole } from '../../harness/console-client.js';
+import { startCluster, type Cluster, onCleanup } from '../../harness/index.js';
 
-let broker: TestBroker;
-let admin: AdminClient;
-let server: RunningConsole;
+let cluster: Cluster;
+let url: string;
 
-const api = (route: string, body?: object) => call(`${server.url}/api/v1`, route, body && { body });
+const api = (route: string, body?: object) => call(`${url}/api/v1`, route, body && { body });
 const json = async (route: string, body?: object) => (await api(route, body)).json;
 
 beforeAll(async () => {
-  broker = await startBroker();
-  admin = new AdminClient({ endpoints: broker.endpoints });
-  server = await startConsole({ cluster: { endpoints: broker.endpoints }, port: 0 });
-});
-
-afterAll(async () => {
-  await server.stop();
-  admin.close();
-  await broker.stop();
+  cluster = await startCluster();
+  url = await startTestConsole(cluster);
 });
 
 /** A topic with messages, and a consumer group of the same name at its beginning. */
@@ -100,29 +90,25 @@ test('a member is listed, returns its stack, and keeps its group from being dele
   await fill('busy', 1);
   let finish = (): void => undefined;
   const finished = new Promise<void>((resolve) => (finish = resolve));
-  const consumer = new PushConsumer({
-    ...{ endpoints: broker.endpoints, group: 'busy', subscriptions: { busy: '*' } },
+  await cluster.pushConsumer({
+    group: 'busy',
+    subscriptions: { busy: '*' },
     listener: () => finished,
   });
-  await consumer.start();
-  try {
-    const { blocker } = await waitFor(async () => {
-      const { diagnosis } = (await json('GET /groups/busy?stalledAfterMs=1')).summary;
-      return diagnosis.code === 'stuck-consumer' && diagnosis;
-    }, 'the consumer holds the message');
-    const { clientId, messageId } = blocker;
-    expect(await json('GET /clients?filter=BUSY&group=busy')).toMatchObject({
-      clients: [{ clientId }],
-      total: 1,
-    });
-    expect((await json('GET /clients?filter=no-such')).total).toBe(0);
-    await waitFor(
-      async () => (await json('POST /groups/busy/stack', { clientId })).stack.includes(messageId),
-      'the stack names the message',
-    );
-    expect((await api('DELETE /groups/busy')).status).toBe(409);
-  } finally {
-    finish();
-    await consumer.close();
-  }
+  onCleanup(finish);
+  const { blocker } = await waitFor(async () => {
+    const { diagnosis } = (await json('GET /groups/busy?stalledAfterMs=1')).summary;
+    return diagnosis.code === 'stuck-consumer' && diagnosis;
+  }, 'the consumer holds the message');
+  const { clientId, messageId } = blocker;
+  expect(await json('GET /clients?filter=BUSY&group=busy')).toMatchObject({
+    clients: [{ clientId }],
+    total: 1,
+  });
+  expect((await json('GET /clients?filter=no-such')).total).toBe(0);
+  await waitFor(
+    async () => (await json('POST /groups/busy/stack', { clientId })).stack.includes(messageId),
+    'the stack names the message',
+  );
+  expect((await api('DELETE /groups/busy')).status).toBe(409);
 });

@@ -1,18 +1,18 @@
 /* The console on a cluster that enforces authentication: every request acts as its own user. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { PushConsumer, RejectedMessage, roleEntries } from '@raftmq/client';
-import { type AnyRoute, routes, type RunningConsole, startConsole } from '@raftmq/console';
-import { call } from '../../harness/console-client.js';
-import { credentialsOf, SecuredCluster } from '../secured.js';
+import { RejectedMessage, roleEntries } from '@raftmq/client';
+import { type AnyRoute, routes } from '@raftmq/console';
+import { call, startTestConsole } from '../../harness/console-client.js';
+import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
 
 type Headers = Readonly<Record<string, string>>;
 
-let cluster: SecuredCluster;
-let running: RunningConsole;
+let cluster: Cluster;
+let url: string;
 
 const api = (headers: Headers, route: string, body?: object) =>
-  call(`${running.url}/api/v1`, route, { headers, ...(body && { body }) });
+  call(`${url}/api/v1`, route, { headers, ...(body && { body }) });
 const basic = (user: string, password = credentialsOf(user).secretKey): Headers => ({
   authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`,
 });
@@ -23,7 +23,9 @@ const cookieOf = async (user: string): Promise<Headers> => ({
 });
 
 beforeAll(async () => {
-  cluster = await SecuredCluster.start({
+  cluster = await startCluster({
+    secure: true,
+    groups: 2,
     users: [
       { name: 'viewer', acl: roleEntries('read-only') },
       { name: 'team', acl: [{ resource: 'Topic:mine', actions: ['All'] }] },
@@ -36,22 +38,16 @@ beforeAll(async () => {
       },
     ],
   });
-  for (const name of ['mine', 'theirs', 'orders'])
-    await cluster.admin.topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });
+  for (const name of ['mine', 'theirs', 'orders']) await cluster.createTopic(name);
   await cluster.admin.consumerGroups.create({ name: 'theirs', fifo: false, maxAttempts: 3 });
 });
 
 beforeEach(async () => {
-  const { endpoints } = cluster;
-  running = await startConsole({
-    cluster: { endpoints },
-    port: 0,
+  url = await startTestConsole(cluster, {
     trustedProxies: ['127.0.0.1'],
     sampleIntervalMs: 100,
   });
 });
-afterEach(() => running.stop());
-afterAll(() => cluster.close());
 
 test('without a login, only the session routes respond', async () => {
   const open: string[] = [];
@@ -132,14 +128,11 @@ test('a user has the permissions of the ACL', async () => {
 /** Without a dead letter, a resend has nothing to be refused for. */
 async function addDeadLetter(reason: string): Promise<void> {
   await api(basic('admin'), 'POST /topics/theirs/messages', { body: 'x' });
-  const consumer = new PushConsumer({
-    endpoints: cluster.endpoints,
-    credentials: credentialsOf('admin'),
+  const consumer = await cluster.pushConsumer({
     group: 'theirs',
     subscriptions: { theirs: '*' },
     listener: () => Promise.reject(new RejectedMessage(reason)),
   });
-  await consumer.start();
   const exists = async () => (await cluster.admin.deadLetters.counts()).groups.length > 0;
   await waitFor(exists, 'a dead letter exists').finally(() => consumer.close());
 }

@@ -1,12 +1,8 @@
 /* The console's routes for stored messages, dead letters, delayed messages and transactions. */
 import { execFileSync } from 'node:child_process';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, PushConsumer, RejectedMessage } from '@raftmq/client';
-import { type RunningConsole, startConsole } from '@raftmq/console';
-import { startBroker, type TestBroker } from '@raftmq/testkit';
-import { main } from '../../../packages/cli/src/main.js';
-import { MemoryOutput } from '../../../packages/cli/src/testing.js';
+import { type AdminClient, RejectedMessage } from '@raftmq/client';
 import {
   hexDump,
   indentJson,
@@ -14,50 +10,42 @@ import {
 } from '../../../packages/console/web/src/messages/body-format.js';
 import { commands } from '../../../packages/console/web/src/messages/commands.js';
 import { commandLine } from '../../../packages/console/web/src/ui/command-line.js';
-import { call, type ConsoleResponse } from '../../harness/console-client.js';
+import { call, type ConsoleResponse, startTestConsole } from '../../harness/console-client.js';
+import { raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
 
-let broker: TestBroker;
+let cluster: Cluster;
 let admin: AdminClient;
-let server: RunningConsole;
+let url: string;
 
 beforeAll(async () => {
-  broker = await startBroker({
-    topics: {
-      orders: 'NORMAL',
-      jobs: 'NORMAL',
-      fifo: 'FIFO',
-      later: 'DELAY',
-      paid: 'TRANSACTION',
-      chat: 'LITE',
-      urgent: 'PRIORITY',
-    },
-  });
-  admin = new AdminClient({ endpoints: broker.endpoints });
-  server = await startConsole({ cluster: { endpoints: broker.endpoints }, port: 0 });
-});
-afterAll(async () => {
-  await server.stop();
-  admin.close();
-  await broker.stop();
+  cluster = await startCluster();
+  admin = cluster.admin;
+  const topics = {
+    orders: 'NORMAL',
+    jobs: 'NORMAL',
+    fifo: 'FIFO',
+    later: 'DELAY',
+    paid: 'TRANSACTION',
+    chat: 'LITE',
+    urgent: 'PRIORITY',
+  } as const;
+  for (const [name, type] of Object.entries(topics)) await cluster.createTopic(name, type, 8);
+  url = await startTestConsole(cluster);
 });
 
 const api = (route: string, body?: object): Promise<ConsoleResponse> =>
-  call(`${server.url}/api/v1`, route, body === undefined ? {} : { body });
+  call(`${url}/api/v1`, route, body === undefined ? {} : { body });
 const send = async (topic: string, body: object): Promise<string> =>
   ((await api(`POST /topics/${topic}/messages`, body)).json as { messageId: string }).messageId;
 
 /** Runs a command that a page shows, with the real CLI. @returns its exit code and output */
-async function run(
-  args: readonly (string | number)[],
-  signal = new AbortController().signal,
-): Promise<string> {
-  const output = new MemoryOutput();
-  const code = await main([...args.map(String), '--endpoints', broker.endpoints], {
-    variables: {},
-    output,
+async function run(args: readonly (string | number)[], signal?: AbortSignal): Promise<string> {
+  const { code, stdout, stderr } = await raftmqInProcess(
+    args.map(String),
+    cluster.variables(),
     signal,
-  });
-  return `${code} ${[...output.dataLines, ...output.noteLines].join('\n')}`;
+  );
+  return `${code} ${(stdout + stderr).trimEnd()}`;
 }
 
 describe('stored messages', () => {
@@ -136,15 +124,13 @@ test('a transaction is decided once, and not by a dry run', async () => {
 
 describe('dead letters', () => {
   beforeAll(async () => {
-    await admin.topics.create({ name: 'mail', type: 'NORMAL', queues: 1, permission: 6 });
+    await cluster.createTopic('mail');
     for (const body of ['full', 'bounce', 'full', 'full']) await send('mail', { body });
-    const consumer = new PushConsumer({
-      endpoints: broker.endpoints,
+    const consumer = await cluster.pushConsumer({
       group: 'mailer',
       subscriptions: { mail: '*' },
       listener: ({ body }) => Promise.reject(new RejectedMessage(body.toString())),
     });
-    await consumer.start();
     await waitFor(async () => (await admin.deadLetters.counts()).groups[0]?.total === 4).finally(
       () => consumer.close(),
     );

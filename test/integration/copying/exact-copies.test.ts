@@ -1,7 +1,7 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { TopicCopy } from '@raftmq/cli';
-import { AdminClient, type TopicInfo } from '@raftmq/client';
+import { type AdminClient, type TopicInfo } from '@raftmq/client';
 import {
   copyStoredMessage,
   decodeStoredMessage,
@@ -9,23 +9,19 @@ import {
   prepareStoredMessage,
   sysFlag,
 } from '@raftmq/protocol';
-import { startBroker, type TestBroker } from '@raftmq/testkit';
+import { AdjustableClock } from '../../harness/clocks.js';
+import { startCluster } from '../../harness/index.js';
 
 /* `AdminClient.copies` and `TopicCopy`, against a broker in this process. */
 
 const SOURCE = { brokerGroup: 'elsewhere', queueId: 1, generation: 'g' };
-let broker: TestBroker;
+const clock = new AdjustableClock();
 let admin: AdminClient;
 let brokerGroup: string;
 
 beforeAll(async () => {
-  broker = await startBroker();
-  admin = new AdminClient({ endpoints: broker.endpoints });
+  ({ admin } = await startCluster({ inject: { clock } }));
   brokerGroup = (await admin.copies.describe())[0]!.brokerGroup;
-});
-afterAll(async () => {
-  admin.close();
-  await broker.stop();
 });
 
 function stored(offset: number, body = Buffer.of(4, 34, 77, 24), more: string[] = []): Buffer {
@@ -177,7 +173,7 @@ test('a copied timer waits for its time, and can be recalled until then', async 
   expect(listed.map(({ origin }) => copy.originOf(brokerGroup, origin)?.offset)).toEqual([7, 9]);
   await admin.copies.recallTimers(brokerGroup, listed.slice(0, 1));
   expect(await read('waiting')).toEqual([]);
-  broker.turnForward(3_600_000);
+  clock.turnForward(3_600_000);
   await waitFor(async () => (await read('waiting')).length > 0, 'the timer fires');
   expect((await read('waiting')).map(content)).toEqual([content(timers[1]!.record)]);
 });

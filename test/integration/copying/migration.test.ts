@@ -1,42 +1,41 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { Migration } from '@raftmq/cli';
 import { fieldsResponse, jsonResponse, requestCode, type StoredMessage } from '@raftmq/protocol';
 import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
-import { DevCluster, RAFTMQ, raftmq } from '@raftmq/simulator';
-import { batchOf, TestRemotingClient, heartbeatOf, pullFields } from '../../harness/remoting-client.js';
+import { RAFTMQ, raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
+import {
+  batchOf,
+  type TestRemotingClient,
+  heartbeatOf,
+  pullFields,
+} from '../../harness/remoting-client.js';
 
 /* RaftMQ stands in for the old cluster. With Apache RocketMQ: test/conformance/remoting/migration.ts. */
 
-let clusters: DevCluster[];
+let clusters: Cluster[];
 let old: TestRemotingClient;
 let fresh: TestRemotingClient;
-const namesrv = (i: number): string => clusters[i]!.ready().namesrv[0]!;
+const namesrv = (i: number): string => clusters[i]!.nameserver.grpc;
 
 beforeAll(async () => {
-  clusters = await Promise.all([0, 1].map(() => DevCluster.start({ replicas: 1 })));
-  old = new TestRemotingClient(clusters[0]!.endpointOf(0));
-  fresh = new TestRemotingClient(clusters[1]!.endpointOf(0));
-  // The broker closes a new connection that stays silent, as this one would during a slow round.
-  await fresh.ok('GET_BROKER_CONFIG');
-}, 120_000);
-afterAll(async () => {
-  for (const { socket } of [old, fresh]) socket.destroy();
-  await Promise.all(clusters.map((cluster) => cluster.stop()));
-}, 60_000);
+  const options = { nameserver: true, settings: { autoCreateTopic: true } };
+  clusters = await Promise.all([startCluster(options), startCluster(options)]);
+  [old, fresh] = [clusters[0]!.remoting(), clusters[1]!.remoting()];
+});
 
-/** Each as a process that has just started. */
+/** Runs one round of a new migration. */
 function round(...except: string[]): ReturnType<Migration['round']> {
   const migration = new Migration({ from: ['127.0.0.1:1', namesrv(0)], to: [namesrv(1)], except });
   return migration.round().finally(() => migration.close());
 }
 
-test('messages come as they were sent, once, and a group goes on at the same one, whatever was deleted before it', async () => {
+test('messages are copied unchanged and once, and a group resumes at the same message after a purge', async () => {
   await old.send('orders', batchOf(['gone', 'gone', 'gone']), {}, { m: true });
-  await clusters[0]!.admin('topic', 'purge', 'orders');
+  await clusters[0]!.run('topic', 'purge', 'orders');
   for (const n of [1, 2, 3])
     await old.send('orders', `${n}`, { UNIQ_KEY: `id${n}`, TAGS: 'A', KEYS: 'k' }, { g: n, h: n });
   await old.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields('orders'), commitOffset: 5 });
@@ -65,7 +64,7 @@ test('messages come as they were sent, once, and a group goes on at the same one
 });
 
 test('the command says when it is safe', async () => {
-  const { stdout } = await raftmq([
+  const { stdout } = await raftmqInProcess([
     'migrate',
     '--from',
     namesrv(0),
@@ -78,7 +77,7 @@ test('the command says when it is safe', async () => {
   expect(stdout).toMatch(/waiting until.*\n.*safe to switch/);
 });
 
-test('what is deleted in the new cluster while it runs comes again, and is not called done', async () => {
+test('what is deleted in the new cluster during a migration is copied again', async () => {
   const migration = new Migration({ from: [namesrv(0)], to: [namesrv(1)], except: [] });
   const offset = async (): Promise<unknown> =>
     (await fresh.ok('QUERY_CONSUMER_OFFSET', pullFields('orders'))).fields['offset'];
@@ -87,7 +86,7 @@ test('what is deleted in the new cluster while it runs comes again, and is not c
   await fresh.ok('DELETE_SUBSCRIPTIONGROUP', { groupName: 'orders', cleanOffset: true });
   expect(await migration.round()).toMatchObject({ copied: 0, offsets: 1, obstacles: new Set() });
   expect(await offset()).toBe('2');
-  await clusters[1]!.admin('topic', 'purge', 'orders');
+  await clusters[1]!.run('topic', 'purge', 'orders');
   expect(await migration.round()).toMatchObject({ copied: 5, offsets: 1, obstacles: new Set() });
   expect(await offset()).toBe('7');
   // Recreated by another client between two rounds.
@@ -100,8 +99,8 @@ test('what is deleted in the new cluster while it runs comes again, and is not c
 });
 
 /** Runs `work` with the address of an old cluster that has custom responses to some requests. */
-async function withOddCluster(
-  odd: (request: Frame, usual: () => Promise<Frame>) => Promise<FrameContent>,
+async function withFakeSource(
+  respond: (request: Frame, usual: () => Promise<Frame>) => Promise<FrameContent>,
   work: (address: string) => Promise<void>,
   brokerName = 'broker-a',
 ): Promise<void> {
@@ -113,8 +112,8 @@ async function withOddCluster(
       if (request.fields['topic'] === 'RMQ_SYS_TRANS_HALF_TOPIC')
         return fieldsResponse({ offset: 0 });
       if (request.code !== requestCode.GET_BROKER_CLUSTER_INFO)
-        return odd(request, () =>
-          client.invoke(clusters[0]!.endpointOf(0), request, 60_000).then(asRocketMq),
+        return respond(request, () =>
+          client.invoke(clusters[0]!.node(0).grpc, request, 60_000).then(asRocketMq),
         );
       const only = { brokerName, cluster: 'c', brokerAddrs: { 0: address() } };
       return jsonResponse({ brokerAddrTable: { only } });
@@ -151,7 +150,7 @@ test('names that cannot be copied and retries of POP consumers are obstacles, un
     [requestCode.GET_ALL_TOPIC_CONFIG]: ['a.b', '%RETRY%orders_orders', '%RETRY%popper+orders'],
     [requestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG]: ['c d', 'popper'],
   } as Record<number, string[] | undefined>;
-  await withOddCluster(
+  await withFakeSource(
     async ({ code, fields }, usual) => {
       if (fields['topic']?.startsWith('%RETRY%') === true)
         return fieldsResponse({ offset: code === requestCode.GET_MAX_OFFSET ? 3 : 0 });
@@ -173,7 +172,7 @@ test('the fields of groups and topics are copied, or reported', async () => {
   await old.ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, group);
   const topic = { topic: 'tuned', writeQueueNums: 1, perm: 4, attributes: '+reserve.time=5' };
   await old.ok('UPDATE_AND_CREATE_TOPIC', topic);
-  await withOddCluster(
+  await withFakeSource(
     async (_, usual) => {
       const response = await usual();
       const text = response.body
@@ -201,7 +200,7 @@ test('reserved names and the queues of deleted groups are obstacles, unless they
   ];
   const topics = [...withMessages, 'TBW102', '%DLQ%empty', 'rmq_sys_mine'];
   const groups = ['DEFAULT_CONSUMER', 'CID_RMQ_SYS_TRANS', 'CID_ONSAPI_PULL'];
-  await withOddCluster(
+  await withFakeSource(
     async ({ code, fields }, usual) => {
       const { topic = '' } = fields;
       if (topics.includes(topic)) {
@@ -228,7 +227,7 @@ test('reserved names and the queues of deleted groups are obstacles, unless they
 });
 
 test('a broker that only a later NameServer knows is an obstacle', async () => {
-  await withOddCluster(
+  await withFakeSource(
     (_, usual) => usual(),
     async (address) => {
       expect(await obstaclesFrom(`${namesrv(0)};${address}`)).toContain('broker-a, broker-z');
@@ -251,7 +250,7 @@ test('messages that the old cluster deleted before they were copied are an obsta
   await old.send('gap', 'copied');
   await round();
   await old.send('gap', 'never copied');
-  await clusters[0]!.admin('topic', 'purge', 'gap');
+  await clusters[0]!.run('topic', 'purge', 'gap');
   await old.send('gap', 'later');
   // Also for a process that starts after the gap was first seen.
   for (let i = 0; i < 2; i++) expect([...(await round()).obstacles].join()).toMatch(/gap.* 1 mess/);
@@ -284,29 +283,29 @@ test('it is not safe while the first copy of a queue is missing', async () => {
   await old.send('trimmed', 'second');
   await round();
   const before = new Date(storeTimestampMs + 1).toISOString();
-  await clusters[1]!.admin('topic', 'purge', 'trimmed', '--before', before);
+  await clusters[1]!.run('topic', 'purge', 'trimmed', '--before', before);
   const args = ['migrate', '--from', namesrv(0), '--to', namesrv(1), '--quiet-period', '1'];
   const child = spawn(process.execPath, [RAFTMQ, ...args]);
-  let said = '';
-  child.stdout.on('data', (text: Buffer) => (said += text.toString()));
-  await waitFor(() => said.includes('safe'), 'a verdict').finally(() => child.kill());
+  let output = '';
+  child.stdout.on('data', (text: Buffer) => (output += text.toString()));
+  await waitFor(() => output.includes('safe'), 'a verdict').finally(() => child.kill());
   await old.ok('DELETE_TOPIC_IN_BROKER', { topic: 'trimmed' });
-  expect(said).toMatch(/not safe: .*trimmed/);
+  expect(output).toMatch(/not safe: .*trimmed/);
 });
 
 test('Ctrl-C does not wait for the round', async () => {
-  let questions = 0;
-  await withOddCluster(
-    () => new Promise(() => questions++),
+  let requests = 0;
+  await withFakeSource(
+    () => new Promise(() => requests++),
     async (from) => {
       const args = ['migrate', '--from', from, '--to', namesrv(1), '--until-safe'];
       const child = spawn(process.execPath, [RAFTMQ, ...args]);
-      let said = '';
-      child.stdout.on('data', (text: Buffer) => (said += text.toString()));
-      await waitFor(() => questions > 0, 'it asks');
+      let output = '';
+      child.stdout.on('data', (text: Buffer) => (output += text.toString()));
+      await waitFor(() => requests > 0, 'it asks');
       child.kill('SIGINT');
       // A completed round would have reported that the broker does not respond.
-      expect([(await once(child, 'close'))[0], said, questions]).toEqual([1, '', 1]);
+      expect([(await once(child, 'close'))[0], output, requests]).toEqual([1, '', 1]);
     },
   );
 });

@@ -1,15 +1,14 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { Mirror, TopicCopy, verifyMirror } from '@raftmq/cli';
 import { AdminClient } from '@raftmq/client';
 import { copyStoredMessage, storedBody } from '@raftmq/protocol';
-import { raftmq } from '@raftmq/simulator';
-import { startBroker, type TestBroker } from '@raftmq/testkit';
-import { pullFields, TestRemotingClient } from '../../harness/remoting-client.js';
+import { raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
+import { pullFields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
-/* Each test has its own topic. A faulty copier is played by appending chosen records. */
+/* Each test has its own topic. A faulty copier is simulated by appending chosen records. */
 
 interface Side {
-  readonly broker: TestBroker;
+  readonly cluster: Cluster;
   readonly admin: AdminClient;
   readonly client: TestRemotingClient;
 }
@@ -19,23 +18,14 @@ let active: Side;
 let standby: Side;
 
 async function start(): Promise<Side> {
-  const broker = await startBroker();
-  const { endpoints } = broker;
-  const client = new TestRemotingClient(endpoints);
-  // The broker closes a connection that does not send a first request in time.
-  await client.ok('GET_BROKER_RUNTIME_INFO', {});
-  return { broker, admin: new AdminClient({ endpoints }), client };
+  const cluster = await startCluster({
+    settings: { autoCreateTopic: true, flushDiskType: 'ASYNC_FLUSH' },
+  });
+  return { cluster, admin: cluster.admin, client: cluster.remoting() };
 }
 
 beforeAll(async () => {
   [active, standby] = await Promise.all([start(), start()]);
-});
-afterAll(async () => {
-  for (const { broker, admin, client } of [active, standby]) {
-    admin.close();
-    client.socket.destroy();
-    await broker.stop();
-  }
 });
 
 async function send(topic: string, ids: readonly string[], side = active): Promise<void> {
@@ -43,7 +33,7 @@ async function send(topic: string, ids: readonly string[], side = active): Promi
 }
 
 async function mirror(topic: string, from = active, to = standby): Promise<void> {
-  const [source, target] = [from, to].map(({ broker }) => ({ endpoints: broker.endpoints }));
+  const [source, target] = [from, to].map(({ cluster }) => cluster.clientOptions);
   const one = new Mirror({ name: 'standby', from: source!, to: target!, topics: [topic] });
   await one.round().finally(() => one.close());
 }
@@ -85,17 +75,17 @@ async function copyFaultily(
 }
 
 test('the command exits with code 0 until one message is removed from the standby', async () => {
-  const sides = ['--from', active.broker.endpoints, '--to', standby.broker.endpoints];
+  const sides = ['--from', active.cluster.endpoints, '--to', standby.cluster.endpoints];
   await send('purged', ['first']);
   await mirror('purged');
-  expect(await raftmq(['mirror', 'verify', ...sides])).toMatchObject({
+  expect(await raftmqInProcess(['mirror', 'verify', ...sides])).toMatchObject({
     code: 0,
     stdout: 'equal: compared 1 messages in 1 topics\n',
   });
   await standby.admin.topics.purge('purged');
   await send('purged', ['second']);
   await mirror('purged');
-  const { code, stdout } = await raftmq(['mirror', 'verify', ...sides, '--json']);
+  const { code, stdout } = await raftmqInProcess(['mirror', 'verify', ...sides, '--json']);
   const examples = [{ queueId: 0, offset: 0, messageId: 'first' }];
   expect([code, JSON.parse(stdout)]).toMatchObject([
     1,
@@ -109,12 +99,14 @@ test('the command exits with code 0 until one message is removed from the standb
 
 test('without --name, the command finds the name of the only mirror', async () => {
   await send('named', ['a']);
-  const [from, to] = [active.broker, standby.broker];
+  const [from, to] = [active.cluster.clientOptions, standby.cluster.clientOptions];
   const one = new Mirror({ name: 'east', from, to, topics: ['named'] });
   await one.round().finally(() => one.close());
   const sides = ['--from', from.endpoints, '--to', to.endpoints, '--topic', 'named'];
-  expect(await raftmq(['mirror', 'verify', ...sides])).toMatchObject({ code: 0 });
-  expect(await raftmq(['mirror', 'verify', ...sides, '--name', 'west'])).toMatchObject({ code: 1 });
+  expect(await raftmqInProcess(['mirror', 'verify', ...sides])).toMatchObject({ code: 0 });
+  expect(await raftmqInProcess(['mirror', 'verify', ...sides, '--name', 'west'])).toMatchObject({
+    code: 1,
+  });
 });
 
 test.each([

@@ -1,13 +1,19 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { AdminClient, type MessageView, Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster, RAFTMQ, raftmq } from '@raftmq/simulator';
-import { addGroup } from '../added-group.js';
+import { type AdminClient, type MessageView, type Producer, SimpleConsumer } from '@raftmq/client';
 import { CHECKOUT } from '../../checkout.js';
+import {
+  autoClose,
+  onCleanup,
+  RAFTMQ,
+  raftmqInProcess,
+  reservePorts,
+  startCluster,
+  type Cluster,
+} from '../../harness/index.js';
 
 /* Two clusters of different shapes. Each topic is read by a consumer group of its name. */
 
@@ -19,42 +25,41 @@ const TYPES = {
   urgent: 'PRIORITY',
 } as const;
 const ALERTS = join(CHECKOUT, 'deploy', 'prometheus', 'alerts.yml');
-let active: DevCluster;
-let standby: DevCluster;
+let active: Cluster;
+let standby: Cluster;
 let admin: AdminClient;
 let producer: Producer;
 
 beforeAll(async () => {
   [active, standby] = await Promise.all([
-    DevCluster.start({ replicas: 1 }),
-    DevCluster.start({ groups: 2, replicas: 1 }),
+    startCluster({ nameserver: true, settings: { autoCreateTopic: true } }),
+    startCluster({ dev: true, groups: 2, replicas: 1 }),
   ]);
-  admin = new AdminClient({ endpoints: active.endpoints });
+  admin = active.admin;
   for (const [name, type] of Object.entries(TYPES)) {
     await admin.topics.create({ name, type, queues: 2, permission: 6 });
     await admin.consumerGroups.create({ name, fifo: type === 'FIFO', maxAttempts: 5 });
   }
-  producer = new Producer({ endpoints: active.endpoints, checker: { check: () => 'unknown' } });
-  await producer.start();
-}, 120_000);
-afterAll(async () => {
-  admin.close();
-  await producer.close();
-  await Promise.all([active.stop(), standby.stop()]);
-}, 60_000);
+  producer = await active.producer({ checker: { check: () => 'unknown' } });
+});
 
 /** One broker of each side is enough. */
-function command(from: DevCluster, to: DevCluster, ...flags: string[]): string[] {
+function command(from: Cluster, to: Cluster, ...flags: string[]): string[] {
   return [
     'mirror',
     '--from',
-    from.endpointOf(0),
+    from.node(0).grpc,
     '--to',
-    to.endpointOf(0),
+    to.node(0).grpc,
     '--interval',
     '1',
     ...flags,
   ];
+}
+
+/** Runs a command at the first broker group, because others may not have joined, or have left. */
+function run(cluster: Cluster, ...args: string[]): Promise<string> {
+  return cluster.run(...args, '--endpoints', cluster.node().grpc);
 }
 
 function range(from: number, end: number): number[] {
@@ -72,7 +77,7 @@ function send(numbers: readonly number[]): Promise<unknown> {
 
 /** All that is there for the group, which is at least `count`. */
 async function consume(
-  { endpoints }: DevCluster,
+  { endpoints }: Cluster,
   name: string,
   count: number,
 ): Promise<MessageView[]> {
@@ -94,7 +99,7 @@ async function consume(
   return all;
 }
 
-test('consumers go on at the standby where they were, although the mirror and a broker were killed', async () => {
+test('consumers resume at their offsets at the standby, although the mirror and a broker were killed', async () => {
   await send(range(0, 50));
   const content = { tag: 'a', keys: ['k1', 'k2'] };
   const { messageId } = await producer.send({
@@ -115,23 +120,20 @@ test('consumers go on at the standby where they were, although the mirror and a 
   await admin.topics.createOrUpdate({ name: 'orders', type: 'FIFO', queues: 1, permission: 6 });
 
   const child = spawn(process.execPath, [RAFTMQ, ...command(active, standby)]);
-  let said = '';
-  child.stdout.on('data', (data: Buffer) => (said += data.toString()));
-  try {
-    await waitFor(() => said.includes('copied 103, lag 0'), 'the backlog is copied');
-    await standby.whileDown(standby.brokers()[1]!, async () => {
-      await send(range(50, 150));
-      await waitFor(
-        () => said.includes('broker group broker-b of the standby is down'),
-        'it shows the reason',
-      );
-      child.kill('SIGKILL');
-    });
-  } finally {
+  onCleanup(() => child.kill('SIGKILL'));
+  let output = '';
+  child.stdout.on('data', (data: Buffer) => (output += data.toString()));
+  await waitFor(() => output.includes('copied 103, lag 0'), 'the backlog is copied');
+  await standby.brokers()[1]!.whileDown(async () => {
+    await send(range(50, 150));
+    await waitFor(
+      () => output.includes('broker group broker-b of the standby is down'),
+      'it shows the reason',
+    );
     child.kill('SIGKILL');
-  }
+  });
   await producer.send({ topic: 'fresh', body: 'new' });
-  expect(await raftmq(command(active, standby, '--until-caught-up'))).toEqual({
+  expect(await raftmqInProcess(command(active, standby, '--until-caught-up'))).toEqual({
     code: 0,
     stdout: expect.stringMatching(/lag 0\n$/),
     stderr: '',
@@ -152,13 +154,17 @@ test('consumers go on at the standby where they were, although the mirror and a 
   expect(await consume(standby, 'fresh', 1)).toHaveLength(1);
 
   // The way back carries only what is new.
-  await standby.admin('message', 'send', '--topic', 'plain', '--body', 'back');
-  const back = await raftmq(command(standby, active, '--topic', 'plain', '--until-caught-up'));
+  await standby.run('message', 'send', '--topic', 'plain', '--body', 'back');
+  const back = await raftmqInProcess(
+    command(standby, active, '--topic', 'plain', '--until-caught-up'),
+  );
   expect(back.stdout).toContain('topics 1, copied 1, lag 0');
-}, 300_000);
+});
 
 test('a cluster is not mirrored into itself', async () => {
-  expect((await raftmq(command(active, active))).stderr).toContain('a mirror needs two clusters');
+  expect((await raftmqInProcess(command(active, active))).stderr).toContain(
+    'a mirror needs two clusters',
+  );
 });
 
 test('a gap is an exit code and a metric, and never lag 0', async () => {
@@ -167,115 +173,100 @@ test('a gap is an exit code and a metric, and never lag 0', async () => {
   await admin.topics.create({ name: 'gappy', type: 'NORMAL', queues: 1, permission: 6 });
   await producer.send({ topic: 'gappy', body: 'lost' });
   await admin.topics.purge('gappy');
-  const { code, stdout } = await raftmq(mirror('--until-caught-up'));
+  const { code, stdout } = await raftmqInProcess(mirror('--until-caught-up'));
   expect(stdout).toMatch(/lag 1 [^]*gap in topic gappy.*--accept-loss gappy/);
   expect([code, stdout.includes('lag 0')]).toEqual([1, false]);
 
-  const { metrics: port } = await new PortAllocator(loopbackPortIsFree, Math.random).brokerPorts(0);
+  const { metrics: port } = autoClose(await reservePorts());
   const child = spawn(process.execPath, [RAFTMQ, ...mirror('--metrics-port', `${port}`)]);
+  onCleanup(() => child.kill('SIGKILL'));
   const get = (path: string): Promise<string> =>
     fetch(`http://127.0.0.1:${port}${path}`).then((response) => response.text(), String);
-  try {
-    const line = 'raftmq_mirror_lost_messages{topic="gappy"} 1\n';
-    await waitFor(async () => (await get('/metrics')).includes(line), 'the metric shows the gap');
-    expect(await get('/readyz')).toContain('gap in topic gappy');
-    const metrics = await get('/metrics');
-    const watched = readFileSync(ALERTS, 'utf8').match(/raftmq_mirror_\w+/g)!;
-    expect(watched.filter((name) => !metrics.includes(`# TYPE ${name} `))).toEqual([]);
-  } finally {
-    child.kill('SIGKILL');
-  }
-  expect(await raftmq(mirror('--until-caught-up', '--accept-loss', 'gappy'))).toMatchObject({
+  const line = 'raftmq_mirror_lost_messages{topic="gappy"} 1\n';
+  await waitFor(async () => (await get('/metrics')).includes(line), 'the metric shows the gap');
+  expect(await get('/readyz')).toContain('gap in topic gappy');
+  const metrics = await get('/metrics');
+  const watched = readFileSync(ALERTS, 'utf8').match(/raftmq_mirror_\w+/g)!;
+  expect(watched.filter((name) => !metrics.includes(`# TYPE ${name} `))).toEqual([]);
+  expect(
+    await raftmqInProcess(mirror('--until-caught-up', '--accept-loss', 'gappy')),
+  ).toMatchObject({
     code: 0,
   });
-}, 120_000);
+});
 
 test('broker groups join both clusters and one is decommissioned, without loss or reordering', async () => {
-  const ends: (() => Promise<unknown>)[] = [];
-  try {
-    const [from, to] = await Promise.all([
-      DevCluster.start({ replicas: 1 }),
-      DevCluster.start({ replicas: 1 }),
-    ]);
-    ends.push(
-      () => from.stop(),
-      () => to.stop(),
+  const [from, to] = await Promise.all([
+    startCluster({ nameserver: true, settings: { autoCreateTopic: true } }),
+    startCluster({ nameserver: true, settings: { autoCreateTopic: true } }),
+  ]);
+  await run(from, 'topic', 'create', 'orders', '--type', 'FIFO', '--queues', '2');
+  await run(from, 'group', 'create', 'orders', '--fifo');
+  const sendStep = async (cluster: Cluster, step: number): Promise<void> => {
+    const sender = await cluster.producer({ endpoints: cluster.node().grpc });
+    const sends = range(16 * step, 16 * step + 16).map((n) =>
+      sender.send({ topic: 'orders', body: `${n}`, messageGroup: `g${n % 16}` }),
     );
-    await from.admin('topic', 'create', 'orders', '--type', 'FIFO', '--queues', '2');
-    await from.admin('group', 'create', 'orders', '--fifo');
-    const sendStep = async ({ endpoints }: DevCluster, step: number): Promise<void> => {
-      const sender = new Producer({ endpoints });
-      await sender.start();
-      const sends = range(16 * step, 16 * step + 16).map((n) =>
-        sender.send({ topic: 'orders', body: `${n}`, messageGroup: `g${n % 16}` }),
-      );
-      await Promise.all(sends).finally(() => sender.close());
-    };
-    const catchUp = (...flags: string[]) =>
-      raftmq(command(from, to, '--until-caught-up', ...flags));
-    await sendStep(from, 0);
-    expect(await catchUp()).toMatchObject({ code: 0 });
+    await Promise.all(sends).finally(() => sender.close());
+  };
+  const catchUp = (...flags: string[]) =>
+    raftmqInProcess(command(from, to, '--until-caught-up', ...flags));
+  await sendStep(from, 0);
+  expect(await catchUp()).toMatchObject({ code: 0 });
 
-    // While the mirror is stopped, message groups move to a new broker group and back.
-    await sendStep(from, 1);
-    const [added, addedThere] = await Promise.all([
-      addGroup(from, 'broker-b', 1),
-      addGroup(to, 'broker-z', 1),
-    ]);
-    ends.push(added.stop, addedThere.stop);
-    await Promise.all([
-      from.admin('cluster', 'join', 'broker-b'),
-      to.admin('cluster', 'join', 'broker-z'),
-    ]);
-    await sendStep(from, 2);
-    const decommission = (...flags: string[]): Promise<string> =>
-      from.admin('cluster', 'decommission', 'broker-b', '--linger', '0', ...flags);
-    await waitFor(
-      () =>
-        decommission('--timeout', '1').then(
-          () => false,
-          ({ message }: Error) => message.includes('raftmq-mirror-standby'),
-        ),
-      'the decommission waits for the mirror',
-    );
-    await sendStep(from, 3);
-    expect(await catchUp()).toMatchObject({ code: 0 });
-    // A copy at the standby is no reason to drop a message that nothing here has consumed.
-    await expect(decommission('--timeout', '1')).rejects.toThrow('has no consumer group');
-    await decommission('--abandon', 'unread');
-    await added.stop();
-    expect(await catchUp()).toMatchObject({ code: 0 });
+  // While the mirror is stopped, message groups move to a new broker group and back.
+  await sendStep(from, 1);
+  const [[added]] = await Promise.all([from.addGroup('broker-b'), to.addGroup('broker-z')]);
+  await Promise.all([
+    run(from, 'cluster', 'join', 'broker-b'),
+    run(to, 'cluster', 'join', 'broker-z'),
+  ]);
+  await sendStep(from, 2);
+  const decommission = (...flags: string[]): Promise<string> =>
+    run(from, 'cluster', 'decommission', 'broker-b', '--linger', '0', ...flags);
+  await waitFor(
+    () =>
+      decommission('--timeout', '1').then(
+        () => false,
+        ({ message }: Error) => message.includes('raftmq-mirror-standby'),
+      ),
+    'the decommission waits for the mirror',
+  );
+  await sendStep(from, 3);
+  expect(await catchUp()).toMatchObject({ code: 0 });
+  // A copy at the standby is no reason to drop a message that nothing here has consumed.
+  await expect(decommission('--timeout', '1')).rejects.toThrow('has no consumer group');
+  await decommission('--abandon', 'unread');
+  await added!.stop();
+  expect(await catchUp()).toMatchObject({ code: 0 });
 
-    await sendStep(to, 4);
-    const numbers = (await consume(to, 'orders', 80)).map(({ body }) => Number(body.toString()));
-    const byGroup = (a: number, b: number): number => (a % 16) - (b % 16);
-    expect(numbers.sort(byGroup)).toEqual(range(0, 80).sort(byGroup));
+  await sendStep(to, 4);
+  const numbers = (await consume(to, 'orders', 80)).map(({ body }) => Number(body.toString()));
+  const byGroup = (a: number, b: number): number => (a % 16) - (b % 16);
+  expect(numbers.sort(byGroup)).toEqual(range(0, 80).sort(byGroup));
 
-    // A broker group that leaves behind the mirror's back is an error.
-    const third = await addGroup(from, 'broker-c', 1);
-    ends.push(third.stop);
-    await from.admin('cluster', 'join', 'broker-c');
-    expect(await catchUp()).toMatchObject({ code: 0 });
-    await sendStep(from, 5);
-    await from.admin(
-      'cluster',
-      'decommission',
-      'broker-c',
-      '--linger',
-      '0',
-      '--abandon',
-      'backlog',
-      '--abandon',
-      'unread',
-    );
-    await third.stop();
-    const { code, stdout } = await catchUp();
-    expect([code, stdout]).toEqual([
-      1,
-      expect.stringContaining('broker group broker-c is no longer'),
-    ]);
-    expect(await catchUp('--accept-loss', 'orders')).toMatchObject({ code: 0 });
-  } finally {
-    for (const end of ends.reverse()) await end();
-  }
-}, 300_000);
+  // A broker group that leaves behind the mirror's back is an error.
+  const [third] = await from.addGroup('broker-c');
+  await run(from, 'cluster', 'join', 'broker-c');
+  expect(await catchUp()).toMatchObject({ code: 0 });
+  await sendStep(from, 5);
+  await run(
+    from,
+    'cluster',
+    'decommission',
+    'broker-c',
+    '--linger',
+    '0',
+    '--abandon',
+    'backlog',
+    '--abandon',
+    'unread',
+  );
+  await third!.stop();
+  const { code, stdout } = await catchUp();
+  expect([code, stdout]).toEqual([
+    1,
+    expect.stringContaining('broker group broker-c is no longer'),
+  ]);
+  expect(await catchUp('--accept-loss', 'orders')).toMatchObject({ code: 0 });
+});

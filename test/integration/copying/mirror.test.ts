@@ -1,41 +1,42 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { isCaughtUp, Mirror, type MirrorStatus } from '@raftmq/cli';
-import { AdminClient, Producer, SimpleConsumer, type TopicInfo } from '@raftmq/client';
+import { type AdminClient, type Producer, type TopicInfo } from '@raftmq/client';
 import { decodeStoredMessage, fifoQueueId, type StoredMessage } from '@raftmq/protocol';
-import { startBroker, type TestBroker } from '@raftmq/testkit';
 import { flags, java } from '../messaging/java-bodies.js';
-import { type Fields, TestRemotingClient } from '../../harness/remoting-client.js';
+import { AdjustableClock } from '../../harness/clocks.js';
+import { startCluster, type Cluster, type Settings } from '../../harness/index.js';
+import { type Fields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
 /* The mirror between two brokers in this process. mirror.slow.test.ts has the command and faults. */
 
 const HOUR_MS = 3_600_000;
 
 class Side {
-  readonly broker: TestBroker;
+  readonly cluster: Cluster;
+  readonly clock: AdjustableClock;
   readonly admin: AdminClient;
   readonly remoting: TestRemotingClient;
   readonly producer: Producer;
   #sent = 0;
 
-  constructor(broker: TestBroker) {
-    const { endpoints } = (this.broker = broker);
-    this.admin = new AdminClient({ endpoints });
-    this.remoting = new TestRemotingClient(endpoints);
-    this.producer = new Producer({ endpoints, checker: { check: () => 'unknown' } });
+  constructor(cluster: Cluster, clock: AdjustableClock, producer: Producer) {
+    this.cluster = cluster;
+    this.clock = clock;
+    this.admin = cluster.admin;
+    this.remoting = cluster.remoting();
+    this.producer = producer;
   }
 
-  static async start(options?: Parameters<typeof startBroker>[0]): Promise<Side> {
-    const side = new Side(await startBroker(options));
-    await side.producer.start();
-    return side;
-  }
-
-  async stop(): Promise<void> {
-    this.remoting.socket.destroy();
-    this.admin.close();
-    await this.producer.close();
-    await this.broker.stop();
+  static async start(more: Settings = {}): Promise<Side> {
+    const clock = new AdjustableClock();
+    const settings = { autoCreateTopic: true, flushDiskType: 'ASYNC_FLUSH', ...more };
+    const cluster = await startCluster({ settings, inject: { clock } });
+    return new Side(
+      cluster,
+      clock,
+      await cluster.producer({ checker: { check: () => 'unknown' } }),
+    );
   }
 
   put(name: string, type: TopicInfo['type'] = 'NORMAL', queues = 1): Promise<void> {
@@ -81,10 +82,9 @@ class Side {
 
   /** Receives with the gRPC protocol until nothing is left, and acknowledges what `ack` accepts. */
   async consume(group: string, topic: string, ack = (_body: string) => true): Promise<string[]> {
-    const { endpoints } = this.broker;
     const subscriptions = { [topic]: '*' };
-    const consumer = new SimpleConsumer({ endpoints, group, subscriptions, awaitMs: 0 });
-    await consumer.start();
+    const consumer = await this.cluster.simpleConsumer({ group, subscriptions, awaitMs: 0 });
+
     const bodies: string[] = [];
     for (let empty = 0; empty < 3;) {
       const messages = await consumer.receive(3, HOUR_MS);
@@ -105,7 +105,6 @@ let standby: Side;
 beforeEach(async () => {
   [active, standby] = await Promise.all([Side.start(), Side.start()]);
 });
-afterEach(() => Promise.all([active.stop(), standby.stop()]));
 
 interface Run {
   readonly from?: Side;
@@ -118,8 +117,8 @@ interface Run {
 async function settle({ from = active, to = standby, ...more }: Run = {}): Promise<MirrorStatus> {
   const mirror = new Mirror({
     name: 'standby',
-    from: from.broker,
-    to: to.broker,
+    from: from.cluster.clientOptions,
+    to: to.cluster.clientOptions,
     topics: [],
     retryGraceMs: HOUR_MS,
     ...more,
@@ -172,7 +171,7 @@ test('a delayed remoting message in a NORMAL topic is named until it is due, and
   await active.send('t', 'd', { TIMER_DELAY_SEC: 3_600 });
   await active.send('t', 'a');
   await expectNamed(/topic t has 1 delayed messages that are not due; keep .* running until 2/);
-  active.broker.turnForward(HOUR_MS);
+  active.clock.turnForward(HOUR_MS);
   await waitFor(async () => (await active.bodies('t')) === 'ad', 'it is due');
   await catchUp();
   await expectSame('t', 2);
@@ -213,7 +212,7 @@ test.each([[[]], [['t']]])(
   'retry topics with their offsets, and dead letters, are carried over (topics %j)',
   async (topics) => {
     await failAll([1, 1, -1]);
-    active.broker.turnForward(2_000);
+    active.clock.turnForward(2_000);
     await waitFor(async () => (await active.bodies('%RETRY%g')) === 'ab', 'the retries are due');
     await active.commit('g', '%RETRY%g', 1);
     await catchUp({ topics });
@@ -228,7 +227,7 @@ test('a retry that is not due yet comes at the standby after the switch', async 
   await catchUp();
   await catchUp();
   expect(await standby.consume('g', 't')).toEqual([]);
-  standby.broker.turnForward(3 * HOUR_MS);
+  standby.clock.turnForward(3 * HOUR_MS);
   await waitFor(async () => (await standby.bodies('%RETRY%g')) !== '', 'the retries are due');
   expect(await standby.stored('%RETRY%g')).toMatchObject([
     { reconsumeTimes: 1 },
@@ -243,7 +242,7 @@ test.each([false, true])(
     await failAll([17, 17, -1]);
     await catchUp();
     for (const side of isLate ? [active, standby] : [active]) {
-      side.broker.turnForward(3 * HOUR_MS);
+      side.clock.turnForward(3 * HOUR_MS);
       await waitFor(async () => (await side.bodies('%RETRY%g')) === 'ab', 'the retries are due');
     }
     await active.commit('g', '%RETRY%g', 1);
@@ -260,7 +259,7 @@ test('gRPC messages that are in flight or wait for a retry come at the standby, 
   await active.admin.consumerGroups.create({ name: 'once', fifo: false, maxAttempts: 1 });
   await active.send('t', 'abc');
   await active.consume('once', 't', (body) => body !== 'b');
-  active.broker.turnForward(2 * HOUR_MS);
+  active.clock.turnForward(2 * HOUR_MS);
   await active.consume('once', 't');
   await active.consume('g', 't', (body) => body === 'a');
   await catchUp();
@@ -330,8 +329,8 @@ test.each(['the commit log', 'the topic'])(
     const checkpointIntervalMs = 600_000;
     const settings = { segmentSizeBytes: retentionBytes, retentionBytes, checkpointIntervalMs };
     if (kind === 'the commit log') {
-      await active.stop();
-      active = await Side.start({ settings });
+      await active.cluster.stop();
+      active = await Side.start(settings);
     }
     await active.put('t');
     await active.send('t', 'a');
@@ -340,7 +339,7 @@ test.each(['the commit log', 'the topic'])(
       await active.admin.topics.setRetention('t', { retentionMs: 0, retentionBytes });
     for (let i = 0; i < 20; i++) await active.remoting.send('t', 'x'.repeat(20_000));
     await waitFor(async () => {
-      active.broker.turnForward(10_000);
+      active.clock.turnForward(10_000);
       return (await active.stored('t')).length < 20;
     }, 'retention deletes uncopied messages');
     const { lag, lost } = await expectNamed(/gap in topic t: retention/);
@@ -434,7 +433,7 @@ test('the opposite mirror carries back only what is new, but everything to an em
   await catchUp(back);
   await catchUp();
   expect([await active.bodies('t'), await standby.bodies('t')]).toEqual(['ab', 'ab']);
-  await active.stop();
+  await active.cluster.stop();
   active = await Side.start();
   await catchUp({ ...back, to: active });
   expect(await active.bodies('t')).toBe('ab');

@@ -2,26 +2,26 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, type MessageInput, type MessageView } from '@raftmq/client';
+import { type AdminClient, type MessageInput, type MessageView } from '@raftmq/client';
 import { topicTypes } from '@raftmq/protocol';
-import { DevCluster, RAFTMQ, raftmq } from '@raftmq/simulator';
 import { consumeAll } from '../../soak/consume-all.js';
-import { TestRemotingClient } from '../../harness/remoting-client.js';
+import { RAFTMQ, raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
+import { type TestRemotingClient } from '../../harness/remoting-client.js';
 
 /* A topic of each type, named as its type, on two broker groups. */
 
 const ORDERED = 600;
 const LZ4 = 0x101;
 const HOUR_MS = 3_600_000;
-let cluster: DevCluster;
+let cluster: Cluster;
 let admin: AdminClient;
 let remoting: TestRemotingClient;
 
 const backup = (): string => join(cluster.directory, 'backup');
 const restore = async (...words: string[]): Promise<unknown> =>
-  JSON.parse(await cluster.admin('restore', 'topic', ...words, '--from', backup(), '--json'));
+  JSON.parse(await cluster.run('restore', 'topic', ...words, '--from', backup(), '--json'));
 
 async function read(topic: string): Promise<MessageView[]> {
   const all: MessageView[] = [];
@@ -36,7 +36,7 @@ async function storedIn(topic: string): Promise<number> {
 
 /** Messages in chosen queues, and a topic with a pending retry, a due retry and a dead letter. */
 async function sendOverRemoting(): Promise<void> {
-  remoting = new TestRemotingClient(cluster.brokers()[0]!.grpc);
+  remoting = cluster.remoting();
   for (let i = 0; i < 12; i++)
     await remoting.send('chosen', `${i}`, {}, { e: i % 2, f: i < 2 ? LZ4 : 0, h: i });
   await remoting.send('chosen', 'waits', { TIMER_DELAY_MS: HOUR_MS }, { e: 1 });
@@ -58,14 +58,12 @@ async function sendOverRemoting(): Promise<void> {
 }
 
 beforeAll(async () => {
-  cluster = await DevCluster.start({ groups: 2, replicas: 1 });
-  const { endpoints } = cluster;
-  admin = new AdminClient({ namesrv: cluster.ready().namesrv[0]! });
+  cluster = await startCluster({ groups: 2, settings: { autoCreateTopic: true } });
+  admin = cluster.admin;
   const create = (type: (typeof topicTypes)[number]): Promise<void> =>
-    admin.topics.create({ name: type, type, queues: 3, permission: 6 });
+    cluster.createTopic(type, type, 3);
   for (const type of topicTypes) await create(type);
-  const producer = new Producer({ endpoints, checker: { check: () => 'unknown' } });
-  await producer.start();
+  const producer = await cluster.producer({ checker: { check: () => 'unknown' } });
   await producer.send({ topic: 'NORMAL', body: 'of an earlier topic of the name' });
   await admin.topics.delete('NORMAL');
   await create('NORMAL');
@@ -104,14 +102,8 @@ beforeAll(async () => {
     { brokerGroup: 'broker-a' },
   );
   await sendOverRemoting();
-  await cluster.admin('backup', '--to', backup());
+  await cluster.run('backup', '--to', backup());
   await producer.close();
-});
-
-afterAll(async () => {
-  admin.close();
-  remoting.socket.destroy();
-  await cluster.stop();
 });
 
 test('a deleted topic comes back with its messages as they were sent', async () => {
@@ -148,7 +140,7 @@ test.each([
   ['MIXED', { messages: 2 }, 2],
   ['LITE', { messages: 2 }, 2],
   ['PRIORITY', { messages: 2 }, 2],
-])('a topic of type %s is one again: %j, %d in its queues', async (type, facts, stored) => {
+])('a topic of type %s keeps its type: %j, %d in its queues', async (type, facts, stored) => {
   const name = `${type}-again`;
   expect(await restore(type, '--as', name, '--allow-incomplete')).toMatchObject(facts);
   expect((await admin.topics.describe(name))[0]!.topic).toMatchObject({
@@ -159,7 +151,7 @@ test.each([
   expect(await storedIn(name)).toBe(stored);
 });
 
-test('--since leaves out what is older, and an unknown topic is told', async () => {
+test('--since skips older messages, and an unknown topic is an error', async () => {
   expect(await restore('MIXED', '--as', 'late', '--since', '2999-01-01')).toMatchObject({
     messages: 0,
   });
@@ -191,7 +183,7 @@ test('a delayed message that became due after the backup arrives in its queue', 
 test('a dead-letter topic can be restored', async () => {
   await admin.topics.delete('%DLQ%dead');
   expect(await restore('%DLQ%dead')).toMatchObject({ messages: 1, deadLetters: {} });
-  expect(await cluster.admin('dlq', 'list', 'dead')).toContain('failing');
+  expect(await cluster.run('dlq', 'list', 'dead')).toContain('failing');
 });
 
 test('message groups keep their order across a change of the number of queues', async () => {
@@ -213,7 +205,7 @@ test.each([
   ['failing', [/1 pending retr.* waiting/, /1 pending retr.* due/, /1 dead letter.* dead/]],
 ])('what is not restored of %s is named, with exit code 1', async (topic, patterns) => {
   const words = ['restore', 'topic', topic, '--as', `${topic}-named`, '--from', backup()];
-  const { code, stderr } = await raftmq([...words, '--endpoints', cluster.endpoints]);
+  const { code, stderr } = await raftmqInProcess([...words, '--endpoints', cluster.endpoints]);
   expect(code).toBe(1);
   for (const pattern of patterns) expect(stderr).toMatch(pattern);
   expect(await storedIn(`${topic}-named`)).toBe(1);
@@ -224,7 +216,7 @@ test('a broker group that the backup lacks is named, if it had queues of the top
   cpSync(join(backup(), 'broker-a'), join(partial, 'broker-a'), { recursive: true });
   const from = ['--from', partial, '--endpoints', cluster.endpoints];
   const restorePart = (topic: string) =>
-    raftmq(['restore', 'topic', topic, '--as', `${topic}-part`, ...from]);
+    raftmqInProcess(['restore', 'topic', topic, '--as', `${topic}-part`, ...from]);
   expect(await restorePart('MIXED')).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('not restored: the messages of broker group broker-b'),

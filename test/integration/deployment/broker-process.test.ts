@@ -1,30 +1,25 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, existsSync, openSync } from 'node:fs';
-import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile, rename, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { raftmq } from '@raftmq/simulator';
 import { CHECKOUT } from '../../checkout.js';
+import {
+  autoClose,
+  onCleanup,
+  raftmqInProcess,
+  reservePorts,
+  temporaryDirectory,
+} from '../../harness/index.js';
+import { TestRemotingClient } from '../../harness/remoting-client.js';
 
-/* The built program as a process: its exit codes, its one line on stdout, its one line of complaint. */
+/* The broker as a process: its exit codes, its ready line and its error line. */
 
 const program = join(CHECKOUT, 'packages', 'cli', 'bundle', 'broker.js');
-let directory: string;
-const children = new Set<ChildProcess>();
 
-beforeAll(async () => {
-  if (!existsSync(program)) throw new Error(`${program} is missing: run npm run build first`);
-  directory = await mkdtemp(join(tmpdir(), 'raftmq-process-'));
-});
-
-afterAll(async () => {
-  for (const child of children) child.kill('SIGKILL');
-  await rm(directory, { recursive: true, force: true });
-});
+const directory = temporaryDirectory();
 
 interface Run {
   readonly child: ChildProcess;
@@ -32,12 +27,12 @@ interface Run {
   readonly log: () => string;
   /** The first line on stdout. */
   readonly line: Promise<string>;
-  readonly ended: Promise<{ code: number | null; stdout: string; complaint: string }>;
+  readonly ended: Promise<{ code: number | null; stdout: string; errorLine: string }>;
 }
 
 function run(...flags: string[]): Run {
   const child = spawn(process.execPath, [program, ...flags], { stdio: ['ignore', 'pipe', 'pipe'] });
-  children.add(child);
+  onCleanup(() => child.kill('SIGKILL'));
   let stdout = '';
   let stderr = '';
   const line = new Promise<string>((resolve) => {
@@ -47,11 +42,10 @@ function run(...flags: string[]): Run {
     });
   });
   child.stderr.on('data', (data: Buffer) => (stderr += data.toString()));
-  const ended = new Promise<{ code: number | null; stdout: string; complaint: string }>((resolve) =>
+  const ended = new Promise<{ code: number | null; stdout: string; errorLine: string }>((resolve) =>
     child.on('close', (code) => {
-      children.delete(child);
-      const complaint = stderr.split('\n').filter((text) => text.startsWith('raftmq broker: '));
-      resolve({ code, stdout, complaint: complaint.join('\n') });
+      const errorLine = stderr.split('\n').filter((text) => text.startsWith('raftmq broker: '));
+      resolve({ code, stdout, errorLine: errorLine.join('\n') });
     }),
   );
   return { child, line, ended, log: () => stderr };
@@ -62,7 +56,7 @@ const serving = (name: string): string[] => [
   ...['--grpc-port', '0', '--metrics-port', '0', '--peers', '', '--log-level', 'error'],
 ];
 
-test('it says when it serves, refuses a second process on its data, and stops with 0', async () => {
+test('a broker prints a ready line, locks its data directory, and exits with code 0', async () => {
   const first = run(...serving('one'));
   const ready = JSON.parse(await first.line) as { ready: boolean; grpcPort: number; pid: number };
   expect(ready).toMatchObject({ ready: true, pid: first.child.pid });
@@ -70,39 +64,38 @@ test('it says when it serves, refuses a second process on its data, and stops wi
 
   const second = await run(...serving('one')).ended;
   expect(second).toMatchObject({ code: 1, stdout: '' });
-  expect(second.complaint).toContain(String(first.child.pid));
+  expect(second.errorLine).toContain(String(first.child.pid));
 
   first.child.kill('SIGTERM');
-  expect(await first.ended).toMatchObject({ code: 0, complaint: '' });
+  expect(await first.ended).toMatchObject({ code: 0, errorLine: '' });
 
   const unknownPeer = await run(...serving('one'), '--broker-group', 'broker-b').ended;
   expect(unknownPeer.code).toBe(1);
-  expect(unknownPeer.complaint).toMatch(/broker-a.*broker-b/);
+  expect(unknownPeer.errorLine).toMatch(/broker-a.*broker-b/);
 });
 
-test('it does not say that it is ready while /readyz does not; its log is text, or JSON', async () => {
-  const allocator = new PortAllocator(loopbackPortIsFree, Math.random);
+test('the ready line waits for /readyz, and the log is text or JSON', async () => {
   const ports = [];
-  for (let id = 0; id < 3; id++) ports.push(await allocator.brokerPorts(0));
+  for (let id = 0; id < 3; id++) ports.push(autoClose(await reservePorts()));
   const peers = ports.map(({ raft, grpc }, id) => `${id}@127.0.0.1:${raft}@127.0.0.1:${grpc}`);
   const group = ['--peers', peers.join(';'), '--raft-port', String(ports[0]!.raft)];
-  const lonely = run(...serving('lonely'), ...group, '--log-level', 'info');
+  const leaderless = run(...serving('leaderless'), ...group, '--log-level', 'info');
   const port = await waitFor(
-    () => /^\S+Z INFO {2}listening .*metricsPort=(\d+) /m.exec(lonely.log())?.[1],
+    () => /^\S+Z INFO {2}listening .*metricsPort=(\d+) /m.exec(leaderless.log())?.[1],
     'it listens',
   );
-  const whole = run(...serving('whole'), '--log-level', 'info', '--log-format', 'json');
-  const { metricsPort } = JSON.parse(await whole.line) as { metricsPort: number };
+  const single = run(...serving('single'), '--log-level', 'info', '--log-format', 'json');
+  const { metricsPort } = JSON.parse(await single.line) as { metricsPort: number };
   expect((await fetch(`http://127.0.0.1:${metricsPort}/readyz`)).status).toBe(200);
   expect((await fetch(`http://127.0.0.1:${port}/readyz`)).status).toBe(503);
-  for (const { child } of [lonely, whole]) child.kill('SIGTERM');
-  expect(await lonely.ended).toMatchObject({ code: 0, stdout: '' });
-  await whole.ended;
-  const last: unknown = JSON.parse(whole.log().trim().split('\n').at(-1)!);
+  for (const { child } of [leaderless, single]) child.kill('SIGTERM');
+  expect(await leaderless.ended).toMatchObject({ code: 0, stdout: '' });
+  await single.ended;
+  const last: unknown = JSON.parse(single.log().trim().split('\n').at(-1)!);
   expect(last).toMatchObject({ level: 'info', msg: 'stopped' });
 });
 
-test('a data directory that cannot be used ends the start with one sentence', async () => {
+test('a data directory that cannot be used fails the start with a one-line error', async () => {
   for (const path of [program, ...(existsSync('/proc') ? ['/proc/x'] : [])]) {
     const { ended, log } = run(...serving('none'), '--data-dir', path);
     expect((await ended).code).toBe(1);
@@ -112,14 +105,14 @@ test('a data directory that cannot be used ends the start with one sentence', as
 
 // Linux has a device that is always full.
 (existsSync('/dev/full') ? test : test.skip)(
-  'it serves on when its log cannot be written',
+  'a broker keeps serving when its log output cannot be written',
   async () => {
     const full = openSync('/dev/full', 'w');
     const child = spawn(process.execPath, [program, ...serving('mute'), '--log-level', 'info'], {
       stdio: ['ignore', 'pipe', full],
     });
     closeSync(full);
-    children.add(child);
+    onCleanup(() => child.kill('SIGKILL'));
     const ended = new Promise((resolve) => child.once('exit', resolve));
     const line = await new Promise<Buffer>((resolve) => child.stdout!.once('data', resolve));
     expect(JSON.parse(line.toString())).toMatchObject({ ready: true });
@@ -135,8 +128,8 @@ test('a taken port is one clear line and exit code 1', async () => {
   const result = await run(...serving('port'), '--grpc-port', String(port)).ended;
   await new Promise<void>((resolve) => taken.close(() => resolve()));
   expect(result.code).toBe(1);
-  expect(result.complaint).toContain(String(port));
-  expect(result.complaint.split('\n')).toHaveLength(1);
+  expect(result.errorLine).toContain(String(port));
+  expect(result.errorLine.split('\n')).toHaveLength(1);
 });
 
 test.each([
@@ -149,7 +142,7 @@ test.each([
 ])('wrong settings are one clear line and exit code 2: %j', async (flags, reason) => {
   const result = await run(...flags).ended;
   expect(result).toMatchObject({ code: 2, stdout: '' });
-  expect(result.complaint).toContain(reason);
+  expect(result.errorLine).toContain(reason);
 });
 
 test('help and the effective settings go to stdout', async () => {
@@ -165,7 +158,7 @@ test('help and the effective settings go to stdout', async () => {
   expect([help.code, help.stdout.includes('--grpc-port')]).toEqual([0, true]);
 });
 
-test('a process whose disk fails says so to the next one, which takes it that entries are missing', async () => {
+test('after a disk failure, the next start assumes that log entries are missing', async () => {
   const flags = ['--flush-disk-type', 'ASYNC_FLUSH', '--segment-size-bytes', '1MiB'];
   const first = run(...serving('failing'), ...flags);
   const { grpcPort } = JSON.parse(await first.line) as { grpcPort: number };
@@ -173,9 +166,14 @@ test('a process whose disk fails says so to the next one, which takes it that en
   // Without its directory the log cannot begin its next segment.
   const log = join(directory, 'failing', 'commitlog');
   await rename(log, `${log}-away`);
-  const load = ['--size', '4096', '--batch', '50', '--concurrency', '2', '--duration', '3s'];
-  await raftmq(['topic', 'create', 'Failing', ...endpoint]);
-  await raftmq(['bench', 'produce', '--topic', 'Failing', ...load, ...endpoint]);
+  await raftmqInProcess(['topic', 'create', 'Failing', ...endpoint]);
+  const client = autoClose(new TestRemotingClient(`127.0.0.1:${grpcPort}`));
+  const sendFails = () =>
+    client.send('Failing', Buffer.alloc(200_000)).then(
+      () => false,
+      () => true,
+    );
+  await waitFor(sendFails, 'the segment is full');
   expect((await first.ended).code).toBe(1);
   const marker = join(directory, 'failing', 'raft', 'disk-failed');
   expect(await readFile(marker, 'utf8')).toMatch(/commit log.*ENOENT/);

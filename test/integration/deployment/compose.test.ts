@@ -1,12 +1,11 @@
 /* Checks deploy/compose.yaml without Docker. test/soak/compose.ts runs it. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { parse } from 'yaml';
-import { RAFTMQ } from '@raftmq/simulator';
 import { CHECKOUT } from '../../checkout.js';
+import { RAFTMQ, temporaryDirectory } from '../../harness/index.js';
 
 interface Service {
   readonly command: string;
@@ -75,7 +74,7 @@ test.each([
   [{}, /^[0-9a-f]{32}\n$/],
   [{ RAFTMQ_ADMIN_PASSWORD: 'a-dummy-password' }, /^a-dummy-password\n$/],
 ])('the secrets are created once: %j', (variables, password) => {
-  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-compose-'));
+  const cwd = temporaryDirectory();
   const {
     entrypoint: [program, ...args],
     environment,
@@ -89,5 +88,4 @@ test.each([
   expect(first).toEqual([expect.stringMatching(/^[0-9a-f]{64}$/), expect.stringMatching(password)]);
   expect(run()).toEqual(first);
   expect(files.map((file) => statSync(file).mode & 0o777)).toEqual([0o600, 0o600]);
-  rmSync(cwd, { recursive: true });
 });

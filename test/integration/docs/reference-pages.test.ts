@@ -2,7 +2,6 @@
 import { expect, test } from '@jest/globals';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DevCluster } from '@raftmq/simulator';
 import { CHECKOUT } from '../../checkout.js';
 import { adminApiPage } from '../../../scripts/reference/admin-api-page.js';
 import { benchmarkChart } from '../../../scripts/reference/benchmark-chart.js';
@@ -16,6 +15,7 @@ import {
 } from '../../../scripts/reference/metrics-page.js';
 import { rocketMqKeysPage } from '../../../scripts/reference/rocketmq-keys-page.js';
 import { settingsPage } from '../../../scripts/reference/settings-page.js';
+import { startCluster } from '../../harness/index.js';
 
 test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/cli.md', cliPage],
@@ -34,21 +34,15 @@ test.each<[string, () => string | Promise<string>]>([
 });
 
 test('the metrics page has exactly the metrics that a broker and a NameServer export', async () => {
-  const cluster = await DevCluster.start({ replicas: 1, secure: true });
-  try {
-    const scrapes = await Promise.all(
-      cluster
-        .ready()
-        .nodes.map(async (node) => (await fetch(`http://${node.metrics}/metrics`)).text()),
-    );
-    const exported = [...scrapes.join('\n').matchAll(/^# TYPE (\w+) (\w+)$/gm)]
-      .filter(([, name]) => METRIC_NAME.test(name!))
-      .map(([, name, kind]) => `${name} ${kind}`);
-    const documented = definedMetrics()
-      .filter(({ name }) => !/^raftmq_(mirror|console)_/.test(name))
-      .map(({ name, kind }) => `${name} ${kind}`);
-    expect(new Set(documented)).toEqual(new Set(exported));
-  } finally {
-    await cluster.stop();
-  }
+  const cluster = await startCluster({ dev: true, replicas: 1, secure: true });
+  const scrapes = await Promise.all(
+    cluster.nodes.map(async (node) => (await node.get('/metrics')).body),
+  );
+  const exported = [...scrapes.join('\n').matchAll(/^# TYPE (\w+) (\w+)$/gm)]
+    .filter(([, name]) => METRIC_NAME.test(name!))
+    .map(([, name, kind]) => `${name} ${kind}`);
+  const documented = definedMetrics()
+    .filter(({ name }) => !/^raftmq_(mirror|console)_/.test(name))
+    .map(({ name, kind }) => `${name} ${kind}`);
+  expect(new Set(documented)).toEqual(new Set(exported));
 });

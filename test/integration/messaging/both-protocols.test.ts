@@ -1,48 +1,42 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, SimpleConsumer, type MessageView } from '@raftmq/client';
+import { type AdminClient, type SimpleConsumer, type MessageView } from '@raftmq/client';
 import { messagesIn, requestCode } from '@raftmq/protocol';
-import { TestRemotingClient, pullFields, type Fields } from '../../harness/remoting-client.js';
-import { LocalGroup } from '../local-group.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
+import { type TestRemotingClient, pullFields, type Fields } from '../../harness/remoting-client.js';
 
 /* A group with members of both protocols. No hold ends by time here: that is in queue-shares.test.ts. */
 
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
 let sender: TestRemotingClient;
-const closers: (() => unknown)[] = [];
 
 beforeAll(async () => {
-  group = await LocalGroup.start({ pulledQueueHoldMs: '600000', messageDelayLevel: '1s' });
-  admin = new AdminClient({ endpoints: group.endpoints });
-  sender = new TestRemotingClient(group.endpointOf(await group.follower()));
-});
-
-afterAll(async () => {
-  for (const close of closers) await close();
-  sender?.socket.destroy();
-  admin?.close();
-  await group?.close();
+  cluster = await startCluster({
+    replicas: 3,
+    settings: { pulledQueueHoldMs: 600000, messageDelayLevel: '1s' },
+  });
+  admin = cluster.admin;
+  sender = cluster.remoting(await cluster.follower());
 });
 
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>
   messages.map(({ body }) => body.toString()).sort();
 
 async function makeTopic(name: string, queues: number, bodiesEach: string[] = []): Promise<void> {
-  await admin.topics.create({ name, type: 'MIXED', queues, permission: 6 });
+  await cluster.createTopic(name, 'MIXED', queues);
   for (let e = 0; e < queues; e++)
     for (const body of bodiesEach) await sender.send(name, `${body}${e}`, {}, { e });
 }
 
 /** A remoting consumer in group `name`, registered at every replica and connected to a follower. */
 async function remotingMember(name: string, topics = [name], messageModel = 'CLUSTERING') {
-  const all = LocalGroup.ids.map((id) => new TestRemotingClient(group.endpointOf(id)));
+  const all = cluster.brokers().map((node) => cluster.remoting(node));
   const leave = (): void => all.forEach(({ socket }) => socket.destroy());
-  closers.push(leave);
   const subscriptionDataSet = [...topics, `%RETRY%${name}`].map((topic) => ({ topic }));
   const consumerDataSet = [{ groupName: name, messageModel, subscriptionDataSet }];
   for (const one of all) await one.ok('HEART_BEAT', {}, { clientID: 'old', consumerDataSet });
-  const client = all[await group.follower()]!;
+  const client = all[(await cluster.follower()).id]!;
   const fields = pullFields(name);
   return {
     client,
@@ -67,16 +61,8 @@ async function remotingMember(name: string, topics = [name], messageModel = 'CLU
   };
 }
 
-async function v5Member(name: string): Promise<SimpleConsumer> {
-  const consumer = new SimpleConsumer({
-    endpoints: group.endpoints,
-    group: name,
-    subscriptions: { [name]: '*' },
-    awaitMs: 50,
-  });
-  closers.push(() => consumer.close());
-  await consumer.start();
-  return consumer;
+async function grpcMember(name: string): Promise<SimpleConsumer> {
+  return cluster.simpleConsumer({ group: name, subscriptions: { [name]: '*' }, awaitMs: 50 });
 }
 
 async function receive(consumer: SimpleConsumer, count: number): Promise<MessageView[]> {
@@ -84,7 +70,7 @@ async function receive(consumer: SimpleConsumer, count: number): Promise<Message
   await waitFor(async () => {
     got.push(...(await consumer.receive(32, 600_000)));
     return got.length >= count;
-  }, `${count} messages come`);
+  }, `${count} messages arrive`);
   return got;
 }
 
@@ -100,8 +86,8 @@ test('each message goes to one protocol, and the queues of a leaving member go t
   ]);
   const notices = remoting.notices();
 
-  const v5 = await v5Member('both');
-  const got = await receive(v5, 4);
+  const grpc = await grpcMember('both');
+  const got = await receive(grpc, 4);
   expect(bodies(got)).toEqual(['a2', 'a3', 'b2', 'b3']);
   await waitFor(() => remoting.notices() > notices, 'the remoting member is notified');
   expect(await remoting.members()).toEqual(['old', '~v5-0']);
@@ -118,25 +104,28 @@ test('each message goes to one protocol, and the queues of a leaving member go t
   // A queue moves to a remoting member when its leases end, without redelivering consumed messages.
   await sender.send('both', 'c2', {}, { e: 2 });
   expect(await remoting.pull(2)).toEqual([]);
-  for (const message of got) await v5.ack(message);
-  expect(await v5.receive(32, 600_000)).toEqual([]);
+  for (const message of got) await grpc.ack(message);
+  expect(await grpc.receive(32, 600_000)).toEqual([]);
   expect(bodies(await remoting.pull(2))).toEqual(['c2']);
-  await v5.close();
-  await waitFor(async () => (await remoting.members()).length === 1, 'the stand-in is gone');
+  await grpc.close();
+  await waitFor(
+    async () => (await remoting.members()).length === 1,
+    'the gRPC member is no longer listed',
+  );
   await remoting.commit(3, 0);
   expect(await remoting.committed(3)).toBe(2);
 
   await remoting.commit(0, 2);
   await remoting.commit(1, 1);
   remoting.leave();
-  expect(bodies(await receive(await v5Member('both'), 2))).toEqual(['b1', 'c2']);
+  expect(bodies(await receive(await grpcMember('both'), 2))).toEqual(['b1', 'c2']);
 });
 
 test('a remoting member starts at the first message of a queue that gRPC members have not read', async () => {
   await makeTopic('begins', 2, ['a']);
   const remoting = await remotingMember('begins');
   await remoting.pull(1);
-  await receive(await v5Member('begins'), 1);
+  await receive(await grpcMember('begins'), 1);
   expect(await remoting.committed(1, { setZeroIfNotFound: false })).toBe(0);
 });
 
@@ -144,13 +133,13 @@ test('no queue is left to a member that does not read its topic, and broadcastin
   await makeTopic('part', 2, ['a']);
   await makeTopic('rest', 2);
   const remoting = await remotingMember('part', ['part', 'rest']);
-  await receive(await v5Member('part'), 2);
+  await receive(await grpcMember('part'), 2);
   expect(await remoting.members()).toEqual(['old']);
 
   await makeTopic('cast', 1, ['a']);
   const listener = await remotingMember('cast', ['cast'], 'BROADCASTING');
   expect(bodies(await listener.pull(0))).toEqual(['a0']);
-  expect(bodies(await receive(await v5Member('cast'), 1))).toEqual(['a0']);
+  expect(bodies(await receive(await grpcMember('cast'), 1))).toEqual(['a0']);
 });
 
 test('retries left by the last remoting member are delivered to gRPC members as normal messages', async () => {
@@ -164,11 +153,11 @@ test('retries left by the last remoting member are delivered to gRPC members as 
     await remoting.client.ok('CONSUMER_SEND_MSG_BACK', { group: 'left', offset });
   await remoting.commit(0, 2);
   await waitFor(async () => (await remoting.pull(0, retries)).length === 3, 'they are due');
-  const v5 = await v5Member('left');
-  expect(await v5.receive(32, 600_000)).toEqual([]);
+  const grpc = await grpcMember('left');
+  expect(await grpc.receive(32, 600_000)).toEqual([]);
 
   remoting.leave();
-  const [a, b, c] = await receive(v5, 3);
+  const [a, b, c] = await receive(grpc, 3);
   expect([a, b, c]).toMatchObject(
     ['left', 'left', 'other'].map((topic, i) => ({
       topic,
@@ -176,14 +165,14 @@ test('retries left by the last remoting member are delivered to gRPC members as 
       deliveryAttempt: 2,
     })),
   );
-  await v5.ack(a!);
-  await v5.ack(c!);
-  await v5.changeInvisible(b!, 10);
-  const [again] = await receive(v5, 1);
+  await grpc.ack(a!);
+  await grpc.ack(c!);
+  await grpc.changeInvisible(b!, 10);
+  const [again] = await receive(grpc, 1);
   expect(again).toMatchObject({ messageId: b!.messageId, deliveryAttempt: 3 });
-  await v5.changeInvisible(again!, 10);
+  await grpc.changeInvisible(again!, 10);
   await waitFor(async () => {
-    expect(await v5.receive(32, 600_000)).toEqual([]);
+    expect(await grpc.receive(32, 600_000)).toEqual([]);
     const response = await sender.ok('QUERY_CONSUMER_OFFSET', {
       ...pullFields('left'),
       ...retries,
@@ -200,11 +189,11 @@ test('the next leader leases nothing from a queue that an orderly remoting membe
   const remoting = await remotingMember('steps');
   const mqSet = [{ topic: 'steps', brokerName: 'broker-a', queueId: 0 }];
   await remoting.client.ok('LOCK_BATCH_MQ', {}, { consumerGroup: 'steps', clientId: 'old', mqSet });
-  await group.stop(await group.leader());
-  const v5 = await v5Member('steps');
-  expect(bodies(await receive(v5, 1))).toEqual(['a1']);
-  expect(await v5.receive(32, 600_000)).toEqual([]);
+  await (await cluster.leader()).stop();
+  const grpc = await grpcMember('steps');
+  expect(bodies(await receive(grpc, 1))).toEqual(['a1']);
+  expect(await grpc.receive(32, 600_000)).toEqual([]);
   expect(await remoting.members()).toEqual(['old', '~v5-0']);
   remoting.leave();
-  expect(bodies(await receive(v5, 1))).toEqual(['a0']);
+  expect(bodies(await receive(grpc, 1))).toEqual(['a0']);
 });

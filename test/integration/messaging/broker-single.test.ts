@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import {
   credentials,
   loadPackageDefinition,
@@ -10,17 +10,14 @@ import {
 import { loadSync } from '@grpc/proto-loader';
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { startBroker } from '../local-group.js';
 import { CHECKOUT } from '../../checkout.js';
+import { onCleanup, startCluster, type ClusterNode } from '../../harness/index.js';
 
-/* One replica, driven as any gRPC client would: with the interface files and nothing else of ours. */
+/* One replica, called by a plain gRPC client that uses only the .proto files. */
 
 interface Status {
   readonly code: number;
@@ -54,30 +51,18 @@ const definition = loadPackageDefinition(
   };
 };
 
-let directory: string;
-let broker: Broker;
+let broker: ClusterNode;
 let client: Client;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'raftmq-single-'));
-  await start();
-});
-
-afterAll(async () => {
-  client.close();
-  await broker.stop();
-  await rm(directory, { recursive: true, force: true });
-});
-
-async function start(): Promise<void> {
-  broker = await startBroker({ dataDir: directory, autoCreateTopic: 'true' });
+  broker = (await startCluster({ settings: { autoCreateTopic: true } })).node();
   client = newClient();
-  await waitFor(() => broker.role.writable, 'the broker takes writes');
-}
+  onCleanup(() => client.close());
+});
 
 function newClient(): Client {
   return new definition.apache.rocketmq.v2.MessagingService(
-    `127.0.0.1:${broker.grpcPort}`,
+    broker.grpc,
     credentials.createInsecure(),
     { 'grpc.max_send_message_length': -1 },
   );
@@ -183,7 +168,7 @@ const messagesOf = (parts: readonly Part[]) =>
   parts.flatMap((part) => (part.message ? [part.message] : []));
 
 describe('sending and receiving', () => {
-  test('a message comes back as it was sent, once', async () => {
+  test('a message is delivered unchanged, and only once', async () => {
     const body = Buffer.from('a body with \u{1f600}');
     const system = { messageId: 'ID-1', tag: 'a', keys: ['k1', 'k 2'] };
     const sent = await send(message('orders', { body, system, properties: { city: 'Bonn' } }));
@@ -213,7 +198,7 @@ describe('sending and receiving', () => {
     expect((await receive('orders')).map((part) => part.status?.code)).toEqual([40401, undefined]);
   });
 
-  test('a poll is held, and ends with the message that comes meanwhile', async () => {
+  test('a long poll returns a message that arrives while it waits', async () => {
     await send(message('held'));
     expect(messagesOf(await receive('held'))).toHaveLength(1);
     const poll = receive('held', { longPollingTimeout: { seconds: 20, nanos: 0 } });
@@ -229,7 +214,7 @@ describe('sending and receiving', () => {
     expect(parts.map((part) => part.status?.code)).toEqual([40401, undefined]);
   });
 
-  test('a cancelled poll takes nothing with it', async () => {
+  test('a canceled poll leases no message', async () => {
     await send(message('cancelled'));
     expect(messagesOf(await receive('cancelled'))).toHaveLength(1);
     const poll = startReceive('cancelled', { longPollingTimeout: { seconds: 20, nanos: 0 } });
@@ -243,7 +228,7 @@ describe('sending and receiving', () => {
     expect(messagesOf(await receive('cancelled'))).toHaveLength(1);
   });
 
-  test('tags choose, a nack brings back at once with the next attempt', async () => {
+  test('a tag filter selects messages, and a nack redelivers at once as the next attempt', async () => {
     await send(
       message('tags', { system: { tag: 'a' } }),
       message('tags', { system: { tag: 'b' } }),
@@ -278,8 +263,8 @@ describe('sending and receiving', () => {
     });
     await send(message('kept', { system: { messageId: 'open' } }));
     client.close();
-    await broker.stop();
-    await start();
+    await broker.restart();
+    client = newClient();
     expect(
       messagesOf(await receive('kept')).map((left) => left.systemProperties.messageId),
     ).toEqual(['open']);
@@ -343,7 +328,7 @@ describe('bad input gets an error response, and stores nothing', () => {
     expect(await stored()).toBe(before);
   });
 
-  test('names that an object would treat specially are names like others', async () => {
+  test('__proto__ and constructor are ordinary topic names', async () => {
     expect((await send(message('__proto__'))).status.code).toBe(OK);
     expect((await send(message('constructor'))).status.code).toBe(OK);
     expect(messagesOf(await receive('__proto__'))).toHaveLength(1);
@@ -453,8 +438,8 @@ describe('bad input gets an error response, and stores nothing', () => {
     await expect(response).rejects.toMatchObject({ code: 12 });
   });
 
-  test('bytes that are no HTTP/2 at all end their own connection only', async () => {
-    const socket: Socket = connect(broker.grpcPort, '127.0.0.1');
+  test('bytes that are not HTTP/2 close only their own connection', async () => {
+    const socket: Socket = connect(broker.ports.grpc, '127.0.0.1');
     const closed = new Promise((resolve) => socket.on('close', resolve));
     socket.on('error', () => undefined);
     let response = '';
@@ -512,7 +497,7 @@ describe('telemetry', () => {
     expect(await ended).toMatchObject({ code: 0 });
   });
 
-  test('settings that make no sense end the stream', async () => {
+  test('invalid settings end the stream', async () => {
     const stream = open();
     const failed = new Promise<Error>((resolve) => stream.on('error', resolve));
     stream.on('data', () => undefined);
@@ -525,7 +510,7 @@ describe('telemetry', () => {
 });
 
 test('health and metrics are served, names of RocketMQ included', async () => {
-  const ready = await fetch(`http://127.0.0.1:${broker.metricsPort}/readyz`);
+  const ready = await fetch(`http://${broker.metrics}/readyz`);
   expect([ready.status, await ready.json()]).toEqual([200, { ready: true, reasons: [] }]);
   const text = await metrics();
   expect(text).toMatch(/^rocketmq_messages_in_total\{.*topic="orders"\} \d+$/m);
@@ -537,12 +522,12 @@ test('health and metrics are served, names of RocketMQ included', async () => {
   expect([...watched].filter((name) => !text.includes(`# TYPE ${name} `))).toEqual([]);
 });
 
-/** Waits until the broker holds so many polls. */
+/** Waits until the broker holds this many polls. */
 async function waiting(count: number): Promise<void> {
   const polls = `raftmq_poll_waiting{broker_group="broker-a"} ${count}\n`;
   await waitFor(async () => (await metrics()).includes(polls), `${count} polls wait`);
 }
 
 async function metrics(): Promise<string> {
-  return (await fetch(`http://127.0.0.1:${broker.metricsPort}/metrics`)).text();
+  return (await fetch(`http://${broker.metrics}/metrics`)).text();
 }

@@ -1,10 +1,10 @@
 import { connect } from 'node:net';
 import { deflateSync, gunzipSync, gzipSync, inflateSync } from 'node:zlib';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { compressFrameSync } from 'lz4-napi';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer } from '@raftmq/client';
+import { type AdminClient, type Producer } from '@raftmq/client';
 import {
   bodyMatchesDigest,
   decodePullMessageResponse,
@@ -20,31 +20,32 @@ import {
   type StoredMessage,
 } from '@raftmq/protocol';
 import { decodeFrame, encodeFrame, type Frame } from '@raftmq/rpc';
+import { autoClose, startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { flags, java, TEXT } from './java-bodies.js';
-import { LocalGroup } from '../local-group.js';
-import { metricSum } from '../bad-input/mutated-frames.js';
-import { pullFields, TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
+import { pullFields, type TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
 
 /* Every client gets a compressed body in a form that it can read. All requests go to a follower. */
 
 const MIB = 1024 * 1024;
 const zstdZeros = (mib: number): Buffer => Buffer.concat(Array(mib).fill(java.zstdMib));
 
-let group: LocalGroup;
-let address: string;
+let cluster: Cluster;
+let follower: ClusterNode;
 let admin: AdminClient;
 let client: TestRemotingClient;
 let grpc: Client;
 let producer: Producer;
 
 beforeAll(async () => {
-  group = await LocalGroup.start({ transactionCheckFirstMs: '100', messageDelayLevel: '1s' });
-  address = group.endpointOf(await group.follower());
-  client = new TestRemotingClient(address);
-  grpc = new Client(address, credentials.createInsecure());
-  admin = new AdminClient({ endpoints: group.endpoints });
-  producer = new Producer({ endpoints: group.endpoints });
-  await producer.start();
+  cluster = await startCluster({
+    replicas: 3,
+    settings: { transactionCheckFirstMs: 100, messageDelayLevel: '1s' },
+  });
+  follower = await cluster.follower();
+  client = cluster.remoting(follower);
+  grpc = autoClose(new Client(follower.grpc, credentials.createInsecure()));
+  admin = cluster.admin;
+  producer = await cluster.producer();
   await fill('all', [
     [flags.zlib, java.zlib],
     [flags.lz4, java.lz4],
@@ -58,17 +59,9 @@ beforeAll(async () => {
   }
 });
 
-afterAll(async () => {
-  client?.socket.destroy();
-  grpc?.close();
-  admin?.close();
-  await producer?.close();
-  await group?.close();
-});
-
 /** Creates a topic with one queue, and sends bodies with their system flags. */
 async function fill(topic: string, bodies: readonly (readonly [number, Buffer])[]): Promise<void> {
-  await admin.topics.create({ name: topic, type: 'MIXED', queues: 1, permission: 6 });
+  await cluster.createTopic(topic, 'MIXED');
   for (const [n, [f, body]] of bodies.entries())
     await client.send(topic, body, { UNIQ_KEY: `${topic}${n}`, KEYS: 'key' }, { f });
 }
@@ -124,7 +117,7 @@ async function callAs(as: string, name: RequestName, fields: Fields): Promise<Fr
     .toString('latin1')
     .replace('"JAVA"', `"${language}"`)
     .replace(/"version":\d+/, `"version":${version}`);
-  const socket = connect(Number(address.split(':')[1]), '127.0.0.1');
+  const socket = connect(follower.ports.grpc, '127.0.0.1');
   socket.write(frame, 'latin1');
   const chunks: Buffer[] = [];
   for await (const chunk of socket) {
@@ -287,8 +280,8 @@ test('a malformed or oversized body is counted, and dead-lettered or marked', as
     [flags.zstd, zstdZeros(17)],
   ] as const;
   await fill('bad', [...bad, [flags.lz4, java.lz4]]);
-  const metrics = [`127.0.0.1:${group.broker(await group.leader()).metricsPort}`];
-  const failures = () => metricSum(metrics, /^raftmq_body_conversion_failures_total/);
+  const leader = await cluster.leader();
+  const failures = () => cluster.metricSum(/^raftmq_body_conversion_failures_total/, [leader]);
   const before = await failures();
   expect((await receive('bad', 'HTTP', 1)).flat()).toMatchObject([{ body: Buffer.from(TEXT) }]);
   expect(await failures()).toBe(before + bad.length);

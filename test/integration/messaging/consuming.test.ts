@@ -1,47 +1,31 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import {
-  AdminClient,
+  type AdminClient,
   type MessageView,
-  Producer,
-  PullConsumer,
-  PushConsumer,
+  type Producer,
   type PushConsumerOptions,
   RejectedMessage,
-  SimpleConsumer,
 } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { startCluster, type Cluster } from '../../harness/index.js';
 
-/* Three replicas as processes, and consumers of our package: pull, push, broadcasting, resets, dead letters. */
+/* The consumers of `@raftmq/client` against three replicas, whose leader some tests kill. */
 
-let cluster: DevCluster;
+let cluster: Cluster;
 let admin: AdminClient;
 let producer: Producer;
-let directory: string;
-let endpoints: string;
 
 beforeAll(async () => {
-  cluster = await DevCluster.start();
-  endpoints = [0, 1, 2].map((n) => cluster.endpointOf(n)).join(';');
-  admin = new AdminClient({ endpoints });
-  producer = new Producer({ endpoints });
-  await producer.start();
-  directory = await mkdtemp(join(tmpdir(), 'raftmq-consuming-'));
+  cluster = await startCluster({
+    dev: true,
+    nameserver: false,
+    settings: { electionTimeoutMs: '10s' },
+  });
+  admin = cluster.admin;
+  producer = await cluster.producer({ requestTimeoutMs: 30_000 });
 });
-
-afterAll(async () => {
-  await producer?.close();
-  admin?.close();
-  await cluster?.stop();
-  await rm(directory, { recursive: true, force: true });
-});
-
-async function createTopic(name: string, queues: number): Promise<void> {
-  await admin.topics.create({ name, type: 'NORMAL', queues, permission: 6 });
-}
 
 async function sendAll(topic: string, from: number, count: number): Promise<void> {
   const bodies = Array.from({ length: count }, (_, i) => String(from + i));
@@ -52,23 +36,19 @@ async function sendAll(topic: string, from: number, count: number): Promise<void
   }
 }
 
-function push(options: Partial<PushConsumerOptions> & Pick<PushConsumerOptions, 'group'>) {
-  return new PushConsumer({ endpoints, subscriptions: {}, ...options });
-}
-
 const text = (message: MessageView): string => message.body.toString();
 
 /** Kills the leader with SIGKILL and waits until there is one again. */
 async function killLeader(): Promise<void> {
-  await cluster.kill(await cluster.leader());
+  await (await cluster.leader()).kill();
   await cluster.leader();
 }
 
 describe('operators', () => {
-  test('have a member try a message, and see what it is doing, wherever it is connected', async () => {
-    await createTopic('retried', 1);
+  test('verify a message and get a stack trace at a member of any replica', async () => {
+    await cluster.createTopic('retried');
     const seen: string[] = [];
-    const consumer = push({
+    const consumer = await cluster.pushConsumer({
       group: 'triers',
       subscriptions: { retried: '*' },
       listener: (message) => {
@@ -76,7 +56,6 @@ describe('operators', () => {
         if (seen.length === 3) throw new Error('enough');
       },
     });
-    await consumer.start();
     const { messageId } = await producer.send({ topic: 'retried', body: 'one' });
     const progress = async () => (await admin.consumerGroups.describe('triers'))[0]?.progress;
     await waitFor(async () => (await progress())?.[0]?.committedOffset === 1, 'acked');
@@ -107,12 +86,11 @@ describe('operators', () => {
 });
 
 describe('pull', () => {
-  test('offsets move on through a leader’s death, and every message comes once, in order', async () => {
-    await createTopic('pulled', 4);
+  test('offsets survive a leader kill, and every message arrives once and in order', async () => {
+    await cluster.createTopic('pulled', 'NORMAL', 4);
     const sentFromMs = Date.now();
     await sendAll('pulled', 0, 120);
-    const consumer = new PullConsumer({ endpoints, group: 'pullers', batchSize: 16 });
-    await consumer.start();
+    const consumer = await cluster.pullConsumer({ group: 'pullers', batchSize: 16 });
     const queues = await consumer.queues('pulled');
     expect(queues).toHaveLength(4);
     consumer.assign(queues);
@@ -140,37 +118,35 @@ describe('pull', () => {
     await consumer.commit();
     expect(new Set(seen).size).toBe(200);
     // A late commit by another consumer does not move the group back.
-    const rival = new PullConsumer({ endpoints, group: 'pullers' });
-    await rival.start();
-    rival.assign([queues[0]!]);
-    rival.seek(queues[0]!, 1);
-    await rival.commit();
-    expect(await rival.committed(queues[0]!)).toBe(next.get(queues[0]!.queueId));
-    const times = await rival.offsetsForTimes(
+    const other = await cluster.pullConsumer({ group: 'pullers' });
+    other.assign([queues[0]!]);
+    other.seek(queues[0]!, 1);
+    await other.commit();
+    expect(await other.committed(queues[0]!)).toBe(next.get(queues[0]!.queueId));
+    const times = await other.offsetsForTimes(
       new Map([
         [queues[0]!, sentFromMs - 1_000],
         [queues[1]!, Date.now() + 60_000],
       ]),
     );
     expect([...times.values()]).toEqual([0, next.get(queues[1]!.queueId)]);
-    await rival.close();
+    await other.close();
     await consumer.close();
-    await cluster.allUp();
+    await cluster.ready();
   });
 });
 
 describe('a topic that is deleted and recreated', () => {
-  test('is read from its first message by those who keep their own offsets', async () => {
-    await createTopic('recreated', 1);
+  test('is read from its first message by consumers that keep their own offsets', async () => {
+    await cluster.createTopic('recreated');
     const broadcast: string[] = [];
-    const member = push({
+    const member = await cluster.pushConsumer({
       group: 'recreated-readers',
       subscriptions: { recreated: '*' },
       messageModel: 'broadcasting',
       listener: (message) => void broadcast.push(text(message)),
     });
-    const consumer = new PullConsumer({ endpoints, group: 'recreated-pullers', autoCommit: true });
-    await Promise.all([member.start(), consumer.start()]);
+    const consumer = await cluster.pullConsumer({ group: 'recreated-pullers', autoCommit: true });
     const [queue] = await consumer.queues('recreated');
     consumer.assign([queue!]);
     const pulled: string[] = [];
@@ -182,12 +158,12 @@ describe('a topic that is deleted and recreated', () => {
     await sendAll('recreated', 0, 10);
     await both(10, 'the first topic is read');
     await admin.topics.delete('recreated');
-    await createTopic('recreated', 1);
+    await cluster.createTopic('recreated');
     // Fewer than there were before, then more.
     await sendAll('recreated', 10, 5);
     await both(15, 'the second topic is read');
     await sendAll('recreated', 15, 10);
-    await both(25, 'and goes on');
+    await both(25, 'the later messages are read');
     const all = Array.from({ length: 25 }, (_, i) => String(i));
     for (const seen of [pulled, broadcast])
       expect(seen.sort((a, b) => Number(a) - Number(b))).toEqual(all);
@@ -198,15 +174,14 @@ describe('a topic that is deleted and recreated', () => {
 });
 
 describe('reset', () => {
-  test('members that run get everything again; a leader kill does not undo it', async () => {
-    await createTopic('again', 2);
+  test('redelivers everything to running members, and survives a leader kill', async () => {
+    await cluster.createTopic('again', 'NORMAL', 2);
     const seen: string[] = [];
-    const consumer = push({
+    const consumer = await cluster.pushConsumer({
       group: 'again-group',
       subscriptions: { again: '*' },
       listener: (message) => void seen.push(text(message)),
     });
-    await consumer.start();
     await sendAll('again', 0, 40);
     await waitFor(() => seen.length >= 40, 'all are consumed');
     const lag = async (): Promise<number> => {
@@ -226,15 +201,12 @@ describe('reset', () => {
     for (let i = 0; i < 40; i++)
       expect(seen.filter((body) => body === String(i)).length).toBeGreaterThanOrEqual(2);
     await consumer.close();
-    await cluster.allUp();
+    await cluster.ready();
   });
-});
 
-describe('reset', () => {
-  test('a PullConsumer that runs begins there, too, instead of undoing it', async () => {
-    await createTopic('pulled-again', 1);
-    const consumer = new PullConsumer({ endpoints, group: 'pull-again', autoCommit: true });
-    await consumer.start();
+  test('moves a running PullConsumer, whose commits do not undo it', async () => {
+    await cluster.createTopic('pulled-again');
+    const consumer = await cluster.pullConsumer({ group: 'pull-again', autoCommit: true });
     consumer.assign(await consumer.queues('pulled-again'));
     const seen: string[] = [];
     const take = (count: number) =>
@@ -259,13 +231,13 @@ describe('reset', () => {
 });
 
 describe('graceful drain', () => {
-  test('100 in flight: what is worked on is finished, the rest goes to the other member, nothing twice', async () => {
-    await createTopic('drained', 2);
+  test('running listeners finish, and the other member gets the remaining messages without duplicates', async () => {
+    await cluster.createTopic('drained', 'NORMAL', 2);
     const handled: string[] = [];
     let working = 0;
     let release = (): void => undefined;
     const released = new Promise<void>((resolve) => (release = resolve));
-    const leaving = push({
+    const leaving = await cluster.pushConsumer({
       group: 'drain-group',
       subscriptions: { drained: '*' },
       concurrency: 30,
@@ -275,9 +247,8 @@ describe('graceful drain', () => {
         handled.push(text(message));
       },
     });
-    await leaving.start();
     await sendAll('drained', 0, 100);
-    await waitFor(() => working === 30, 'all places are taken');
+    await waitFor(() => working === 30, 'all listeners are busy');
     await waitFor(
       async () =>
         (await admin.consumerGroups.describe('drain-group'))[0]!.progress.reduce(
@@ -287,7 +258,7 @@ describe('graceful drain', () => {
       'all are in flight',
     );
     const closing = leaving.close();
-    const staying = push({
+    const staying = await cluster.pushConsumer({
       group: 'drain-group',
       subscriptions: { drained: '*' },
       listener: (message) => {
@@ -295,8 +266,7 @@ describe('graceful drain', () => {
         handled.push(text(message));
       },
     });
-    await staying.start();
-    // What was given back comes while the others are still worked on.
+    // The released messages arrive while the listeners still hold the others.
     await waitFor(() => handled.length >= 70, 'the rest is consumed elsewhere');
     release();
     await closing;
@@ -314,12 +284,12 @@ describe('graceful drain', () => {
 });
 
 describe('broadcasting', () => {
-  test('three members get all messages each; a file remembers how far one was', async () => {
-    await createTopic('news', 2);
-    const progressFile = join(directory, 'progress.json');
+  test('three members get all messages each; a progress file keeps the offsets of one', async () => {
+    await cluster.createTopic('news', 'NORMAL', 2);
+    const progressFile = join(cluster.directory, 'progress.json');
     const seen: string[][] = [[], [], []];
     const member = (n: number, more: Partial<PushConsumerOptions> = {}) =>
-      push({
+      cluster.pushConsumer({
         group: 'readers',
         subscriptions: { news: '*' },
         messageModel: 'broadcasting',
@@ -329,18 +299,16 @@ describe('broadcasting', () => {
         },
         ...more,
       });
-    const members = [member(0, { progressFile }), member(1), member(2)];
-    await Promise.all(members.map((one) => one.start()));
+    const members = await Promise.all([member(0, { progressFile }), member(1), member(2)]);
     await sendAll('news', 0, 100);
-    await waitFor(() => seen.every((own) => own.length >= 100), 'all got all');
+    await waitFor(() => seen.every((own) => own.length >= 100), 'each member has all messages');
     await members[0]!.close();
     const { offsets } = JSON.parse(await readFile(progressFile, 'utf8')) as {
       offsets: Record<string, number>;
     };
     expect(Object.values(offsets).reduce((sum, offset) => sum + offset, 0)).toBe(100);
     await sendAll('news', 100, 10);
-    const back = member(0, { progressFile });
-    await back.start();
+    const back = await member(0, { progressFile });
     await waitFor(() => seen.every((own) => own.length >= 110), 'all got the rest');
     for (const own of seen) {
       expect(own).toHaveLength(110);
@@ -351,8 +319,8 @@ describe('broadcasting', () => {
 });
 
 describe('batches, failures, dead letters', () => {
-  test('a listener gets up to N; failures follow the group’s policy; rejects go to the DLQ, and back once', async () => {
-    await createTopic('work', 1);
+  test('batches are limited, failures follow the retry policy, and dead letters are resent once', async () => {
+    await cluster.createTopic('work');
     await admin.consumerGroups.create({
       name: 'workers',
       fifo: false,
@@ -362,7 +330,7 @@ describe('batches, failures, dead letters', () => {
     const batches: number[] = [];
     const attempts = new Map<string, number[]>();
     let healed = false;
-    const consumer = push({
+    const consumer = await cluster.pushConsumer({
       group: 'workers',
       subscriptions: { work: '*' },
       batchSizeMax: 4,
@@ -379,7 +347,6 @@ describe('batches, failures, dead letters', () => {
       },
     });
     await producer.send({ topic: 'work', body: Buffer.from('bad'), properties: { shop: '1' } });
-    await consumer.start();
     await waitFor(() => attempts.has('bad'), 'the first is seen');
     await producer.send({ topic: 'work', body: Buffer.from('flaky') });
     const letters = async () => {
@@ -405,8 +372,7 @@ describe('batches, failures, dead letters', () => {
     expect(flaky!.lastDeliveryMs - flaky!.firstDeliveryMs).toBeGreaterThanOrEqual(400);
 
     // Readable as a topic.
-    const reader = new PullConsumer({ endpoints, group: 'dlq-readers' });
-    await reader.start();
+    const reader = await cluster.pullConsumer({ group: 'dlq-readers' });
     reader.assign(await reader.queues('%DLQ%workers'));
     const read: MessageView[] = [];
     while (read.length < 2) read.push(...(await reader.poll(5_000)));
@@ -415,9 +381,9 @@ describe('batches, failures, dead letters', () => {
     await reader.close();
 
     healed = true;
-    const resend = await cluster.admin('dlq', 'resend', 'workers', '--all', '--json');
+    const resend = await cluster.run('dlq', 'resend', 'workers', '--all', '--json');
     expect(JSON.parse(resend)).toMatchObject({ sent: 2, sentBefore: 0, failed: 0 });
-    const second = await cluster.admin('dlq', 'resend', 'workers', '--all', '--json');
+    const second = await cluster.run('dlq', 'resend', 'workers', '--all', '--json');
     expect(JSON.parse(second)).toMatchObject({ sent: 0, sentBefore: 2, failed: 0 });
     await waitFor(
       () => attempts.get('bad')!.length === 2 && attempts.get('flaky')!.length === 4,
@@ -426,29 +392,26 @@ describe('batches, failures, dead letters', () => {
     const before = batches.length;
     await consumer.close();
     await sendAll('work', 0, 20);
-    const fresh = push({
+    const fresh = await cluster.pushConsumer({
       group: 'workers',
       subscriptions: { work: '*' },
       batchSizeMax: 4,
       batchListener: (messages) => void batches.push(messages.length),
     });
-    await fresh.start();
     const total = (): number => batches.slice(before).reduce((sum, size) => sum + size, 0);
     await waitFor(() => total() === 20, 'all are consumed');
     expect(Math.max(...batches)).toBe(4);
     await fresh.close();
   });
 
-  test('the lag is what the filter lets pass: for the operator, and in the metric', async () => {
-    await createTopic('tagged', 2);
+  test('the lag counts only messages that match the filter, in the admin API and in the metric', async () => {
+    await cluster.createTopic('tagged', 'NORMAL', 2);
     for (let i = 0; i < 100; i++)
       await producer.send({ topic: 'tagged', body: 'x', tag: i % 10 === 0 ? 'few' : 'many' });
-    const consumer = new SimpleConsumer({
-      endpoints,
+    const consumer = await cluster.simpleConsumer({
       group: 'few-readers',
       subscriptions: { tagged: 'few' },
     });
-    await consumer.start();
     const [first] = await consumer.receive(1, 60_000);
     await consumer.ack(first!);
     const [status] = await admin.consumerGroups.describe('few-readers');
@@ -460,19 +423,18 @@ describe('batches, failures, dead letters', () => {
   });
 
   test('a paused group gets nothing until it is resumed', async () => {
-    await createTopic('paused', 1);
-    await cluster.admin('group', 'create', 'sleepers', '--consume-enable', 'false');
+    await cluster.createTopic('paused');
+    await cluster.run('group', 'create', 'sleepers', '--consume-enable', 'false');
     const seen: string[] = [];
-    const consumer = push({
+    const consumer = await cluster.pushConsumer({
       group: 'sleepers',
       subscriptions: { paused: '*' },
       listener: (message) => void seen.push(text(message)),
     });
-    await consumer.start();
     await sendAll('paused', 0, 5);
     expect(seen).toEqual([]);
-    await cluster.admin('group', 'update', 'sleepers', '--consume-enable', 'true');
-    await waitFor(() => seen.length === 5, 'the group goes on');
+    await cluster.run('group', 'update', 'sleepers', '--consume-enable', 'true');
+    await waitFor(() => seen.length === 5, 'the group resumes');
     await consumer.close();
   });
 });

@@ -1,45 +1,32 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { AdminClient, SimpleConsumer, type DeadLetterInfo } from '@raftmq/client';
+import { type AdminClient, type DeadLetterInfo } from '@raftmq/client';
 import { messagesIn, requestCode, type StoredMessage } from '@raftmq/protocol';
-import { startBroker } from '../local-group.js';
-import { sendFields, TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
+import { sendFields, type TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
 
 /* Retries, dead letters and resends of remoting consumers, frame by frame. */
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-dead-letters-'));
-let broker: Broker;
-let endpoints: string;
+let cluster: Cluster;
 let admin: AdminClient;
 let client: TestRemotingClient;
 
 beforeAll(async () => {
-  broker = await startBroker({
-    dataDir: directory,
-    transactionCheckFirstMs: '100',
-    transactionCheckIntervalMs: '100',
-    transactionCheckMax: '1',
-    messageDelayLevel: '1s',
+  cluster = await startCluster({
+    settings: {
+      transactionCheckFirstMs: '100',
+      transactionCheckIntervalMs: '100',
+      transactionCheckMax: '1',
+      messageDelayLevel: '1s',
+    },
   });
-  endpoints = `127.0.0.1:${broker.grpcPort}`;
-  admin = new AdminClient({ endpoints });
-  client = new TestRemotingClient(endpoints);
-});
-afterAll(async () => {
-  client.socket.destroy();
-  admin.close();
-  await broker.stop();
-  rmSync(directory, { recursive: true, force: true });
+  admin = cluster.admin;
+  client = cluster.remoting();
 });
 
-const makeTopic = (name: string): Promise<void> =>
-  admin.topics.create({ name, type: 'MIXED', queues: 2, permission: 6 });
+const makeTopic = (name: string): Promise<void> => cluster.createTopic(name, 'MIXED', 2);
 
 async function pull(
   consumerGroup: string,
@@ -237,20 +224,15 @@ describe.each([
     const group = mark + 'v'.repeat(119);
     await admin.consumerGroups.create({ name: group, fifo: false, maxAttempts: 1 });
     const subscriptions = { [topic]: '*' };
-    const consumer = new SimpleConsumer({ endpoints, group, subscriptions, awaitMs: 100 });
+    const consumer = await cluster.simpleConsumer({ group, subscriptions, awaitMs: 100 });
     const next = () => waitFor(async () => (await consumer.receive(1, 60_000))[0], 'a message');
-    await consumer.start();
-    try {
-      await consumer.changeInvisible(await next(), 0);
-      await waitFor(async () => {
-        await consumer.receive(1, 60_000);
-        return (await lettersOf(group)).length > 0;
-      }, 'the message becomes a dead letter');
-      await resend(group, 0);
-      expect((await next()).properties.get('own')).toBe(own);
-    } finally {
-      await consumer.close();
-    }
+    await consumer.changeInvisible(await next(), 0);
+    await waitFor(async () => {
+      await consumer.receive(1, 60_000);
+      return (await lettersOf(group)).length > 0;
+    }, 'the message becomes a dead letter');
+    await resend(group, 0);
+    expect((await next()).properties.get('own')).toBe(own);
   });
 
   test('is checked and parked as a half message', async () => {

@@ -1,14 +1,9 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { beforeAll, expect, test } from '@jest/globals';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { AdminClient } from '@raftmq/client';
-import { runNode } from '@raftmq/simulator';
-import { startBroker } from '../local-group.js';
 import { CHECKOUT } from '../../checkout.js';
+import { autoClose, runNode, startCluster, type Cluster } from '../../harness/index.js';
 
 /*
  * Send deduplication, with the official Node.js SDK behind a relay that drops responses. The broker
@@ -23,7 +18,7 @@ const topics = { NORMAL: 'RepeatedNormal', FIFO: 'RepeatedFifo', DELAY: 'Repeate
 /** A TCP proxy that drops the first response to each send and breaks the connection. */
 class Relay {
   /** Ids of the messages whose response was lost. */
-  readonly swallowed = new Set<string>();
+  readonly dropped = new Set<string>();
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   target = 0;
@@ -59,52 +54,35 @@ class Relay {
     client.on('data', (bytes) => broker.write(bytes));
     broker.on('data', (bytes) => {
       const id = MESSAGE_ID.exec(bytes.toString('latin1'))?.[0];
-      if (id === undefined || this.swallowed.has(id)) return void client.write(bytes);
-      this.swallowed.add(id);
+      if (id === undefined || this.dropped.has(id)) return void client.write(bytes);
+      this.dropped.add(id);
       cut();
     });
   }
 }
 
-let directory: string;
-let broker: Broker;
+let cluster: Cluster;
 let relay: Relay;
-let admin: AdminClient;
 let relayPort: number;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'raftmq-repeat-'));
-  relay = new Relay();
+  relay = autoClose(new Relay());
   relayPort = await relay.listen();
   // Clients are told the port of the relay.
   const peers = `0@127.0.0.1:1@127.0.0.1:${relayPort}`;
-  broker = await startBroker({ dataDir: directory, raftPort: '0', peers });
-  relay.target = broker.grpcPort;
-  admin = new AdminClient({ endpoints: `127.0.0.1:${broker.grpcPort}` });
-  await waitFor(() => broker.role.writable, 'the broker takes writes');
+  cluster = await startCluster({ settings: { peers } });
+  relay.target = cluster.node().ports.grpc;
 });
 
-afterAll(async () => {
-  admin.close();
-  relay.close();
-  await broker.stop();
-  await rm(directory, { recursive: true, force: true });
-});
-
-/** The number behind a metric's name. */
-async function metric(name: string): Promise<number> {
-  const response = await fetch(`http://127.0.0.1:${broker.metricsPort}/metrics`);
-  const line = (await response.text()).split('\n').find((each) => each.startsWith(`${name}{`));
-  return Number(line?.split(' ').at(-1));
-}
+const metric = (name: string): Promise<number> => cluster.node().metric(`${name}{`);
 
 test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
   `${COUNT} %s messages whose response is lost are stored once each`,
   async (type) => {
     const topic = topics[type];
-    await admin.topics.create({ name: topic, type, queues: 4, permission: 6 });
+    await cluster.createTopic(topic, type, 4);
     const repeatedBefore = await metric('raftmq_send_repeated_total');
-    const swallowedBefore = relay.swallowed.size;
+    const droppedBefore = relay.dropped.size;
     const result = await runNode(
       [
         join(CHECKOUT, 'test', 'conformance', 'node-sdk', 'send-each.cjs'),
@@ -117,17 +95,17 @@ test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
     );
     expect({ code: result.code, stderr: result.stderr }).toEqual({ code: 0, stderr: '' });
     const { resends, places } = JSON.parse(result.stdout) as { resends: number; places: number };
-    const swallowed = relay.swallowed.size - swallowedBefore;
+    const dropped = relay.dropped.size - droppedBefore;
     const repeated = (await metric('raftmq_send_repeated_total')) - repeatedBefore;
     await waitFor(async () => (await metric('raftmq_timers_pending')) === 0, 'all are delivered');
-    const [status] = await admin.topics.describe(topic);
+    const [status] = await cluster.admin.topics.describe(topic);
     const stored = status!.queues.reduce((sum, queue) => sum + queue.maxOffset, 0);
     process.stderr.write(
-      `repeated sends, ${type}: ${COUNT} sent, ${swallowed} responses lost, ${resends} sent again by the SDK, ` +
+      `repeated sends, ${type}: ${COUNT} sent, ${dropped} responses lost, ${resends} sent again by the SDK, ` +
         `${repeated} deduplicated, ${stored} stored\n`,
     );
-    expect({ swallowed, resends, repeated, stored, places }).toEqual({
-      swallowed: COUNT,
+    expect({ dropped, resends, repeated, stored, places }).toEqual({
+      dropped: COUNT,
       resends: COUNT,
       repeated: COUNT,
       stored: COUNT,

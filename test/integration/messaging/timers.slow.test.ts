@@ -1,44 +1,19 @@
-import { afterEach, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { Producer, SimpleConsumer } from '@raftmq/client';
-import { DevCluster } from '@raftmq/simulator';
+import { onCleanup, startCluster, type Cluster } from '../../harness/index.js';
 
 const TOPIC = 'Later';
 
-let cluster: DevCluster | undefined;
-const closing: (() => Promise<unknown>)[] = [];
-afterEach(async () => {
-  for (const close of closing.splice(0)) await close();
-  await cluster?.stop();
-  cluster = undefined;
-});
-
-async function producer(endpoints: string): Promise<Producer> {
-  const one = new Producer({
-    endpoints,
-    topics: [TOPIC],
-    attemptsMax: 1,
-    requestTimeoutMs: 10_000,
-  });
-  await one.start();
-  closing.push(() => one.close(1_000));
-  return one;
-}
-
 /** Queue and offset of every message that arrives, and how early it was, by its body. */
-async function arrivals(
-  endpoints: string,
-): Promise<Map<string, { place: string; atMs: number }[]>> {
+async function arrivals(cluster: Cluster): Promise<Map<string, { place: string; atMs: number }[]>> {
   const found = new Map<string, { place: string; atMs: number }[]>();
   const subscriptions = { [TOPIC]: '*' };
-  const consumer = new SimpleConsumer({
-    endpoints,
+  const consumer = await cluster.simpleConsumer({
     group: 'readers',
     subscriptions,
     awaitMs: 1_000,
   });
-  await consumer.start();
   let open = true;
   const loop = async (): Promise<void> => {
     while (open) {
@@ -56,19 +31,21 @@ async function arrivals(
     }
   };
   const running = Promise.all([loop(), loop()]);
-  closing.unshift(async () => {
+  onCleanup(async () => {
     open = false;
     await running;
-    await consumer.close();
   });
   return found;
 }
 
-test('waiting messages survive the death of their leader: each comes once, none early, recalled ones never', async () => {
-  cluster = await DevCluster.start();
-  await cluster.admin('topic', 'create', TOPIC, '--type', 'DELAY', '--queues', '2');
-  const { endpoints } = cluster;
-  const sender = await producer(endpoints);
+test('delayed messages survive a leader kill: each arrives once, none early, and recalled ones never', async () => {
+  const cluster = await startCluster({ dev: true });
+  await cluster.run('topic', 'create', TOPIC, '--type', 'DELAY', '--queues', '2');
+  const sender = await cluster.producer({
+    topics: [TOPIC],
+    attemptsMax: 1,
+    requestTimeoutMs: 30_000,
+  });
   // All are sent, and some recalled, before the first of them is due.
   const startMs = Date.now() + 10_000;
   const dues = Array.from({ length: 600 }, (_, i) => startMs + i * 20);
@@ -82,10 +59,10 @@ test('waiting messages survive the death of their leader: each comes once, none 
     expect(await sender.recall(TOPIC, receipts[i]!.recallHandle)).toBe(receipts[i]!.messageId);
     recalled.add(i);
   }
-  const found = await arrivals(endpoints);
+  const found = await arrivals(cluster);
   await waitFor(() => found.size > 50, 'the first messages arrive');
-  await cluster.kill(await cluster.leader());
-  // Also over to the next leader.
+  await (await cluster.leader()).kill();
+  // This recall goes to the next leader.
   const late = 599;
   const recall = await sender
     .recall(TOPIC, receipts[late]!.recallHandle)
@@ -96,7 +73,7 @@ test('waiting messages survive the death of their leader: each comes once, none 
   const open = recall === 'recalled' || recall === 'RECALL_FAILED' ? 0 : 1;
   const expected = dues.length - recalled.size - open;
   await waitFor(() => found.size >= expected, 'all messages arrived');
-  await cluster.allUp();
+  await cluster.ready();
   for (const [body, places] of found) {
     expect(places).toHaveLength(1);
     expect(places[0]!.atMs).toBeGreaterThanOrEqual(dues[Number(body)]!);

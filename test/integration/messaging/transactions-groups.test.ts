@@ -1,12 +1,6 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { AdminClient, Producer, type SendReceipt } from '@raftmq/client';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { type AdminClient, type Producer, type SendReceipt } from '@raftmq/client';
 import {
   decodeStatusResponse,
   encodeEndTransactionRequest,
@@ -15,63 +9,34 @@ import {
   transactionResolution,
   type Status,
 } from '@raftmq/protocol';
-import { RpcChannel } from '@raftmq/rpc';
-import { startBroker } from '../local-group.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
 
-/* Two broker groups of one replica: some SDKs bring their decision to a broker that never saw the message. */
+/* Some SDKs send a transaction decision to a broker group that does not have the message. */
 
 const GROUPS = ['broker-a', 'broker-b'];
 
-let directory: string;
-let namesrv: Namesrv;
-let brokers: Broker[];
-let channels: Map<string, RpcChannel>;
+let cluster: Cluster;
 let admin: AdminClient;
 let producer: Producer;
 
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'raftmq-groups-'));
-  const flags = { host: '127.0.0.1', port: '0', metricsPort: '0' };
-  namesrv = new Namesrv(loadConfig(namesrvSettings, { flags }), silentLogger);
-  await namesrv.start();
-  const namesrvAddr = `127.0.0.1:${namesrv.port}`;
-  brokers = await Promise.all(
-    GROUPS.map((group) =>
-      startBroker({ brokerGroup: group, dataDir: join(directory, group), namesrvAddr }),
-    ),
-  );
-  channels = new Map(
-    brokers.map(({ grpcAddress }, i) => [
-      GROUPS[i]!,
-      new RpcChannel({ address: grpcAddress, tls: null }),
-    ]),
-  );
-  admin = new AdminClient({ namesrv: namesrvAddr });
-  const known = async (): Promise<boolean> =>
-    (await admin.brokerGroups.list().catch(() => [])).length === GROUPS.length;
-  await waitFor(known, 'the groups are registered');
-  await admin.topics.create({ name: 'orders', type: 'TRANSACTION', queues: 1, permission: 6 });
+  cluster = await startCluster({ groups: 2 });
+  admin = cluster.admin;
+  await cluster.createTopic('orders', 'TRANSACTION');
   // The producer asks for its route when it starts, and not again soon.
-  const nameserver = new NameserverClient({ addresses: [namesrvAddr], timeoutMs: 10_000 });
+  const nameserver = new NameserverClient({
+    addresses: [cluster.nameserver.grpc],
+    timeoutMs: 10_000,
+  });
   const routed = async (): Promise<boolean> =>
     (await nameserver.topicRoute('orders')).length === GROUPS.length;
   await waitFor(routed, 'the topic is registered by both groups');
   nameserver.close();
-  producer = new Producer({
-    endpoints: brokers[0]!.grpcAddress,
+  producer = await cluster.producer({
+    endpoints: cluster.node().grpc,
     topics: ['orders'],
     checker: { check: () => 'unknown' },
   });
-  await producer.start();
-});
-
-afterAll(async () => {
-  await producer?.close(0);
-  admin?.close();
-  for (const channel of channels?.values() ?? []) channel.close();
-  await Promise.all((brokers ?? []).map((broker) => broker.stop()));
-  await namesrv?.stop();
-  await rm(directory, { recursive: true, force: true });
 });
 
 async function end(group: string, transactionId: string, resolution: number): Promise<Status> {
@@ -83,9 +48,9 @@ async function end(group: string, transactionId: string, resolution: number): Pr
     source: 0,
     traceContext: '',
   });
-  const response = await channels
-    .get(group)!
-    .unary('/apache.rocketmq.v2.MessagingService/EndTransaction', request, {
+  const response = await cluster
+    .grpc(cluster.node(0, group))
+    .channel.unary('/apache.rocketmq.v2.MessagingService/EndTransaction', request, {
       deadlineMs: Date.now() + 60_000,
       headers: { 'x-mq-client-id': 'test@1' },
     });
@@ -94,9 +59,9 @@ async function end(group: string, transactionId: string, resolution: number): Pr
 
 const otherThan = (group: string): string => GROUPS.find((name) => name !== group)!;
 
-test('a decision finds its message from the other group', async () => {
+test('a decision that is sent to another broker group reaches its transaction', async () => {
   const receipts: SendReceipt[] = [];
-  // The producer goes round the groups of its route.
+  // The producer alternates between the broker groups of its route.
   while (new Set(receipts.map(({ brokerName }) => brokerName)).size < 2) {
     expect(receipts.length).toBeLessThan(50);
     const transaction = producer.beginTransaction();

@@ -1,73 +1,68 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import {
-  AdminClient,
-  Producer,
-  SimpleConsumer,
+  type AdminClient,
+  type Producer,
+  type SimpleConsumer,
   type MessageView,
   type Transaction,
   type TransactionResolution,
 } from '@raftmq/client';
-import { LocalGroup } from '../local-group.js';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 
-/* Three replicas in this process, and producers that know one of them each: whichever leads must not matter. */
+/* Each producer connects to one of three replicas. It must not matter which one leads. */
 
 const CHECK_MAX = 3;
 /** The delay before the first transaction check: the producer may have to connect first. */
 const SOON_MS = 1_000;
 
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
 let consumer: SimpleConsumer;
 /** Every body that was received, in order. */
 const received: string[] = [];
 
 beforeAll(async () => {
-  group = await LocalGroup.start({
-    transactionCheckFirstMs: '500',
-    transactionCheckIntervalMs: '500',
-    transactionCheckMax: String(CHECK_MAX),
+  cluster = await startCluster({
+    replicas: 3,
+    settings: {
+      transactionCheckFirstMs: 500,
+      transactionCheckIntervalMs: 500,
+      transactionCheckMax: String(CHECK_MAX),
+    },
   });
-  admin = new AdminClient({ endpoints: group.endpoints });
-  await admin.topics.create({ name: 'orders', type: 'TRANSACTION', queues: 2, permission: 6 });
-  consumer = new SimpleConsumer({
-    endpoints: group.endpointOf(0),
+  admin = cluster.admin;
+  await cluster.createTopic('orders', 'TRANSACTION', 2);
+  consumer = await cluster.simpleConsumer({
+    endpoints: cluster.node(0).grpc,
     group: 'workers',
     subscriptions: { orders: '*' },
     awaitMs: 200,
   });
-  await consumer.start();
 });
 
-afterAll(async () => {
-  await consumer?.close();
-  admin?.close();
-  await group?.close();
-});
-
-interface Responses {
+interface CheckedProducer {
   readonly producer: Producer;
-  readonly asked: string[];
+  readonly checked: string[];
 }
 
-/** A producer at one replica, and what it was asked. */
+/** A producer at one replica, and the bodies of the messages that were checked. */
 async function producerAt(
-  id: number,
+  node: ClusterNode,
   check: (message: MessageView) => TransactionResolution,
-): Promise<Responses> {
-  const asked: string[] = [];
-  const producer = new Producer({
-    endpoints: group.endpointOf(id),
+): Promise<CheckedProducer> {
+  const checked: string[] = [];
+  const producer = await cluster.producer({
+    endpoints: node.grpc,
     topics: ['orders'],
     checker: {
       check: (message) => {
-        asked.push(message.body.toString());
+        checked.push(message.body.toString());
         return check(message);
       },
     },
   });
-  await producer.start();
-  return { producer, asked };
+  return { producer, checked };
 }
 
 /** @param recoveryMs the delay before the first transaction check; long unless checks are tested */
@@ -101,37 +96,37 @@ const noneIsOpen = (): Promise<boolean> =>
 
 describe('transactions of a group of three', () => {
   test('commit and rollback, through every replica', async () => {
-    for (const id of [0, 1, 2]) {
-      const { producer, asked } = await producerAt(id, () => 'unknown');
-      const committed = await begin(producer, `committed at ${id}`);
-      const rolledBack = await begin(producer, `rolled back at ${id}`);
+    for (const node of cluster.brokers()) {
+      const { producer, checked } = await producerAt(node, () => 'unknown');
+      const committed = await begin(producer, `committed at ${node.id}`);
+      const rolledBack = await begin(producer, `rolled back at ${node.id}`);
       await drain();
-      expect(countOf(`committed at ${id}`)).toBe(0);
+      expect(countOf(`committed at ${node.id}`)).toBe(0);
       await committed.commit();
       await rolledBack.rollback();
       await committed.commit();
       await expect(rolledBack.commit()).rejects.toThrow(/first decision stands/);
       await drain();
-      expect(countOf(`committed at ${id}`)).toBe(1);
-      expect(countOf(`rolled back at ${id}`)).toBe(0);
-      expect(asked).toEqual([]);
+      expect(countOf(`committed at ${node.id}`)).toBe(1);
+      expect(countOf(`rolled back at ${node.id}`)).toBe(0);
+      expect(checked).toEqual([]);
       await producer.close();
     }
     expect(await admin.transactions.list()).toEqual([]);
   });
 
   test('another producer, at another replica, handles the checks of a producer that is gone', async () => {
-    const { producer: first } = await producerAt(await group.leader(), () => 'unknown');
+    const { producer: first } = await producerAt(await cluster.leader(), () => 'unknown');
     await begin(first, 'left to be committed', SOON_MS);
     await begin(first, 'left to be rolled back', SOON_MS);
     await first.close();
-    const other = await producerAt(await group.follower(), (message) =>
+    const other = await producerAt(await cluster.follower(), (message) =>
       message.body.toString().endsWith('committed') ? 'commit' : 'rollback',
     );
     await noneIsOpen();
     await drain();
     // A check is repeated if its response is slow.
-    expect([...new Set(other.asked)].sort()).toEqual([
+    expect([...new Set(other.checked)].sort()).toEqual([
       'left to be committed',
       'left to be rolled back',
     ]);
@@ -140,9 +135,9 @@ describe('transactions of a group of three', () => {
     await other.producer.close();
   });
 
-  test('parked after the last question, resumed by an operator', async () => {
+  test('a transaction is parked after the last check, and an operator resumes it', async () => {
     let resolution: TransactionResolution = 'unknown';
-    const { producer, asked } = await producerAt(0, () => resolution);
+    const { producer, checked } = await producerAt(cluster.node(), () => resolution);
     const receipt = await producer.send(
       { topic: 'orders', body: 'parked', properties: { name: 'värde' } },
       producer.beginTransaction(),
@@ -152,7 +147,7 @@ describe('transactions of a group of three', () => {
       async () => (await admin.transactions.list({ state: 'parked' })).length === 1,
       'it is parked',
     );
-    expect(asked).toHaveLength(CHECK_MAX);
+    expect(checked).toHaveLength(CHECK_MAX);
     const [parked] = await admin.transactions.describe(id);
     expect(parked).toMatchObject({ state: 'parked', checks: CHECK_MAX, topic: 'orders' });
     expect(parked!.message!.body.toString()).toBe('parked');
@@ -166,37 +161,31 @@ describe('transactions of a group of three', () => {
     );
     await drain();
     expect(countOf('parked')).toBe(1);
-    expect(asked.length).toBeGreaterThan(CHECK_MAX);
+    expect(checked.length).toBeGreaterThan(CHECK_MAX);
     expect((await admin.transactions.describe(id))[0]).toMatchObject({ decidedByCheck: true });
     await producer.close();
   });
 
-  test('the leader goes between message and decision', async () => {
-    const { producer, asked } = await producerAt(await group.follower(), (message) =>
+  test('the leader stops between the half message and the decision', async () => {
+    const { producer, checked } = await producerAt(await cluster.follower(), (message) =>
       message.body.toString() === 'decided by check' ? 'commit' : 'unknown',
     );
     const committed = await begin(producer, 'committed at the next leader');
     const rolledBack = await begin(producer, 'rolled back at the next leader');
     await begin(producer, 'decided by check', SOON_MS);
-    const old = await group.leader();
-    await group.stop(old);
+    const old = await cluster.leader();
+    await old.stop();
     await committed.commit();
     await rolledBack.rollback();
     await noneIsOpen();
-    await group.start(old);
+    await old.start();
     await drain();
     expect(countOf('committed at the next leader')).toBe(1);
     expect(countOf('rolled back at the next leader')).toBe(0);
     expect(countOf('decided by check')).toBe(1);
-    expect(asked).toContain('decided by check');
+    expect(checked).toContain('decided by check');
     await producer.close();
-    await waitFor(async () => {
-      const [status] = await admin.cluster.raftStatus();
-      const digests = status!.replicas.map(
-        ({ appliedIndex, digest }) => `${appliedIndex} ${digest}`,
-      );
-      return new Set(digests).size === 1;
-    }, 'the replicas have the same state');
+    await cluster.converged();
     expect(received.length).toBe(new Set(received).size);
   });
 });

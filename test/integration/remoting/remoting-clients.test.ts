@@ -1,52 +1,29 @@
 /* `raftmq client list`, `consumer stack` and `message verify` with remoting clients. */
 
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test, beforeEach } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { messagesIn, requestCode, responseCode } from '@raftmq/protocol';
-import { raftmq } from '@raftmq/simulator';
-import { LocalGroup } from '../local-group.js';
-import { TestRemotingClient } from '../../harness/remoting-client.js';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 
-let group: LocalGroup;
-const clients: TestRemotingClient[] = [];
+let cluster: Cluster;
 
 beforeAll(async () => {
-  group = await LocalGroup.start({
-    maxClients: '4',
-    electionTimeoutMs: '4s',
-  });
-  await group.leader();
-  expect(await run('topic create orders')).toMatch(/^0 /);
+  cluster = await startCluster({ replicas: 3, settings: { maxClients: 4 } });
+  expect(await cluster.transcript('topic create orders')).toMatch(/^0 /);
 });
 
-afterEach(async () => {
-  for (const { socket } of clients.splice(0)) socket.destroy();
-  await waitFor(async () => (await list()).length === 0, 'closed connections are not listed');
-});
-
-afterAll(() => group?.close());
-
-/** The exit code and the output of a command. */
-async function run(command: string): Promise<string> {
-  const args = [...command.split(' '), '--endpoints', group.endpoints];
-  const { code, stdout, stderr } = await raftmq(args);
-  return `${code} ${stdout}${stderr}`;
-}
+beforeEach(() =>
+  waitFor(async () => (await list()).length === 0, 'closed connections are not listed'),
+);
 
 async function list(flags = ''): Promise<unknown[]> {
-  const output = await run(`client list --json ${flags}`.trim());
+  const output = await cluster.transcript(`client list --json ${flags}`.trim());
   return (JSON.parse(output.slice(2)) as { clients: unknown[] }).clients;
 }
 
-function open(replica: number): TestRemotingClient {
-  const client = new TestRemotingClient(group.endpointOf(replica));
-  clients.push(client);
-  return client;
-}
-
 /** Connects a push consumer of `orders`, with the heartbeat that the Java client sends. */
-async function consumer(replica: number, clientID: string, ...groups: string[]) {
-  const client = open(replica);
+async function consumer(replica: ClusterNode, clientID: string, ...groups: string[]) {
+  const client = cluster.remoting(replica);
   const consumerDataSet = groups.map((groupName) => ({
     groupName,
     consumeType: 'CONSUME_PASSIVELY',
@@ -59,9 +36,11 @@ async function consumer(replica: number, clientID: string, ...groups: string[]) 
 }
 
 test('client list shows consumers and producers of any replica, once per group', async () => {
-  for (const id of LocalGroup.ids) await consumer(id, 'everywhere', 'billing', 'shipping');
+  for (const node of cluster.brokers()) await consumer(node, 'everywhere', 'billing', 'shipping');
   const producerDataSet = [{ groupName: 'shop' }];
-  await open(await group.follower()).ok('HEART_BEAT', {}, { clientID: 'seller', producerDataSet });
+  await cluster
+    .remoting(await cluster.follower())
+    .ok('HEART_BEAT', {}, { clientID: 'seller', producerDataSet });
   const common = { protocol: 'remoting', sdk: 'JAVA 5.3.3' };
   const topics = [{ topic: 'orders', filter: 'TAG a' }];
   const member = { ...common, clientId: 'everywhere', type: 'PUSH_CONSUMER', topics };
@@ -72,24 +51,24 @@ test('client list shows consumers and producers of any replica, once per group',
   ]);
   expect(await list('--topic orders')).toHaveLength(2);
   expect(await list('--client seller')).toHaveLength(1);
-  expect(await run('client list --group billing')).toMatch(
+  expect(await cluster.transcript('client list --group billing')).toMatch(
     /^0 CLIENT.*\neverywhere +PUSH_CONSUMER +remoting +JAVA 5.3.3 +127.0.0.1:\d+ +billing +orders +0 +- +TAG a\n$/,
   );
-  const metrics = await fetch(`http://127.0.0.1:${group.broker(0).metricsPort}/metrics`);
-  expect(await metrics.text()).toContain('raftmq_api_clients{protocol="remoting",type="2"} 2');
+  const metrics = await cluster.node().get('/metrics');
+  expect(metrics.body).toContain('raftmq_api_clients{protocol="remoting",type="2"} 2');
 });
 
 test('client list counts unacknowledged POP messages for their consumer', async () => {
   for (const [consumerGroup, replica] of [
-    ['at-leader', await group.leader()],
-    ['at-follower', await group.follower()],
+    ['at-leader', await cluster.leader()],
+    ['at-follower', await cluster.follower()],
   ] as const) {
-    const client = await consumer(replica, `popper-${replica}`, consumerGroup);
+    const client = await consumer(replica, `popper-${replica.id}`, consumerGroup);
     await client.send('orders', 'm');
     const pop = { queueId: -1, maxMsgNums: 1, invisibleTime: 60_000, pollTime: 5_000 };
     const response = await client.ok('POP_MESSAGE', { ...pop, consumerGroup, topic: 'orders' });
     expect(await list(`--group ${consumerGroup}`)).toMatchObject([
-      { clientId: `popper-${replica}`, topics: [{ topic: 'orders', filter: 'TAG a', held: 1 }] },
+      { clientId: `popper-${replica.id}`, topics: [{ topic: 'orders', filter: 'TAG a', held: 1 }] },
     ]);
     const extraInfo = messagesIn(response)[0]!.properties.get('POP_CK')!;
     await client.ok('ACK_MESSAGE', { consumerGroup, topic: 'orders', extraInfo });
@@ -97,30 +76,32 @@ test('client list counts unacknowledged POP messages for their consumer', async 
 });
 
 test('consumer stack prints the threads of a consumer at any replica', async () => {
-  for (const replica of [await group.leader(), await group.follower()]) {
-    const name = `stack-${replica}`;
-    const client = await consumer(replica, `java-${replica}`, name);
+  for (const replica of [await cluster.leader(), await cluster.follower()]) {
+    const name = `stack-${replica.id}`;
+    const client = await consumer(replica, `java-${replica.id}`, name);
     // Like fastjson's output, this is not valid JSON: the keys of `mqTable` are objects.
     const info = String.raw`{"jstack":"\"main\" TID: 1\n\tat A.b()\n","mqTable":{{"queueId":0}:{}}}`;
     client.respond = () => ({ code: responseCode.SUCCESS, body: Buffer.from(info) });
-    expect(await run(`consumer stack --group ${name}`)).toMatch(
+    expect(await cluster.transcript(`consumer stack --group ${name}`)).toMatch(
       /^0 .*"main" TID: 1\n\s+at A\.b\(\)/s,
     );
     expect(client.asked.at(-1)).toMatchObject({
       code: requestCode.GET_CONSUMER_RUNNING_INFO,
-      fields: { consumerGroup: name, clientId: `java-${replica}`, jstackEnable: 'true' },
+      fields: { consumerGroup: name, clientId: `java-${replica.id}`, jstackEnable: 'true' },
     });
     client.respond = () => ({ code: responseCode.SUCCESS, body: Buffer.from('{}') });
-    expect(await run(`consumer stack --group ${name}`)).toMatch(/^1 .*returned no stack trace/);
+    expect(await cluster.transcript(`consumer stack --group ${name}`)).toMatch(
+      /^1 .*returned no stack trace/,
+    );
   }
 });
 
 test('message verify runs the listener of a consumer', async () => {
-  const client = await consumer(await group.follower(), 'verifier', 'verifiers');
+  const client = await consumer(await cluster.follower(), 'verifier', 'verifiers');
   await client.send('orders', 'body', { UNIQ_KEY: 'AB12' });
   const verify = (code: number, result: object): Promise<string> => {
     client.respond = () => ({ code, remark: 'why', body: Buffer.from(JSON.stringify(result)) });
-    return run('message verify AB12 --group verifiers');
+    return cluster.transcript('message verify AB12 --group verifiers');
   };
   expect(await verify(0, { consumeResult: 'CR_SUCCESS' })).toMatch(/^0 client verifier consumed/);
   const request = client.asked.at(-1)!;
@@ -138,6 +119,6 @@ test('message verify runs the listener of a consumer', async () => {
 });
 
 test('remoting clients count toward maxClients', async () => {
-  for (let i = 0; i < 4; i++) await consumer(0, `client-${i}`, 'crowd');
-  await expect(consumer(0, 'one-more', 'crowd')).rejects.toThrow('maxClients');
+  for (let i = 0; i < 4; i++) await consumer(cluster.node(), `client-${i}`, 'crowd');
+  await expect(consumer(cluster.node(), 'one-more', 'crowd')).rejects.toThrow('maxClients');
 });

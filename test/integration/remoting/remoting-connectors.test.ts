@@ -2,21 +2,21 @@
  * What data connectors, stream processors and RocketMQ's own tests expect of a broker, frame by
  * frame, at a follower. The programs themselves run in test/nightly/rocketmq-examples.test.ts.
  */
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient } from '@raftmq/client';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { responseCode } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
-import { LocalGroup } from '../local-group.js';
-import { batchOf, pullFields, sendFields, TestRemotingClient } from '../../harness/remoting-client.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
+import {
+  batchOf,
+  pullFields,
+  sendFields,
+  type TestRemotingClient,
+} from '../../harness/remoting-client.js';
 
-let namesrv: Namesrv;
-let group: LocalGroup;
+let cluster: Cluster;
 let names: TestRemotingClient;
 let broker: TestRemotingClient;
-let admin: AdminClient;
 
 const routeCode = async (topic: string): Promise<number> =>
   (await names.call('GET_ROUTEINFO_BY_TOPIC', { topic })).code;
@@ -27,32 +27,21 @@ async function createTopic(topic: string, queues = 1): Promise<void> {
 }
 
 beforeAll(async () => {
-  const flags = { host: '127.0.0.1', port: '0', metricsPort: '0' };
-  namesrv = new Namesrv(loadConfig(namesrvSettings, { flags }), silentLogger);
-  await namesrv.start();
-  const namesrvAddr = `127.0.0.1:${namesrv.port}`;
-  group = await LocalGroup.start({
-    namesrvAddr,
-    cluster: 'east',
-    brokerGroup: 'broker-a',
-    autoCreateTopic: 'false',
-    messageDelayLevel: '1s',
-    // The replicas share this process, which a large batch blocks for seconds under Jest.
-    electionTimeoutMs: '20s',
-    forwardHoldMs: '20s',
+  cluster = await startCluster({
+    replicas: 3,
+    nameserver: true,
+    settings: {
+      cluster: 'east',
+      messageDelayLevel: '1s',
+      // The replicas share this process, which a large batch blocks for seconds under Jest.
+      electionTimeoutMs: '20s',
+      forwardHoldMs: '20s',
+    },
   });
-  names = new TestRemotingClient(namesrvAddr);
-  broker = new TestRemotingClient(group.endpointOf(await group.follower()));
-  admin = new AdminClient({ endpoints: group.endpoints });
+  names = cluster.remoting(cluster.nameserver);
+  broker = cluster.remoting(await cluster.follower());
   await createTopic('first');
   await waitFor(async () => (await routeCode('first')) === 0, 'the leader is registered');
-});
-
-afterAll(async () => {
-  for (const client of [names, broker]) client?.socket.destroy();
-  admin?.close();
-  await group?.close();
-  await namesrv?.stop();
 });
 
 test('a group that has not read a topic is at offset 0 of each of its queues', async () => {
@@ -85,7 +74,7 @@ test('the name of the cluster is a topic of all its broker groups', async () => 
 });
 
 test('a route changes before the change of its topic is acknowledged', async () => {
-  const leader = new TestRemotingClient(group.endpointOf(await group.leader()));
+  const leader = cluster.remoting(await cluster.leader());
   const codes: number[][] = [];
   for (let i = 0; i < 10; i++) {
     const [topic, name] = [`by-tool-${i}`, `by-admin-${i}`];
@@ -94,10 +83,9 @@ test('a route changes before the change of its topic is acknowledged', async () 
     const created = await routeCode(topic);
     await leader.ok('DELETE_TOPIC_IN_BROKER', { topic });
     const deleted = await routeCode(topic);
-    await admin.topics.create({ name, type: 'NORMAL', queues: 1, permission: 6 });
+    await cluster.createTopic(name);
     codes.push([created, deleted, await routeCode(name)]);
   }
-  leader.socket.destroy();
   expect(codes).toEqual(Array(10).fill([0, responseCode.TOPIC_NOT_EXIST, 0]));
 });
 

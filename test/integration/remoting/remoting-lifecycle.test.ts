@@ -3,42 +3,29 @@
  * client sends. Unless a test says otherwise, its topic and its consumer group have one name.
  */
 
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer } from '@raftmq/client';
+import { type AdminClient } from '@raftmq/client';
 import { messagesIn, responseCode } from '@raftmq/protocol';
-import { raftmq } from '@raftmq/simulator';
-import { LocalGroup } from '../local-group.js';
-import { batchOf, pullFields, sendFields, TestRemotingClient } from '../../harness/remoting-client.js';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import {
+  batchOf,
+  pullFields,
+  sendFields,
+  type TestRemotingClient,
+} from '../../harness/remoting-client.js';
 
 const { PULL_OFFSET_MOVED } = responseCode;
 const RESET_CONSUMER_CLIENT_OFFSET = 220;
 
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
 let tool: TestRemotingClient;
-const clients: TestRemotingClient[] = [];
 
 beforeAll(async () => {
-  group = await LocalGroup.start({ messageDelayLevel: '1s' });
-  await group.leader();
-  admin = new AdminClient({ endpoints: group.endpoints });
+  cluster = await startCluster({ replicas: 3, settings: { messageDelayLevel: '1s' } });
+  admin = cluster.admin;
 });
-
-afterEach(() => {
-  for (const { socket } of clients.splice(0)) socket.destroy();
-});
-
-afterAll(async () => {
-  admin?.close();
-  await group?.close();
-});
-
-function connect(replica: number): TestRemotingClient {
-  const client = new TestRemotingClient(group.endpointOf(replica));
-  clients.push(client);
-  return client;
-}
 
 /** A consumer of one topic. */
 class Member {
@@ -58,9 +45,9 @@ class Member {
     this.#heartbeat = { clientID, consumerDataSet: [consumer] };
   }
 
-  async connect(replica: number): Promise<this> {
+  async connect(replica: ClusterNode): Promise<this> {
     this.client?.socket.destroy();
-    this.client = connect(replica);
+    this.client = cluster.remoting(replica);
     await this.client.ok('HEART_BEAT', {}, this.#heartbeat);
     return this;
   }
@@ -92,11 +79,11 @@ class Member {
 }
 
 const BROADCASTING = { messageModel: 'BROADCASTING' };
-const member = async (topic: string, id = 'a', more = {}, replica?: number): Promise<Member> =>
-  new Member(topic, id, more).connect(replica ?? (await group.follower()));
+const member = async (topic: string, id = 'a', more = {}, replica?: ClusterNode): Promise<Member> =>
+  new Member(topic, id, more).connect(replica ?? (await cluster.follower()));
 const send = (topic: string, bodies: string): Promise<unknown> =>
   tool.ok('SEND_BATCH_MESSAGE', sendFields(topic), batchOf([...bodies]));
-const run = (command: string) => raftmq([...command.split(' '), '--endpoints', group.endpoints]);
+const run = (command: string) => cluster.cli(command);
 const reset = (name: string, to: string) =>
   run(`consumer reset --group ${name} --topic ${name} --to ${to}`);
 const progress = async (consumerGroup: string): Promise<string> =>
@@ -106,8 +93,8 @@ const offsetTable = (topic: string, offset: number): string =>
 
 /** Creates a topic with one message per character. */
 async function create(name: string, bodies: string): Promise<void> {
-  await admin.topics.create({ name, type: 'MIXED', queues: 1, permission: 6 });
-  tool = connect(await group.follower());
+  await cluster.createTopic(name, 'MIXED');
+  tool = cluster.remoting(await cluster.follower());
   await send(name, bodies);
 }
 
@@ -117,12 +104,11 @@ async function recreate(name: string, bodies: string): Promise<void> {
 }
 
 /** Restarts the leader, so that no replica remembers its term. @returns the new leader */
-async function failOver(): Promise<number> {
-  const old = await group.leader();
-  await group.stop(old);
-  await group.start(old);
-  const leader = await group.leader();
-  tool = connect(leader);
+async function failOver(): Promise<ClusterNode> {
+  const old = await cluster.leader();
+  await old.restart();
+  const leader = await cluster.leader();
+  tool = cluster.remoting(leader);
   return leader;
 }
 
@@ -208,8 +194,7 @@ test.each([
   const rounds = [before, after];
   for (const [round, queues] of rounds.entries()) {
     await run(`topic create ${topic} --type FIFO --queues ${queues}`);
-    const producer = new Producer({ endpoints: group.endpoints, topics: [topic] });
-    await producer.start();
+    const producer = await cluster.producer({ topics: [topic] });
     await Promise.all(
       [...'abcdefghijkl'].map((key) =>
         producer.send({ topic, messageGroup: key, body: `${key}${round}` }),
@@ -267,7 +252,7 @@ describe('an offset reset', () => {
   test('reaches the broadcasting members at every replica, and leaves no lag', async () => {
     await create('all', 'abc');
     const members = await Promise.all(
-      LocalGroup.ids.map((id) => member('all', `m${id}`, BROADCASTING, id)),
+      cluster.brokers().map((node) => member('all', `m${node.id}`, BROADCASTING, node)),
     );
     for (const one of members) await one.pull(0);
     expect((await reset('all', 'beginning')).code).toBe(0);

@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, type MessageView } from '@raftmq/client';
+import { type AdminClient, type MessageView } from '@raftmq/client';
 import {
   decodeOffsetMessageId,
   messagesIn,
@@ -9,34 +9,32 @@ import {
   type StoredMessage,
 } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
-import { LocalGroup } from '../local-group.js';
-import { TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
+import { type TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
 
 /* Offset message ids, queries by key and transaction checks, frame by frame and across leaders. */
 
 const HALF = { TRAN_MSG: 'true', PGROUP: 'senders' };
 
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
 /** Connected to a replica that no test stops. */
 let client: TestRemotingClient;
 
 beforeAll(async () => {
-  group = await LocalGroup.start({
-    transactionCheckFirstMs: '200',
-    transactionCheckIntervalMs: '200',
-    transactionCheckMax: '1000',
-    maxQueryResponseBytes: '64KiB',
+  cluster = await startCluster({
+    replicas: 3,
+    settings: {
+      transactionCheckFirstMs: 200,
+      transactionCheckIntervalMs: 200,
+      transactionCheckMax: 1000,
+      maxQueryResponseBytes: '64KiB',
+    },
   });
-  client = new TestRemotingClient(group.endpointOf(await group.follower()));
-  admin = new AdminClient({ endpoints: group.endpoints });
+  client = cluster.remoting(await cluster.follower());
+  admin = cluster.admin;
   for (const name of ['waits', 'keys', 'checks', 'checks5', 'moves'])
-    await admin.topics.create({ name, type: 'MIXED', queues: 2, permission: 6 });
-});
-afterAll(async () => {
-  client.socket.destroy();
-  admin.close();
-  await group.close();
+    await cluster.createTopic(name, 'MIXED', 2);
 });
 
 const idOf = ({ fields }: Frame): string => fields['msgId']!;
@@ -135,8 +133,7 @@ describe('a transaction check', () => {
     const times: unknown[] = [];
     const check = ({ properties }: MessageView): 'commit' | 'unknown' =>
       times.push(properties.get('TRANSACTION_CHECK_TIMES')) < 2 ? 'unknown' : 'commit';
-    const producer = new Producer({ endpoints: group.endpoints, checker: { check } });
-    await producer.start();
+    const producer = await cluster.producer({ checker: { check } });
     try {
       await producer.send({ topic: 'checks5', body: 'half' }, producer.beginTransaction());
       await waitFor(() => times.length >= 2, 'two checks arrive');
@@ -156,8 +153,8 @@ describe('after the leader has stopped', () => {
     sentId = idOf(await client.send('moves', 'old', { UNIQ_KEY: 'old', KEYS: 'k' }));
     await client.send('moves', 'half', { ...HALF, UNIQ_KEY: 'open' }, { f: 4 });
     await waitFor(() => checksOf('open').length >= 3, 'three checks arrive');
-    await group.stop(await group.leader());
-    master = group.endpointOf(await group.leader());
+    await (await cluster.leader()).stop();
+    master = (await cluster.leader()).grpc;
     checksBefore = checksOf('open').length;
   });
 

@@ -1,20 +1,17 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger, systemClock, type Clock } from '@raftmq/base';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
-import { SimpleConsumer } from '@raftmq/client';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
-import { batchOf, TestRemotingClient, pullFields, sendFields } from '../../harness/remoting-client.js';
-import { startBroker } from '../local-group.js';
+import { shiftedClock } from '../../harness/clocks.js';
+import { autoClose, createCluster, startCluster, type Cluster } from '../../harness/index.js';
+import {
+  batchOf,
+  TestRemotingClient,
+  pullFields,
+  sendFields,
+} from '../../harness/remoting-client.js';
 
-/* What operators' tools ask, frame by frame, at the VIP port of one replica. The real ones: test/conformance/remoting. */
+/* The requests of admin tools, at the VIP port. test/conformance/remoting runs the real tools. */
 
-const dataDir = mkdtempSync(join(tmpdir(), 'raftmq-tools-'));
-let namesrv: Namesrv;
-let replica: Awaited<ReturnType<typeof startBroker>>;
+let cluster: Cluster;
 let names: TestRemotingClient;
 let broker: TestRemotingClient;
 
@@ -29,26 +26,12 @@ async function makeTopic(topic: string, perm = 6): Promise<void> {
 }
 
 beforeAll(async () => {
-  namesrv = new Namesrv(
-    loadConfig(namesrvSettings, { flags: { host: '127.0.0.1', port: '0', metricsPort: '0' } }),
-    silentLogger,
-  );
-  await namesrv.start();
-  const { remoting } = await new PortAllocator(loopbackPortIsFree, Math.random).brokerPorts(0);
-  replica = await startBroker({
-    dataDir,
-    namesrvAddr: `127.0.0.1:${namesrv.port}`,
-    remotingPort: String(remoting),
-  });
-  names = new TestRemotingClient(`127.0.0.1:${namesrv.port}`);
-  broker = new TestRemotingClient(`127.0.0.1:${remoting - 2}`);
-});
-
-afterAll(async () => {
-  for (const client of [names, broker]) client?.socket.destroy();
-  await replica?.stop();
-  await namesrv?.stop();
-  rmSync(dataDir, { recursive: true, force: true });
+  cluster = await createCluster({ nameserver: true });
+  const node = cluster.node();
+  node.settings = { ...node.settings, remotingPort: node.ports.remoting };
+  await cluster.start();
+  names = cluster.remoting(cluster.nameserver);
+  broker = autoClose(new TestRemotingClient(`${node.host}:${node.ports.remoting - 2}`));
 });
 
 test('what is sent, pulled, received and sent back is counted by topic and group', async () => {
@@ -62,12 +45,7 @@ test('what is sent, pulled, received and sent back is counted by topic and group
   const [first] = await broker.pull(topic, { maxMsgNums: 2 });
   await broker.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields(topic), commitOffset: 1 });
   await broker.ok('CONSUMER_SEND_MSG_BACK', { group: topic, offset: first!.physicalOffset });
-  const other = new SimpleConsumer({
-    endpoints: `127.0.0.1:${replica.grpcPort}`,
-    group: 'other',
-    subscriptions: { [topic]: '*' },
-  });
-  await other.start();
+  const other = await cluster.simpleConsumer({ group: 'other', subscriptions: { [topic]: '*' } });
   await other.receive(32, 60_000).finally(() => other.close());
   for (const [statsName, statsKey, sum] of [
     ['TOPIC_PUT_NUMS', topic, 3],
@@ -131,7 +109,7 @@ test('a wiped broker group takes no producers, also in new topics; then each top
   expect(await route('closed')).toMatchObject({ queueDatas: [{ perm: 4 }] });
 });
 
-test('the name of a broker group takes messages where topics are not made on demand', async () => {
+test('the name of a broker group accepts messages although autoCreateTopic is off', async () => {
   expect(await route('broker-a')).toMatchObject({ queueDatas: [{ writeQueueNums: 1 }] });
   await broker.send('broker-a', 'ping');
   await expect(broker.send('broker-b', 'ping')).rejects.toThrow('code 17');
@@ -213,49 +191,37 @@ test('half and delayed messages are counted under the system topics of RocketMQ'
 });
 
 test('the cleaning requests delete expired segments and queue entries outside retentionHours', async () => {
-  let aheadMs = 0;
-  const clock: Clock = {
-    ...systemClock,
-    wallMs: () => systemClock.wallMs() + aheadMs,
-    monotonicMs: () => systemClock.monotonicMs() + aheadMs,
-  };
-  const flags = {
-    dataDir: join(dataDir, 'cleaned'),
+  const clock = shiftedClock();
+  const settings = {
     segmentSizeBytes: '64KiB',
     retentionMs: '1m',
     retentionHours: String((new Date().getHours() + 12) % 24),
     retentionDiskPercent: '99',
     diskRefusePercent: '100',
   };
-  const own = await startBroker(flags, clock);
-  const tool = new TestRemotingClient(own.grpcAddress);
-  try {
-    const topic = 'old';
-    await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm: 6 });
-    for (let i = 0; i < 8; i++)
-      await tool.ok('SEND_MESSAGE_V2', sendFields(topic), Buffer.alloc(30_000, i));
-    const logStart = async (): Promise<number> => {
-      const info = (await tool.json('GET_BROKER_RUNTIME_INFO')) as {
-        table: Record<string, string>;
-      };
-      return Number(info.table['commitLogMinOffset']);
+  const tool = (await startCluster({ settings, inject: { clock } })).remoting();
+  const topic = 'old';
+  await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm: 6 });
+  for (let i = 0; i < 8; i++)
+    await tool.ok('SEND_MESSAGE_V2', sendFields(topic), Buffer.alloc(30_000, i));
+  const logStart = async (): Promise<number> => {
+    const info = (await tool.json('GET_BROKER_RUNTIME_INFO')) as {
+      table: Record<string, string>;
     };
-    await tool.ok('DELETE_EXPIRED_COMMITLOG');
-    expect(await logStart()).toBe(0);
-    aheadMs = 120_000;
-    await tool.ok('CLEAN_UNUSED_TOPIC');
-    expect(await logStart()).toBe(0);
-    await tool.ok('DELETE_EXPIRED_COMMITLOG');
-    expect(await logStart()).toBeGreaterThan(0);
-    await tool.ok('CLEAN_EXPIRED_CONSUMEQUEUE');
-    const entries = { topic, queueId: 0, count: 8 };
-    expect((await tool.call('QUERY_CONSUME_QUEUE', { ...entries, index: 0 })).code).toBe(29);
-    expect(await tool.json('QUERY_CONSUME_QUEUE', { ...entries, index: 8 })).toMatchObject({
-      maxQueueIndex: 8,
-      queueData: [],
-    });
-  } finally {
-    tool.socket.destroy();
-    await own.stop();
-  }
+    return Number(info.table['commitLogMinOffset']);
+  };
+  await tool.ok('DELETE_EXPIRED_COMMITLOG');
+  expect(await logStart()).toBe(0);
+  clock.aheadMs = 120_000;
+  await tool.ok('CLEAN_UNUSED_TOPIC');
+  expect(await logStart()).toBe(0);
+  await tool.ok('DELETE_EXPIRED_COMMITLOG');
+  expect(await logStart()).toBeGreaterThan(0);
+  await tool.ok('CLEAN_EXPIRED_CONSUMEQUEUE');
+  const entries = { topic, queueId: 0, count: 8 };
+  expect((await tool.call('QUERY_CONSUME_QUEUE', { ...entries, index: 0 })).code).toBe(29);
+  expect(await tool.json('QUERY_CONSUME_QUEUE', { ...entries, index: 8 })).toMatchObject({
+    maxQueueIndex: 8,
+    queueData: [],
+  });
 });

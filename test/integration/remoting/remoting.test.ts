@@ -1,9 +1,8 @@
 import { waitFor } from '@raftmq/base/testing';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { deflateSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { createPrng, loadConfig, silentLogger } from '@raftmq/base';
-import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { createPrng } from '@raftmq/base';
+import { type AdminClient, type Producer, type MessageView } from '@raftmq/client';
 import {
   decodeOffsetMessageId,
   messagesIn,
@@ -11,53 +10,40 @@ import {
   type StoredMessage,
 } from '@raftmq/protocol';
 import { encodeFrame, type Frame } from '@raftmq/rpc';
+import { startCluster, type Cluster } from '../../harness/index.js';
 import {
-  TestRemotingClient,
+  type TestRemotingClient,
   batchOf,
   heartbeatOf,
   pullFields,
   sendFields,
   type Fields,
 } from '../../harness/remoting-client.js';
-import { LocalGroup } from '../local-group.js';
-import { metricSum, sendMutatedFrames } from '../bad-input/mutated-frames.js';
+import { sendMutatedFrames } from '../bad-input/mutated-frames.js';
 
 /* The remoting protocol frame by frame, at a follower unless a test says otherwise. The real clients: test/conformance/remoting. */
 
-let namesrv: Namesrv;
-let group: LocalGroup;
+let cluster: Cluster;
 let admin: AdminClient;
 let producer: Producer;
 let client: TestRemotingClient;
-const closers: (() => unknown)[] = [];
 
-function clientAt(address: string): TestRemotingClient {
-  const created = new TestRemotingClient(address);
-  closers.push(() => created.socket.destroy());
-  return created;
-}
-
-const atLeader = async (): Promise<TestRemotingClient> =>
-  clientAt(group.endpointOf(await group.leader()));
+const atLeader = async (): Promise<TestRemotingClient> => cluster.remoting(await cluster.leader());
 const bodies = (messages: readonly { body: Buffer }[]): string[] =>
   messages.map(({ body }) => body.toString());
-const makeTopic = (name: string): Promise<void> =>
-  admin.topics.create({ name, type: 'MIXED', queues: 1, permission: 6 });
+const makeTopic = (name: string): Promise<void> => cluster.createTopic(name, 'MIXED');
 const committed = async (name: string): Promise<unknown> =>
   (await client.ok('QUERY_CONSUMER_OFFSET', pullFields(name))).fields['offset'];
 const commit = (name: string, commitOffset: number): Promise<Frame> =>
   client.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields(name), commitOffset });
 
-/** Receives and acknowledges by version 5. */
+/** Receives and acknowledges over gRPC. */
 async function receive(name: string, count: number): Promise<MessageView[]> {
-  const consumer = new SimpleConsumer({
-    endpoints: group.endpoints,
+  const consumer = await cluster.simpleConsumer({
     group: name,
     subscriptions: { [name]: '*' },
     awaitMs: 200,
   });
-  closers.push(() => consumer.close());
-  await consumer.start();
   const got: MessageView[] = [];
   await waitFor(async () => {
     for (const message of await consumer.receive(32, 60_000)) {
@@ -65,40 +51,29 @@ async function receive(name: string, count: number): Promise<MessageView[]> {
       await consumer.ack(message);
     }
     return got.length >= count;
-  }, `${count} messages come`);
+  }, `${count} messages arrive`);
   return got;
 }
 
 beforeAll(async () => {
-  namesrv = new Namesrv(
-    loadConfig(namesrvSettings, { flags: { host: '127.0.0.1', port: '0', metricsPort: '0' } }),
-    silentLogger,
-  );
-  await namesrv.start();
-  group = await LocalGroup.start({
-    namesrvAddr: `127.0.0.1:${namesrv.port}`,
-    autoCreateTopic: 'true',
-    transactionCheckFirstMs: '500',
-    transactionCheckIntervalMs: '500',
-    messageDelayLevel: '1s',
+  cluster = await startCluster({
+    replicas: 3,
+    nameserver: true,
+    settings: {
+      autoCreateTopic: 'true',
+      transactionCheckFirstMs: '500',
+      transactionCheckIntervalMs: '500',
+      messageDelayLevel: '1s',
+    },
   });
-  client = clientAt(group.endpointOf(await group.follower()));
-  admin = new AdminClient({ endpoints: group.endpoints });
-  producer = new Producer({ endpoints: group.endpoints, checker: { check: () => 'unknown' } });
-  await producer.start();
-});
-
-afterAll(async () => {
-  for (const close of closers) await close();
-  await producer?.close();
-  admin?.close();
-  await group?.close();
-  await namesrv?.stop();
+  client = cluster.remoting(await cluster.follower());
+  admin = cluster.admin;
+  producer = await cluster.producer({ checker: { check: () => 'unknown' } });
 });
 
 describe('producers', () => {
-  test('the first send makes a topic, whose route names the leader as master', async () => {
-    const routes = clientAt(`127.0.0.1:${namesrv.port}`);
+  test('the first send creates a topic, whose route names the leader as master', async () => {
+    const routes = cluster.remoting(cluster.nameserver);
     const hasRoute = async (topic: string): Promise<boolean> =>
       (await routes.call('GET_ROUTEINFO_BY_TOPIC', { topic })).code !== 17;
     await waitFor(() => hasRoute('TBW102'), 'the template has a route');
@@ -106,7 +81,7 @@ describe('producers', () => {
     await client.send('first', 'a');
     await waitFor(() => hasRoute('first'), 'the topic has a route');
     expect(await routes.json('GET_ROUTEINFO_BY_TOPIC', { topic: 'first' })).toMatchObject({
-      brokerDatas: [{ brokerAddrs: { 0: group.endpointOf(await group.leader()) } }],
+      brokerDatas: [{ brokerAddrs: { 0: (await cluster.leader()).grpc } }],
       queueDatas: [{ writeQueueNums: 4, perm: 6 }],
     });
   });
@@ -169,11 +144,14 @@ describe('consumers', () => {
     await client.ok('HEART_BEAT', {}, heartbeatOf('one', 'held', 'n > 1', 'SQL92'));
     const pulled = client.pull('held', { sysFlag: 2 });
     // A pull that arrives after the first message skips it and returns at once.
-    const leader = [`127.0.0.1:${group.broker(await group.leader()).metricsPort}`];
-    await waitFor(async () => (await metricSum(leader, /poll_waiting/)) > 0, 'the pull waits');
+    const leader = [await cluster.leader()];
+    await waitFor(
+      async () => (await cluster.metricSum(/poll_waiting/, leader)) > 0,
+      'the pull waits',
+    );
     for (const n of [1, 2]) await client.send('held', `m${n}`, { n });
     expect(bodies(await pulled)).toEqual(['m2']);
-    expect(await metricSum(leader, /poll_waiting/)).toBe(0);
+    expect(await cluster.metricSum(/poll_waiting/, leader)).toBe(0);
     // The leader has had no heartbeat.
     expect(
       bodies(await (await atLeader()).pull('held', { sysFlag: 0, expressionType: 'SQL92' })),
@@ -190,7 +168,7 @@ describe('consumers', () => {
     }
   });
 
-  test('100 members are known at every replica, and hear when one is gone', async () => {
+  test('100 members are known at every replica, and are notified when one leaves', async () => {
     const members = await Promise.all(Array.from({ length: 100 }, atLeader));
     for (const [i, member] of members.entries())
       await member.ok('HEART_BEAT', {}, heartbeatOf(`m${i}`, 'many'));
@@ -198,14 +176,14 @@ describe('consumers', () => {
     members[0]!.socket.destroy();
     await waitFor(
       () => members[99]!.asked.length === 2,
-      'it heard of its own coming, and of the leaving',
+      'the member is notified of its own join and of the leave',
     );
     expect(
       await client.json('GET_CONSUMER_LIST_BY_GROUP', { consumerGroup: 'many' }),
     ).toHaveProperty('consumerIdList.length', 99);
   });
 
-  test('the broker shares queues out as clients do', async () => {
+  test('the broker assigns queues as clients do', async () => {
     for (const id of ['a', 'b', 'c'])
       await (await atLeader()).ok('HEART_BEAT', {}, heartbeatOf(id, 'first'));
     for (const [clientId, ids] of Object.entries({ a: [0, 1], b: [2], c: [3] })) {
@@ -246,7 +224,7 @@ describe('consumers', () => {
     expect(await committed('back')).toBe('1');
   });
 
-  test('POP leases, gives back and acknowledges', async () => {
+  test('POP leases, releases and acknowledges a message', async () => {
     await client.send('pop', 'a');
     const fields = { ...pullFields('pop'), queueId: -1, invisibleTime: 60_000, pollTime: 20_000 };
     const pop = async (): Promise<StoredMessage> =>
@@ -263,7 +241,7 @@ describe('consumers', () => {
   });
 });
 
-describe('both protocols crossed', () => {
+describe('messages across the two protocols', () => {
   test('normal: tag, keys, properties and compression, and one offset', async () => {
     await client.send('plain', 'consumed');
     await client.send(
@@ -344,7 +322,7 @@ describe('both protocols crossed', () => {
     ]);
   });
 
-  test('all four kinds from version 5 to a remoting consumer', async () => {
+  test('all four message types from a gRPC producer to a remoting consumer', async () => {
     const topic = 'kinds';
     await makeTopic(topic);
     const { messageId } = await producer.send({
@@ -370,7 +348,7 @@ describe('both protocols crossed', () => {
     });
   });
 
-  test('retries: a remoting consumer gives up what version 5 sent, and the dead letter is sent again', async () => {
+  test('retries: a remoting consumer dead-letters a gRPC message, which is then resent', async () => {
     await makeTopic('fails');
     const { messageId } = await producer.send({ topic: 'fails', body: 'a' });
     const sendBack = ([one]: StoredMessage[]): Promise<Frame> =>
@@ -399,7 +377,7 @@ describe('both protocols crossed', () => {
   });
 });
 
-test('tools make a topic and a group, find a message, move the group, and delete both', async () => {
+test('tools create a topic and a group, find a message, reset the offsets, and delete both', async () => {
   const topic = 'tools';
   await client.ok('UPDATE_AND_CREATE_TOPIC', {
     topic,
@@ -449,30 +427,29 @@ test('tools make a topic and a group, find a message, move the group, and delete
   expect((await client.call('GET_TOPIC_CONFIG', { topic })).code).toBe(17);
 });
 
-test('mutated frames meet no failure that was not foreseen, and leave nothing behind', async () => {
+test('mutated frames cause no unexpected error, and leave no buffered bytes', async () => {
   await sendMutatedFrames(
-    [...group.endpoints.split(';'), `127.0.0.1:${namesrv.port}`],
+    cluster.nodes.map(({ grpc }) => grpc),
     2_000,
     createPrng(1),
   );
-  const ports = LocalGroup.ids.map((id) => `127.0.0.1:${group.broker(id).metricsPort}`);
-  expect(await metricSum(ports, /unexpected_errors|reason="failed"/)).toBe(0);
-  expect(await metricSum(ports, /remoting_connections_closed.*malformed/)).toBeGreaterThan(0);
+  expect(await cluster.metricSum(/unexpected_errors|reason="failed"/)).toBe(0);
+  expect(await cluster.metricSum(/remoting_connections_closed.*malformed/)).toBeGreaterThan(0);
   await waitFor(
-    async () => (await metricSum(ports, /remoting_buffered_bytes/)) === 0,
+    async () => (await cluster.metricSum(/remoting_buffered_bytes/)) === 0,
     'nothing is held',
   );
 });
 
-test('the leader goes: sends go on and are stored once, a pull waits on, a queue keeps its owner', async () => {
-  client = clientAt(group.endpointOf(await group.follower()));
+test('when the leader stops, sends are stored once, a pull keeps waiting, and a queue stays locked', async () => {
+  client = cluster.remoting(await cluster.follower());
   await client.send('moves', 'first');
   const mqSet = [{ topic: 'moves', brokerName: 'broker-a', queueId: 0 }];
   const claim = (clientId: string): object => ({ consumerGroup: 'moves', clientId, mqSet });
   expect(await client.json('LOCK_BATCH_MQ', {}, claim('owner'))).toEqual({ lockOKMQSet: mqSet });
   const pulled = client.pull('moves', { queueId: 1 });
   let isGone = false;
-  void group.stop(await group.leader()).then(() => (isGone = true));
+  void (await cluster.leader()).stop().then(() => (isGone = true));
   for (let offset = 1; !isGone; offset++)
     expect((await client.send('moves', 'more')).fields['queueOffset']).toBe(String(offset));
   await client.send('moves', 'after', {}, { e: 1 });

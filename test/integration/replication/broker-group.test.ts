@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import { waitFor } from '@raftmq/base/testing';
 import {
@@ -13,7 +13,7 @@ import {
   type ReceivedMessage,
 } from '@raftmq/protocol';
 import { isRpcError, RpcChannel } from '@raftmq/rpc';
-import { LocalGroup } from '../local-group.js';
+import { autoClose, startCluster, type Cluster } from '../../harness/index.js';
 
 /* Three replicas in this process: a client that knows one of them must not notice which of them leads. */
 
@@ -25,23 +25,20 @@ const DEADLINE_MS = 60_000;
 /** A poll that waits until something happens. */
 const POLL_MS = 20_000;
 
-let group: LocalGroup;
+let cluster: Cluster;
 let channels: readonly RpcChannel[];
 
 beforeAll(async () => {
-  group = await LocalGroup.start({ autoCreateTopic: 'true' });
-  channels = LocalGroup.ids.map(
-    (id) => new RpcChannel({ address: group.endpointOf(id), tls: null, reconnectMaxMs: 200 }),
-  );
+  cluster = await startCluster({ replicas: 3, settings: { autoCreateTopic: true } });
+  channels = cluster
+    .brokers()
+    .map((node) =>
+      autoClose(new RpcChannel({ address: node.grpc, tls: null, reconnectMaxMs: 200 })),
+    );
 });
 
-afterAll(async () => {
-  for (const channel of channels ?? []) channel.close();
-  await group?.close();
-});
-
-const atLeader = async (): Promise<RpcChannel> => channels[await group.leader()]!;
-const atFollower = async (): Promise<RpcChannel> => channels[await group.follower()]!;
+const atLeader = async (): Promise<RpcChannel> => channels[(await cluster.leader()).id]!;
+const atFollower = async (): Promise<RpcChannel> => channels[(await cluster.follower()).id]!;
 
 async function send(channel: RpcChannel, messageId: string): Promise<number> {
   const request = encodeSendMessageRequest(topic, [
@@ -114,13 +111,10 @@ async function ack(channel: RpcChannel, messages: readonly ReceivedMessage[]): P
   return decodeAckMessageResponse(response).status.code;
 }
 
-/** Waits until the leader holds so many polls. */
+/** Waits until the leader holds this many polls. */
 async function waiting(count: number): Promise<void> {
-  const polls = `raftmq_poll_waiting{broker_group="broker-a"} ${count}\n`;
-  await waitFor(async () => {
-    const { metricsPort } = group.broker(await group.leader());
-    return (await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text()).includes(polls);
-  }, `${count} polls wait`);
+  const polls = async () => (await cluster.leader()).metric('raftmq_poll_waiting{');
+  await waitFor(async () => (await polls()) === count, `${count} polls wait`);
 }
 
 async function drain(channel: RpcChannel): Promise<string[]> {
@@ -152,7 +146,7 @@ test('a poll that waits at a follower is woken by a message from elsewhere', asy
   await ack(await atFollower(), messages);
 });
 
-test('a poll that was cancelled at a follower takes nothing with it', async () => {
+test('a poll that was canceled at a follower leases no message', async () => {
   const channel = await atFollower();
   const client = new AbortController();
   const poll = receive(channel, POLL_MS, client.signal).catch((error: unknown) => error);
@@ -165,7 +159,7 @@ test('a poll that was cancelled at a follower takes nothing with it', async () =
 });
 
 test('leadership moves with a clean stop, and neither a send nor a message is lost; the replica comes back', async () => {
-  const old = await group.leader();
+  const old = await cluster.leader();
   const channel = await atFollower();
   const acknowledged: string[] = [];
   const failures: number[] = [];
@@ -180,7 +174,7 @@ test('leadership moves with a clean stop, and neither a send nor a message is lo
   };
   const senders = [load(), load(), load(), load()];
   await waitFor(() => acknowledged.length >= 50, 'messages are sent');
-  await group.stop(old);
+  await old.stop();
   const before = acknowledged.length;
   await waitFor(() => acknowledged.length >= before + 50, 'messages are sent to the next leader');
   stopping = true;
@@ -189,10 +183,8 @@ test('leadership moves with a clean stop, and neither a send nor a message is lo
   const received = await drain(channel);
   expect(acknowledged.filter((id) => !received.includes(id))).toEqual([]);
 
-  await group.start(old);
-  const ready = async (): Promise<boolean> =>
-    (await fetch(`http://127.0.0.1:${group.broker(old).metricsPort}/readyz`)).status === 200;
-  await waitFor(ready, 'the replica is ready');
-  expect(await send(channels[old]!, 'again')).toBe(statusCode.OK);
-  expect(await drain(channels[old]!)).toEqual(['again']);
+  await old.start();
+  await old.ready();
+  expect(await send(channels[old.id]!, 'again')).toBe(statusCode.OK);
+  expect(await drain(channels[old.id]!)).toEqual(['again']);
 });

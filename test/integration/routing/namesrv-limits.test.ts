@@ -1,56 +1,36 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, afterEach, describe, expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { ClusterSecret } from '@raftmq/auth';
-import { loadConfig, silentLogger } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { type Broker } from '@raftmq/broker';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { namesrvSettings } from '@raftmq/namesrv';
 import { NAMESRV_SERVICE, type RegistrationAck } from '@raftmq/protocol';
 import { encodeFrame, RpcChannel } from '@raftmq/rpc';
-import { startBroker } from '../local-group.js';
-import { metricSum } from '../bad-input/mutated-frames.js';
-import { heartbeatOf, TestRemotingClient } from '../../harness/remoting-client.js';
+import {
+  autoClose,
+  onCleanup,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+  type Settings,
+} from '../../harness/index.js';
+import { heartbeatOf, type TestRemotingClient } from '../../harness/remoting-client.js';
 
 /* What a client can do to the routes: through the NameServer, and by creating topics. */
 
-type Flags = Record<string, string>;
+let cluster: Cluster;
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-limits-'));
-const clusterSecretFile = join(directory, 'secret');
-writeFileSync(clusterSecretFile, 's'.repeat(32));
-const closers: (() => unknown)[] = [];
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
-afterAll(() => rmSync(directory, { recursive: true, force: true }));
+const metric = (node: ClusterNode, pattern: RegExp) => cluster.metricSum(pattern, [node]);
 
-const addressOf = ({ port }: Namesrv): string => `127.0.0.1:${port}`;
-const metric = ({ metricsPort }: Namesrv | Broker, series: RegExp): Promise<number> =>
-  metricSum([`127.0.0.1:${metricsPort}`], series);
-
-async function startNamesrv(flags: Flags = {}): Promise<Namesrv> {
-  const common = { host: '127.0.0.1', port: '0', metricsPort: '0', stopTimeoutMs: '0' };
-  const settings = loadConfig(namesrvSettings, { flags: { ...common, ...flags } });
-  const namesrv = new Namesrv(settings, silentLogger);
-  await namesrv.start();
-  closers.push(() => namesrv.stop());
-  return namesrv;
-}
-
-function remotingTo(address: string): TestRemotingClient {
-  const client = new TestRemotingClient(address);
-  closers.push(() => client.socket.destroy());
-  return client;
+/** Starts a cluster without brokers. */
+async function startNamesrv(settings: Settings = {}, clusterSecret = false): Promise<ClusterNode> {
+  const nameserver = { stopTimeoutMs: 0, ...settings };
+  cluster = await startCluster({ groups: 0, nameserver, clusterSecret });
+  return cluster.nameserver;
 }
 
 function channelTo(address: string, sign?: ClusterSecret['signCall']): RpcChannel {
-  const channel = new RpcChannel({ address, tls: null, sign });
-  closers.push(() => channel.close());
-  return channel;
+  return autoClose(new RpcChannel({ address, tls: null, sign }));
 }
 
 async function routedTopics(client: TestRemotingClient): Promise<string[]> {
@@ -69,8 +49,8 @@ describe('requests that change a NameServer', () => {
   const body = Buffer.from('orderMessageEnable=true\n');
 
   test('are refused if there is a cluster secret, and the error names the setting', async () => {
-    const namesrv = await startNamesrv({ clusterSecretFile });
-    const client = remotingTo(addressOf(namesrv));
+    const namesrv = await startNamesrv({}, true);
+    const client = cluster.remoting(namesrv);
     for (const [name, fields] of CHANGES)
       expect(await client.call(name, fields, body)).toMatchObject({
         code: 16,
@@ -81,16 +61,18 @@ describe('requests that change a NameServer', () => {
     expect(await metric(namesrv, /access_refused_total/)).toBe(CHANGES.length);
   });
 
-  test.each<Flags>([{}, { clusterSecretFile, allowUnsignedChanges: 'true' }])(
+  test.each([false, true])(
     'are allowed without a secret, or by the setting (%#)',
-    async (flags) => {
-      const client = remotingTo(addressOf(await startNamesrv(flags)));
+    async (hasSecret) => {
+      const namesrv = await startNamesrv({ allowUnsignedChanges: hasSecret }, hasSecret);
+      const client = cluster.remoting(namesrv);
       for (const [name, fields] of CHANGES) await client.ok(name, fields, body);
     },
   );
 
   test('cannot set values that remove routes, or settings of access control', async () => {
-    const client = remotingTo(addressOf(await startNamesrv()));
+    const namesrv = await startNamesrv();
+    const client = cluster.remoting(namesrv);
     const change = async (line: string): Promise<string> =>
       (await client.call('UPDATE_NAMESRV_CONFIG', {}, Buffer.from(`${line}\n`))).remark;
     expect(await change('brokerExpiryMs=1000')).toContain('at least 90000');
@@ -110,11 +92,11 @@ describe('the memory of a NameServer', () => {
 
   test('a large request of a client is refused, in both protocols', async () => {
     const namesrv = await startNamesrv();
-    const query = channelTo(addressOf(namesrv))
+    const query = channelTo(namesrv.grpc)
       .service(NAMESRV_SERVICE)
       .unary('GetTopicRoute', { topic: LARGE }, { deadlineMs: null });
     await expect(query).rejects.toThrow('more than 262144 bytes');
-    const client = remotingTo(addressOf(namesrv));
+    const client = cluster.remoting(namesrv);
     await expect(client.call('GET_BROKER_CLUSTER_INFO', {}, Buffer.from(LARGE))).rejects.toThrow();
     expect(await metric(namesrv, /connections_closed_total.*too_large/)).toBe(1);
   });
@@ -122,7 +104,7 @@ describe('the memory of a NameServer', () => {
   test('a complete gRPC message counts until its request ends', async () => {
     const namesrv = await startNamesrv();
     const path = `/${NAMESRV_SERVICE}/GetTopicRoute`;
-    const call = channelTo(addressOf(namesrv)).bidi(path, { deadlineMs: null });
+    const call = channelTo(namesrv.grpc).bidi(path, { deadlineMs: null });
     call.listen({ message: () => undefined, closed: () => undefined });
     call.write(Buffer.alloc(4_000));
     const buffered = (): Promise<number> => metric(namesrv, /remoting_buffered_bytes/);
@@ -132,12 +114,12 @@ describe('the memory of a NameServer', () => {
   });
 
   test('unfinished requests have a budget, and block neither brokers nor route queries', async () => {
-    const namesrv = await startNamesrv({ clusterSecretFile });
+    const namesrv = await startNamesrv({}, true);
     const head = encodeFrame({ code: 105, body: Buffer.alloc(0) });
     // 64 frames of exactly 256 KiB use up the budget of 16 MiB.
     const frame = encodeFrame({ code: 105, body: Buffer.alloc(256 * 1024 - head.length) });
-    const sockets = Array.from({ length: 65 }, () => connect(namesrv.port, '127.0.0.1'));
-    closers.push(() => sockets.forEach((socket) => socket.destroy()));
+    const sockets = Array.from({ length: 65 }, () => connect(namesrv.ports.grpc, '127.0.0.1'));
+    onCleanup(() => sockets.forEach((socket) => socket.destroy()));
     for (const socket of sockets)
       socket.on('error', () => undefined).write(frame.subarray(0, 70_000));
     await waitFor(() => sockets.some(({ closed }) => closed), 'a connection is closed');
@@ -145,47 +127,40 @@ describe('the memory of a NameServer', () => {
     expect(await metric(namesrv, /connections_closed_total.*no_memory/)).toBeGreaterThan(0);
 
     const topics = Array.from({ length: 3_000 }, (_, i) => ({ name: `${i}`.padEnd(120, 't') }));
-    const stream = channelTo(addressOf(namesrv), new ClusterSecret(clusterSecretFile).signCall)
+    const stream = channelTo(namesrv.grpc, new ClusterSecret(cluster.secretFile).signCall)
       .service(NAMESRV_SERVICE)
       .bidi<RegistrationAck, object>('Register', { deadlineMs: null });
     const ack = new Promise((message, closed) => stream.listen({ message, closed }));
     stream.write({ cluster: 'c', brokerGroup: 'g', startedAtMs: 1, grpcAddress: 'h:1', topics });
     expect(await ack).toMatchObject({ refused: '' });
-    await remotingTo(addressOf(namesrv)).ok('GET_ROUTEINFO_BY_TOPIC', { topic: topics[0]!.name });
+    await cluster.remoting(namesrv).ok('GET_ROUTEINFO_BY_TOPIC', { topic: topics[0]!.name });
   });
 
   test('one address cannot use all connections', async () => {
     const namesrv = await startNamesrv({ maxConnections: '16' });
-    const sockets = Array.from({ length: 13 }, () => connect(namesrv.port, '127.0.0.1'));
-    closers.push(() => sockets.forEach((socket) => socket.destroy()));
+    const sockets = Array.from({ length: 13 }, () => connect(namesrv.ports.grpc, '127.0.0.1'));
+    onCleanup(() => sockets.forEach((socket) => socket.destroy()));
     await Promise.race(sockets.map((socket) => once(socket, 'close')));
     expect(await metric(namesrv, /namesrv_connections /)).toBe(12);
   });
 });
 
 describe('the number of topics', () => {
-  async function brokerAt(flags: Flags): Promise<[Broker, TestRemotingClient]> {
-    const broker = await startBroker({ dataDir: mkdtempSync(join(directory, 'data')), ...flags });
-    closers.push(() => broker.stop());
-    return [broker, remotingTo(broker.grpcAddress)];
-  }
-
   const create = (client: TestRemotingClient, topic: string): ReturnType<typeof client.call> =>
     client.call('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm: 6 });
 
-  async function findingsOf(broker: Broker): Promise<string> {
-    const admin = channelTo(broker.grpcAddress).service('raftmq.admin.v1.Admin');
+  async function findingsOf(broker: ClusterNode): Promise<string> {
+    const admin = channelTo(broker.grpc).service('raftmq.admin.v1.Admin');
     return JSON.stringify(await admin.unary('GetHealth', {}, { deadlineMs: null }));
   }
 
   test.each(['NameServer', 'broker'])('stops at maxTopics of the %s', async (owner) => {
-    const limit = (at: string): Flags => (at === owner ? { maxTopics: '10' } : {});
+    const limit = (at: string): Settings => (at === owner ? { maxTopics: '10' } : {});
     const namesrv = await startNamesrv(limit('NameServer'));
-    const names = remotingTo(addressOf(namesrv));
-    const [broker, client] = await brokerAt({
-      namesrvAddr: addressOf(namesrv),
-      ...limit('broker'),
-    });
+    const names = cluster.remoting(namesrv);
+    const broker = await cluster.createBroker(0);
+    await (await broker.start(limit('broker'))).ready();
+    const client = cluster.remoting();
     await create(client, 'old');
     await waitFor(async () => (await routedTopics(names)).includes('old'), 'the first route');
     expect(await findingsOf(broker)).not.toContain('topic-limit');
@@ -203,13 +178,13 @@ describe('the number of topics', () => {
   });
 
   test('a registration with too many topics keeps the replica and reports the rest', async () => {
-    const dataDir = mkdtempSync(join(directory, 'data'));
-    const [before, creator] = await brokerAt({ dataDir });
-    for (const topic of ['a', 'b', 'c']) await create(creator, topic);
-    await before.stop();
-    const namesrv = await startNamesrv({ maxTopics: '2' });
-    const names = remotingTo(addressOf(namesrv));
-    const [broker, client] = await brokerAt({ dataDir, namesrvAddr: addressOf(namesrv) });
+    const namesrv = await startNamesrv({ maxTopics: 2 });
+    const broker = await cluster.createBroker(0);
+    await (await broker.start({ namesrvAddr: undefined })).ready();
+    for (const topic of ['a', 'b', 'c']) await create(cluster.remoting(), topic);
+
+    const names = cluster.remoting(namesrv);
+    const client = cluster.remoting(await broker.restart());
     await waitFor(async () => (await routedTopics(names)).length > 0, 'routes');
     expect(await routedTopics(names)).toEqual(['a', 'b']);
     expect(await metric(namesrv, /namesrv_topics_omitted/)).toBe(1);

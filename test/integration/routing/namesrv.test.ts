@@ -1,9 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { type Namesrv } from '@raftmq/namesrv';
 import {
   type BrokerRegistration,
   NAMESRV_SERVICE,
@@ -11,31 +9,17 @@ import {
   type RegistrationAck,
 } from '@raftmq/protocol';
 import { RpcChannel, type RpcStream } from '@raftmq/rpc';
-import { CHECKOUT } from '../../checkout.js';
+import { autoClose, onCleanup, RAFTMQ, startCluster, type Settings } from '../../harness/index.js';
 
-const closers: (() => Promise<void> | void)[] = [];
-
-afterEach(async () => {
-  for (const close of closers.splice(0).reverse()) await close();
-});
-
-async function startNamesrv(flags: Record<string, string> = {}): Promise<Namesrv> {
-  const config = loadConfig(namesrvSettings, {
-    flags: { host: '127.0.0.1', port: '0', metricsPort: '0', ...flags },
-  });
-  const namesrv = new Namesrv(config, silentLogger);
-  await namesrv.start();
-  closers.push(() => namesrv.stop());
-  return namesrv;
+async function startNamesrv(nameserver: Settings = {}): Promise<Namesrv> {
+  return (await startCluster({ groups: 0, nameserver })).nameserver.namesrv;
 }
 
 function clientOf(...namesrvs: readonly (Namesrv | string)[]): NameserverClient {
   const addresses = namesrvs.map((each) =>
     typeof each === 'string' ? each : `127.0.0.1:${each.port}`,
   );
-  const client = new NameserverClient({ addresses, timeoutMs: 30_000 });
-  closers.push(() => client.close());
-  return client;
+  return autoClose(new NameserverClient({ addresses, timeoutMs: 30_000 }));
 }
 
 const broker: BrokerRegistration = {
@@ -63,8 +47,7 @@ async function register(
   namesrv: Namesrv,
   change: Partial<BrokerRegistration> = {},
 ): Promise<{ stream: Registering; acks: RegistrationAck[]; ended: () => boolean }> {
-  const channel = new RpcChannel({ address: `127.0.0.1:${namesrv.port}`, tls: null });
-  closers.push(() => channel.close());
+  const channel = autoClose(new RpcChannel({ address: `127.0.0.1:${namesrv.port}`, tls: null }));
   const stream: Registering = channel
     .service(NAMESRV_SERVICE)
     .bidi('Register', { deadlineMs: null });
@@ -121,7 +104,7 @@ describe('a NameServer', () => {
     expect(ended()).toBe(false);
   });
 
-  test('refuses what makes no sense, and says why', async () => {
+  test('refuses an invalid registration with the reason', async () => {
     const namesrv = await startNamesrv();
     const { acks, stream } = await register(namesrv, { grpcAddress: 'nonsense' });
     expect(acks[0]?.refused).toContain('is not host:port');
@@ -130,7 +113,7 @@ describe('a NameServer', () => {
     expect(acks[1]?.refused).toBe('');
   });
 
-  test('tells its numbers and its health over HTTP', async () => {
+  test('serves metrics and health over HTTP', async () => {
     const namesrv = await startNamesrv();
     await register(namesrv);
     const ask = async (path: string): Promise<string> =>
@@ -141,7 +124,7 @@ describe('a NameServer', () => {
 });
 
 describe('a client of several NameServers', () => {
-  test('goes on to the next when one is away or knows nothing', async () => {
+  test('tries the next NameServer when one is down or has no route', async () => {
     const empty = await startNamesrv();
     const full = await startNamesrv();
     await register(full);
@@ -170,16 +153,12 @@ describe('raftmq namesrv', () => {
     out = err = '';
   });
 
-  afterEach(() => {
-    if (child?.exitCode === null) child.kill('SIGKILL');
-  });
-
   function run(...args: string[]): Promise<number | null> {
-    const launcher = join(CHECKOUT, 'packages', 'cli', 'bin', 'raftmq.js');
-    const started = spawn(process.execPath, [launcher, 'namesrv', ...args], {
+    const started = spawn(process.execPath, [RAFTMQ, 'namesrv', ...args], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     child = started;
+    onCleanup(() => started.kill('SIGKILL'));
     started.stdout.on('data', (text: Buffer) => (out += text.toString()));
     started.stderr.on('data', (text: Buffer) => (err += text.toString()));
     return new Promise((resolve) => started.once('close', resolve));
@@ -196,7 +175,7 @@ describe('raftmq namesrv', () => {
     expect(out.trim().split('\n')).toHaveLength(1);
   });
 
-  test('exits with 1 and says so when its port is taken', async () => {
+  test('exits with code 1 and an error when its port is in use', async () => {
     const namesrv = await startNamesrv();
     expect(
       await run('--host', '127.0.0.1', '--port', `${namesrv.port}`, '--metrics-port', '0'),
@@ -205,7 +184,7 @@ describe('raftmq namesrv', () => {
     expect(out).toBe('');
   });
 
-  test('exits with 2 on a wrong flag, and explains itself with --help', async () => {
+  test('exits with code 2 for an unknown flag, and lists its flags with --help', async () => {
     expect(await run('--prot', '1')).toBe(2);
     expect(err).toContain('did you mean --port?');
     expect(await run('--help')).toBe(0);

@@ -1,56 +1,37 @@
 /* Broker groups behind one address each, and leaders that spread over machines. */
 
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient } from '@raftmq/client';
+import { type AdminClient } from '@raftmq/client';
 import { requestCode } from '@raftmq/protocol';
-import { type Machine, Machines } from '../machines.js';
-import { TestRemotingClient } from '../../harness/remoting-client.js';
+import { createCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { type TestRemotingClient } from '../../harness/remoting-client.js';
 
 const GROUPS = ['broker-a', 'broker-b'];
-const machines = new Machines(
-  '--remoting-route-address={group}.mq.example.com:10911',
-  '--leader-balance-interval-ms=300',
-  '--segment-size-bytes=16MiB',
-);
-const replicas = new Map<string, Machine[]>();
-const clients: TestRemotingClient[] = [];
-let nameserver: Machine;
+let cluster: Cluster;
 let admin: AdminClient;
-
-function connect({ endpoint }: Machine): TestRemotingClient {
-  clients.push(new TestRemotingClient(endpoint));
-  return clients.at(-1)!;
-}
 
 async function leaders(): Promise<(number | null)[]> {
   return (await admin.cluster.raftStatus().catch(() => [])).map(({ leader }) => leader);
 }
 
 beforeAll(async () => {
-  nameserver = await machines.startNameserver();
-  for (const name of GROUPS) {
-    const group = [await machines.broker(0), await machines.broker(1), await machines.broker(2)];
-    const flags = [`--broker-group=${name}`, `--peers=${group.map(({ line }) => line).join(';')}`];
-    await Promise.all(group.map((one) => one.start(...flags, `--machine-name=node-${one.id}`)));
-    replicas.set(name, group);
-  }
-  admin = new AdminClient({ namesrv: nameserver.endpoint });
-  await waitFor(async () => {
-    const { verdict, nodes } = await admin.cluster.diagnose().catch(() => ({}) as never);
-    return verdict !== 'failing' && nodes?.length === 6;
-  }, 'both broker groups serve');
-  await admin.topics.create({ name: 'orders', type: 'MIXED', queues: 4, permission: 6 });
-});
-
-afterAll(async () => {
-  for (const { socket } of clients) socket.destroy();
-  admin?.close();
-  await machines.close();
+  const settings = {
+    remotingRouteAddress: '{group}.mq.example.com:10911',
+    leaderBalanceIntervalMs: 300,
+  };
+  cluster = await createCluster({ groups: 2, replicas: 3, settings });
+  for (const node of cluster.brokers())
+    node.settings = { ...node.settings, machineName: `node-${node.id}` };
+  // The last test kills this replica.
+  cluster.node(1).isInProcess = false;
+  await cluster.start();
+  admin = cluster.adminAt(cluster.nameserver);
+  await cluster.createTopic('orders', 'MIXED', 4);
 });
 
 test('remoting routes name only the address of each broker group', async () => {
-  const client = connect(nameserver);
+  const client = cluster.remoting(cluster.nameserver);
   const expected = GROUPS.map((name) => `"brokerAddrs":{"0":"${name}.mq.example.com:10911"}`);
   for (const code of ['GET_ROUTEINFO_BY_TOPIC', 'GET_BROKER_CLUSTER_INFO'] as const) {
     const addresses = async (): Promise<string[]> =>
@@ -77,9 +58,11 @@ test('leaders on one machine move apart', async () => {
 });
 
 test('a consumer rebalances when a member at another replica joins, leaves or is lost', async () => {
-  const [first, second] = replicas.get('broker-a')!;
-  const join = async (replica: Machine, clientID: string): Promise<TestRemotingClient> => {
-    const client = connect(replica);
+  const [first, second] = cluster.brokers('broker-a');
+  const clients: TestRemotingClient[] = [];
+  const join = async (replica: ClusterNode, clientID: string): Promise<TestRemotingClient> => {
+    const client = cluster.remoting(replica);
+    clients.push(client);
     const consumer = {
       groupName: 'billing',
       consumeType: 'CONSUME_PASSIVELY',
@@ -104,5 +87,5 @@ test('a consumer rebalances when a member at another replica joins, leaves or is
   await rebalancesAfter(() => join(second!, 'b'), ['a', 'b']);
   await rebalancesAfter(() => join(second!, 'c'), ['a', 'b', 'c']);
   await rebalancesAfter(() => clients.at(-1)!.socket.destroy(), ['a', 'b']);
-  await rebalancesAfter(() => second!.end('SIGKILL'), ['a']);
+  await rebalancesAfter(() => second!.kill(), ['a']);
 });

@@ -1,31 +1,20 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { DevCluster } from '@raftmq/simulator';
-import { Producer } from '@raftmq/client';
+import { expect, test } from '@jest/globals';
+import { startCluster } from '../../harness/index.js';
 
 /* An auto-created topic gets queues in all broker groups, like one from `topic create`. */
 
-let cluster: DevCluster;
-beforeAll(async () => {
-  cluster = await DevCluster.start({ groups: 2, replicas: 1 });
-});
-afterAll(() => cluster.stop(), 30_000);
-
 test('a topic created on demand is spread like any other', async () => {
-  const producer = new Producer({ endpoints: cluster.endpoints });
-  await producer.start();
-  try {
-    const used = new Set<string>();
-    for (let i = 0; i < 20; i++) {
-      const { brokerName } = await producer.send({ topic: 'Fresh', body: `${i}` });
-      used.add(brokerName);
-    }
-    expect([...used].sort()).toEqual(['broker-a', 'broker-b']);
-  } finally {
-    await producer.close();
+  const cluster = await startCluster({ groups: 2, settings: { autoCreateTopic: true } });
+  const producer = await cluster.producer();
+  const used = new Set<string>();
+  for (let i = 0; i < 20; i++) {
+    const { brokerName } = await producer.send({ topic: 'Fresh', body: `${i}` });
+    used.add(brokerName);
   }
-  await cluster.admin('topic', 'create', 'Made');
+  expect([...used].sort()).toEqual(['broker-a', 'broker-b']);
+  await cluster.run('topic', 'create', 'Made');
   const queuesOf = async (topic: string): Promise<readonly string[]> => {
-    const text = await cluster.admin('topic', 'describe', topic, '--json');
+    const text = await cluster.run('topic', 'describe', topic, '--json');
     const { queues } = JSON.parse(text) as { queues: { group: string; queueId: number }[] };
     return queues.map(({ group, queueId }) => `${group}/${queueId}`).sort();
   };

@@ -3,24 +3,33 @@
  * use a follower, so the leader has to learn the user from the forwarded request.
  */
 
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { ClusterSecret } from '@raftmq/auth';
 import { waitFor } from '@raftmq/base/testing';
 import { roleEntries, type AclAction, type AclEntryInput } from '@raftmq/client';
 import { messagesIn, requestCode, type StoredMessage } from '@raftmq/protocol';
 import { loadService, RpcChannel, type CallSigner, type Frame } from '@raftmq/rpc';
-import { ADMIN, GrpcCaller, sendRequest, type OpenCall } from '../../harness/grpc-caller.js';
-import { LocalGroup } from '../local-group.js';
-import { metricSum } from '../bad-input/mutated-frames.js';
-import { heartbeatOf, pullFields, sendFields, TestRemotingClient } from '../../harness/remoting-client.js';
-import { credentialsOf, SecuredCluster } from '../secured.js';
+import { ADMIN, sendRequest, type OpenCall } from '../../harness/grpc-caller.js';
+import {
+  autoClose,
+  credentialsOf,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
+import {
+  heartbeatOf,
+  pullFields,
+  sendFields,
+  type TestRemotingClient,
+} from '../../harness/remoting-client.js';
 
 const BODY = Buffer.from('body');
 const REPLY_TOPIC = 'DefaultCluster_REPLY_TOPIC';
 
-let cluster: SecuredCluster;
-let [leader, follower] = ['', ''];
-const closers: (() => unknown)[] = [];
+let cluster: Cluster;
+let leader: ClusterNode;
+let follower: ClusterNode;
 
 const allow = (resource: string, ...actions: AclAction[]): AclEntryInput => ({ resource, actions });
 /** Like the helpers of remoting-client.ts, a group has the name of its topic. */
@@ -30,23 +39,11 @@ const denied = (resource: string): object => ({
   code: 16,
   remark: expect.stringContaining(`has no permission to access ${resource} from 127.0.0.1`),
 });
-const metric = (series: RegExp): Promise<number> =>
-  metricSum(
-    LocalGroup.ids.map((id) => `127.0.0.1:${cluster.group.broker(id).metricsPort}`),
-    series,
-  );
 
-function remoting(user: string, address = follower): TestRemotingClient {
-  const client = new TestRemotingClient(address, credentialsOf(user));
-  closers.push(() => client.socket.destroy());
-  return client;
-}
+const remoting = (user: string, node = follower) => cluster.remoting(node, credentialsOf(user));
 
-function grpc(user: string, clientId?: string, address = follower): GrpcCaller {
-  const caller = new GrpcCaller(address, credentialsOf(user), clientId);
-  closers.push(() => caller.close());
-  return caller;
-}
+const grpc = (user: string, clientId?: string, node = follower) =>
+  cluster.grpc(node, credentialsOf(user), clientId);
 
 async function addUser(name: string, ...acl: AclEntryInput[]): Promise<string> {
   await cluster.addUser({ name, acl });
@@ -61,26 +58,20 @@ async function topicWithMessage(topic: string, properties = {}): Promise<StoredM
 }
 
 beforeAll(async () => {
-  const flags = {
+  const settings = {
     autoCreateTopic: 'true',
     transactionCheckFirstMs: '100',
     transactionCheckIntervalMs: '100',
   };
-  cluster = await SecuredCluster.start({ replicas: 3, flags });
-  leader = cluster.group.endpointOf(await cluster.group.leader());
-  follower = cluster.group.endpointOf(await cluster.group.follower());
-});
-
-afterAll(async () => {
-  for (const close of closers) await close();
-  await cluster.close();
+  cluster = await startCluster({ secure: true, replicas: 3, settings });
+  leader = await cluster.leader();
+  follower = await cluster.follower();
 });
 
 test('an unknown user gets the response of a wrong password; a token is named as the cause', async () => {
   const [unknown, wrong] = await Promise.all(
     ['ghost', 'admin'].map((accessKey) => {
-      const client = new TestRemotingClient(follower, { accessKey, secretKey: 'dummy-wrong' });
-      closers.push(() => client.socket.destroy());
+      const client = cluster.remoting(follower, { accessKey, secretKey: 'dummy-wrong' });
       return client.call('GET_BROKER_CONFIG');
     }),
   );
@@ -112,7 +103,7 @@ test('a send cannot add a foreign topic to its own', async () => {
 });
 
 test('the user of a forwarded call is signed', async () => {
-  const { signCall } = new ClusterSecret(cluster.flags['clusterSecretFile']!);
+  const { signCall } = new ClusterSecret(cluster.secretFile);
   const headers = { 'x-raftmq-forwarded': '1', 'x-raftmq-user': 'admin' };
   const call = (change: (signed: Record<string, string>) => unknown): Promise<unknown> => {
     const sign: CallSigner = (...parts) => {
@@ -120,8 +111,7 @@ test('the user of a forwarded call is signed', async () => {
       change(signed);
       return signed;
     };
-    const channel = new RpcChannel({ address: leader, tls: null, sign });
-    closers.push(() => channel.close());
+    const channel = autoClose(new RpcChannel({ address: leader.grpc, tls: null, sign }));
     const { path } = loadService(ADMIN).get('ListTopics')!;
     return channel.unary(path, Buffer.alloc(0), { deadlineMs: null, headers });
   };
@@ -242,7 +232,7 @@ test('a dead letter cannot claim a topic, and its resend needs a permission on t
       toTopic,
     };
     return JSON.stringify(
-      await cluster.as(user, follower).deadLetters.resend(options),
+      await cluster.as(user, follower.grpc).deadLetters.resend(options),
       (_, value: unknown) => (value instanceof Error ? value.message : value),
     );
   };
@@ -321,7 +311,7 @@ test('lists contain only names that the caller may see', async () => {
       decision: 'Deny' as const,
     })),
   );
-  const [admin, client] = [cluster.as(user, follower), remoting(user)];
+  const [admin, client] = [cluster.as(user, follower.grpc), remoting(user)];
   const clients = grpc(user).open('ListClients', { countMax: 100 }, ADMIN);
   await clients.closed;
   for (const list of [
@@ -474,21 +464,21 @@ describe('revocation', () => {
       expect(statusOf(leased)).toContain('20000');
       const bystander = grpc('admin').open('Telemetry', { settings });
 
-      const polls = (): Promise<number> => metric(/^raftmq_poll_waiting/);
+      const polls = (): Promise<number> => cluster.metricSum(/^raftmq_poll_waiting/);
       await waitFor(async () => (await polls()) === 0, 'no earlier poll waits');
-      const calls = [leader, follower].flatMap((address) => [
-        grpc(name, undefined, address).open('Telemetry', { settings }),
-        grpc(name, undefined, address).open('ReceiveMessage', receive),
+      const calls = [leader, follower].flatMap((node) => [
+        grpc(name, undefined, node).open('Telemetry', { settings }),
+        grpc(name, undefined, node).open('ReceiveMessage', receive),
       ]);
       const pop = { ...pullFields(name), queueId: -1, invisibleTime: 60_000, pollTime: 25_000 };
-      const frames = [leader, follower].flatMap((address) => [
-        remoting(name, address).call('PULL_MESSAGE', {
+      const frames = [leader, follower].flatMap((node) => [
+        remoting(name, node).call('PULL_MESSAGE', {
           ...pullFields(name),
           consumerGroup: 'pullers',
           sysFlag: 6,
           queueOffset: 1,
         }),
-        remoting(name, address).call('POP_MESSAGE', pop),
+        remoting(name, node).call('POP_MESSAGE', pop),
       ]);
       await waitFor(async () => (await polls()) >= 6, 'all polls wait');
       await remoting(name).ok('HEART_BEAT', {}, heartbeatOf(name, name));
@@ -518,11 +508,11 @@ describe('revocation', () => {
     const caller = grpc('copier');
     const copy = caller.open('CopyState', { throughIndex: 2 ** 40 }, ADMIN);
     expect(await caller.outcome('GetHealth', {}, ADMIN)).toBe('responded');
-    const revoked = await metric(/^raftmq_access_revoked_total/);
+    const revoked = await cluster.metricSum(/^raftmq_access_revoked_total/);
     await cluster.admin.access.updateUser('copier', { type: 'Normal' });
     await copy.closed;
     expect(copy.failure?.message).toContain('Only a Super user');
-    expect(await metric(/^raftmq_access_revoked_total/)).toBe(revoked + 1);
+    expect(await cluster.metricSum(/^raftmq_access_revoked_total/)).toBe(revoked + 1);
   });
 
   test('a new stream does not bring a client back into a group that it has lost', async () => {
@@ -533,7 +523,7 @@ describe('revocation', () => {
     await stream.first;
     await cluster.admin.access.revoke('leaver', [{ resource: 'Group:left' }]);
     await stream.closed;
-    const streams = (): Promise<number> => metric(/^raftmq_api_telemetry_streams/);
+    const streams = (): Promise<number> => cluster.metricSum(/^raftmq_api_telemetry_streams/);
     const before = await streams();
     caller.open('Telemetry');
     await waitFor(async () => (await streams()) > before, 'the new stream is open');
@@ -543,7 +533,7 @@ describe('revocation', () => {
   });
 
   // Changes the leader, so it comes last.
-  test('a new leader stops renewing the leases of a consumer that has only polled in vain', async () => {
+  test('a new leader stops renewing the leases of a consumer whose polls were empty', async () => {
     await topicWithMessage('held');
     const [topic, group] = [{ name: 'held' }, { name: 'held' }];
     const receive = async (user: string, seconds: number): Promise<string> => {
@@ -561,9 +551,9 @@ describe('revocation', () => {
     };
     const holder = await addUser('holder', ...consumes('held'));
     expect(await receive(holder, 5)).toContain('20000');
-    const to = await cluster.group.follower();
-    await cluster.admin.brokerGroups.transferLeadership('broker-a', { to });
-    await waitFor(async () => (await cluster.group.leader()) === to, 'the follower leads');
+    const to = await cluster.follower();
+    await cluster.admin.brokerGroups.transferLeadership('broker-a', { to: to.id });
+    await waitFor(async () => (await cluster.leader()) === to, 'the follower leads');
     expect(await receive(holder, 1)).toContain('40401');
     await cluster.admin.access.revoke(holder, [{ resource: 'Topic:held' }]);
     expect(await receive('admin', 15)).toContain('20000');

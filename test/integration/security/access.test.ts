@@ -1,11 +1,8 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { loadConfig, MqError, silentLogger, systemClock } from '@raftmq/base';
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { MqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { Broker, brokerSettings } from '@raftmq/broker';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
 import { ClusterSecret, type AuthRequest } from '@raftmq/auth';
 import {
   decodeStatusResponse,
@@ -22,28 +19,22 @@ import {
   type RpcError,
 } from '@raftmq/rpc';
 import {
-  TestRemotingClient,
-  heartbeatOf,
-  pullFields,
-  sendFields,
-} from '../../harness/remoting-client.js';
-import { LocalGroup } from '../local-group.js';
-import { metricSum } from '../bad-input/mutated-frames.js';
+  autoClose,
+  startCluster,
+  temporaryDirectory,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
+import { heartbeatOf, pullFields, sendFields } from '../../harness/remoting-client.js';
 
 const MESSAGING = 'apache.rocketmq.v2.MessagingService';
 const ADMIN = 'raftmq.admin.v1.Admin';
 const PEER = 'raftmq.peer.v1.Peer';
-const ANY_PORTS = { host: '127.0.0.1', metricsPort: '0' };
 const CLIENT = { 'x-mq-client-id': 'c' };
 const FORWARDED = { ...CLIENT, 'x-raftmq-forwarded': '1', 'x-raftmq-peer': '10.9.9.9:9' };
 const NO_BROKER = /UNAUTHENTICATED: .*only brokers of this cluster/;
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-access-'));
-const closers: (() => unknown)[] = [];
-afterAll(async () => {
-  for (const close of closers.reverse()) await close();
-  rmSync(directory, { recursive: true, force: true });
-});
+const directory = temporaryDirectory();
 
 /** @param letters each stands for one secret */
 function secretFile(letters: string): string {
@@ -55,15 +46,7 @@ function secretFile(letters: string): string {
 const secretOf = (letters: string): ClusterSecret => new ClusterSecret(secretFile(letters));
 
 function channelTo(address: string, sign?: ClusterSecret['signCall']): RpcChannel {
-  const channel = new RpcChannel({ address, tls: null, sign });
-  closers.push(() => channel.close());
-  return channel;
-}
-
-function remotingTo(address: string): TestRemotingClient {
-  const client = new TestRemotingClient(address);
-  closers.push(() => client.socket.destroy());
-  return client;
+  return autoClose(new RpcChannel({ address, tls: null, sign }));
 }
 
 /**
@@ -101,30 +84,21 @@ function outcomeOf(
 }
 
 describe('a policy', () => {
-  let policy: (attempt: AuthRequest) => MqError | null;
-  let broker: Broker;
-  let namesrv: Namesrv;
-  const addressOf = (node: string): string =>
-    node === 'broker' ? broker.grpcAddress : `127.0.0.1:${namesrv.port}`;
+  let policy: (attempt: AuthRequest) => MqError | null = () => null;
+  let cluster: Cluster;
+  let broker: ClusterNode;
+  let namesrv: ClusterNode;
+  const nodeOf = (kind: string): ClusterNode => (kind === 'broker' ? broker : namesrv);
   const refused = (node: string, api: string): Promise<number> =>
-    metricSum(
-      [`127.0.0.1:${(node === 'broker' ? broker : namesrv).metricsPort}`],
-      new RegExp(`access_refused_total.*"${api}"`),
-    );
+    cluster.metricSum(new RegExp(`access_refused_total.*"${api}"`), [nodeOf(node)]);
 
   beforeAll(async () => {
-    const common = { ...ANY_PORTS, clusterSecretFile: secretFile('a') };
-    const flags = { ...common, grpcPort: '0', dataDir: join(directory, 'one') };
-    broker = await Broker.start({
-      settings: loadConfig(brokerSettings, { flags: { ...flags, segmentSizeBytes: '16MiB' } }),
-      logger: silentLogger,
-      policy: (attempt) => policy(attempt),
-      onFatal: (error) => expect(error).toBeUndefined(),
-    });
-    const settings = loadConfig(namesrvSettings, { flags: { ...common, port: '0' } });
-    namesrv = new Namesrv(settings, silentLogger, false, systemClock, (attempt) => policy(attempt));
-    await namesrv.start();
-    closers.push(() => Promise.all([broker.stop(), namesrv.stop()]));
+    const settings = { clusterSecretFile: secretFile('a') };
+    const inject = { policy: (attempt: AuthRequest) => policy(attempt) };
+    cluster = await startCluster({ settings, inject });
+    broker = cluster.node();
+    // The broker does not know this NameServer, so only the test's requests are counted.
+    namesrv = await (await cluster.createNameserver(settings, { inject })).start();
   });
   beforeEach(() => {
     policy = ({ method }) => new MqError('UNAUTHORIZED', `not ${method}`);
@@ -138,7 +112,7 @@ describe('a policy', () => {
     ['namesrv', 'namesrv', NAMESRV_SERVICE, 'UNAUTHENTICATED'],
     ['namesrv', 'health', HEALTH_SERVICE, 'UNAUTHENTICATED'],
   ])('refuses every method at the %s, API %s', async (node, api, service, status) => {
-    const signed = channelTo(addressOf(node), secretOf('a').signCall);
+    const signed = channelTo(nodeOf(node).grpc, secretOf('a').signCall);
     const names = [...loadService(service).keys()];
     for (const name of names)
       expect(await outcomeOf(signed, [service, name])).toMatch(
@@ -148,7 +122,7 @@ describe('a policy', () => {
   });
 
   test.each(['broker', 'namesrv'])('refuses every remoting request at the %s', async (node) => {
-    const client = remotingTo(addressOf(node));
+    const client = cluster.remoting(nodeOf(node));
     const names = Object.keys(requestCode) as RequestName[];
     // Twice: once with each kind of header.
     for (const name of names.flatMap((one) => [one, one]))
@@ -156,7 +130,7 @@ describe('a policy', () => {
     expect(await refused(node, 'remoting')).toBe(2 * names.length);
   });
 
-  test('learns who calls, and what for', async () => {
+  test('receives the caller and the required permissions', async () => {
     const seen: string[] = [];
     policy = (attempt) => {
       const needs = attempt.permissions().map((p) => `${p.kind}:${p.name} ${p.actions.join('/')}`);
@@ -166,18 +140,18 @@ describe('a policy', () => {
       seen.push(`${who.join(' ')}${attempt.isBroker ? ' by broker' : ''}: ${needs.join(', ')}`);
       return new MqError('UNAUTHORIZED', 'no');
     };
-    const [channel, client] = [channelTo(broker.grpcAddress), remotingTo(broker.grpcAddress)];
+    const [channel, client] = [channelTo(broker.grpc), cluster.remoting(broker)];
     const [topic, group] = [{ name: 't' }, { name: 'g' }];
     const ann = { ...CLIENT, authorization: 'ann', 'x-mq-namespace': 'ns' };
     await outcomeOf(channel, [MESSAGING, 'SendMessage'], { messages: [{ topic }] }, ann);
     await outcomeOf(channel, [MESSAGING, 'ReceiveMessage'], { group, messageQueue: { topic } });
     const settings = { subscription: { group, subscriptions: [{ topic }] } };
     expect(await outcomeOf(channel, [MESSAGING, 'Telemetry'], { settings })).toBe('40100: no');
-    const signed = channelTo(broker.grpcAddress, secretOf('a').signCall);
+    const signed = channelTo(broker.grpc, secretOf('a').signCall);
     await outcomeOf(signed, [MESSAGING, 'AckMessage'], { group, topic }, FORWARDED);
     await outcomeOf(channel, [ADMIN, 'PutTopic'], { topic });
     await outcomeOf(channel, [ADMIN, 'ListGroups']);
-    await outcomeOf(channelTo(addressOf('')), [NAMESRV_SERVICE, 'GetTopicRoute'], { topic: 't' });
+    await outcomeOf(channelTo(namesrv.grpc), [NAMESRV_SERVICE, 'GetTopicRoute'], { topic: 't' });
     await client.call('SEND_MESSAGE_V2', { ...sendFields('t'), topic: 'u', AccessKey: 'bob' });
     await client.call('SEND_MESSAGE_V2', sendFields('%RETRY%g'));
     await client.call('POP_MESSAGE', pullFields('t'));
@@ -218,7 +192,7 @@ describe('a policy', () => {
       headers: user === null ? {} : { ...FORWARDED, 'x-raftmq-user': user },
     }));
     const forward = loadService(PEER).get('ForwardCalls')!;
-    const signed = channelTo(broker.grpcAddress, secretOf('a').signCall);
+    const signed = channelTo(broker.grpc, secretOf('a').signCall);
     const bundle = forward.request.encode({ path: send.path, calls });
     const codes: number[] = [];
     for await (const part of signed.serverStream(forward.path, bundle, { deadlineMs: null })) {
@@ -232,7 +206,7 @@ describe('a policy', () => {
     );
   });
 
-  test('is not asked for those who only say that they are brokers', async () => {
+  test('cannot admit a caller with a missing or forged broker signature', async () => {
     policy = () => null;
     const { signCall } = secretOf('a');
     const route = { topic: { name: 't' } };
@@ -245,7 +219,7 @@ describe('a policy', () => {
       ((...call) => ({ ...signCall(...call), 'x-raftmq-peer': '10.8.8.8:8' })) as typeof signCall,
     ];
     for (const sign of forgers) {
-      const channel = channelTo(broker.grpcAddress, sign);
+      const channel = channelTo(broker.grpc, sign);
       for (const name of loadService(PEER).keys())
         expect(await outcomeOf(channel, [PEER, name])).toMatch(NO_BROKER);
       expect(await outcomeOf(channel, ['raftmq.peer.v1.Cluster', 'SyncMetadata'])).toMatch(
@@ -256,7 +230,7 @@ describe('a policy', () => {
         /^40100: only brokers/,
       );
       expect(await outcomeOf(channel, [ADMIN, 'ListTopics'])).toBe('responded');
-      const registry = channelTo(addressOf(''), sign);
+      const registry = channelTo(namesrv.grpc, sign);
       expect(await outcomeOf(registry, [NAMESRV_SERVICE, 'Register'])).toMatch(NO_BROKER);
     }
   });
@@ -274,36 +248,39 @@ describe('the secret', () => {
     expect(signatures.every((signature) => other.hasSigned(signature, 'words', null))).toBe(true);
   });
 
-  test('comes to a running group, and changes, replica by replica; one with another is kept out', async () => {
-    const group = await LocalGroup.start({ autoCreateTopic: 'true' });
-    closers.push(() => group.close());
-    const sum = (ids: readonly number[], series: RegExp): Promise<number> =>
-      metricSum(
-        ids.map((id) => `127.0.0.1:${group.broker(id).metricsPort}`),
-        series,
-      ).catch(() => 0);
+  test('is added and rotated by rolling restarts, and a replica with another secret is refused', async () => {
+    const cluster = await startCluster({ replicas: 3, settings: { autoCreateTopic: true } });
     const restart = async (id: number, letters: string, trusts = false): Promise<void> => {
-      await group.stop(id);
+      const node = cluster.node(id);
+      await node.stop();
       const trustUnsignedBrokers = String(trusts);
-      await group.start(id, { clusterSecretFile: secretFile(letters), trustUnsignedBrokers });
+      await node.start({ clusterSecretFile: secretFile(letters), trustUnsignedBrokers });
     };
     const allForward = async (): Promise<void> => {
-      await waitFor(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
-      for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
-      expect(await sum(LocalGroup.ids, /access_refused_total/)).toBe(0);
+      await waitFor(() => cluster.brokers().every((node) => node.broker.isReady), 'all serve');
+      for (const node of cluster.brokers()) await cluster.remoting(node).send('t', 'body');
+      expect(await cluster.metricSum(/access_refused_total/).catch(() => 0)).toBe(0);
     };
     await restart(0, 'a', true);
     await allForward();
-    expect(await sum([0], /access_unsigned_total/)).toBeGreaterThan(0);
+    expect(
+      await cluster.metricSum(/access_unsigned_total/, [cluster.node()]).catch(() => 0),
+    ).toBeGreaterThan(0);
     await restart(1, 'ab');
     await restart(2, 'ba');
     await restart(0, 'ab');
-    await waitFor(() => LocalGroup.ids.every((id) => group.broker(id).isReady), 'all serve');
-    for (const id of LocalGroup.ids) await remotingTo(group.endpointOf(id)).send('t', 'body');
-    expect(await sum(LocalGroup.ids, /access_unsigned_total/)).toBe(0);
+    await waitFor(() => cluster.brokers().every((node) => node.broker.isReady), 'all serve');
+    for (const node of cluster.brokers()) await cluster.remoting(node).send('t', 'body');
+    expect(await cluster.metricSum(/access_unsigned_total/).catch(() => 0)).toBe(0);
 
     await restart(0, 'c');
-    await waitFor(async () => (await sum([1, 2], /access_refused.*raft/)) > 0, 'it is refused');
-    expect(group.broker(0).isReady).toBe(false);
+    await waitFor(
+      async () =>
+        (await cluster
+          .metricSum(/access_refused.*raft/, cluster.brokers().slice(1))
+          .catch(() => 0)) > 0,
+      'it is refused',
+    );
+    expect(cluster.node(0).broker.isReady).toBe(false);
   });
 });

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
@@ -7,9 +7,14 @@ import { loadService } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
 import { REMOTING_AUDIT } from '../../../packages/auth/src/remoting-audit.js';
 import { ADMIN_AUDIT } from '../../../packages/broker/src/api/admin/audited-methods.js';
-import { heartbeatOf, sendFields, TestRemotingClient } from '../../harness/remoting-client.js';
-import { awaitLogin, credentialsOf, SecuredCluster } from '../secured.js';
-import { runAs } from '../run-as.js';
+import {
+  autoClose,
+  credentialsOf,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
+import { heartbeatOf, sendFields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
 const orders = { name: 'orders', type: 'NORMAL', queues: 1, permission: 6 } as const;
 
@@ -44,25 +49,17 @@ describe('a request that is not audited', () => {
 });
 
 describe('three replicas in audit mode', () => {
-  let cluster: SecuredCluster;
-  let follower: number;
-  const clients: TestRemotingClient[] = [];
-  const remotingAs = (name?: string): TestRemotingClient => {
-    const credentials = name === undefined ? undefined : credentialsOf(name);
-    clients.push(new TestRemotingClient(cluster.addresses[follower]!, credentials));
-    return clients.at(-1)!;
-  };
+  let cluster: Cluster;
+  let follower: ClusterNode;
+  const remotingAs = (name?: string): TestRemotingClient =>
+    cluster.remoting(follower, name === undefined ? null : credentialsOf(name));
   const changes = async (resource: string): Promise<readonly AuditEvent[]> =>
     (await cluster.admin.audit.list({ kind: 'change', resource })).events.toReversed();
 
   beforeAll(async () => {
-    const flags = { accessControl: 'audit' };
-    cluster = await SecuredCluster.start({ replicas: 3, flags, users: [{ name: 'app' }] });
-    follower = await cluster.group.follower();
-  });
-  afterAll(async () => {
-    for (const { socket } of clients) socket.destroy();
-    await cluster.close();
+    const settings = { accessControl: 'audit' };
+    cluster = await startCluster({ secure: true, replicas: 3, settings, users: [{ name: 'app' }] });
+    follower = await cluster.follower();
   });
 
   test('a change is recorded once, with its user, its address and its real result', async () => {
@@ -74,7 +71,7 @@ describe('three replicas in audit mode', () => {
     await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic: 'orders', writeQueueNums: 3, perm: 6 });
     await tool.call('UPDATE_AND_CREATE_TOPIC', { topic: 'orders', writeQueueNums: -1, perm: 6 });
     const events = await changes('Topic:orders');
-    const byTool = { api: 'remoting', action: 'UPDATE_AND_CREATE_TOPIC', nodeId: follower };
+    const byTool = { api: 'remoting', action: 'UPDATE_AND_CREATE_TOPIC', nodeId: follower.id };
     expect(events).toMatchObject([
       { action: 'PutTopic', result: 'success', error: '', details: { queues: '1' } },
       { action: 'PutTopic', result: 'failure', error: expect.stringContaining('other settings') },
@@ -105,7 +102,7 @@ describe('three replicas in audit mode', () => {
       { resource: 'Setting:logLevel', details: { value: 'silent' } },
     ]);
     expect(JSON.stringify(await cluster.admin.audit.list())).not.toContain(password);
-    const journal = join(cluster.group.directoryOf(follower), 'audit', 'changes.jsonl');
+    const journal = join(follower.dataDir, 'audit', 'changes.jsonl');
     expect(readFileSync(journal, 'utf8')).toMatch(/AUTH_UPDATE_USER/);
     expect(readFileSync(journal, 'utf8')).not.toContain(password);
   });
@@ -127,7 +124,7 @@ describe('three replicas in audit mode', () => {
 
   test('a backup is recorded', async () => {
     const to = join(cluster.directory, 'backup');
-    expect(await runAs(cluster, 'admin', `backup --to ${to}`)).toMatchObject({ code: 0 });
+    expect(await cluster.cli(`backup --to ${to}`)).toMatchObject({ code: 0 });
     expect(await changes('Backup')).toContainEqual(
       expect.objectContaining({ action: 'CopyState', user: 'admin', result: 'success' }),
     );
@@ -138,26 +135,24 @@ describe('three replicas in audit mode', () => {
     const { observedSinceMs, incomplete } = await audit.refusals();
     expect(incomplete).toBe(false);
     expect((await audit.refusals({ sinceMs: observedSinceMs })).incomplete).toBe(false);
-    expect(
-      await runAs(cluster, 'admin', `audit refusals --since @${observedSinceMs - 1}`),
-    ).toMatchObject({
+    expect(await cluster.cli(`audit refusals --since @${observedSinceMs - 1}`)).toMatchObject({
       code: 3,
-      err: expect.stringMatching(/replica \d of \S+ started at .*earlier refusals/),
+      stderr: expect.stringMatching(/replica \d of \S+ started at .*earlier refusals/),
     });
   });
 
   test('the refusals list who would be refused, with a command that grants it', async () => {
     const sinceMs = Date.now() + 1;
     const list = `audit refusals --since @${sinceMs}`;
-    expect(await runAs(cluster, 'admin', list)).toMatchObject({
+    expect(await cluster.cli(list)).toMatchObject({
       code: 0,
-      out: expect.stringMatching(/^no clients would be refused/),
+      stdout: expect.stringMatching(/^no clients would be refused/),
     });
     const app = remotingAs('app');
     await app.ok('HEART_BEAT', {}, heartbeatOf('app-1', 'orders'));
     for (let i = 0; i < 5; i++) await remotingAs().send('orders', 'served anyway');
-    const producer = new Producer({ endpoints: cluster.addresses[(follower + 1) % 3]! });
-    await producer.start();
+    const producer = new Producer({ endpoints: cluster.node((follower.id + 1) % 3).grpc });
+    await autoClose(producer).start();
     await producer.send({ topic: 'orders', body: 'served' }).finally(() => producer.close());
 
     const { refusals } = await cluster.admin.audit.refusals({ sinceMs });
@@ -169,9 +164,9 @@ describe('three replicas in audit mode', () => {
     const ofApp = refusals.filter(({ user }) => user === 'app');
     expect(ofApp.map(({ resource }) => resource).sort()).toEqual(['Group:orders', 'Topic:orders']);
     expect(ofApp[0]).toMatchObject({ clientId: 'app-1', action: 'Sub', count: 1 });
-    expect(await runAs(cluster, 'admin', list)).toMatchObject({
+    expect(await cluster.cli(list)).toMatchObject({
       code: 3,
-      out: expect.stringMatching(/^app +127.0.0.1 +app-1 +Group:orders +Sub +no_permission/m),
+      stdout: expect.stringMatching(/^app +127.0.0.1 +app-1 +Group:orders +Sub +no_permission/m),
     });
     const { findings } = await cluster.admin.cluster.diagnose();
     expect(findings.find(({ code }) => code === 'client-would-be-refused')?.what).toMatch(
@@ -179,7 +174,7 @@ describe('three replicas in audit mode', () => {
     );
 
     for (const { remedy } of ofApp)
-      expect(await runAs(cluster, 'admin', remedy.replace('raftmq ', ''))).toMatchObject({
+      expect(await cluster.cli(remedy.replace('raftmq ', ''))).toMatchObject({
         code: 0,
       });
     await app.ok('HEART_BEAT', {}, heartbeatOf('app-1', 'orders'));
@@ -198,8 +193,8 @@ describe('three replicas in audit mode', () => {
     }
     expect(new Set(events.map(({ nodeId }) => nodeId)).size).toBeGreaterThan(1);
     expect(paged).toEqual(events);
-    const { out } = await runAs(cluster, 'admin', 'audit --action puttopic --result failure');
-    expect(out.split('\n')).toEqual([
+    const { stdout } = await cluster.cli('audit --action puttopic --result failure');
+    expect(stdout.trimEnd().split('\n')).toEqual([
       expect.stringMatching(/^TIME/),
       expect.stringMatching(/ admin +127.0.0.1:\d+ +PutTopic +Topic:orders +failure .*other sett/),
     ]);
@@ -207,15 +202,17 @@ describe('three replicas in audit mode', () => {
 
   test('a stopped replica is reported, and has its changes again after a restart', async () => {
     const before = await changes('Topic:orders');
-    await cluster.group.stop(follower);
+    await follower.stop();
     const partial = await cluster.admin.audit.list({ kind: 'change', resource: 'Topic:orders' });
     expect(partial.events).toHaveLength(2);
-    expect(partial.warnings).toEqual([expect.stringContaining(`replica ${follower} of broker-a`)]);
+    expect(partial.warnings).toEqual([
+      expect.stringContaining(`replica ${follower.id} of broker-a`),
+    ]);
     expect((await cluster.admin.audit.refusals()).incomplete).toBe(true);
 
     const auditLogFile = join(cluster.directory, 'audit.log');
-    await cluster.group.start(follower, { accessControl: 'enforce', auditLogFile });
-    await awaitLogin(cluster.addresses[follower]!);
+    await follower.start({ accessControl: 'enforce', auditLogFile });
+    await cluster.waitForLogin('admin', [follower]);
     await waitFor(async () => (await changes('Topic:orders')).length === 4, 'the replica responds');
     expect(await changes('Topic:orders')).toEqual(before);
 
@@ -224,14 +221,14 @@ describe('three replicas in audit mode', () => {
       await app.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.from('refused'));
     const lines = readFileSync(auditLogFile, 'utf8').trim().split('\n');
     expect(lines.map((line) => JSON.parse(line) as unknown)).toContainEqual(
-      expect.objectContaining({ user: 'app', result: 'refused', nodeId: follower }),
+      expect.objectContaining({ user: 'app', result: 'refused', nodeId: follower.id }),
     );
-    expect((await runAs(cluster, 'admin', 'doctor')).out).toContain(
+    expect((await cluster.cli('doctor')).stdout).toContain(
       'user app at 127.0.0.1 keeps being refused (no_permission, Pub on Topic:orders)',
     );
     // The two replicas in audit mode serve everyone.
-    const { events, warnings } = await cluster.as('app', cluster.addresses[follower]).audit.list();
-    expect(warnings).toEqual([expect.stringMatching(`replica ${follower} .*no permission`)]);
-    expect(events.filter(({ nodeId }) => nodeId === follower)).toEqual([]);
+    const { events, warnings } = await cluster.as('app', follower.grpc).audit.list();
+    expect(warnings).toEqual([expect.stringMatching(`replica ${follower.id} .*no permission`)]);
+    expect(events.filter(({ nodeId }) => nodeId === follower.id)).toEqual([]);
   });
 });

@@ -12,20 +12,19 @@
  * checks that handlers make.
  */
 
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { loadConfig, MqError, silentLogger } from '@raftmq/base';
-import { waitFor } from '@raftmq/base/testing';
-import { Broker, brokerSettings } from '@raftmq/broker';
-import { AdminClient, roleEntries, type ClientCredentials } from '@raftmq/client';
-import { Namesrv, namesrvSettings } from '@raftmq/namesrv';
+import { beforeAll, expect, test } from '@jest/globals';
+import { MqError } from '@raftmq/base';
+import { roleEntries, type ClientCredentials } from '@raftmq/client';
 import { NAMESRV_SERVICE, requestCode, type RequestName } from '@raftmq/protocol';
 import { HEALTH_SERVICE, loadService } from '@raftmq/rpc';
-import { ADMIN, GrpcCaller, MESSAGING } from '../../harness/grpc-caller.js';
-import { TestRemotingClient, type Fields } from '../../harness/remoting-client.js';
-import { awaitLogin, credentialsOf, securedFlags } from '../secured.js';
+import { ADMIN, MESSAGING } from '../../harness/grpc-caller.js';
+import {
+  credentialsOf,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
+import { type Fields } from '../../harness/remoting-client.js';
 
 /** The request for topic `t` and group `g`, if the service's default request does not suit. */
 type Row = string | readonly [allowed: string, request: (t: string, g: string) => object];
@@ -287,58 +286,34 @@ const REFUSALS: Record<string, RegExp> = {
 const NO_PERMISSION =
   /^User:\w+ has no permission to access \w+:\S+ from 127\.0\.0\.1, no matched policies\./;
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-table-'));
-const closers: (() => unknown)[] = [];
-const addresses = { broker: '', namesrv: '' };
+let cluster: Cluster;
+const nodeOf = (kind: string): ClusterNode =>
+  kind === 'broker' ? cluster.node() : cluster.nameserver;
 let isIntercepting = false;
 
 beforeAll(async () => {
-  const secured = securedFlags(directory);
-  const { clusterSecretFile } = secured;
-  const common = { host: '127.0.0.1', metricsPort: '0', clusterSecretFile: clusterSecretFile! };
-  const namesrv = new Namesrv(
-    loadConfig(namesrvSettings, { flags: { ...common, port: '0' } }),
-    silentLogger,
-  );
-  await namesrv.start();
-  addresses.namesrv = `127.0.0.1:${namesrv.port}`;
-  const own = { grpcPort: '0', dataDir: join(directory, 'data'), segmentSizeBytes: '16MiB' };
-  // The connections of refused users must last for the whole table, also on a busy machine.
-  const lasting = { unauthenticatedTimeoutMs: '1h' };
-  const flags = { ...secured, ...common, ...own, ...lasting, namesrvAddr: addresses.namesrv };
-  const broker = await Broker.start({
-    settings: loadConfig(brokerSettings, { flags }),
-    logger: silentLogger,
-    // A stream opens without permissions, so its first message decides.
-    policy: (request) =>
-      !isIntercepting || (request.method === 'Telemetry' && request.permissions().length === 0)
-        ? null
-        : new MqError('UNSUPPORTED', PASSED),
-    onFatal: (error) => expect(error).toBeUndefined(),
-  });
-  closers.push(
-    () => namesrv.stop(),
-    () => broker.stop(),
-  );
-  await awaitLogin((addresses.broker = broker.grpcAddress));
-  const admin = new AdminClient({ endpoints: addresses.broker, credentials: USERS['S']! });
   const [topics, groups] = [['t'], ['g']];
-  for (const user of [
-    { name: 'disabled', type: 'Super' as const, enabled: false },
-    { name: 'idle' },
-    { name: 'producer', acl: roleEntries('producer', { topics }) },
-    { name: 'consumer', acl: roleEntries('consumer', { topics, groups }) },
-    { name: 'reader', acl: roleEntries('read-only', { topics: ['t', '%DLQ%g'], groups }) },
-  ])
-    await admin.access.createUser({ ...user, password: credentialsOf(user.name).secretKey });
-  admin.close();
-  await waitFor(() => namesrv.probe.registrations > 0, 'the broker has registered');
+  cluster = await startCluster({
+    secure: true,
+    nameserver: true,
+    // The connections of refused users must last for the whole table, also on a busy machine.
+    settings: { unauthenticatedTimeoutMs: '1h' },
+    inject: {
+      // A stream opens without permissions, so its first message decides.
+      policy: (request) =>
+        !isIntercepting || (request.method === 'Telemetry' && request.permissions().length === 0)
+          ? null
+          : new MqError('UNSUPPORTED', PASSED),
+    },
+    users: [
+      { name: 'disabled', type: 'Super' as const, enabled: false },
+      { name: 'idle' },
+      { name: 'producer', acl: roleEntries('producer', { topics }) },
+      { name: 'consumer', acl: roleEntries('consumer', { topics, groups }) },
+      { name: 'reader', acl: roleEntries('read-only', { topics: ['t', '%DLQ%g'], groups }) },
+    ],
+  });
   isIntercepting = true;
-});
-
-afterAll(async () => {
-  for (const close of closers.reverse()) await close();
-  rmSync(directory, { recursive: true, force: true });
 });
 
 /** @param call returns the text of the refusal, or null if the user is allowed */
@@ -385,9 +360,8 @@ test.each([
   const methods = Object.keys(rows).filter((title) => !title.includes(' '));
   expect(methods.sort()).toEqual([...loadService(service).keys()].sort());
   const callers = new Map(
-    Object.entries(USERS).map(([user, one]) => [user, new GrpcCaller(addresses[node], one)]),
+    Object.entries(USERS).map(([user, one]) => [user, cluster.grpc(nodeOf(node), one)]),
   );
-  closers.push(() => callers.forEach((caller) => caller.close()));
   const refused = service === MESSAGING ? '40100: ' : 'UNAUTHENTICATED: ';
   for (const [title, row] of Object.entries<Row>(rows)) {
     const [allowed, request] = typeof row === 'string' ? [row, defaultRequest] : row;
@@ -407,12 +381,8 @@ test.each(['broker', 'namesrv'] as const)('every remoting request code at the %s
   const rows = { ...REMOTING_ROWS, ...(node === 'namesrv' && NAMESRV_REMOTING_ROWS) };
   expect(Object.keys(rows).sort()).toEqual(Object.keys(requestCode).sort());
   const clients = new Map(
-    Object.entries(USERS).map(([user, one]) => [
-      user,
-      new TestRemotingClient(addresses[node], one ?? undefined),
-    ]),
+    Object.entries(USERS).map(([user, one]) => [user, cluster.remoting(nodeOf(node), one)]),
   );
-  closers.push(() => clients.forEach(({ socket }) => socket.destroy()));
   for (const [name, allowed] of Object.entries(rows) as [RequestName, string][]) {
     const actual = await actualRow(async (user, topic, g) => {
       const groups = { consumerGroup: g, group: g, groupName: g };

@@ -1,16 +1,20 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { Producer, PullConsumer, SimpleConsumer } from '@raftmq/client';
+import { type Producer } from '@raftmq/client';
 import { messagesIn, responseCode } from '@raftmq/protocol';
+import {
+  credentialsOf,
+  startCluster,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
 import {
   batchOf,
   heartbeatOf,
   pullFields,
   sendFields,
-  TestRemotingClient,
+  type TestRemotingClient,
 } from '../../harness/remoting-client.js';
-import { awaitLogin, credentialsOf, SecuredCluster } from '../secured.js';
-import { runAs } from '../run-as.js';
 
 /*
  * No test depends on speed: one body of 1,000 bytes exhausts a rate of 1 byte per second for longer
@@ -19,50 +23,38 @@ import { runAs } from '../run-as.js';
 const BODY = Buffer.alloc(1_000, 'x');
 const REFUSED = { code: 'TOO_MANY_REQUESTS', message: expect.stringContaining('quota exceeded') };
 
-let cluster: SecuredCluster;
-let leader: string;
-let follower: string;
-let closers: (() => unknown)[] = [];
+let cluster: Cluster;
+let leader: ClusterNode;
+let follower: ClusterNode;
 
 beforeAll(async () => {
   const acl = [{ resource: '*', actions: ['All' as const] }];
   const users = ['a', 'b'].map((name) => ({ name, acl }));
-  cluster = await SecuredCluster.start({ replicas: 3, users, flags: { autoCreateTopic: 'true' } });
-  leader = cluster.addresses[await cluster.group.leader()]!;
-  follower = cluster.addresses[await cluster.group.follower()]!;
+  cluster = await startCluster({
+    secure: true,
+    replicas: 3,
+    users,
+    settings: { autoCreateTopic: true },
+  });
+  leader = await cluster.leader();
+  follower = await cluster.follower();
 });
 afterEach(async () => {
-  await Promise.all(closers.map((close) => close()));
-  closers = [];
   const { quotas } = cluster.admin;
   for (const { kind, name } of (await quotas.list()).quotas) await quotas.delete(kind, name);
 });
-afterAll(() => cluster.close());
 
 /** Runs `raftmq quota set`, and waits until the follower has applied it. */
 async function setQuota(words: string): Promise<void> {
-  expect(await runAs(cluster, 'admin', `quota set ${words}`)).toMatchObject({ code: 0, err: '' });
-  await waitFor(async () => {
-    const { nodes } = await cluster.admin.cluster.diagnose();
-    return nodes.every(({ lagEntries }) => lagEntries === 0);
-  }, 'all replicas have the quota');
+  expect(await cluster.cli(`quota set ${words}`)).toMatchObject({ code: 0, stderr: '' });
+  await cluster.converged();
 }
 
-function remoting(user: string, address = leader): TestRemotingClient {
-  const client = new TestRemotingClient(address, credentialsOf(user));
-  closers.push(() => client.socket.destroy());
-  return client;
-}
+const remoting = (user: string, node = leader) => cluster.remoting(node, credentialsOf(user));
 
-async function started<T extends Pick<Producer, 'start' | 'close'>>(client: T): Promise<T> {
-  closers.push(() => client.close());
-  await client.start();
-  return client;
-}
-
-function producerOf(user: string, endpoints = leader, namespace = ''): Promise<Producer> {
+function producerOf(user: string, { grpc: endpoints } = leader, namespace = ''): Promise<Producer> {
   const credentials = credentialsOf(user);
-  return started(new Producer({ endpoints, credentials, namespace, attemptsMax: 1 }));
+  return cluster.producer({ endpoints, credentials, namespace, attemptsMax: 1 });
 }
 
 async function codeOfSend(client: TestRemotingClient, topic: string): Promise<number> {
@@ -77,19 +69,18 @@ describe('sending', () => {
   test('a user has one rate over both protocols and all replicas, and others have theirs', async () => {
     await setQuota('user a --send-bytes 1');
     expect(await codeOfSend(remoting('a', follower), 'sends')).toBe(responseCode.SUCCESS);
-    for (const address of cluster.addresses) {
-      expect(await codeOfSend(remoting('a', address), 'sends')).toBe(responseCode.SYSTEM_BUSY);
-      const sent = (await producerOf('a', address)).send({ topic: 'sends', body: BODY });
+    for (const node of cluster.brokers()) {
+      expect(await codeOfSend(remoting('a', node), 'sends')).toBe(responseCode.SYSTEM_BUSY);
+      const sent = (await producerOf('a', node)).send({ topic: 'sends', body: BODY });
       await expect(sent).rejects.toMatchObject(REFUSED);
     }
     expect(await codeOfSend(remoting('b'), 'sends')).toBe(responseCode.SUCCESS);
     expect(await storedIn('sends')).toBe(2);
 
-    expect((await runAs(cluster, 'admin', 'quota list')).out).toMatch(
+    expect((await cluster.cli('quota list')).stdout).toMatch(
       /^user +a +send-bytes +1B\/s +\d+B\/s +6 +own$/m,
     );
-    const port = cluster.group.broker(await cluster.group.leader()).metricsPort;
-    expect(await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()).toMatch(
+    expect((await leader.get('/metrics')).body).toMatch(
       /^raftmq_quota_refused_total\{kind="user",quota="a",limit="sendBytesPerSecond"\} [1-6]$/m,
     );
     const { refusals } = await cluster.admin.audit.refusals();
@@ -147,9 +138,9 @@ describe('consuming', () => {
     const writer = remoting('b');
     for (let i = 0; i < 3; i++) await writer.send('reads', BODY);
     await setQuota('user a --consume-bytes 1 --consume-messages 2');
-    const options = { endpoints: follower, credentials: credentialsOf('a'), group: 'simple' };
+    const options = { endpoints: follower.grpc, credentials: credentialsOf('a'), group: 'simple' };
     const subscriptions = { reads: '*' };
-    const simple = await started(new SimpleConsumer({ ...options, subscriptions, awaitMs: 0 }));
+    const simple = await cluster.simpleConsumer({ ...options, subscriptions, awaitMs: 0 });
     const messages = await simple.receive(16, 30_000);
     expect(messages).toHaveLength(2);
     await expect(simple.receive(16, 30_000)).rejects.toMatchObject(REFUSED);
@@ -174,7 +165,7 @@ describe('consuming', () => {
     await writer.send('pulls', BODY);
     await setQuota('topic pulls --consume-bytes 1');
     const credentials = credentialsOf('a');
-    const puller = await started(new PullConsumer({ endpoints: leader, credentials, group: 'p' }));
+    const puller = await cluster.pullConsumer({ endpoints: leader.grpc, credentials, group: 'p' });
     puller.assign(await puller.queues('pulls'));
     await waitFor(async () => (await puller.poll(100)).length === 1, 'the message is pulled');
     const { code } = await writer.call('PULL_MESSAGE', pullFields('pulls'));
@@ -189,12 +180,15 @@ describe('connections', () => {
     expect(await codeOfSend(first, 'sends')).toBe(responseCode.SUCCESS);
     expect(await codeOfSend(second, 'sends')).toBe(responseCode.SYSTEM_BUSY);
     await waitFor(() => second.socket.destroyed, 'the broker closes the connection');
-    const send = async (): Promise<unknown> =>
-      (await producerOf('a')).send({ topic: 'sends', body: 'x' });
+    const send = async (): Promise<unknown> => {
+      const producer = await producerOf('a');
+      // A refused producer would reconnect, and take the only connection.
+      return producer.send({ topic: 'sends', body: 'x' }).finally(() => producer.close());
+    };
     await expect(send()).rejects.toMatchObject(REFUSED);
     await cluster.as('a').topics.list();
     first.socket.destroy();
-    await waitFor(() => send().catch(() => null), 'a closed connection is no longer counted');
+    await waitFor(() => send().catch(() => false), 'a closed connection is no longer counted');
   });
 
   test('a topic limits the connections that use it', async () => {
@@ -261,10 +255,13 @@ describe('topics and consumer groups', () => {
       await client.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: 'ns%new' }),
     ])
       expect(response.remark).toMatch('the limit for namespace ns is 1 consumer groups');
-    const options = { endpoints: leader, credentials: credentialsOf('b'), namespace: 'ns' };
-    const simple = await started(
-      new SimpleConsumer({ ...options, group: 'new', subscriptions: { old: '*' }, awaitMs: 0 }),
-    );
+    const options = { endpoints: leader.grpc, credentials: credentialsOf('b'), namespace: 'ns' };
+    const simple = await cluster.simpleConsumer({
+      ...options,
+      group: 'new',
+      subscriptions: { old: '*' },
+      awaitMs: 0,
+    });
     await expect(simple.receive(1, 30_000)).rejects.toMatchObject(REFUSED);
     const { items } = await cluster.admin.consumerGroups.summarize({ filter: 'ns%' });
     expect(items.map(({ name }) => name)).toEqual(['ns%old']);
@@ -281,19 +278,17 @@ test.each([
   ['set user a', 'at least one limit'],
   ['delete user missing', 'there is no quota for user missing'],
 ])('raftmq quota %s fails', async (words, text) => {
-  const { code, err } = await runAs(cluster, 'admin', `quota ${words}`);
-  expect([code === 0, err]).toEqual([false, expect.stringContaining(text)]);
+  const { code, stderr } = await cluster.cli(`quota ${words}`);
+  expect([code === 0, stderr]).toEqual([false, expect.stringContaining(text)]);
 });
 
 test('quotas survive a restart of the leader', async () => {
   await setQuota('user a --send-bytes 1');
   await setQuota('user a --connections 9');
-  const id = await cluster.group.leader();
-  await cluster.group.stop(id);
-  await cluster.group.start(id);
-  await awaitLogin(leader);
-  await cluster.admin.brokerGroups.transferLeadership('broker-a', { to: id });
-  await waitFor(async () => (await cluster.group.leader()) === id, 'the replica leads again');
+  await leader.restart();
+  await cluster.converged();
+  await cluster.admin.brokerGroups.transferLeadership('broker-a', { to: leader.id });
+  await waitFor(async () => (await cluster.leader()) === leader, 'the replica leads again');
   const client = remoting('a');
   expect(await codeOfSend(client, 'sends')).toBe(responseCode.SUCCESS);
   expect(await codeOfSend(client, 'sends')).toBe(responseCode.SYSTEM_BUSY);

@@ -6,28 +6,31 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { TestCa, waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
-import { raftmq } from '@raftmq/simulator';
 import { CHECKOUT } from '../../checkout.js';
+import {
+  createCluster,
+  onCleanup,
+  raftmqInProcess,
+  temporaryDirectory,
+  type Cluster,
+  type ClusterNode,
+  type Settings,
+} from '../../harness/index.js';
 import { scan } from './port-scan.js';
-import { TappedCluster } from './tapped-cluster.js';
 
 const TOPIC = 'payments';
 const PASSWORDS = { admin: 'dummy-admin-password-4711', shop: 'dummy-shop-password-0815' };
-const STEP_TIMEOUT_MS = 600_000;
 
-const directory = mkdtempSync(join(tmpdir(), 'raftmq-securing-'));
-const produced = join(directory, 'produced');
+const directory = temporaryDirectory();
 const ca = new TestCa(directory);
 const tls = { rootCertificatesFile: ca.file };
-const cluster = new TappedCluster(produced);
-const senders: Sender[] = [];
+let cluster: Cluster;
 /** The output of all commands. */
 const printed: string[] = [];
 
@@ -49,7 +52,7 @@ class Sender {
 
   constructor(variables: Readonly<Record<string, string>>, ...flags: string[]) {
     const program = join(CHECKOUT, 'test', 'conformance', 'node-sdk', 'steady.cjs');
-    const args = ['--endpoints', cluster.endpoints[0]!, '--topic', TOPIC, '--rate', '50', ...flags];
+    const args = ['--endpoints', cluster.node().grpc, '--topic', TOPIC, '--rate', '50', ...flags];
     this.#child = spawn(process.execPath, [program, ...args], {
       env: { ...process.env, GRPC_DEFAULT_SSL_ROOTS_FILE_PATH: ca.file, ...variables },
       stdio: ['pipe', 'pipe', 'inherit'],
@@ -59,7 +62,7 @@ class Sender {
       if (line.startsWith('ok ')) this.acknowledged++;
       if (line.startsWith('failed ')) this.failures.push(line);
     });
-    senders.push(this);
+    onCleanup(() => this.#child.kill('SIGKILL'));
   }
 
   async sendsMore(): Promise<void> {
@@ -74,8 +77,8 @@ class Sender {
 }
 
 async function run(line: string, isSecured = true): Promise<string> {
-  const flags = ['--endpoints', cluster.endpoints.join(';')];
-  const { code, stdout, stderr } = await raftmq(
+  const flags = ['--endpoints', cluster.endpoints];
+  const { code, stdout, stderr } = await raftmqInProcess(
     [...line.split(' '), ...flags, ...(isSecured ? ['--tls-ca', ca.file] : [])],
     isSecured ? { RAFTMQ_USER: 'admin', RAFTMQ_PASSWORD: PASSWORDS.admin } : {},
   );
@@ -86,127 +89,146 @@ async function run(line: string, isSecured = true): Promise<string> {
 
 async function withAdmin<T>(work: (admin: AdminClient) => Promise<T>): Promise<T> {
   const credentials = { accessKey: 'admin', secretKey: PASSWORDS.admin };
-  const admin = new AdminClient({ endpoints: cluster.endpoints.join(';'), credentials, tls });
+  const admin = new AdminClient({ endpoints: cluster.endpoints, credentials, tls });
   return work(admin).finally(() => admin.close());
 }
 
+/** Restarts one node at a time, and waits until it is ready. */
+async function rollingRestart(settings: { all: Settings; brokers?: Settings }): Promise<void> {
+  await cluster.nameserver.restart(settings.all);
+  for (const node of cluster.brokers())
+    await node.restart({ ...settings.all, ...settings.brokers });
+}
+
+/** Every port of a node, except the metrics port. */
+function portsOf({
+  kind,
+  ports,
+}: ClusterNode): (readonly [role: typeof kind | 'raft', port: number])[] {
+  if (kind === 'namesrv') return [[kind, ports.grpc]];
+  const clientPorts = [ports.grpc, ports.remoting, ports.remoting - 2];
+  return [...clientPorts.map((port) => [kind, port] as const), ['raft', ports.raft]];
+}
+
 beforeAll(async () => {
+  const settings = { logLevel: 'debug' };
+  cluster = await createCluster({
+    replicas: 3,
+    processes: true,
+    recordTraffic: true,
+    nameserver: settings,
+    settings,
+  });
+  for (const node of cluster.brokers())
+    node.settings = { ...node.settings, remotingPort: node.ports.remoting };
   await cluster.start();
   await run(`topic create ${TOPIC}`, false);
   await run(`topic create ${TOPIC}-ordered --type FIFO`, false);
   await run(`group create ${TOPIC}`, false);
-}, STEP_TIMEOUT_MS);
-
-afterAll(async () => {
-  await Promise.all(senders.map((sender) => sender.stop()));
-  await cluster.stop();
-  rmSync(directory, { recursive: true, force: true });
 });
 
-test(
-  'an open cluster becomes a secured one with TLS, and no send with credentials fails',
-  async () => {
-    const credentials = { ACCESS_KEY: 'shop', SECRET_KEY: PASSWORDS.shop };
-    const plaintext = new Sender(credentials);
-    await plaintext.sendsMore();
-    await cluster.rollingRestart({ all: { ...all, trustUnsignedBrokers: true } });
-    await cluster.rollingRestart({ all, brokers: { tlsOutgoing: true } });
-    const brokers = { tlsOutgoing: true, adminPasswordFile };
-    await cluster.rollingRestart({ all, brokers: { ...brokers, accessControl: 'audit' } });
+test('an open cluster becomes a secured one with TLS, and no send with credentials fails', async () => {
+  const credentials = { ACCESS_KEY: 'shop', SECRET_KEY: PASSWORDS.shop };
+  const plaintext = new Sender(credentials);
+  await plaintext.sendsMore();
+  await rollingRestart({ all: { ...all, trustUnsignedBrokers: true } });
+  await rollingRestart({ all, brokers: { tlsOutgoing: true } });
+  const brokers = { tlsOutgoing: true, adminPasswordFile };
+  await rollingRestart({ all, brokers: { ...brokers, accessControl: 'audit' } });
 
-    await expect(run('audit refusals')).rejects.toThrow(/shop .*would-refuse/);
-    await run(`user create shop --new-password-file ${secretFile('shop', PASSWORDS.shop)}`);
-    await run(`acl grant shop --role producer --topic ${TOPIC}*`);
-    const encrypted = new Sender(credentials, '--tls');
-    await encrypted.sendsMore();
-    await plaintext.stop();
+  await expect(run('audit refusals')).rejects.toThrow(/shop .*would-refuse/);
+  await run(`user create shop --new-password-file ${secretFile('shop', PASSWORDS.shop)}`);
+  await run(`acl grant shop --role producer --topic ${TOPIC}*`);
+  const encrypted = new Sender(credentials, '--tls');
+  await encrypted.sendsMore();
+  await plaintext.stop();
 
-    await cluster.rollingRestart({
-      all: { ...all, tlsMode: 'enforcing' },
-      brokers: { ...brokers, accessControl: 'enforce' },
-    });
-    await encrypted.sendsMore();
-    await encrypted.stop();
+  await rollingRestart({
+    all: { ...all, tlsMode: 'enforcing' },
+    brokers: { ...brokers, accessControl: 'enforce' },
+  });
+  await encrypted.sendsMore();
+  await encrypted.stop();
 
-    expect([...plaintext.failures, ...encrypted.failures]).toEqual([]);
-    const sizes = await withAdmin((admin) => admin.copies.describe({ withOffsets: false }));
-    const stored = sizes
-      .flatMap(({ topics }) => topics.filter(({ topic }) => topic.name.startsWith(TOPIC)))
-      .flatMap(({ queues }) => queues)
-      .reduce((sum, { maxOffset }) => sum + maxOffset, 0);
-    expect(stored).toBe(plaintext.acknowledged + encrypted.acknowledged);
-  },
-  STEP_TIMEOUT_MS,
-);
+  expect([...plaintext.failures, ...encrypted.failures]).toEqual([]);
+  const sizes = await withAdmin((admin) => admin.copies.describe({ withOffsets: false }));
+  const stored = sizes
+    .flatMap(({ topics }) => topics.filter(({ topic }) => topic.name.startsWith(TOPIC)))
+    .flatMap(({ queues }) => queues)
+    .reduce((sum, { maxOffset }) => sum + maxOffset, 0);
+  expect(stored).toBe(plaintext.acknowledged + encrypted.acknowledged);
+});
 
-test(
-  'without credentials, only what the guide lists is served, and nothing changes',
-  async () => {
-    const state = (): Promise<unknown> =>
-      withAdmin(async (admin) => ({
-        digest: await waitFor(async () => {
-          const [group] = await admin.cluster.raftStatus();
-          const digests = new Set(group!.replicas.map(({ digest }) => digest));
-          return digests.size === 1 && [...digests][0];
-        }, 'the replicas agree'),
-        topics: await admin.topics.list(),
-        users: await admin.access.listUsers(),
-      }));
-    const before = await state();
-    const expected = {
-      broker: ['Check', 'WhoAmI'],
-      namesrv: [
-        'Check',
-        'GET_BROKER_CLUSTER_INFO',
-        'GET_ROUTEINFO_BY_TOPIC',
-        'GetCluster',
-        'GetTopicRoute',
-      ],
-      raft: [],
-    };
-    for (const { role, address } of cluster.ports) {
-      const { served, refusals } = await scan(address, tls, TOPIC);
-      expect({ role, served: served.sort() }).toEqual({ role, served: expected[role] });
-      expect(refusals.filter((text) => /shop|payments-ordered|node \d/.test(text))).toEqual([]);
-      expect((await scan(address, null, TOPIC)).served).toEqual([]);
-    }
-    for (const address of cluster.metricsAddresses) {
-      const statusOf = async (path: string): Promise<boolean> =>
-        (await fetch(`http://${address}${path}`)).ok;
-      const paths = ['/livez', '/readyz', '/metrics', '/'];
-      expect(await Promise.all(paths.map(statusOf))).toEqual([true, true, false, false]);
-    }
-    expect(await state()).toEqual(before);
-  },
-  STEP_TIMEOUT_MS,
-);
+test('without credentials, only what the guide lists is served, and nothing changes', async () => {
+  const state = (): Promise<unknown> =>
+    withAdmin(async (admin) => ({
+      digest: await waitFor(async () => {
+        const [group] = await admin.cluster.raftStatus();
+        const digests = new Set(group!.replicas.map(({ digest }) => digest));
+        return digests.size === 1 && [...digests][0];
+      }, 'the replicas agree'),
+      topics: await admin.topics.list(),
+      users: await admin.access.listUsers(),
+    }));
+  const before = await state();
+  const expected = {
+    broker: ['Check', 'WhoAmI'],
+    namesrv: [
+      'Check',
+      'GET_BROKER_CLUSTER_INFO',
+      'GET_ROUTEINFO_BY_TOPIC',
+      'GetCluster',
+      'GetTopicRoute',
+    ],
+    raft: [],
+  };
+  for (const [role, port] of cluster.nodes.flatMap(portsOf)) {
+    const address = `127.0.0.1:${port}`;
+    const { served, refusals } = await scan(address, tls, TOPIC);
+    expect({ role, served: served.sort() }).toEqual({ role, served: expected[role] });
+    expect(refusals.filter((text) => /shop|payments-ordered|node \d/.test(text))).toEqual([]);
+    expect((await scan(address, null, TOPIC)).served).toEqual([]);
+  }
+  for (const { metrics: address } of cluster.nodes) {
+    const statusOf = async (path: string): Promise<boolean> =>
+      (await fetch(`http://${address}${path}`)).ok;
+    const paths = ['/livez', '/readyz', '/metrics', '/'];
+    expect(await Promise.all(paths.map(statusOf))).toEqual([true, true, false, false]);
+  }
+  expect(await state()).toEqual(before);
+});
 
-test(
-  'no password is in data directories, backups, logs, command output or captured traffic',
-  async () => {
-    await run(`backup --to ${join(produced, 'backup')}`);
-    for (const line of ['config list --advanced', 'user list --json', 'audit --json'])
-      await run(line);
-    const files = readdirSync(produced, { recursive: true, encoding: 'utf8' })
-      .map((name) => join(produced, name))
-      .filter((path) => statSync(path).isFile());
-    const places = new Map<string, Buffer>([
-      ...files.map((path) => [path, readFileSync(path)] as const),
-      ...cluster.captured.map((chunks, i) => [`connection ${i}`, Buffer.concat(chunks)] as const),
-      ['commands', Buffer.from([...printed, ...cluster.commandLines].join('\n'))],
-    ]);
-    const holding = (text: string): string[] => {
-      const bytes = Buffer.from(text);
-      const forms = [text, bytes.toString('hex'), bytes.toString('base64').slice(0, -4)];
-      return [...places]
-        .filter(([, content]) => forms.some((form) => content.includes(form)))
-        .map(([place]) => place);
-    };
-    // The search works: it finds a message body in the traffic before TLS, in a log and in a backup.
-    const bodies = holding('node 1'.padEnd(32)).join('\n');
-    for (const place of ['connection', 'broker-0', 'backup']) expect(bodies).toContain(place);
-    for (const secret of [...Object.values(PASSWORDS), clusterSecret])
-      expect(holding(secret)).toEqual([]);
-  },
-  STEP_TIMEOUT_MS,
-);
+test('no password is in data directories, backups, logs, command output or captured traffic', async () => {
+  await run(`backup --to ${join(cluster.directory, 'backup')}`);
+  for (const line of ['config list --advanced', 'user list --json', 'audit --json'])
+    await run(line);
+  const files = readdirSync(cluster.directory, { recursive: true, encoding: 'utf8' })
+    .map((name) => join(cluster.directory, name))
+    .filter((path) => statSync(path).isFile());
+  const places = new Map<string, Buffer>([
+    ...files.map((path) => [path, readFileSync(path)] as const),
+    ...cluster.traffic.streams.map(
+      ({ chunks }, i) => [`connection ${i}`, Buffer.concat(chunks)] as const,
+    ),
+    [
+      'commands',
+      Buffer.from(
+        [...printed, JSON.stringify([all, cluster.nodes.map(({ settings }) => settings)])].join(
+          '\n',
+        ),
+      ),
+    ],
+  ]);
+  const holding = (text: string): string[] => {
+    const bytes = Buffer.from(text);
+    const forms = [text, bytes.toString('hex'), bytes.toString('base64').slice(0, -4)];
+    return [...places]
+      .filter(([, content]) => forms.some((form) => content.includes(form)))
+      .map(([place]) => place);
+  };
+  // The search works: it finds a message body in the traffic before TLS, in a log and in a backup.
+  const bodies = holding('node 1'.padEnd(32)).join('\n');
+  for (const place of ['connection', 'broker-a-0', 'backup']) expect(bodies).toContain(place);
+  for (const secret of [...Object.values(PASSWORDS), clusterSecret])
+    expect(holding(secret)).toEqual([]);
+});

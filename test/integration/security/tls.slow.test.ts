@@ -3,25 +3,29 @@ import { readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, expect, test } from '@jest/globals';
+import { expect, test, beforeAll } from '@jest/globals';
 import { ClusterSecret } from '@raftmq/auth';
-import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import { waitFor, TestCa } from '@raftmq/base/testing';
+import { AdminClient, Producer } from '@raftmq/client';
 import { RpcChannel, type ClientTls } from '@raftmq/rpc';
-import { raftmq } from '@raftmq/simulator';
-import { metricSum } from '../bad-input/mutated-frames.js';
-import { RecordedCluster } from '../recorded-cluster.js';
+import {
+  raftmqInProcess,
+  startCluster,
+  temporaryDirectory,
+  type Cluster,
+} from '../../harness/index.js';
 
 const TOPIC = 'recorded-topic';
 const BODY = 'a body that must not be readable';
 const PASSWORD = 'a-dummy-password';
-const cluster = new RecordedCluster();
-const node = cluster.ca.nodeSettings();
-const app = cluster.ca.issue('app');
-const tls = { rootCertificatesFile: cluster.ca.file, ...app };
+let cluster: Cluster;
+const ca = new TestCa(temporaryDirectory());
+const node = ca.nodeSettings();
+const app = ca.issue('app');
+const tls = { rootCertificatesFile: ca.file, ...app };
 const TLS_FLAGS = [
   '--tls-ca',
-  cluster.ca.file,
+  ca.file,
   '--tls-cert',
   app.certificateFile,
   '--tls-key',
@@ -31,12 +35,23 @@ const ENFORCING = {
   ...node,
   tlsMode: 'enforcing',
   tlsClientAuth: 'required',
-  tlsClientCaFile: cluster.ca.file,
+  tlsClientCaFile: ca.file,
 };
 const acknowledged = new Set<string>();
-afterAll(() => cluster.close(), 60_000);
-
-const metricsAddresses = (): string[] => cluster.ports.map(({ metrics }) => `127.0.0.1:${metrics}`);
+beforeAll(async () => {
+  const settings = { tlsMode: 'disabled' };
+  cluster = await startCluster({
+    replicas: 3,
+    clusterSecret: true,
+    recordTraffic: true,
+    nameserver: settings,
+    settings,
+  });
+  for (const one of cluster.nodes) one.settings = { ...one.settings, tlsMode: undefined };
+  await cluster.createTopic(TOPIC, 'NORMAL', 4);
+  // The first test waits until no plaintext connection is left.
+  for (const admin of [cluster.admin, cluster.adminAt(cluster.nameserver)]) admin.close();
+});
 
 /** Sends without pause while `work` runs, and fails if any send fails. */
 async function underLoad(
@@ -44,7 +59,7 @@ async function underLoad(
   work: (progress: () => Promise<unknown>) => Promise<void>,
 ): Promise<void> {
   const producer = new Producer({
-    endpoints: cluster.endpoints.join(';'),
+    endpoints: cluster.endpoints,
     tls: clientTls,
     requestTimeoutMs: 30_000,
   });
@@ -72,7 +87,7 @@ async function underLoad(
 }
 
 async function createUser(name: string, clientTls: ClientTls | null): Promise<void> {
-  const admin = new AdminClient({ namesrv: cluster.namesrvAddr, tls: clientTls });
+  const admin = new AdminClient({ namesrv: cluster.nameserver.grpc, tls: clientTls });
   await admin.access.createUser({ name, password: PASSWORD }).finally(() => admin.close());
 }
 
@@ -80,24 +95,19 @@ async function roll(
   flags: Record<string, string>,
   progress: () => Promise<unknown>,
 ): Promise<void> {
-  await cluster.restartNamesrv(flags);
-  for (const id of RecordedCluster.ids) {
-    await cluster.restart(id, flags);
+  await cluster.nameserver.restart(flags);
+  for (const broker of cluster.brokers()) {
+    await broker.restart(flags);
     await progress();
   }
 }
 
 test('rolling restarts reach enforcing mutual TLS without a failed send', async () => {
-  await cluster.start({ tlsMode: 'disabled' });
-  const admin = new AdminClient({ endpoints: cluster.endpoints.join(';') });
-  await admin.topics
-    .create({ name: TOPIC, type: 'NORMAL', queues: 4, permission: 6 })
-    .finally(() => admin.close());
   await underLoad(null, async (progress) => {
     await roll(node, progress);
     await createUser('alice', null);
     // The recording shows what is readable in plaintext.
-    expect(cluster.takeTraffic()).toEqual({
+    expect(cluster.traffic.take()).toEqual({
       broker: expect.stringContaining(PASSWORD),
       raft: expect.stringContaining(BODY),
       namesrv: expect.stringContaining(TOPIC),
@@ -106,28 +116,26 @@ test('rolling restarts reach enforcing mutual TLS without a failed send', async 
   });
   await underLoad(tls, async (progress) => {
     const open = (): Promise<number> =>
-      metricSum(metricsAddresses(), /^raftmq_tls_plaintext_connections.*"(client|raft)"/);
+      cluster.metricSum(/^raftmq_tls_plaintext_connections.*"(client|raft)"/, cluster.nodes);
     await waitFor(async () => (await open()) === 0, 'no plaintext connection is left');
-    cluster.takeTraffic();
+    cluster.traffic.take();
     await roll(ENFORCING, progress);
   });
-}, 180_000);
+});
 
 test('every message is delivered, and no link shows a password, a body or a topic', async () => {
   await createUser('bob', tls);
-  const consumer = new SimpleConsumer({
-    endpoints: cluster.endpoints.join(';'),
+  const consumer = await cluster.simpleConsumer({
     tls,
     group: 'readers',
     subscriptions: { [TOPIC]: '*' },
   });
-  await consumer.start();
   await waitFor(async () => {
     for (const { messageId } of await consumer.receive(1024, 600_000))
       acknowledged.delete(messageId);
     return acknowledged.size === 0;
   }, 'all acknowledged messages').finally(() => consumer.close());
-  for (const [link, bytes] of Object.entries(cluster.takeTraffic())) {
+  for (const [link, bytes] of Object.entries(cluster.traffic.take())) {
     const readable = [PASSWORD, BODY, TOPIC].filter((secret) => bytes.includes(secret));
     expect({ link, readable, isUsed: bytes.length > 1000 }).toEqual({
       link,
@@ -135,12 +143,12 @@ test('every message is delivered, and no link shows a password, a body or a topi
       isUsed: true,
     });
   }
-}, 60_000);
+});
 
 test('a client certificate does not make a broker, even with the cluster secret', async () => {
   const sign = new ClusterSecret(cluster.secretFile).signCall;
   const call = (client: ClientTls): Promise<string> => {
-    const channel = new RpcChannel({ address: cluster.endpoints[0]!, tls: client, sign });
+    const channel = new RpcChannel({ address: cluster.node().grpc, tls: client, sign });
     return channel
       .service('raftmq.peer.v1.Peer')
       .unary('GetFeatures', {}, { deadlineMs: null })
@@ -156,7 +164,7 @@ test('a client certificate does not make a broker, even with the cluster secret'
 function https(port: number, path: string, withCertificate: boolean): Promise<string> {
   const identity = { cert: readFileSync(app.certificateFile), key: readFileSync(app.keyFile) };
   const options = {
-    ca: readFileSync(cluster.ca.file),
+    ca: readFileSync(ca.file),
     agent: false,
     ...(withCertificate ? identity : {}),
   };
@@ -168,31 +176,31 @@ function https(port: number, path: string, withCertificate: boolean): Promise<st
   });
 }
 
-test.each([
-  ['broker', 0],
-  ['NameServer', 3],
-])('the metrics of a %s need TLS, but its health checks do not', async (_node, id) => {
-  const port = cluster.ports[id]!.metrics;
-  const plain = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${port}${path}`);
-  expect([(await plain('/livez')).status, (await plain('/readyz')).status]).toEqual([200, 200]);
-  const refusal = await plain('/metrics');
-  expect([refusal.status, await refusal.text()]).toEqual([
-    403,
-    expect.stringContaining('requires TLS'),
-  ]);
-  expect(await https(port, '/livez', false)).toBe('{"live":true}');
-  expect(await https(port, '/metrics', false)).toMatch('requires a client certificate');
-  const metrics = await https(port, '/metrics', true);
-  expect(metrics).toMatch(
-    /^raftmq_tls_connections_refused_total\{port="metrics",reason="plaintext".* 1$/m,
-  );
-  expect(metrics).toMatch(/^raftmq_tls_certificate_expiry_seconds.* \d{10}$/m);
-});
+test.each(['broker', 'NameServer'])(
+  'the metrics of a %s need TLS, but its health checks do not',
+  async (kind) => {
+    const port = (kind === 'broker' ? cluster.node() : cluster.nameserver).ports.metrics;
+    const plain = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${port}${path}`);
+    expect([(await plain('/livez')).status, (await plain('/readyz')).status]).toEqual([200, 200]);
+    const refusal = await plain('/metrics');
+    expect([refusal.status, await refusal.text()]).toEqual([
+      403,
+      expect.stringContaining('requires TLS'),
+    ]);
+    expect(await https(port, '/livez', false)).toBe('{"live":true}');
+    expect(await https(port, '/metrics', false)).toMatch('requires a client certificate');
+    const metrics = await https(port, '/metrics', true);
+    expect(metrics).toMatch(
+      /^raftmq_tls_connections_refused_total\{port="metrics",reason="plaintext".* 1$/m,
+    );
+    expect(metrics).toMatch(/^raftmq_tls_certificate_expiry_seconds.* \d{10}$/m);
+  },
+);
 
 test('the commands work with TLS, and say what is missing without it', async () => {
   const list = (...flags: string[]) =>
-    raftmq(['topic', 'list', '--namesrv', cluster.namesrvAddr, ...flags]);
-  const endpoints = ['--endpoints', cluster.endpoints[0]!];
+    raftmqInProcess(['topic', 'list', '--namesrv', cluster.nameserver.grpc, ...flags]);
+  const endpoints = ['--endpoints', cluster.node().grpc];
   expect(await list(...TLS_FLAGS)).toMatchObject({
     code: 0,
     stdout: expect.stringContaining(TOPIC),
@@ -201,16 +209,16 @@ test('the commands work with TLS, and say what is missing without it', async () 
   expect((await list(...endpoints, '--tls')).stderr).toMatch('--tls-ca');
   expect((await list(...endpoints, '--insecure')).stderr).toMatch('--tls-cert and --tls-key');
   const variables = {
-    RAFTMQ_TLS_CA: cluster.ca.file,
+    RAFTMQ_TLS_CA: ca.file,
     RAFTMQ_TLS_CERT: app.certificateFile,
     RAFTMQ_TLS_KEY: app.keyFile,
   };
-  const backup = await raftmq(
+  const backup = await raftmqInProcess(
     ['backup', ...endpoints, '--to', join(cluster.directory, 'backup')],
     variables,
   );
   expect(backup).toMatchObject({ code: 0 });
-}, 60_000);
+});
 
 test.each([
   ['plaintext', { ...node }],
@@ -218,22 +226,19 @@ test.each([
     'not_a_node',
     {
       tlsOutgoing: 'true',
-      tlsClusterCaFile: cluster.ca.file,
+      tlsClusterCaFile: ca.file,
       tlsClusterNames: 'localhost',
       tlsCertFile: app.certificateFile,
       tlsKeyFile: app.keyFile,
     },
   ],
-])(
-  'the Raft port refuses a replica that has the cluster secret: %s',
-  async (reason, flags) => {
-    await cluster.replace(2, flags);
-    // Only a replica that was not admitted connects again and again.
-    const refusal = new RegExp(`port="raft",reason="${reason}".* ([3-9]|\\d\\d+)$`, 'm');
-    await waitFor(
-      async () => refusal.test(await https(cluster.ports[0]!.metrics, '/metrics', true)),
-      'the refusal',
-    );
-  },
-  60_000,
-);
+])('the Raft port refuses a replica that has the cluster secret: %s', async (reason, flags) => {
+  await cluster.node(2).stop();
+  await cluster.node(2).start(flags);
+  // Only a replica that was not admitted connects again and again.
+  const refusal = new RegExp(`port="raft",reason="${reason}".* ([3-9]|\\d\\d+)$`, 'm');
+  await waitFor(
+    async () => refusal.test(await https(cluster.node().ports.metrics, '/metrics', true)),
+    'the refusal',
+  );
+});

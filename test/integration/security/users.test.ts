@@ -1,25 +1,22 @@
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { roleEntries } from '@raftmq/client';
 import { TypedRemotingClient, type RequestFields, type RequestName } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { Forwarder } from '../../../packages/broker/src/cluster/forwarding/forwarder.js';
-import { main } from '../../../packages/cli/src/main.js';
-import { MemoryOutput } from '../../../packages/cli/src/testing.js';
-import { LocalGroup } from '../local-group.js';
-import { awaitLogin, credentialsOf, SecuredCluster } from '../secured.js';
+import { credentialsOf, raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
 
-let cluster: SecuredCluster;
+let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await SecuredCluster.start({
+  cluster = await startCluster({
+    secure: true,
     replicas: 3,
-    flags: { revealPasswords: 'true' },
+    settings: { revealPasswords: true },
     users: [{ name: 'manager', acl: [{ resource: '*', actions: ['All'] }] }],
   });
 });
-afterAll(() => cluster.close());
 
 const failure = (code: string, text = ''): object => ({
   code,
@@ -28,10 +25,10 @@ const failure = (code: string, text = ''): object => ({
 
 describe('the admin API for users', () => {
   test('a change is in effect on every replica when it is acknowledged', async () => {
-    const { access } = cluster.as('admin', cluster.addresses[await cluster.group.follower()]);
+    const { access } = cluster.as('admin', (await cluster.follower()).grpc);
     const logins = (): Promise<unknown[]> =>
       Promise.all(
-        cluster.addresses.map((address) =>
+        cluster.brokers().map(({ grpc: address }) =>
           cluster
             .as('app', address)
             .access.whoAmI()
@@ -82,7 +79,7 @@ describe('the admin API for users', () => {
   });
 
   test('Update on the cluster is no path to Super', async () => {
-    const { access } = cluster.as('manager', cluster.addresses[await cluster.group.follower()]);
+    const { access } = cluster.as('manager', (await cluster.follower()).grpc);
     await access.createUser({ name: 'normal', password: 'dummy-password' });
     for (const attempt of [
       () => access.createUser({ name: 'mine', password: 'dummy-password', type: 'Super' }),
@@ -96,7 +93,7 @@ describe('the admin API for users', () => {
   });
 
   test('a follower forwards no password in plain text', async () => {
-    const address = cluster.addresses[await cluster.group.follower()]!;
+    const address = (await cluster.follower()).grpc;
     const forwarded = jest.spyOn(Forwarder.prototype, 'unary');
     const { secretKey: password } = credentialsOf('hidden');
     await cluster.as('admin', address).access.createUser({ name: 'hidden', password });
@@ -121,7 +118,7 @@ describe('the remoting requests for users', () => {
   ): Promise<unknown> {
     const transport = new RemotingClient({ credentials: credentialsOf(user) });
     const results: unknown[] = [];
-    for (const address of cluster.addresses) {
+    for (const { grpc: address } of cluster.brokers()) {
       const client = new TypedRemotingClient({ transport, address, timeoutMs: 30_000 });
       const { code, remark, body: json } = await client.invoke(name, fields, body);
       if (code !== 0) results.push(`${code} ${remark}`);
@@ -216,18 +213,13 @@ describe('the remoting requests for users', () => {
 
 describe('raftmq user and raftmq acl', () => {
   async function run(line: string, user = credentialsOf('admin')): Promise<[number, string]> {
-    const output = new MemoryOutput();
     const variables = {
       RAFTMQ_ENDPOINTS: cluster.endpoints,
       RAFTMQ_USER: user.accessKey,
       RAFTMQ_PASSWORD: user.secretKey,
     };
-    const code = await main(line.split(' '), {
-      variables,
-      output,
-      signal: new AbortController().signal,
-    });
-    return [code, [...output.dataLines, ...output.noteLines].join('\n')];
+    const { code, stdout, stderr } = await raftmqInProcess(line.split(' '), variables);
+    return [code, (stdout + stderr).trimEnd()];
   }
   const printed = (code: number, pattern: RegExp): unknown[] => [
     code,
@@ -351,24 +343,23 @@ describe('raftmq user and raftmq acl', () => {
 
 describe('stored users', () => {
   test('survive a failover and a restart, and no file has a password', async () => {
-    const { group } = cluster;
     const before = await cluster.admin.access.listUsers();
-    const leader = await group.leader();
-    await group.stop(leader);
+    const leader = await cluster.leader();
+    await leader.stop();
     await cluster.addUser({ name: 'zoe' });
-    await Promise.all(LocalGroup.ids.map((id) => group.stop(id)));
-    const files = readdirSync(join(group.directoryOf(0), '..'), {
+    await Promise.all(cluster.brokers().map((node) => node.stop()));
+    const files = readdirSync(join(cluster.node(0).dataDir, '..'), {
       recursive: true,
       encoding: 'utf8',
     })
-      .map((name) => join(group.directoryOf(0), '..', name))
+      .map((name) => join(cluster.node(0).dataDir, '..', name))
       .filter((path) => statSync(path).isFile());
     const having = (text: string): string[] =>
       files.filter((path) => readFileSync(path).includes(text));
     expect(having('password/zoe/')).not.toEqual([]);
     expect(having('dummy-password')).toEqual([]);
-    await Promise.all(LocalGroup.ids.map((id) => group.start(id)));
-    for (const address of cluster.addresses) await awaitLogin(address, 'zoe');
+    await Promise.all(cluster.brokers().map((node) => node.start()));
+    await cluster.waitForLogin('zoe');
     expect(await cluster.admin.access.listUsers()).toMatchObject([...before, { name: 'zoe' }]);
   });
 });

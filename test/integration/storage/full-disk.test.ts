@@ -1,9 +1,8 @@
 import { expect, test } from '@jest/globals';
-import { SmallBroker } from './full-disk-fixture.js';
+import { startWithDisks } from './full-disk-fixture.js';
 
 test('a full disk keeps unconsumed messages, and accepts sends again after a purge', async () => {
-  const broker = new SmallBroker();
-  const filler = await broker.start();
+  const { broker, filler } = await startWithDisks();
   expect(await filler.fill()).toContain('raftmq doctor');
   const held = await filler.finding('disk-held');
   expect(held.parameters).toMatchObject({ topic: 'orders', groups: '' });
@@ -12,4 +11,4 @@ test('a full disk keeps unconsumed messages, and accepts sends again after a pur
 
   await filler.admin.topics.purge('orders');
   await filler.resumes();
-}, 120_000);
+});

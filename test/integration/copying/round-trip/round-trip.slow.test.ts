@@ -4,12 +4,12 @@
  */
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { beforeAll, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { waitFor } from '@raftmq/base/testing';
 import { Migration } from '@raftmq/cli';
 import { topicTypes, type TopicType } from '@raftmq/protocol';
-import { raftmq } from '@raftmq/simulator';
+import { raftmqInProcess } from '../../../harness/index.js';
 import { expectEqualResend } from './dead-letters.js';
 import { topicPlans } from './messages.js';
 import { Side } from './side.js';
@@ -25,8 +25,7 @@ let topicCount = 0;
 
 beforeAll(async () => {
   [source, target] = await Promise.all([Side.start(), Side.start()]);
-}, 120_000);
-afterAll(() => Promise.all([source.stop(), target.stop()]), 60_000);
+});
 
 /** Runs `check` on fresh topics of the source. A repeated seed also shrinks the failing input. */
 function forAnyTraffic(
@@ -68,11 +67,16 @@ describe(`any message is equal for consumers of both protocols (seed ${seed})`, 
   test('after a mirror', () =>
     forAnyTraffic(topicTypes, async (topics) => {
       const sides = ['--from', source.cluster.endpoints, '--to', target.cluster.endpoints];
-      const { stdout } = await raftmq(['mirror', ...sides, '--interval=1s', '--until-caught-up']);
+      const { stdout } = await raftmqInProcess([
+        'mirror',
+        ...sides,
+        '--interval=1s',
+        '--until-caught-up',
+      ]);
       await Promise.all(topics.map((topic) => expectEqualCopy(topic)));
       // The mirror names every LITE topic, because it does not copy subscriptions.
       expect(stdout.match(/(problem|not carried over): (?!.*of type LITE).*/g)).toBeNull();
-      expect(await raftmq(['mirror', 'verify', ...sides])).toEqual({
+      expect(await raftmqInProcess(['mirror', 'verify', ...sides])).toEqual({
         code: 0,
         stdout: expect.stringMatching(/^equal/),
         stderr: expect.any(String),
@@ -82,10 +86,10 @@ describe(`any message is equal for consumers of both protocols (seed ${seed})`, 
   test('after restore topic', () =>
     forAnyTraffic(topicTypes, async (topics) => {
       const backup = join(source.cluster.directory, `backup-${topicCount}`);
-      await source.cluster.admin('backup', '--to', backup);
+      await source.cluster.run('backup', '--to', backup);
       for (const topic of topics) {
         const words = ['restore', 'topic', topic, '--from', backup, '--as', `${topic}-restored`];
-        const result = await raftmq([...words, '--endpoints', target.cluster.endpoints]);
+        const result = await raftmqInProcess([...words, '--endpoints', target.cluster.endpoints]);
         // The consumers' view is checked first, so that the test does not depend on the command's own check.
         await expectEqualCopy(topic, `${topic}-restored`).catch((error: unknown) => {
           throw new Error(`${String(error)}\nThe command returned: ${JSON.stringify(result)}`);
@@ -96,7 +100,7 @@ describe(`any message is equal for consumers of both protocols (seed ${seed})`, 
 
   test('after a migration', () =>
     forAnyTraffic(without('LITE', 'PRIORITY'), async (topics) => {
-      const [from, to] = [source, target].map(({ cluster }) => cluster.ready().namesrv);
+      const [from, to] = [source, target].map(({ cluster }) => [cluster.nameserver.grpc]);
       const migration = new Migration({ from: from!, to: to!, except: [] });
       try {
         const copied = await waitFor(async () => {

@@ -1,13 +1,7 @@
 /* One cluster of a round trip, with a producer and a consumer of each protocol. */
 import { hash, randomUUID } from 'node:crypto';
 import { waitFor } from '@raftmq/base/testing';
-import {
-  AdminClient,
-  MessageView,
-  Producer,
-  PullConsumer,
-  type MessageInput,
-} from '@raftmq/client';
+import { type AdminClient, MessageView, type Producer, type MessageInput } from '@raftmq/client';
 import {
   encodeSendPart,
   formatProperties,
@@ -16,8 +10,8 @@ import {
   sysFlag,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { DevCluster } from '@raftmq/simulator';
-import { TestRemotingClient } from '../../../harness/remoting-client.js';
+import { startCluster, type Cluster } from '../../../harness/index.js';
+import { type TestRemotingClient } from '../../../harness/remoting-client.js';
 import { compressions, plainBody, type Content, type Send, type TopicPlan } from './messages.js';
 
 /** The broker adds the region, the delivery time and the like to a message. */
@@ -38,30 +32,19 @@ export interface Seen extends Readonly<Record<string, unknown>> {
 }
 
 export class Side {
-  readonly cluster: DevCluster;
+  readonly cluster: Cluster;
   readonly admin: AdminClient;
   /** By broker group. */
   readonly remoting: ReadonlyMap<string, TestRemotingClient>;
 
-  private constructor(cluster: DevCluster) {
+  private constructor(cluster: Cluster) {
     this.cluster = cluster;
-    this.admin = new AdminClient({ endpoints: cluster.endpoints });
-    this.remoting = new Map(
-      cluster.brokers().map(({ group, grpc }) => [group, new TestRemotingClient(grpc)]),
-    );
+    this.admin = cluster.admin;
+    this.remoting = new Map(cluster.brokers().map((node) => [node.group, cluster.remoting(node)]));
   }
 
   static async start(): Promise<Side> {
-    const side = new Side(await DevCluster.start({ groups: 2, replicas: 1 }));
-    // A broker closes a connection that does not begin with a request soon.
-    for (const client of side.remoting.values()) await client.ok('GET_BROKER_RUNTIME_INFO');
-    return side;
-  }
-
-  async stop(): Promise<void> {
-    this.admin.close();
-    for (const { socket } of this.remoting.values()) socket.destroy();
-    await this.cluster.stop();
+    return new Side(await startCluster({ groups: 2, settings: { autoCreateTopic: true } }));
   }
 
   /** Deletes all topics, so that the next run does not copy them again. */
@@ -75,9 +58,8 @@ export class Side {
     const { type, queues, namespace, sends } = plan;
     const topic = namespace === '' ? name : `${namespace}%${name}`;
     await this.admin.topics.create({ name: topic, type, queues, permission: READ_WRITE });
-    const { endpoints } = this.cluster;
-    const producer = new Producer({ endpoints, namespace, checker: { check: () => 'commit' } });
-    await producer.start();
+    const producer = await this.cluster.producer({ namespace, checker: { check: () => 'commit' } });
+
     try {
       for (const send of sends)
         if (send.protocol === 'grpc') await sendGrpc(producer, name, send);
@@ -97,8 +79,7 @@ export class Side {
 
   /** Reads every queue of a topic over both protocols. */
   async read(topic: string): Promise<QueueView[]> {
-    const consumer = new PullConsumer({ endpoints: this.cluster.endpoints, group: 'readers' });
-    await consumer.start();
+    const consumer = await this.cluster.pullConsumer({ group: 'readers' });
     const views: QueueView[] = [];
     try {
       for (const { brokerGroup, queues } of await this.admin.topics.describe(topic))

@@ -2,9 +2,11 @@ import { expect } from '@jest/globals';
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
-import { raftmq, runNode, type DevCluster, type RaftStatus } from '@raftmq/simulator';
+import { type RaftGroupStatus } from '@raftmq/client';
+import { CHECKOUT } from '../../checkout.js';
+import { onCleanup, runNode, type Cluster, type ClusterNode } from '../../harness/index.js';
 
-const program = (name: string): string => join(__dirname, '..', 'conformance', 'node-sdk', name);
+const program = (name: string): string => join(CHECKOUT, 'test', 'conformance', 'node-sdk', name);
 
 /** The official Node.js SDK, sending without pause until `stop`. */
 export class Load {
@@ -17,6 +19,7 @@ export class Load {
     const args = [program('send.cjs'), '--endpoints', endpoint, '--topic', topic];
     this.#child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
     this.#ended = new Promise((resolve) => this.#child.on('close', () => resolve()));
+    onCleanup(() => this.#child.kill('SIGKILL'));
     let rest = '';
     this.#child.stdout.on('data', (data: Buffer) => {
       const lines = (rest + data.toString()).split('\n');
@@ -37,10 +40,10 @@ export class Load {
 
 /** Sends through one broker until `enough` messages are acknowledged; returns their numbers. */
 export async function send(
-  running: DevCluster,
+  cluster: Cluster,
   topic: string,
   enough: number,
-  endpoint = running.endpointOf(0),
+  endpoint = cluster.node(0).grpc,
 ): Promise<ReadonlySet<number>> {
   const load = new Load(endpoint, topic);
   try {
@@ -51,35 +54,23 @@ export async function send(
   return load.acknowledged;
 }
 
-/** The replicas as the broker at `endpoint` sees them. */
+/** The replicas as this broker sees them; empty if it does not respond. */
 export async function replicas(
-  endpoint: string,
-): Promise<RaftStatus['groups'][number]['replicas']> {
-  const result = await raftmq(['raft', 'status', '--json', '--endpoints', endpoint]);
-  if (result.code !== 0) return [];
-  return (JSON.parse(result.stdout) as RaftStatus).groups[0]?.replicas ?? [];
+  cluster: Cluster,
+  at: ClusterNode,
+): Promise<RaftGroupStatus['replicas']> {
+  return (await cluster.raftStatus([at], false).catch(() => undefined))?.replicas ?? [];
 }
 
 /** All of these messages are in the topic. */
 export async function expectStored(
-  running: DevCluster,
+  cluster: Cluster,
   topic: string,
   acknowledged: ReadonlySet<number>,
 ): Promise<void> {
-  const { grpc } = await running.leader();
+  const { grpc } = await cluster.leader();
   const result = await runNode([program('drain.cjs'), '--endpoints', grpc, '--topic', topic]);
   if (result.code !== 0) throw new Error(`drain.cjs failed: ${result.stderr}`);
   const found = new Set(result.stdout.split('\n').filter(Boolean).map(Number));
   expect([...acknowledged].filter((n) => !found.has(n))).toEqual([]);
-}
-
-/** The digests of all replicas, at one applied index and when all of them take part. */
-export function settledDigests(running: DevCluster): Promise<readonly string[]> {
-  return waitFor(async () => {
-    const [group] = (await running.raftStatus().catch(() => undefined))?.groups ?? [];
-    const whole = group?.replicas.every(({ up, recovery }) => up && recovery === undefined);
-    if (group === undefined || whole !== true) return undefined;
-    const applied = new Set(group.replicas.map((replica) => replica.appliedIndex));
-    return applied.size === 1 ? group.replicas.map((replica) => replica.digest) : undefined;
-  }, 'all replicas take part and applied the same index');
 }
