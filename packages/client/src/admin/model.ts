@@ -1,6 +1,5 @@
 import { type MqError } from '@raftmq/base';
 import { type RetryPolicy, type TopicType } from '@raftmq/protocol';
-import { type adminProto } from '@raftmq/rpc';
 
 /** One replica of a broker group. */
 export interface ReplicaInfo {
@@ -133,7 +132,21 @@ export interface ConsumerGroupStatus {
  * A topic to which the members of a consumer group subscribe differently. Each member then loses
  * the messages that another member's filter skips.
  */
-export interface SubscriptionConflict extends adminProto.SubscriptionConflict {}
+export interface SubscriptionConflict {
+  /** The topic. */
+  readonly topic: string;
+  /** The different subscriptions: at least two, with the most common first. */
+  readonly choices: readonly {
+    /** False if these members do not subscribe to the topic. */
+    readonly subscribed: boolean;
+    /** `*`, `TAG a || b` or `SQL a > 5`. */
+    readonly filter: string;
+    /** The number of members with this subscription. */
+    readonly clientCount: number;
+    /** A sample of these members. */
+    readonly clientIds: readonly string[];
+  }[];
+}
 
 /** The Raft role of a replica; `unknown` if the replica did not respond. */
 export type ReplicaRole = 'leader' | 'follower' | 'candidate' | 'pre-candidate' | 'unknown';
