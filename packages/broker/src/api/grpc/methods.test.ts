@@ -668,8 +668,10 @@ describe('lite subscriptions', () => {
   });
 
   it('reach the leader through a follower that has not applied the topic yet', async () => {
+    const leaderRole = api.messaging.role;
     api.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
     api.services.forwarder.unary = (_call, _request, _group, atLeader) => {
+      api.messaging.role = leaderRole;
       api.addTopic({ name: 'sessions', type: 'LITE' });
       return atLeader();
     };
