@@ -61,6 +61,18 @@ function nodesOf(root: ts.Node): ts.Node[] {
   return nodes;
 }
 
+/** The label names of the `withLabels({ name: value }, [...])` around a metric. */
+function constantLabels(metric: ts.Node): string[] {
+  const call = metric.parent.parent;
+  if (!ts.isCallExpression(call) || call.expression.getText() !== 'withLabels') return [];
+  const labels = call.arguments[0]!;
+  if (ts.isObjectLiteralExpression(labels))
+    return labels.properties.map(({ name }) => name!.getText());
+  throw new Error(
+    `${call.getSourceFile().fileName}: write these labels as a literal: ${labels.getText()}`,
+  );
+}
+
 /** Reads `counter(name, help, read, labels)` and `{ name, help, kind, labels }`. */
 function metricAt({ text: name, parent }: ts.StringLiteral): Metric[] {
   if (
@@ -69,7 +81,14 @@ function metricAt({ text: name, parent }: ts.StringLiteral): Metric[] {
   ) {
     const [, help, , labels] = parent.arguments;
     const kind = parent.expression.getText();
-    return [{ name, kind, help: stringsOf(help).join(''), labels: stringsOf(labels) }];
+    return [
+      {
+        name,
+        kind,
+        help: stringsOf(help).join(''),
+        labels: [...constantLabels(parent), ...stringsOf(labels)],
+      },
+    ];
   }
   if (!ts.isPropertyAssignment(parent) || parent.name.getText() !== 'name') return [];
   const field = (key: string): string[] =>

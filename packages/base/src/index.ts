@@ -58,10 +58,10 @@ export { createLogger, silentLogger, type Logger } from './logger.js';
 export {
   createMetricsRegistry,
   exposeMetrics,
-  type ProbedHistogram,
   type ProbedMetric,
   type Sample,
 } from './observability/metrics.js';
+export { counter, gauge, histogram, samplesBy, withLabels } from './observability/metric-kinds.js';
 export { Meter, type MeterWindow } from './observability/meter.js';
 export { DurationHistogram } from './observability/duration-histogram.js';
 export { ObservabilityServer } from './observability/observability-server.js';

@@ -1,4 +1,4 @@
-import { type ProbedMetric } from '@raftmq/base';
+import { type ProbedMetric, counter, gauge } from '@raftmq/base';
 import { type GuardedServer } from '@raftmq/auth';
 import { type KvConfig } from './kv-config.js';
 import { type RouteTable } from './route-table.js';
@@ -20,18 +20,6 @@ export function namesrvMetrics(
   server: GuardedServer['rpc'],
   registrations: { readonly usedBytes: number },
 ): ProbedMetric[] {
-  const counter = (name: string, help: string, read: () => number): ProbedMetric => ({
-    name,
-    help,
-    kind: 'counter',
-    read,
-  });
-  const gauge = (name: string, help: string, read: () => number): ProbedMetric => ({
-    name,
-    help,
-    kind: 'gauge',
-    read,
-  });
   return [
     counter(
       'raftmq_namesrv_registrations_total',

@@ -24,7 +24,6 @@ export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './cl
 export { ClientDialer, type ClientTls, type TlsDialer } from './tls/client-tls.js';
 export { NodeTls } from './tls/node-tls.js';
 export { checkTlsSettings, tlsSettings } from './tls/settings.js';
-export { type ListenerProbe } from './server/listener.js';
 export { Health, HEALTH_SERVICE } from './server/health.js';
 export {
   loadMessage,
@@ -39,7 +38,6 @@ export { RpcServer, type RpcServerOptions } from './server/server.js';
 export { AddressRanges } from './server/address-ranges.js';
 export { newWrongPortResponder } from './server/wrong-port-responder.js';
 export { type RpcServerProbe } from './server/call-runner.js';
-export { type ConnectionProbe } from './http2/frames/limits.js';
 export { MethodMemory, SMALL_REQUEST_BYTES } from './http2/message-memory.js';
 export { isRpcError, RpcError, rpcErrorToMqError, rpcStatusName } from './status.js';
 export {

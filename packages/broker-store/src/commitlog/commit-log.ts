@@ -17,7 +17,18 @@
  * position.
  */
 
-import { assert, isMqError, type Clock, type Disk, type Logger, type MqError } from '@raftmq/base';
+import {
+  assert,
+  isMqError,
+  type Clock,
+  type Disk,
+  type Logger,
+  type MqError,
+  counter,
+  gauge,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { membershipThrough, type Entry, type Membership } from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
 import { ColdReader } from './cold-reader.js';
@@ -399,6 +410,42 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_store_log_bytes',
+        'Bytes of commit log held.',
+        () => this.endPosition - this.firstPosition,
+      ),
+      gauge(
+        'raftmq_store_log_held',
+        '1 while old files of the log are kept for messages that wait for their next attempt.',
+        () => (this.holdsOldFiles ? 1 : 0),
+      ),
+      gauge(
+        'raftmq_store_pending_bytes',
+        'Bytes that wait to be written.',
+        () => this.counters.pendingBytes,
+      ),
+      counter(
+        'raftmq_store_appended_bytes_total',
+        'Bytes appended to the commit log, headers included.',
+        () => this.counters.appendedBytes,
+      ),
+      counter('raftmq_store_writes_total', 'Group commits.', () => this.counters.batches),
+      counter(
+        'raftmq_store_fsync_total',
+        'Calls of fdatasync on the commit log.',
+        () => this.counters.syncs,
+      ),
+      counter(
+        'raftmq_store_fsync_seconds_total',
+        'Time spent in fdatasync on the commit log.',
+        () => this.counters.syncMs / 1000,
+      ),
+    ]);
   }
 
   async #close(): Promise<void> {

@@ -11,7 +11,17 @@
  * retention advances `minOffset`.
  */
 
-import { assert, crc32, type Disk, type DiskFile, type Steps } from '@raftmq/base';
+import {
+  assert,
+  crc32,
+  type Disk,
+  type DiskFile,
+  type Steps,
+  counter,
+  gauge,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type ConsumeQueueStore, type QueueSlice } from '../ports.js';
 import { QueueJournal, type QueueRecord } from './queue-journal.js';
 import { Queue, type QueueFiles } from './queue.js';
@@ -237,6 +247,31 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
     await this.#flushing;
     await this.#journal.close();
     await this.#files.closeAll();
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_store_queue_memory_bytes',
+        'Memory that holds the newest ConsumeQueue entries.',
+        () => this.tailSizeBytes(),
+      ),
+      gauge(
+        'raftmq_store_queue_journal_bytes',
+        'Size of the ConsumeQueue journal; 0 until the first checkpoint.',
+        () => this.journalSizeBytes,
+      ),
+      counter(
+        'raftmq_store_queue_writes_total',
+        'Times that a checkpoint wrote and synced the files of one queue.',
+        () => this.counters.queueWrites,
+      ),
+      counter(
+        'raftmq_store_queue_journal_rewrites_total',
+        'Times that the ConsumeQueue journal was replaced by a compacted copy.',
+        () => this.counters.journalRewrites,
+      ),
+    ]);
   }
 
   async #flushAll(queues: readonly Queue[]): Promise<void> {

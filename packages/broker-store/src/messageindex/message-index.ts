@@ -12,6 +12,7 @@
  */
 
 import { type StoredView } from '@raftmq/protocol';
+import { counter, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
 import { type TermSink } from '../ports.js';
 import { PairBuffer } from './pair-buffer.js';
 import { RunDamaged, RunFile, type PairQuery } from './run-file.js';
@@ -191,6 +192,42 @@ export class MessageIndex implements TermSink {
     await this.#store.stop();
     this.#pushFull();
     await this.#store.close();
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge('raftmq_index_files', 'Files of the message index.', () => this.runCount),
+      gauge(
+        'raftmq_index_missing_bytes',
+        'Bytes of log that wait to be indexed again; queries by id and key miss what is in them.',
+        () => this.missingBytes,
+      ),
+      counter(
+        'raftmq_index_pairs_total',
+        'Ids, keys and queue ranges flushed from memory to index files.',
+        () => this.counters.pairs,
+      ),
+      counter(
+        'raftmq_index_reindexed_bytes_total',
+        'Bytes of log that were indexed again.',
+        () => this.counters.reindexedBytes,
+      ),
+      counter(
+        'raftmq_index_damaged_files_total',
+        'Index files that were missing or had a checksum mismatch.',
+        () => this.counters.runsDamaged,
+      ),
+      counter(
+        'raftmq_index_failures_total',
+        'Failed attempts to write a file; they are repeated.',
+        () => this.counters.failures,
+      ),
+      counter(
+        'raftmq_index_lookups_total',
+        'Lookups by id, key or queue range.',
+        () => this.counters.lookups,
+      ),
+    ]);
   }
 
   #pushFull(): void {

@@ -9,7 +9,15 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { runYielding, type Clock, type Logger, type Steps } from '@raftmq/base';
+import {
+  runYielding,
+  type Clock,
+  type Logger,
+  type Steps,
+  counter,
+  gauge,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type CommitLog, type RetentionRequest } from '@raftmq/broker-store';
 import { type BrokerSettings } from '../config/settings.js';
 import { DiskForecast } from './disk-forecast.js';
@@ -164,6 +172,26 @@ export class DiskRetention {
       { topics: lost.slice(0, NAMES_MAX).map(({ topic }) => topic), count: lost.length },
       'unconsumed messages deleted to free disk space, because diskRetention is "all"',
     );
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_disk_held',
+        '1 while the disk is above retentionDiskPercent and unconsumed messages keep the oldest segment.',
+        () => (this.isHeld ? 1 : 0),
+      ),
+      gauge(
+        'raftmq_disk_full_in_seconds',
+        'Predicted time until sends are refused or unconsumed messages are deleted. +Inf beyond 24 hours.',
+        () => (this.outlook.fullInMs ?? Infinity) / 1_000,
+      ),
+      counter(
+        'raftmq_disk_unconsumed_segments_deleted_total',
+        'Segments that were deleted with unconsumed messages to free disk space (diskRetention=all).',
+        () => this.unconsumedDeleted,
+      ),
+    ];
   }
 
   async #scanIfDue(): Promise<boolean> {

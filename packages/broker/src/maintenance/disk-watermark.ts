@@ -5,6 +5,8 @@ import {
   type Clock,
   type DiskUsage,
   type Logger,
+  gauge,
+  type ProbedMetric,
 } from '@raftmq/base';
 
 export interface DiskWatermarkOptions {
@@ -107,6 +109,20 @@ export class DiskWatermark {
       logger.warn({ path, error: errorText(error) }, 'failed to read disk usage');
     }
     if (!this.#closed) this.onChecked();
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_disk_used_ratio',
+        'Share of the data disk that is in use.',
+        () => this.usedPercent / 100,
+      ),
+      gauge('raftmq_disk_free_bytes', 'Bytes free on the data disk.', () => this.freeBytes),
+      gauge('raftmq_disk_refusing', '1 while sends are refused for lack of disk space.', () =>
+        this.refusing ? 1 : 0,
+      ),
+    ];
   }
 
   #applyWatermarks(): void {

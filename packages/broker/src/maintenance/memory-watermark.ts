@@ -1,5 +1,14 @@
 import { totalmem } from 'node:os';
-import { type CancelTimer, type Clock, type Logger, MqError, type V8Heap } from '@raftmq/base';
+import {
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  MqError,
+  type V8Heap,
+  counter,
+  gauge,
+  type ProbedMetric,
+} from '@raftmq/base';
 
 const CHECK_INTERVAL_MS = 100;
 /** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
@@ -132,6 +141,22 @@ export class MemoryWatermark {
   leave(sizeBytes: number): void {
     this.#requestBytes -= sizeBytes;
     this.#respondedBytes += sizeBytes;
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_memory_limit_bytes',
+        'Memory limit of the process; compare with process_resident_memory_bytes.',
+        () => this.limitBytes,
+      ),
+      gauge('raftmq_memory_request_bytes', 'Bytes of in-flight sends.', () => this.requestBytes),
+      counter(
+        'raftmq_memory_refused_total',
+        'Sends refused for lack of memory.',
+        () => this.refused,
+      ),
+    ];
   }
 
   #refuse(): MqError {

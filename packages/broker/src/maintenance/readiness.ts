@@ -7,6 +7,7 @@
  */
 
 import { type NodeId, type RecoveryKind, type RoleStatus } from '@raftmq/raft';
+import { gauge, type ProbedMetric } from '@raftmq/base';
 
 /** The inputs of the readiness check. */
 export interface ReadinessSource {
@@ -133,6 +134,14 @@ export class Readiness {
       });
     if (draining()) reasons.push({ reason: 'draining', detail: 'the process is stopping' });
     return reasons;
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge('raftmq_ready', '1 while /readyz says ready.', () =>
+        this.reasons().length === 0 ? 1 : 0,
+      ),
+    ];
   }
 
   /** A rolling restart must not continue until this replica's vote counts again. */

@@ -1,4 +1,4 @@
-import { LogRateLimiter, type Clock, type Logger } from '@raftmq/base';
+import { LogRateLimiter, type Clock, type Logger, gauge, type ProbedMetric } from '@raftmq/base';
 import { type RaftStatus } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 
@@ -109,6 +109,14 @@ export class StopCheck {
         logger.warn({ reason: obstacle.reason }, 'exit delayed to keep the quorum; still serving');
       await this.#pause();
     }
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge('raftmq_stop_waiting', '1 from a stop signal until the exit; see maxStopWaitMs.', () =>
+        this.state === 'running' ? 0 : 1,
+      ),
+    ];
   }
 
   #pause(): Promise<void> {

@@ -118,7 +118,6 @@ export class Broker {
   #servers!: Servers;
   #services!: Apis;
   #pair!: PairSupervisor;
-  #balancer: LeaderBalancer | null = null;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
 
@@ -380,6 +379,7 @@ export class Broker {
       nameservers: services.nameservers,
       rejoin: (nodeId) => this.#rejoin(nodeId),
     });
+    const balancer = this.#newBalancer();
     this.#servers = new Servers({
       pairChanges,
       pairObstacle: () => this.#pair.obstacle,
@@ -406,13 +406,14 @@ export class Broker {
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
       draining: () => this.#draining,
       unregistered: () => this.#registration?.unregistered ?? [],
-      balanceTransfers: () => this.#balancer?.transfers ?? 0,
+      balancer,
       omittedTopics: () => this.#registration?.omittedTopics ?? 0,
     });
     await this.#servers.open();
     await this.#replica.driver.start();
     this.#startLoops(retention);
-    this.#startBalancer();
+    balancer?.start();
+    this.#lifecycle.opened('leader balancing', () => balancer?.close());
     disk.onChecked = (): void => {
       if (this.#draining) return;
       groupDisks.checked();
@@ -490,19 +491,16 @@ export class Broker {
     return { retention, diskRetention };
   }
 
-  #startBalancer(): void {
+  #newBalancer(): LeaderBalancer | null {
     const { nameservers } = this.#services;
-    if (nameservers === null || this.#settings.machineName === '') return;
-    const balancer = new LeaderBalancer({
+    if (nameservers === null || this.#settings.machineName === '') return null;
+    return new LeaderBalancer({
       settings: this.#settings,
       driver: this.#replica.driver,
       cluster: () => nameservers.cluster(),
       clock: this.#clock,
       logger: this.#logger,
     });
-    balancer.start();
-    this.#balancer = balancer;
-    this.#lifecycle.opened('leader balancing', () => balancer.close());
   }
 
   /** Has the next start set the data aside and join as a slave (R35). */

@@ -1,4 +1,4 @@
-import { type Clock, type Lifecycle, type Logger, type ProbedMetric } from '@raftmq/base';
+import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { PasswordCipher, type Authorizer } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type UserSource } from '../api/admin/user-methods.js';
@@ -11,7 +11,6 @@ import { UserChanges } from '../leader/users/user-changes.js';
 import { UserStore } from '../leader/users/user-store.js';
 import { sweepUsers } from '../leader/users/user-sweep.js';
 import { type Apis } from './apis.js';
-import { gauge } from './metrics/metric-kinds.js';
 import { type Replica } from './replica.js';
 
 export interface UsersParts {
@@ -99,30 +98,4 @@ export function* userFindings(
       'resetAdmin is on, so a restart or a leader change can reset the admin password again',
       'restart the broker without resetAdmin',
     );
-}
-
-/** The metrics of the user store. */
-export function userMetrics(store: UserStore): ProbedMetric[] {
-  return [
-    gauge('raftmq_users', 'Users of the cluster.', () => store.count),
-    gauge('raftmq_users_ready', '1 = this replica has the current users.', () =>
-      Number(store.isReady),
-    ),
-    gauge('raftmq_users_acl_entries', 'ACL entries of all users.', () => store.entryCount),
-    gauge(
-      'raftmq_users_deletion_markers',
-      'Deleted users and revoked ACL entries that the cluster remembers.',
-      () => store.markers.size,
-    ),
-    gauge(
-      'raftmq_users_passwords_unreadable',
-      'Users whose password this replica cannot decrypt.',
-      () => store.totals().unreadable.length,
-    ),
-    gauge(
-      'raftmq_users_passwords_needing_second_secret',
-      'Passwords that only the second line of clusterSecretFile decrypts.',
-      () => store.totals().needSecondSecret,
-    ),
-  ];
 }

@@ -1,4 +1,4 @@
-import { formatHostPort, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
+import { formatHostPort, type Clock, type Logger } from '@raftmq/base';
 import { MEMBERSHIP_PATH, type MembershipReport } from '@raftmq/protocol';
 import { namedMembers } from '@raftmq/raft';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
@@ -6,7 +6,6 @@ import { adminStub } from '../cluster/peers/peer-calls.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Apis } from './apis.js';
-import { gauge } from './metrics/metric-kinds.js';
 import { StopCheck } from '../maintenance/stop-check.js';
 import { type Replica } from './replica.js';
 
@@ -44,14 +43,6 @@ export function openStopCheck(parts: QuorumParts): StopCheck {
     clock,
     logger,
   });
-}
-
-export function stopMetrics(check: StopCheck): ProbedMetric[] {
-  return [
-    gauge('raftmq_stop_waiting', '1 from a stop signal until the exit; see maxStopWaitMs.', () =>
-      check.state === 'running' ? 0 : 1,
-    ),
-  ];
 }
 
 /** `/stopz` and `/membership` of the metrics port. */

@@ -13,11 +13,12 @@ import {
   type Clock,
   type DebugInfo,
   type Logger,
+  type ProbedMetric,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
 import { supersededDirectory } from '@raftmq/broker-store';
-import { isPairRole, type GroupClock } from '@raftmq/raft';
+import { isPairRole, type GroupClock, raftMetrics } from '@raftmq/raft';
 import {
   Health,
   newWrongPortResponder,
@@ -45,16 +46,12 @@ import { settingsRefused } from '../api/grpc/telemetry.js';
 import { formatHandlers } from '../cluster/peers/replica-formats.js';
 import { peerHandlers } from '../api/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
-import { type ApiServices } from '../api/common/services.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
 import { type RetentionLoop } from '../maintenance/retention-loop.js';
-import { retentionMetrics } from './metrics/retention-metrics.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
-import { brokerMetrics } from './metrics/metrics.js';
-import { type MetricsSource } from './metrics/metrics-source.js';
 import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
 import { summaryMethods } from '../api/admin/summary-methods.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
@@ -69,15 +66,20 @@ import { ConsumerProgress, queueStats } from '../api/common/consumer-progress.js
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
-import { userFindings, userMetrics, type Users } from './open-users.js';
+import { userFindings, type Users } from './open-users.js';
 import { type StopCheck } from '../maintenance/stop-check.js';
-import { openStopCheck, quorumEndpoints, stopMetrics } from './quorum-endpoints.js';
+import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLockTable } from '../cluster/peers/orderly-lock-table.js';
 import { type RemotingApi } from '../api/remoting/remoting-api.js';
 import { upgradeMethods, type UpgradeSource } from '../api/admin/upgrade-methods.js';
-import { versionMetrics } from './metrics/version-metrics.js';
+import { apiMetrics } from '../api/common/api-metrics.js';
+import { balancerMetrics, type LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
+import { stateMetrics } from '../state/probe.js';
+import { messagingMetrics } from '../leader/metrics.js';
+import { timerMetrics } from '../leader/timers/metrics.js';
+import { transactionMetrics } from '../leader/transactions/metrics.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -116,8 +118,7 @@ interface ServedParts {
   readonly unregistered: () => readonly string[];
   /** Topics that have no route because of a NameServer's `maxTopics`. */
   readonly omittedTopics: () => number;
-  /** The number of leadership transfers that this replica has made to spread the leaders. */
-  readonly balanceTransfers: () => number;
+  readonly balancer: LeaderBalancer | null;
 }
 
 /** The listeners of a broker: the gRPC, remoting and admin APIs, metrics and health checks. */
@@ -144,7 +145,7 @@ export class Servers {
 
   /** Begins to listen; the lifecycle closes what was opened. */
   async open(): Promise<void> {
-    const { settings, authorizer, services, disk, memory } = this.#parts;
+    const { settings, authorizer, services, memory } = this.#parts;
     const { tls } = this.#parts;
     const progress = new ConsumerProgress(
       { ...this.#parts.replica, consumeQueues: this.#parts.messaging.queues },
@@ -213,19 +214,8 @@ export class Servers {
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });
     apis.openHealth(health);
     const registry = createMetricsRegistry();
-    const metrics = this.#metrics(services, disk, memory, progress, ready);
-    exposeMetrics(registry, [
-      ...brokerMetrics(metrics),
-      ...retentionMetrics(this.#parts.diskRetention),
-      ...server.metrics(),
-      ...tls.metrics(),
-      ...authorizer.metrics(),
-      ...services.quotas.metrics(),
-      ...versionMetrics(replica.state.tables.shared),
-      ...userMetrics(this.#parts.users.store),
-      ...stopMetrics(this.stopCheck),
-    ]);
-    apis.open(adminApi, operatorMethods(services, this.#operatorSource(metrics)));
+    exposeMetrics(registry, this.#metrics(progress));
+    apis.open(adminApi, operatorMethods(services, this.#operatorSource()));
     apis.open(adminApi, summaryMethods(services, new Summaries({ ...this.#parts, progress })));
     const own = (): Promise<DebugInfo> => debugInfo(settings, registry);
     const { channel } = services;
@@ -328,55 +318,46 @@ export class Servers {
     });
   }
 
-  #metrics(
-    services: ApiServices,
-    disk: DiskWatermark,
-    memory: MemoryWatermark,
-    progress: ConsumerProgress,
-    ready: () => boolean,
-  ): MetricsSource {
-    const { driver, state, log, consumeQueues, messageIndex } = this.#parts.replica;
-    return {
-      cluster: this.#parts.settings.cluster,
-      group: this.#parts.settings.brokerGroup,
-      nodeId: this.#parts.settings.nodeId,
-      api: services.probe,
-      hasTopic: (topic) => state.tables.topics.has(topic),
-      rpc: this.#server.probe,
-      listener: () => this.#server.listenerProbe,
-      clientConnections: this.#server.connectionProbe,
-      connections: () => this.#server.connections,
-      registry: services.registry,
-      subscriptions: services.subscriptions,
-      forwarder: services.forwarder,
-      disk,
-      memory,
-      clock: this.#parts.groupClock,
-      raft: driver.probe,
-      raftStatus: () => driver.status(),
-      state: state.probe,
-      messaging: this.#parts.messaging.probe,
-      waitingPolls: () => this.#parts.messaging.waitingPolls,
-      consumerLag: () =>
-        this.#parts.messaging.role.writable ? progress.lag() : Promise.resolve([]),
-      transactions: this.#parts.messaging.transactions,
-      lite: () => state.tables.lite.stats(),
-      timers: {
-        probe: this.#parts.messaging.timers.probe,
-        pending: () => state.tables.timers.pending,
-        loaded: () => this.#parts.messaging.timers.loaded,
-        loadedBytes: () => this.#parts.messaging.timers.loadedBytes,
-      },
-      metadata: state.tables.metadata,
-      balanceTransfers: this.#parts.balanceTransfers,
-      retainedOffsets: state.tables.retainedOffsets,
-      metadataProbe: this.#parts.metadataSync.probe,
-      rememberedSends: () => this.#parts.messaging.rememberedSends,
+  #metrics(progress: ConsumerProgress): ProbedMetric[] {
+    const parts = this.#parts;
+    const { settings, services, messaging } = parts;
+    const { driver, state, log, consumeQueues, messageIndex } = parts.replica;
+    const { brokerGroup } = settings;
+    const components = [
+      this.#server,
+      this.readiness,
+      this.stopCheck,
+      services.registry,
+      services.subscriptions,
+      services.forwarder,
+      services.quotas,
       log,
       consumeQueues,
       messageIndex,
-      ready,
-    };
+      state.tables,
+      messaging.format,
+      parts.groupClock,
+      parts.metadataSync,
+      parts.disk,
+      parts.diskRetention,
+      parts.memory,
+      parts.tls,
+      parts.authorizer,
+      parts.users.store,
+    ];
+    const isLeader = (): boolean => driver.status().role === 'leader';
+    return [
+      ...apiMetrics(services.probe, this.#server.probe, messaging, settings),
+      ...this.#server.grpcMetrics(),
+      ...raftMetrics(driver, brokerGroup),
+      ...balancerMetrics(parts.balancer, brokerGroup),
+      ...stateMetrics(state.probe, brokerGroup),
+      ...messagingMetrics(messaging, brokerGroup),
+      ...timerMetrics(messaging.timers, state.tables.timers, settings),
+      ...transactionMetrics(messaging.transactions, isLeader, settings),
+      ...progress.metrics(() => messaging.role.writable, settings),
+      ...components.flatMap((component) => component.metrics(brokerGroup)),
+    ];
   }
 
   #adminSource(progress: ConsumerProgress, queries: AdminSource['queries']): AdminSource {
@@ -447,29 +428,29 @@ export class Servers {
     };
   }
 
-  #operatorSource(metrics: MetricsSource): OperatorSource {
+  #operatorSource(): OperatorSource {
     const { live, messaging, replica, groupClock } = this.#parts;
     return {
       settings: live,
       cluster: messaging.cluster,
       retention: messaging.retention,
       findings: async () => [
-        ...findings(await this.#vitals(metrics)),
+        ...findings(await this.#vitals()),
         ...refusalFindings(
           this.#parts.authorizer.audit.refusals.rows(),
           this.#parts.clock.wallMs(),
         ),
         ...userFindings(this.#parts.users, live.current),
       ],
-      facts: () => nodeFacts(metrics, live.current.groups),
+      facts: () => nodeFacts({ ...this.#parts, log: replica.log }, live.current.groups),
       leaderChanges: () => replica.driver.leaderChanges,
       deliveries: () => (messaging.role.writable ? replica.state.tables.deliveries() : []),
       nowMs: () => groupClock.wallMs(),
     };
   }
 
-  async #vitals(metrics: MetricsSource): Promise<Vitals> {
-    const { services, groupClock, live, clock } = this.#parts;
+  async #vitals(): Promise<Vitals> {
+    const { services, groupClock, live, clock, replica, messaging, disk, memory } = this.#parts;
     return {
       inconsistentGroup: await runYielding(services.subscriptions.findInconsistentGroup(), () =>
         setImmediate(),
@@ -477,10 +458,10 @@ export class Servers {
       unready: this.readiness.reasons(),
       pairObstacle: this.#parts.pairObstacle(),
       supersededDirectory: await supersededDirectory(nodeDisk, live.current.dataDir),
-      raft: metrics.raftStatus(),
+      raft: replica.driver.status(),
       monotonicMs: groupClock.monotonicMs(),
       settings: live.current,
-      diskUsedPercent: metrics.disk.usedPercent,
+      diskUsedPercent: disk.usedPercent,
       disk: {
         ...this.#parts.diskRetention.outlook,
         diskRetention: live.current.diskRetention,
@@ -488,16 +469,16 @@ export class Servers {
           ? this.#parts.groupDisks.fullReplicas
           : [],
       },
-      refusedForMemory: metrics.memory.hasRefused(MINUTE_MS),
+      refusedForMemory: memory.hasRefused(MINUTE_MS),
       certificateLeftMs: this.#parts.tls.expiresAtMs - clock.wallMs(),
       caLeftMs: this.#parts.tls.caExpiresAtMs - clock.wallMs(),
       tlsReloadFailure: this.#parts.tls.reloadFailure,
-      clockDifferenceMs: metrics.clock.differenceMs,
+      clockDifferenceMs: groupClock.differenceMs,
       unregistered: this.#parts.unregistered(),
       omittedTopics: this.#parts.omittedTopics(),
       topicLimit: this.#parts.messaging.metadata.topicLimit.reached,
-      holdsOldFiles: metrics.log.holdsOldFiles,
-      parkedTransactions: metrics.transactions.parkedCount,
+      holdsOldFiles: replica.log.holdsOldFiles,
+      parkedTransactions: messaging.transactions.parkedCount,
     };
   }
 

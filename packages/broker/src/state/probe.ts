@@ -1,3 +1,5 @@
+import { counter, withLabels, type ProbedMetric } from '@raftmq/base';
+
 /** Counters of the state machine. Metrics copy these plain fields on demand. */
 export interface StateProbe {
   /** Messages applied since the start, replayed ones included. */
@@ -24,4 +26,25 @@ export function createStateProbe(): StateProbe {
     checkpointRows: 0,
     checkpointMsMax: 0,
   };
+}
+
+export function stateMetrics(probe: StateProbe, brokerGroup: string): ProbedMetric[] {
+  return withLabels({ broker_group: brokerGroup }, [
+    counter(
+      'raftmq_state_messages_total',
+      'Messages applied since the start, replayed ones included.',
+      () => probe.messagesApplied,
+    ),
+    counter(
+      'raftmq_state_commands_total',
+      'Commands applied since the start, replayed ones included.',
+      () => probe.commandsApplied,
+    ),
+    counter('raftmq_state_checkpoints_total', 'Checkpoints of the state.', () => probe.checkpoints),
+    counter(
+      'raftmq_state_checkpoints_early_total',
+      'Checkpoints triggered by the number of changed rows (setting maxCheckpointRows).',
+      () => probe.checkpointsEarly,
+    ),
+  ]);
 }

@@ -1,4 +1,14 @@
-import { assert, LogRateLimiter, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import {
+  assert,
+  LogRateLimiter,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  counter,
+  gauge,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 
 /**
  * The maximum rate at which group time slews toward the leader's wall clock. It is enough to follow
@@ -126,6 +136,21 @@ export class GroupClock implements Clock {
   /** Advances to a timestamp found in the log, so that store timestamps do not stall. */
   advanceTo(timeMs: number): void {
     if (this.wallMs() < timeMs) this.#timeMs = timeMs;
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_clock_difference_ms',
+        "Offset of this machine's wall clock from the time of its broker group; negative = behind.",
+        () => this.differenceMs,
+      ),
+      counter(
+        'raftmq_clock_jumps_total',
+        'Times that the wall clock of this machine jumped by a second or more.',
+        () => this.jumps,
+      ),
+    ]);
   }
 
   #noticeJump(wallLeadMs: number, nowMs: number): void {

@@ -15,6 +15,9 @@ import {
   type Logger,
   type MqError,
   type ProbedMetric,
+  counter,
+  gauge,
+  samplesBy,
 } from '@raftmq/base';
 import { type ProtoHandlers, type RawMethod } from '../call.js';
 import { CallRunner, type RpcServerProbe } from './call-runner.js';
@@ -284,6 +287,60 @@ export class RpcServer {
   close(graceMs: number): Promise<void> {
     this.#closing ??= this.#close(graceMs);
     return this.#closing;
+  }
+
+  /** The metrics of gRPC calls and of the listener. NameServers do not export them. */
+  grpcMetrics(): ProbedMetric[] {
+    const probe = this.connectionProbe;
+    return [
+      counter(
+        'raftmq_rpc_failed_calls_total',
+        'Calls that ended with a gRPC status other than OK.',
+        () => this.probe.callsFailed,
+      ),
+      gauge('raftmq_rpc_connections', 'Open client connections.', () => this.connections),
+      counter(
+        'raftmq_rpc_connections_ended_total',
+        'Connections rejected or closed by the broker, by reason.',
+        () =>
+          samplesBy(
+            'reason',
+            Object.entries({
+              over_limit: this.listenerProbe.refusedOverLimit,
+              unknown_protocol: this.listenerProbe.refusedProtocol,
+              protocol_error: probe.protocolErrors,
+              flood: probe.floods,
+              keepalive_timeout: probe.keepaliveTimeouts,
+              idle: probe.idleClosed,
+            }),
+          ),
+        ['reason'],
+      ),
+      counter(
+        'raftmq_rpc_calls_refused_total',
+        'Calls that did not reach a method, by reason.',
+        () =>
+          samplesBy(
+            'reason',
+            Object.entries({
+              malformed: probe.malformedCalls,
+              too_many_calls: probe.refusedCalls,
+              slow_reader: probe.refusedSlowReader,
+              unfinished_requests: probe.refusedMemory,
+            }),
+          ),
+        ['reason'],
+      ),
+      counter(
+        'raftmq_rpc_calls_cancelled_total',
+        'Calls that the client canceled, or whose deadline passed.',
+        () => [
+          { labels: { reason: 'client' }, value: probe.resetsReceived },
+          { labels: { reason: 'deadline' }, value: probe.deadlinesPassed },
+        ],
+        ['reason'],
+      ),
+    ];
   }
 
   async #close(graceMs: number): Promise<void> {

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { runYielding, type Steps } from '@raftmq/base';
+import { runYielding, type Steps, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
@@ -8,6 +8,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
+import { type ReplicaName } from '../../leader/common/probe.js';
 
 export interface QueueStats {
   readonly queueId: number;
@@ -213,5 +214,20 @@ export class ConsumerProgress {
   /** See {@link consumerLag}. */
   lag(): Promise<readonly ConsumerLag[]> {
     return runYielding(consumerLag(this.source), () => setImmediate());
+  }
+
+  metrics(isWritable: () => boolean, { cluster, nodeId }: ReplicaName): ProbedMetric[] {
+    return withLabels({ cluster, node_type: 'broker', node_id: String(nodeId) }, [
+      gauge(
+        'rocketmq_consumer_lag_messages',
+        'Messages that are undelivered or unacknowledged for a consumer group; reported by the leader.',
+        async () =>
+          (isWritable() ? await this.lag() : []).map(({ group, topic, messages }) => ({
+            labels: { consumer_group: group, topic },
+            value: messages,
+          })),
+        ['consumer_group', 'topic'],
+      ),
+    ]);
   }
 }

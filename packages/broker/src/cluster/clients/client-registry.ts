@@ -8,7 +8,7 @@
  * The registry is in memory and local to the replica; heartbeats rebuild it after a restart.
  */
 
-import { MqError } from '@raftmq/base';
+import { MqError, gauge, type ProbedMetric } from '@raftmq/base';
 import { type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
 import { RemotingClients } from './remoting-clients.js';
@@ -70,5 +70,21 @@ export class ClientRegistry {
 
   close(): void {
     this.grpc.close();
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_api_clients',
+        'Registered clients by protocol and ClientType number; a remoting client counts once per group.',
+        () =>
+          this.counts().map(({ protocol, clientType, count }) => ({
+            labels: { protocol, type: String(clientType) },
+            value: count,
+          })),
+        ['protocol', 'type'],
+      ),
+      gauge('raftmq_api_telemetry_streams', 'Open Telemetry streams.', () => this.grpc.streams),
+    ];
   }
 }

@@ -1,4 +1,12 @@
-import { LogRateLimiter, type Clock, type Logger, type Steps } from '@raftmq/base';
+import {
+  LogRateLimiter,
+  type Clock,
+  type Logger,
+  type Steps,
+  counter,
+  gauge,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 
 /** One way in which members of a group subscribe to a topic. */
@@ -169,6 +177,21 @@ export class SubscriptionWatch {
     if (filters.size > 0) return [...filters];
     const left = this.#left.get(group)?.get(topic);
     return left === undefined ? [] : [left];
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_api_inconsistent_subscription_groups',
+        'Consumer groups whose members subscribe differently, as far as this replica knows; "raftmq group describe" names them.',
+        () => this.inconsistentGroups,
+      ),
+      counter(
+        'raftmq_api_subscription_mismatches_total',
+        'Times a member of a consumer group was found to subscribe differently from another one.',
+        () => this.mismatches,
+      ),
+    ];
   }
 
   /** Finds or adds a member; null at the limit. */

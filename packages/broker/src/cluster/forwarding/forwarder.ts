@@ -14,6 +14,9 @@ import {
   MqError,
   type CancelTimer,
   type Clock,
+  counter,
+  gauge,
+  type ProbedMetric,
 } from '@raftmq/base';
 import { FORWARDED_AGE_HEADER } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
@@ -481,6 +484,36 @@ export class Forwarder {
     this.#cancelScan?.();
     this.#cancelScan = null;
     for (const entry of this.#inFlight) entry.cancellation.abort();
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      counter(
+        'raftmq_forward_requests_total',
+        'Requests forwarded to a leader.',
+        () => this.counts.forwarded,
+      ),
+      counter(
+        'raftmq_forward_held_total',
+        'Requests that had to wait for a leader.',
+        () => this.counts.held,
+      ),
+      counter(
+        'raftmq_forward_retries_total',
+        'Retries of requests that waited for a leader.',
+        () => this.counts.retries,
+      ),
+      counter(
+        'raftmq_forward_refused_total',
+        'Requests rejected at the limit maxInflightForwards.',
+        () => this.counts.refused,
+      ),
+      gauge(
+        'raftmq_forward_in_flight',
+        'Requests at other replicas or waiting for a leader.',
+        () => this.inFlight,
+      ),
+    ];
   }
 
   #noLeader(group: string): MqError {

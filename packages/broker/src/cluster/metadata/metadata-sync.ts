@@ -17,6 +17,10 @@ import {
   type CancelTimer,
   type Clock,
   type Logger,
+  counter,
+  gauge,
+  withLabels,
+  type ProbedMetric,
 } from '@raftmq/base';
 import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -177,6 +181,26 @@ export class MetadataSync {
       'HA_NOT_AVAILABLE',
       `broker group ${brokerGroup} is new and has not yet synced topics and consumer groups: ${this.#waitsFor}`,
     );
+  }
+
+  metrics(): ProbedMetric[] {
+    return withLabels({ broker_group: this.#options.brokerGroup }, [
+      gauge(
+        'raftmq_metadata_unreachable_broker_groups',
+        'Other broker groups that were unreachable in the last metadata sync.',
+        () => this.probe.silent,
+      ),
+      counter(
+        'raftmq_metadata_exchanges_total',
+        'Metadata syncs with another broker group.',
+        () => this.probe.exchanges,
+      ),
+      counter(
+        'raftmq_metadata_exchange_failures_total',
+        'Metadata syncs that failed.',
+        () => this.probe.failures,
+      ),
+    ]);
   }
 
   #arm(delayMs: number): void {

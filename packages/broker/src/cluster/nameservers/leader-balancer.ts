@@ -6,7 +6,15 @@
  * it and lowers that of the zones. Transfers therefore end once the cluster stops changing.
  */
 
-import { type CancelTimer, type Clock, errorText, type Logger } from '@raftmq/base';
+import {
+  type CancelTimer,
+  type Clock,
+  errorText,
+  type Logger,
+  counter,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type GroupRoute } from '@raftmq/protocol';
 import { type RaftDriver, type RaftStatus } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
@@ -131,4 +139,18 @@ export class LeaderBalancer {
     const { settings, driver } = this.#options;
     return transferCandidates(driver.status(), settings.maxReadyLagEntries);
   }
+}
+
+/** @param balancer null if this replica does not balance leaders */
+export function balancerMetrics(
+  balancer: LeaderBalancer | null,
+  brokerGroup: string,
+): ProbedMetric[] {
+  return withLabels({ broker_group: brokerGroup }, [
+    counter(
+      'raftmq_leader_balance_transfers_total',
+      'Times this replica transferred its leadership to spread the leaders.',
+      () => balancer?.transfers ?? 0,
+    ),
+  ]);
 }

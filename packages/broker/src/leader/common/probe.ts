@@ -73,3 +73,10 @@ export function createMessagingProbe(): MessagingProbe {
     topicsRefused: 0,
   };
 }
+
+/** Identifies a replica in the labels of its metrics. */
+export interface ReplicaName {
+  readonly cluster: string;
+  readonly brokerGroup: string;
+  readonly nodeId: number;
+}

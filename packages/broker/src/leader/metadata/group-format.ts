@@ -1,4 +1,4 @@
-import { type Logger } from '@raftmq/base';
+import { type Logger, gauge, type ProbedMetric, VERSION, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { type Tables } from '../../state/tables/tables.js';
 import { type RecordsProposer } from '../common/proposals.js';
 
@@ -32,5 +32,22 @@ export class GroupFormat {
     if (version <= from) return;
     await proposer.command({ kind: 'set-format', version });
     logger.info({ from, to: version }, 'format version raised');
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_build_info',
+        'Always 1; the label is the version of the build.',
+        () => [{ labels: { version: VERSION }, value: 1 }],
+        ['version'],
+      ),
+      gauge('raftmq_format_version', 'The format version of the broker group.', () => this.version),
+      gauge(
+        'raftmq_format_version_max',
+        'The newest format version that the build supports. If it is higher than raftmq_format_version, an upgrade is not finalized.',
+        () => FORMAT_VERSION_MAX,
+      ),
+    ];
   }
 }

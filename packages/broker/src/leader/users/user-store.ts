@@ -11,6 +11,7 @@
  */
 
 import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
+import { gauge, type ProbedMetric } from '@raftmq/base';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import {
   accountKey,
@@ -159,6 +160,31 @@ export class UserStore implements UserDirectory {
         password.ciphertexts.every((ciphertext) => keyIdOf(ciphertext) !== first),
       ).length,
     };
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge('raftmq_users', 'Users of the cluster.', () => this.count),
+      gauge('raftmq_users_ready', '1 = this replica has the current users.', () =>
+        Number(this.isReady),
+      ),
+      gauge('raftmq_users_acl_entries', 'ACL entries of all users.', () => this.entryCount),
+      gauge(
+        'raftmq_users_deletion_markers',
+        'Deleted users and revoked ACL entries that the cluster remembers.',
+        () => this.markers.size,
+      ),
+      gauge(
+        'raftmq_users_passwords_unreadable',
+        'Users whose password this replica cannot decrypt.',
+        () => this.totals().unreadable.length,
+      ),
+      gauge(
+        'raftmq_users_passwords_needing_second_secret',
+        'Passwords that only the second line of clusterSecretFile decrypts.',
+        () => this.totals().needSecondSecret,
+      ),
+    ];
   }
 
   #changed(key: string): void {

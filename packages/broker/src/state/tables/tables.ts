@@ -9,7 +9,7 @@
  * Callers: the state machine and its commands write the tables; ../../leader reads them.
  */
 
-import { type Steps } from '@raftmq/base';
+import { type Steps, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
 import { LiteTable } from '../lite/lite-table.js';
@@ -344,6 +344,38 @@ export class Tables {
     for (const keys of keysByRank) for (const key of keys) this.#loadRow(key, rows.get(key)!);
     this.halves.loaded();
     for (const topic of this.topics.values()) this.queuesChanged(topic);
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    const { lite, metadata, retainedOffsets } = this;
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_metadata_joined',
+        '1 = this broker group has the topics and consumer groups of the cluster, and serves.',
+        () => Number(metadata.joined),
+      ),
+      gauge(
+        'raftmq_metadata_pending',
+        'Changes made at other broker groups that have yet to take effect here.',
+        () => metadata.pending.size,
+      ),
+      gauge(
+        'raftmq_metadata_deletions',
+        'Tombstones of deleted topics and consumer groups.',
+        () => metadata.deletions,
+      ),
+      gauge(
+        'raftmq_metadata_retained_groups',
+        'Deleted consumer groups whose offsets are retained. The limit is 10,000.',
+        () => retainedOffsets.size,
+      ),
+      gauge('raftmq_lite_topics', 'Lite topics of all topics.', () => lite.stats().topics),
+      gauge(
+        'raftmq_lite_clients',
+        'Clients that subscribe to lite topics.',
+        () => lite.stats().clients,
+      ),
+    ]);
   }
 
   #loadRow(key: string, row: Buffer): void {

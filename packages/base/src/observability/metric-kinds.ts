@@ -1,0 +1,51 @@
+import { type ProbedHistogram, type ProbedMetric, type Sample } from './metrics.js';
+
+type Read = Exclude<ProbedMetric, ProbedHistogram>['read'];
+
+/** A number that only grows while the process runs. */
+export function counter(
+  name: string,
+  help: string,
+  read: Read,
+  labels: string[] = [],
+): ProbedMetric {
+  return { name, help, kind: 'counter', labels, read };
+}
+
+/** A number that goes up and down. */
+export function gauge(name: string, help: string, read: Read, labels: string[] = []): ProbedMetric {
+  return { name, help, kind: 'gauge', labels, read };
+}
+
+/** A histogram of durations. */
+export function histogram(
+  name: string,
+  help: string,
+  read: ProbedHistogram['read'],
+  labels: string[] = [],
+): ProbedMetric {
+  return { name, help, kind: 'histogram', labels, read };
+}
+
+/** One sample for each entry, with its key as the value of `label`. */
+export function samplesBy(label: string, values: Iterable<readonly [string, number]>): Sample[] {
+  return Array.from(values, ([key, value]) => ({ labels: { [label]: key }, value }));
+}
+
+/** Adds constant labels to every sample of the metrics, before their own labels. */
+export function withLabels(constant: Sample['labels'], metrics: ProbedMetric[]): ProbedMetric[] {
+  const add = <T extends Pick<Sample, 'labels'>>(sample: T): T => ({
+    ...sample,
+    labels: { ...constant, ...sample.labels },
+  });
+  return metrics.map((metric) => {
+    const labels = [...Object.keys(constant), ...(metric.labels ?? [])];
+    if (metric.kind === 'histogram')
+      return { ...metric, labels, read: () => metric.read().map(add) };
+    const read = async (): Promise<Sample[]> => {
+      const value = await metric.read();
+      return typeof value === 'number' ? [{ labels: constant, value }] : value.map(add);
+    };
+    return { ...metric, labels, read };
+  });
+}

@@ -1,0 +1,128 @@
+import {
+  counter,
+  histogram,
+  samplesBy,
+  withLabels,
+  type ProbedMetric,
+  type Sample,
+} from '@raftmq/base';
+import { statusCodeName } from '@raftmq/protocol';
+import { type RpcServerProbe } from '@raftmq/rpc';
+import { type ReplicaName } from '../../leader/common/probe.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { type ApiProbe } from './api-probe.js';
+
+/** The metrics of the requests of all APIs. */
+export function apiMetrics(
+  api: ApiProbe,
+  rpc: RpcServerProbe,
+  { transactions, metadata }: MessagingService,
+  { cluster, nodeId }: ReplicaName,
+): ProbedMetric[] {
+  const byTopic = (counts: ReadonlyMap<string, number>): Sample[] => {
+    api.keepTopics((topic) => metadata.topic(topic) !== null);
+    return samplesBy('topic', counts);
+  };
+  return [
+    counter(
+      'raftmq_rpc_requests_total',
+      'Completed calls by method and RocketMQ status code.',
+      () => callsByCode(api),
+      ['method', 'code'],
+    ),
+    histogram(
+      'raftmq_rpc_request_seconds',
+      'Time from arrival to response, long polls included.',
+      () =>
+        [...api.methods.values()].map(({ method, durations }) => ({
+          labels: { method },
+          durations,
+        })),
+      ['method'],
+    ),
+    counter(
+      'raftmq_rpc_unexpected_errors_total',
+      'Unexpected errors in request handlers; see the log.',
+      () => api.unexpectedErrors + rpc.foreignErrors,
+    ),
+    counter(
+      'raftmq_traffic_unlisted_calls_total',
+      'Requests missing from the per-topic statistics for RocketMQ tools because of the row limit.',
+      () => api.traffic.unlisted,
+    ),
+    counter(
+      'raftmq_api_settings_pushed_total',
+      'Settings sent to consumers whose group had changed.',
+      () => api.settingsPushed,
+    ),
+    counter(
+      'raftmq_api_telemetry_ignored_total',
+      'Telemetry commands that were ignored.',
+      () => api.telemetryIgnored,
+    ),
+    counter(
+      'raftmq_api_telemetry_refused_total',
+      'Telemetry streams closed because of an invalid command or a limit.',
+      () => api.telemetryRefused,
+    ),
+    counter(
+      'raftmq_api_receive_aborted_total',
+      'Receives whose messages were released because the client had disconnected.',
+      () => api.receiveAborted,
+    ),
+    counter(
+      'raftmq_api_receive_lost_total',
+      'Receive responses that were lost, whose messages were released.',
+      () => api.receiveLost,
+    ),
+    counter(
+      'raftmq_body_conversions_total',
+      'Compressed bodies that were converted for a client that does not read the stored format.',
+      () => api.bodiesConverted + transactions.probe.bodiesConverted,
+    ),
+    counter(
+      'raftmq_body_conversion_failures_total',
+      'Compressed bodies that could not be converted because they are malformed or too large.',
+      () => api.bodiesFailed + transactions.probe.bodiesFailed,
+    ),
+    counter(
+      'raftmq_follower_read_messages_total',
+      'Messages that this replica delivered from its own disk as a follower or slave.',
+      () => api.followerReads,
+    ),
+    counter(
+      'rocketmq_throughput_in_total',
+      'Bytes of bodies received from producers.',
+      () => api.traffic.sent.sizeBytes,
+    ),
+    counter(
+      'rocketmq_throughput_out_total',
+      'Bytes of bodies delivered to consumers.',
+      () => api.traffic.received.sizeBytes,
+    ),
+    ...withLabels({ cluster, node_type: 'broker', node_id: String(nodeId) }, [
+      counter(
+        'rocketmq_messages_in_total',
+        'Messages received from producers.',
+        () => byTopic(api.inByTopic),
+        ['topic'],
+      ),
+      counter(
+        'rocketmq_messages_out_total',
+        'Messages delivered to consumers.',
+        () => byTopic(api.outByTopic),
+        ['topic'],
+      ),
+    ]),
+  ];
+}
+
+function callsByCode(api: ApiProbe): Sample[] {
+  const samples: Sample[] = [];
+  for (const { method, byCode } of api.methods.values()) {
+    for (const [code, value] of byCode) {
+      samples.push({ labels: { method, code: statusCodeName(code) ?? String(code) }, value });
+    }
+  }
+  return samples;
+}

@@ -1,0 +1,121 @@
+import { counter, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
+import { type MessagingService } from './messaging-service.js';
+
+/** The metrics of sending and delivery. They count on the leader. */
+export function messagingMetrics(messaging: MessagingService, brokerGroup: string): ProbedMetric[] {
+  const { probe } = messaging;
+  return withLabels({ broker_group: brokerGroup }, [
+    gauge(
+      'raftmq_poll_waiting',
+      'Receive calls that wait for messages.',
+      () => messaging.waitingPolls,
+    ),
+    counter(
+      'raftmq_send_failed_total',
+      'Send calls that were not committed, or with an unknown outcome.',
+      () => probe.sendsFailed,
+    ),
+    counter(
+      'raftmq_topics_refused_total',
+      'Attempts to create a topic that were rejected because of maxTopics.',
+      () => probe.topicsRefused,
+    ),
+    counter(
+      'raftmq_send_repeated_total',
+      'Duplicate sends that were not stored; the producer got the original offset.',
+      () => probe.messagesRepeated,
+    ),
+    gauge(
+      'raftmq_send_remembered_ids',
+      'Message ids in the deduplication window.',
+      () => messaging.rememberedSends.count,
+    ),
+    gauge(
+      'raftmq_send_remembered_bytes',
+      'Memory used by the deduplication window.',
+      () => messaging.rememberedSends.sizeBytes,
+    ),
+    counter('raftmq_delivery_messages_total', 'Messages delivered.', () => probe.messagesDelivered),
+    counter(
+      'raftmq_delivery_redelivered_total',
+      'Messages redelivered.',
+      () => probe.messagesRedelivered,
+    ),
+    counter('raftmq_delivery_acked_total', 'Messages acknowledged.', () => probe.messagesAcked),
+    counter(
+      'raftmq_delivery_stale_receipts_total',
+      'Receipt handles refused as forged, foreign or expired.',
+      () => probe.staleReceipts,
+    ),
+    counter(
+      'raftmq_topic_trimmed_messages_total',
+      'Messages that were purged, or were beyond the retention of their topic.',
+      () => probe.messagesTrimmed,
+    ),
+    counter(
+      'raftmq_delivery_dead_letters_total',
+      'Messages moved to dead-letter queues.',
+      () => probe.deadLetters,
+    ),
+    counter(
+      'raftmq_dead_letters_resent_total',
+      'Dead letters resent to their consumer group or topic.',
+      () => probe.deadLettersResent,
+    ),
+    counter(
+      'raftmq_messages_expired_total',
+      'Messages not delivered to a group because their time to live had expired.',
+      () => probe.messagesExpired,
+    ),
+    counter(
+      'raftmq_delivery_refused_total',
+      'Polls refused at a limit.',
+      () => probe.receivesRefused,
+    ),
+    counter(
+      'raftmq_pull_messages_total',
+      'Messages read by pull calls, without a lease.',
+      () => probe.messagesPulled,
+    ),
+    counter(
+      'raftmq_stale_pulls_total',
+      'Remoting pulls that were redirected after an offset reset, a purge or a topic deletion.',
+      () => probe.stalePulls,
+    ),
+    counter(
+      'raftmq_stale_commits_total',
+      'Remoting offset commits that were ignored after an offset reset, a purge or a topic deletion.',
+      () => probe.staleCommits,
+    ),
+    counter(
+      'raftmq_pull_cursors_dropped_total',
+      'Positions of remoting consumers that were not tracked or replicated, so a reset may miss them.',
+      () => probe.cursorsDropped,
+    ),
+    counter(
+      'raftmq_shared_group_changes_total',
+      'Times that a gRPC consumer joined or left a group with remoting consumers.',
+      () => probe.sharesChanged,
+    ),
+    counter(
+      'raftmq_remoting_retries_received_total',
+      'Retries of remoting consumers that were delivered to gRPC consumers.',
+      () => probe.remotingRetriesReceived,
+    ),
+    counter(
+      'raftmq_offset_updates_total',
+      'Offsets committed by UpdateOffset.',
+      () => probe.offsetUpdates,
+    ),
+    counter(
+      'raftmq_offset_resets_total',
+      'Offset resets of consumer groups.',
+      () => probe.offsetResets,
+    ),
+    counter(
+      'raftmq_delivery_renewed_total',
+      'Leases renewed for live clients.',
+      () => probe.leasesRenewed,
+    ),
+  ]);
+}
