@@ -20,7 +20,6 @@ export {
   accessControlSettings,
   accessSettings,
   Authorizer,
-  type AccessMode,
   type AccessObserver,
   type Policy,
 } from './authorizer.js';
@@ -57,6 +56,5 @@ export {
 } from './user.js';
 export { type AuditEvent } from './audit-event.js';
 export { auditSettings, type AuditLog, type Change } from './audit-log.js';
-export { type GrpcAudit } from './audited-requests.js';
 export { type RefusalRow } from './refusal-table.js';
 export { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';

@@ -6,7 +6,7 @@ import { type AuditEvent, Producer } from '@raftmq/client';
 import { loadService } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
 import { REMOTING_AUDIT } from '../../../packages/auth/src/remoting-audit.js';
-import { ADMIN_AUDIT } from '../../../packages/broker/src/api/admin/audited-methods.js';
+import { adminApi } from '../../../packages/broker/src/api/admin/admin-service.js';
 import {
   autoClose,
   credentialsOf,
@@ -22,7 +22,7 @@ describe('a request that is not audited', () => {
   test('of the admin API only reads', () => {
     const reads = /^(Get|List|Query|Search|Count|Summarize|Inspect|Describe|Read|Check|Trace)/;
     const methods = [...loadService('raftmq.admin.v1.Admin').keys()];
-    const unaudited = methods.filter((name) => !ADMIN_AUDIT[name as keyof typeof ADMIN_AUDIT]);
+    const unaudited = methods.filter((name) => !adminApi.auditOf!(name));
     expect(unaudited.filter((name) => !reads.test(name)).sort()).toEqual([
       'MeasureProcess',
       'PrintStack',

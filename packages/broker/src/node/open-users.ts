@@ -1,7 +1,5 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { PasswordCipher, type Authorizer } from '@raftmq/auth';
-import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type UserSource } from '../api/admin/user-methods.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { UserSync } from '../cluster/metadata/user-sync.js';
 import { type BrokerSettings } from '../config/settings.js';
@@ -12,6 +10,7 @@ import { UserStore } from '../leader/users/user-store.js';
 import { sweepUsers } from '../leader/users/user-sweep.js';
 import { type Apis } from './apis.js';
 import { type Replica } from './replica.js';
+import { type Users } from '../api/common/services.js';
 
 export interface UsersParts {
   readonly settings: BrokerSettings;
@@ -28,13 +27,6 @@ export interface UsersParts {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
 }
-
-/** The users of a running replica. */
-export interface Users extends UserSource {
-  readonly sync: UserSync;
-}
-
-const NAMES_SHOWN_MAX = 5;
 
 /** Connects the user store to the authorizer, and its upkeep to the metadata sync. */
 export function openUsers(parts: UsersParts): Users {
@@ -63,39 +55,6 @@ export function openUsers(parts: UsersParts): Users {
     if (!store.isReady) store.setReady();
     await sweepUsers(store, metadata);
   });
-  const mode = settings.accessControl;
-  if (mode !== 'off') void sync.start();
-  return { mode, store, changes, sync, awaitFollowers: () => sync.awaitFollowers() };
-}
-
-/** The problems with users that `raftmq doctor` reports. */
-export function* userFindings(
-  { store, mode }: Users,
-  { resetAdmin }: BrokerSettings,
-): Iterable<HealthFinding> {
-  const { unreadable, enabledSuperUsers } = store.totals();
-  if (unreadable.length > 0) {
-    const users = unreadable.toSorted().slice(0, NAMES_SHOWN_MAX).join(', ');
-    yield finding(
-      'passwords-unreadable',
-      { count: unreadable.length, users },
-      `the passwords of ${unreadable.length} users cannot be decrypted, such as ${users}`,
-      'add the previous cluster secret as the second line of clusterSecretFile, or set new passwords',
-      mode === 'enforce',
-    );
-  }
-  if (mode !== 'off' && store.isReady && enabledSuperUsers === 0)
-    yield finding(
-      'no-super-user',
-      {},
-      'the cluster has no enabled Super user',
-      'restart the brokers with resetAdmin and an admin password',
-    );
-  if (resetAdmin)
-    yield finding(
-      'admin-reset',
-      {},
-      'resetAdmin is on, so a restart or a leader change can reset the admin password again',
-      'restart the broker without resetAdmin',
-    );
+  if (settings.accessControl !== 'off') void sync.start();
+  return { store, changes, sync };
 }

@@ -25,19 +25,19 @@ import {
   protoMethods,
   type NodeTls,
   type peerProto,
+  type RawMethod,
 } from '@raftmq/rpc';
-import { adminApi } from '../api/admin/admin-method.js';
-import { onlyAtAdminPort } from '../api/admin/admin-port.js';
-import { adminMethods } from '../api/admin/admin-service.js';
-import { type AdminSource } from '../api/admin/admin-source.js';
-import { browseMethods } from '../api/admin/browse-methods.js';
-import { syncMetadataMethods } from '../api/admin/sync-metadata.js';
+import {
+  adminMethods,
+  adminApi,
+  onlyAtAdminPort,
+  syncMetadataMethod,
+} from '../api/admin/admin-service.js';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
-import { pairMethods } from '../api/admin/pair-methods.js';
 import { type PairChanges } from '../cluster/replicas/pair-changes.js';
 import { ReplicaChanges } from '../cluster/replicas/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
@@ -52,34 +52,33 @@ import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
 import { type RetentionLoop } from '../maintenance/retention-loop.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
-import { operatorMethods, type OperatorSource } from '../api/admin/operator-methods.js';
-import { summaryMethods } from '../api/admin/summary-methods.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
-import { debugMethods } from '../api/admin/debug-methods.js';
-import { auditMethods } from '../api/admin/audit-methods.js';
-import { quotaMethods } from '../api/admin/quota-methods.js';
-import { refusalFindings } from '../maintenance/refusal-findings.js';
+import { refusalFindings, userFindings } from '../maintenance/access-findings.js';
 import { findings, type Vitals } from '../maintenance/findings.js';
 import { nodeFacts } from '../maintenance/node-facts.js';
 import { Readiness } from '../maintenance/readiness.js';
-import { ConsumerProgress, queueStats } from '../api/common/consumer-progress.js';
+import { ConsumerProgress } from '../api/common/consumer-progress.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
-import { userFindings, type Users } from './open-users.js';
 import { type StopCheck } from '../maintenance/stop-check.js';
 import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLockTable } from '../cluster/peers/orderly-lock-table.js';
 import { type RemotingApi } from '../api/remoting/remoting-api.js';
-import { upgradeMethods, type UpgradeSource } from '../api/admin/upgrade-methods.js';
 import { apiMetrics } from '../api/common/api-metrics.js';
 import { balancerMetrics, type LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { stateMetrics } from '../state/probe.js';
 import { messagingMetrics } from '../leader/metrics.js';
 import { timerMetrics } from '../leader/timers/metrics.js';
 import { transactionMetrics } from '../leader/transactions/metrics.js';
+import { type AdminServices } from '../api/admin/operation.js';
+import { BackupReader } from '../api/admin/backup-reader.js';
+import { QuotaChanges } from '../api/quota/quota-changes.js';
+import { type Users } from '../api/common/services.js';
+import { DeadLetterCounts } from '../leader/dead-letters/counts.js';
+import { DelayedMessages } from '../leader/query/delayed-messages.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -146,14 +145,10 @@ export class Servers {
   /** Begins to listen; the lifecycle closes what was opened. */
   async open(): Promise<void> {
     const { settings, authorizer, services, memory } = this.#parts;
-    const { tls } = this.#parts;
-    const progress = new ConsumerProgress(
-      { ...this.#parts.replica, consumeQueues: this.#parts.messaging.queues },
-      services.subscriptions,
-    );
-    const queries = this.#querySource();
-    const admin = this.#adminSource(progress, queries);
-    const remoting = this.#remotingApi(services, admin);
+    const { tls, clock, logger } = this.#parts;
+    const registry = createMetricsRegistry();
+    const admin = this.#adminServices(() => debugInfo(settings, registry));
+    const remoting = this.#remotingApi(admin);
     const apis = new GuardedServer(authorizer, {
       host: settings.host,
       port: settings.grpcPort,
@@ -161,7 +156,7 @@ export class Servers {
       hint: () => this.#hint(),
       remoting: remoting.handler,
       trustedProxies: settings.trustedProxies,
-      logger: this.#parts.logger,
+      logger,
       limits: {
         receiveBytesMax: settings.maxReceiveFrameBytes,
         unauthenticatedMs: authorizer.isEnforced ? settings.unauthenticatedTimeoutMs : undefined,
@@ -171,32 +166,65 @@ export class Servers {
         pendingBytesMax: memory.shareBytes,
       },
     });
-    const server = (this.#server = apis.rpc);
+    this.#server = apis.rpc;
     apis.open(
       { ...messagingApi, messageRefused: settingsRefused(services) },
       messagingServiceMethods(services),
     );
-    apis.open(adminApi, adminMethods(services, admin));
-    const { messaging, replica, metadataSync, users, pairChanges } = this.#parts;
-    apis.open(adminApi, pairMethods(services, pairChanges));
-    apis.open(adminApi, upgradeMethods(services, this.#upgradeSource()));
-    apis.open(
-      adminApi,
-      browseMethods(services, {
-        tables: replica.state.tables,
-        messaging,
-        queries: queries.messages,
-      }),
-    );
-    apis.open({ name: 'peer', needOf: () => 'broker' }, [
+    apis.open(adminApi, adminMethods(admin));
+    apis.open({ name: 'peer', needOf: () => 'broker' }, this.#peerMethods(admin, remoting));
+    apis.openBundles(BUNDLE_PATH);
+    const { readiness } = this;
+    const ready = (): boolean => readiness.reasons().length === 0;
+    const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock });
+    apis.openHealth(health);
+    exposeMetrics(registry, this.#metrics(admin.progress));
+    this.#observability = new ObservabilityServer({
+      host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
+      port: settings.metricsPort,
+      orNext: this.#parts.anyMetricsPort,
+      registry,
+      notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
+      endpoints: quorumEndpoints(this.#parts, this.stopCheck),
+      tls: tls.port('metrics'),
+      unknownPeer: newWrongPortResponder(() => this.#hint(), logger),
+      logger,
+    });
+    exposeMetrics(registry, this.#observability.metrics());
+    if (settings.adminPort !== 0) authorizer.observe(onlyAtAdminPort(settings.adminPort));
+    await this.#listen(health);
+  }
+
+  async #listen(health: Health): Promise<void> {
+    const { settings, addresses, lifecycle } = this.#parts;
+    const server = this.#server;
+    await server.start();
+    lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
+    const { remotingPort, vipPort } = addresses;
+    if (settings.adminPort !== 0) await server.listenAt(settings.adminPort);
+    if (remotingPort !== null) await server.listenAt(remotingPort);
+    if (vipPort !== null)
+      await server.listenAt(vipPort).catch((error: unknown) => {
+        const hint =
+          'it is the VIP port, 2 below remotingPort, which vipChannel=false leaves closed';
+        throw new MqError('CONFIG_INVALID', `${errorText(error)}; ${hint}`, { cause: error });
+      });
+    lifecycle.opened('health checks', () => health.close());
+    await this.#observability.start();
+    lifecycle.opened('metrics server', () => this.#observability.close());
+  }
+
+  #peerMethods(admin: AdminServices, remoting: RemotingApi): RawMethod[] {
+    const { services, replica, users, groupDisks, pairChanges, metadataSync } = this.#parts;
+    return [
       ...protoMethods(PEER_SERVICE, {
         ...peerHandlers(services),
-        ...formatHandlers(() => this.#parts.replica.dataFormat.version),
+        ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
         ReportDisk: {
           unary: (report: peerProto.ReportDiskRequest) => {
-            this.#parts.groupDisks.take(report);
+            groupDisks.take(report);
             return {};
           },
         },
@@ -206,74 +234,32 @@ export class Servers {
           }),
         },
       }),
-      ...syncMetadataMethods(services, metadataSync.exchange, users),
-    ]);
-    apis.openBundles(BUNDLE_PATH);
-    const { readiness } = this;
-    const ready = (): boolean => readiness.reasons().length === 0;
-    const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock: this.#parts.clock });
-    apis.openHealth(health);
-    const registry = createMetricsRegistry();
-    exposeMetrics(registry, this.#metrics(progress));
-    apis.open(adminApi, operatorMethods(services, this.#operatorSource()));
-    apis.open(adminApi, summaryMethods(services, new Summaries({ ...this.#parts, progress })));
-    const own = (): Promise<DebugInfo> => debugInfo(settings, registry);
-    const { channel } = services;
-    apis.open(
-      adminApi,
-      debugMethods(services, { own, nameservers: settings.namesrvAddr, channel }),
-    );
-    const mode = settings.accessControl;
-    apis.open(adminApi, auditMethods(services, authorizer.audit, mode));
-    apis.open(adminApi, quotaMethods(services, this.#parts.messaging.cluster, mode !== 'off'));
-    this.#observability = new ObservabilityServer({
-      host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
-      port: settings.metricsPort,
-      orNext: this.#parts.anyMetricsPort,
-      registry,
-      notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
-      endpoints: quorumEndpoints(this.#parts, this.stopCheck),
-      tls: tls.port('metrics'),
-      unknownPeer: newWrongPortResponder(() => this.#hint(), this.#parts.logger),
-      logger: this.#parts.logger,
-    });
-    exposeMetrics(registry, this.#observability.metrics());
-    if (settings.adminPort !== 0) authorizer.observe(onlyAtAdminPort(settings.adminPort));
-    await server.start();
-    this.#parts.lifecycle.opened('gRPC server', () => server.close(CLOSE_GRACE_MS));
-    const { remotingPort, vipPort } = this.#parts.addresses;
-    if (settings.adminPort !== 0) await server.listenAt(settings.adminPort);
-    if (remotingPort !== null) await server.listenAt(remotingPort);
-    if (vipPort !== null)
-      await server.listenAt(vipPort).catch((error: unknown) => {
-        const hint =
-          'it is the VIP port, 2 below remotingPort, which vipChannel=false leaves closed';
-        throw new MqError('CONFIG_INVALID', `${errorText(error)}; ${hint}`, { cause: error });
-      });
-    this.#parts.lifecycle.opened('health checks', () => health.close());
-    await this.#observability.start();
-    this.#parts.lifecycle.opened('metrics server', () => this.#observability.close());
+      syncMetadataMethod(admin, metadataSync.exchange),
+    ];
   }
 
-  #remotingApi(api: Apis, admin: AdminSource): RemotingApi {
+  #remotingApi({ users, progress, addresses, stored }: AdminServices): RemotingApi {
+    const { services } = this.#parts;
     const { shares } = this.#parts.messaging;
     const { state, checkpoints, consumeQueues } = this.#parts.replica;
     return openRemotingApi({
-      ...api,
-      admin,
+      ...services,
+      users,
+      progress,
+      addresses,
       raftStatus: () => this.#parts.replica.driver.status(),
       live: this.#parts.live,
       startedAtMs: this.#parts.startedAtMs,
       settings: this.#parts.settings,
       messaging: this.#parts.messaging,
-      stored: this.#querySource().messages,
+      stored,
       tables: state.tables,
       clean: {
         log: async () => void (await this.#parts.retention.runNow()),
         // A checkpoint drops the entries of deleted segments, and the flush waits for their files.
         queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
       },
-      orderlyLocks: new OrderlyLockTable(this.#parts.clock, api.peers, shares),
+      orderlyLocks: new OrderlyLockTable(this.#parts.clock, services.peers, shares),
       storeHost: this.#parts.addresses.storeHost,
       delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
       hint: () => this.#hint(),
@@ -355,97 +341,63 @@ export class Servers {
       ...messagingMetrics(messaging, brokerGroup),
       ...timerMetrics(messaging.timers, state.tables.timers, settings),
       ...transactionMetrics(messaging.transactions, isLeader, settings),
-      ...progress.metrics(() => messaging.role.writable, settings),
+      ...progress.metrics(settings),
       ...components.flatMap((component) => component.metrics(brokerGroup)),
     ];
   }
 
-  #adminSource(progress: ConsumerProgress, queries: AdminSource['queries']): AdminSource {
-    const { driver, state } = this.#parts.replica;
-    const consumeQueues = this.#parts.messaging.queues;
-    const { cluster, brokerGroup: group, nodeId } = this.#parts.settings;
-    const formatVersion = (): number => state.tables.shared.formatVersion;
+  #adminServices(getDebugInfo: () => Promise<DebugInfo>): AdminServices {
+    const parts = this.#parts;
+    const { settings, services, messaging, replica, addresses, users, clock, groupClock } = parts;
+    const { driver, state, log, messageIndex } = replica;
+    const { audit } = parts.authorizer;
+    const queues = { tables: state.tables, consumeQueues: messaging.queues };
+    const queries = { ...queues, log, messageIndex, settings, storeHost: addresses.storeHost };
+    const stored = new MessageQueries(queries);
+    const progress = new ConsumerProgress(replica, messaging, services.subscriptions);
     return {
-      cluster,
-      group,
-      nodeId,
-      resets: this.#parts.services.resets,
-      voters: () => this.#parts.addresses.voters,
-      formatVersion,
-      stop: this.stopCheck,
-      changes: new ReplicaChanges({
-        settings: this.#parts.settings,
-        driver,
-        transport: this.#parts.replica.transport,
-        formatVersion,
-        removed: () => this.#parts.replica.log.membership?.removed ?? [],
-        addresses: this.#parts.addresses,
-        channel: this.#parts.services.channel,
-        clock: this.#parts.groupClock,
+      ...services,
+      settings,
+      live: parts.live,
+      messaging,
+      driver,
+      state,
+      dataFormat: replica.dataFormat,
+      addresses,
+      groupClock,
+      progress,
+      summaries: new Summaries({ ...parts, progress }),
+      stored,
+      traces: new MessageTraces(queries, stored),
+      delayed: new DelayedMessages(messaging.records.reader, messaging.timers),
+      deadLetterCounts: new DeadLetterCounts({
+        ...queues,
+        letters: messaging.deadLetterResend,
+        storedAtMs: (...message) => stored.storedAtMs(...message),
       }),
-      replicas: () =>
-        this.#parts.addresses.forClients().map(({ nodeId: id, host, port }) => ({
-          nodeId: id,
-          grpcAddress: formatHostPort(host, port),
-          raftAddress: this.#parts.addresses.raft(id),
-        })),
-      messaging: this.#parts.messaging,
-      raft: {
-        status: () => driver.status(),
-        get appliedIndex() {
-          return state.appliedIndex;
-        },
-        digest: () => runYielding(state.digestSteps(), () => setImmediate()),
-        transferLeadership: (target) => driver.transferLeadership(target),
-      },
-      queueStats: (topic) =>
-        queueStats(
-          state.tables,
-          consumeQueues,
-          topic,
-          this.#parts.messaging.metadata.readQueues(topic),
-        ),
-      deadLetterResend: this.#parts.messaging.deadLetterResend,
-      groupProgress: (name) => progress.of(name),
-      queries,
-      moves: this.#parts.messaging.moves,
-      records: this.#parts.messaging.records,
-      users: this.#parts.users,
-      copies: { state: this.#parts.replica.stateSource, log: this.#parts.replica.log },
-    };
-  }
-
-  #upgradeSource(): UpgradeSource {
-    const { settings, messaging, replica, addresses, services, clock } = this.#parts;
-    return {
-      brokerGroup: settings.brokerGroup,
-      format: messaging.format,
-      hasJoined: () => messaging.cluster.table.joined,
-      members: () => addresses.forPeers().map(({ nodeId }) => nodeId),
-      dataFormatVersion: () => replica.dataFormat.version,
-      peers: services.peers,
-      clock,
-    };
-  }
-
-  #operatorSource(): OperatorSource {
-    const { live, messaging, replica, groupClock } = this.#parts;
-    return {
-      settings: live,
-      cluster: messaging.cluster,
-      retention: messaging.retention,
+      users,
+      audit,
+      quotaChanges: new QuotaChanges(services.quotas.table, messaging.cluster),
+      replicaChanges: new ReplicaChanges({
+        settings,
+        driver,
+        transport: replica.transport,
+        formatVersion: () => messaging.format.version,
+        removed: () => log.membership?.removed ?? [],
+        addresses,
+        channel: services.channel,
+        clock: groupClock,
+      }),
+      pairChanges: parts.pairChanges,
+      stopCheck: this.stopCheck,
+      backups: new BackupReader({ ...replica, clock }),
       findings: async () => [
         ...findings(await this.#vitals()),
-        ...refusalFindings(
-          this.#parts.authorizer.audit.refusals.rows(),
-          this.#parts.clock.wallMs(),
-        ),
-        ...userFindings(this.#parts.users, live.current),
+        ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
+        ...userFindings(users.store, settings),
       ],
-      facts: () => nodeFacts({ ...this.#parts, log: replica.log }, live.current.groups),
-      leaderChanges: () => replica.driver.leaderChanges,
-      deliveries: () => (messaging.role.writable ? replica.state.tables.deliveries() : []),
-      nowMs: () => groupClock.wallMs(),
+      facts: () => nodeFacts({ ...parts, log }, settings.groups),
+      debugInfo: getDebugInfo,
     };
   }
 
@@ -480,16 +432,5 @@ export class Servers {
       holdsOldFiles: replica.log.holdsOldFiles,
       parkedTransactions: messaging.transactions.parkedCount,
     };
-  }
-
-  #querySource(): { messages: MessageQueries; traces: MessageTraces } {
-    const { state, log, messageIndex } = this.#parts.replica;
-    const consumeQueues = this.#parts.messaging.queues;
-    const { tables } = state;
-    const { settings, addresses } = this.#parts;
-    const { storeHost } = addresses;
-    const source = { tables, consumeQueues, log, messageIndex, settings, storeHost };
-    const messages = new MessageQueries(source);
-    return { messages, traces: new MessageTraces(source, messages) };
   }
 }

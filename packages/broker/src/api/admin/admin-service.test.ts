@@ -1,18 +1,18 @@
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { MqError, type ProcessUse } from '@raftmq/base';
+import { MqError, type ProcessUse, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
 import { loadService, type RpcError } from '@raftmq/rpc';
 import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
-import { type DeadLetter } from '../../leader/dead-letters/resend.js';
+import { type DeadLetter, type DeadLetterResend } from '../../leader/dead-letters/resend.js';
 import { adminMethods } from './admin-service.js';
-import { type AdminSource } from './admin-source.js';
+import { type AdminServices } from './operation.js';
 
 const service = loadService('raftmq.admin.v1.Admin');
 const noResponse = async () => ({ messages: [], nextPosition: null, missingBytes: 3 });
 let api: ApiFixture;
 let transfers: (number | null)[];
-let source: AdminSource;
-let deskCalls: unknown[][];
+let services: AdminServices;
+let deadLetterCalls: unknown[][];
 const letter: DeadLetter = {
   queueOffset: 7,
   messageId: 'm',
@@ -43,65 +43,69 @@ const progress = {
 beforeEach(() => {
   api = new ApiFixture();
   transfers = [];
-  deskCalls = [];
-  source = {
-    cluster: 'DefaultCluster',
-    group: 'broker-a',
-    nodeId: 0,
-    users: {} as AdminSource['users'],
-    voters: () => [0, 1, 2],
-    stop: { state: 'running', obstacle: () => Promise.resolve(null) },
-    changes: { advance: () => Promise.reject(new Error('replicas do not change here')) },
-    replicas: () => [{ nodeId: 0, grpcAddress: '10.0.0.1:8081', raftAddress: '' }],
-    messaging: api.messaging,
-    raft: {
-      status: () =>
-        ({
-          role: 'leader',
-          term: 4,
-          leaderId: null,
-          firstIndex: 1,
-          lastIndex: 9,
-          commitIndex: 8,
-          installedBytes: 0,
-          slaveId: null,
-        }) as never,
-      appliedIndex: 7,
-      digest: () => Promise.resolve({ appliedIndex: 7, hex: 'abc' }),
-      transferLeadership: async (target) => {
-        transfers.push(target);
-      },
+  deadLetterCalls = [];
+  const resets: Pick<AdminServices['resets'], 'reset'> = {
+    reset: async (...request) => ({
+      queues: await api.messaging.consumers.resetOffset(...request),
+      unreachedClients: [],
+    }),
+  };
+  const deadLetterResend: Pick<DeadLetterResend, 'page' | 'resend'> = {
+    page: (group, fromOffset, countMax) => {
+      deadLetterCalls.push(['page', group, fromOffset, countMax]);
+      return Promise.resolve({ letters: [letter], nextOffset: 8, endOffset: 9 });
     },
-    queueStats: () => [{ queueId: 0, minOffset: 1, maxOffset: 5 }],
-    queries: {
-      messages: { byId: noResponse, byKey: noResponse, byText: null as never, list: null as never },
-      traces: { trace: () => Promise.reject(new MqError('MESSAGE_NOT_FOUND', 'no message')) },
-    },
-    groupProgress: () => Promise.resolve([progress]),
-    moves: {} as AdminSource['moves'],
-    records: {} as AdminSource['records'],
-    copies: null as never,
-    formatVersion: () => 2,
-    resets: {
-      reset: async (...request) => ({
-        queues: await api.messaging.consumers.resetOffset(...request),
-        unreachedClients: [],
-      }),
-    },
-    deadLetterResend: {
-      page: (group, fromOffset, countMax) => {
-        deskCalls.push(['page', group, fromOffset, countMax]);
-        return Promise.resolve({ letters: [letter], nextOffset: 8, endOffset: 9 });
-      },
-      resend: (group, offsets) => {
-        deskCalls.push(['resend', group, offsets]);
-        return Promise.resolve([
-          { queueOffset: 7, error: null, sent: true },
-          { queueOffset: 8, error: new MqError('TOPIC_NOT_FOUND', 'gone'), sent: false },
-        ]);
-      },
+    resend: (group, offsets) => {
+      deadLetterCalls.push(['resend', group, offsets]);
+      return Promise.resolve([
+        { queueOffset: 7, error: null, sent: true },
+        { queueOffset: 8, error: new MqError('TOPIC_NOT_FOUND', 'gone'), sent: false },
+      ]);
     },
   };
+  services = {
+    ...api.services,
+    settings: Object.assign(api.services.settings, {
+      cluster: 'DefaultCluster',
+      brokerGroup: 'broker-a',
+      nodeId: 0,
+    }),
+    messaging: Object.assign(api.messaging, { deadLetterResend }),
+    resets,
+    addresses: {
+      voters: [0, 1, 2],
+      forClients: () => [{ nodeId: 0, host: '10.0.0.1', port: 8081 }],
+      raft: () => '',
+    },
+    stopCheck: { state: 'running' },
+    driver: {
+      status: () => ({
+        role: 'leader',
+        term: 4,
+        leaderId: null,
+        firstIndex: 1,
+        lastIndex: 9,
+        commitIndex: 8,
+        installedBytes: 0,
+        slaveId: null,
+      }),
+      transferLeadership: (target: number | null) => transfers.push(target),
+    },
+    state: {
+      appliedIndex: 7,
+      tables: { shared: { formatVersion: FORMAT_VERSION_MAX } },
+      *digestSteps() {
+        yield;
+        return { appliedIndex: 7, hex: 'abc' };
+      },
+    },
+    progress: {
+      queueStats: () => [{ queueId: 0, minOffset: 1, maxOffset: 5 }],
+      of: () => Promise.resolve([progress]),
+    },
+    stored: { byId: noResponse, byKey: noResponse },
+    traces: { trace: () => Promise.reject(new MqError('MESSAGE_NOT_FOUND', 'no message')) },
+  } as unknown as AdminServices;
 });
 afterEach(() => {
   api.registry.close();
@@ -114,9 +118,7 @@ async function call<Response = { code: number; message: string }>(
   headers = {},
 ): Promise<Response> {
   const codec = service.get(name)!;
-  const method = adminMethods(api.services, source).find(
-    (candidate) => candidate.path === codec.path,
-  )!;
+  const method = adminMethods(services).find((candidate) => candidate.path === codec.path)!;
   const bytes = await callUnary(
     method,
     codec.request.encode(request),
@@ -434,7 +436,7 @@ describe('offsets and dead letters', () => {
       { queueOffset: 7, code: 20000, message: 'OK', sent: true },
       { queueOffset: 8, code: 40402, message: 'gone', sent: false },
     ]);
-    expect(deskCalls).toEqual([
+    expect(deadLetterCalls).toEqual([
       ['page', 'g', 4, 256],
       ['resend', 'g', [7, 8]],
     ]);

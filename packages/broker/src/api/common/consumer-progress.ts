@@ -9,6 +9,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 import { type ReplicaName } from '../../leader/common/probe.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
 
 export interface QueueStats {
   readonly queueId: number;
@@ -192,18 +193,26 @@ export function* consumerLag(source: ProgressSource): Steps<ConsumerLag[]> {
 /** Computes consumer progress, yielding to the event loop between steps. */
 export class ConsumerProgress {
   readonly source: ProgressSource;
+  readonly #messaging: MessagingService;
 
   constructor(
     replica: {
       readonly state: { readonly tables: Tables };
-      readonly consumeQueues: ReadableQueues;
       readonly log: Pick<CommitLogReader, 'cachedRecord'>;
     },
+    messaging: MessagingService,
     subscriptions: SubscriptionWatch,
   ) {
-    const { consumeQueues } = replica;
-    const backlog = new FilteredBacklog(replica);
+    const consumeQueues = messaging.queues;
+    this.#messaging = messaging;
+    const backlog = new FilteredBacklog({ consumeQueues, log: replica.log });
     this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };
+  }
+
+  /** See {@link queueStats}. */
+  queueStats(topic: string): readonly QueueStats[] {
+    const { queues, metadata } = this.#messaging;
+    return queueStats(this.source.tables, queues, topic, metadata.readQueues(topic));
   }
 
   /** See {@link groupProgress}. */
@@ -216,16 +225,18 @@ export class ConsumerProgress {
     return runYielding(consumerLag(this.source), () => setImmediate());
   }
 
-  metrics(isWritable: () => boolean, { cluster, nodeId }: ReplicaName): ProbedMetric[] {
+  metrics({ cluster, nodeId }: ReplicaName): ProbedMetric[] {
     return withLabels({ cluster, node_type: 'broker', node_id: String(nodeId) }, [
       gauge(
         'rocketmq_consumer_lag_messages',
         'Messages that are undelivered or unacknowledged for a consumer group; reported by the leader.',
         async () =>
-          (isWritable() ? await this.lag() : []).map(({ group, topic, messages }) => ({
-            labels: { consumer_group: group, topic },
-            value: messages,
-          })),
+          (this.#messaging.role.writable ? await this.lag() : []).map(
+            ({ group, topic, messages }) => ({
+              labels: { consumer_group: group, topic },
+              value: messages,
+            }),
+          ),
         ['consumer_group', 'topic'],
       ),
     ]);

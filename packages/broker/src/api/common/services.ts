@@ -1,6 +1,6 @@
 /*
  * Code shared by the gRPC, remoting and admin APIs: the dependencies of their handlers, send
- * admission, topic auto-creation, and request and traffic counters.
+ * admission, topic auto-creation, checks of topics and groups, consumer lag, and request counters.
  *
  * Nothing here depends on a wire protocol or imports one of the three APIs. `node/apis.ts` creates
  * the `ApiServices` once per replica.
@@ -25,6 +25,9 @@ import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type BodyConverter } from '../../leader/common/body-converter.js';
 import { type Quotas } from '../quota/quotas.js';
+import { type UserSync } from '../../cluster/metadata/user-sync.js';
+import { type UserChanges } from '../../leader/users/user-changes.js';
+import { type UserStore } from '../../leader/users/user-store.js';
 
 /** The dependencies of the request handlers. */
 export interface ApiServices {
@@ -76,6 +79,13 @@ export interface ApiServices {
     readonly enter: (sizeBytes: number) => void;
     readonly leave: (sizeBytes: number) => void;
   };
+}
+
+/** The users of a running replica. */
+export interface Users {
+  readonly store: UserStore;
+  readonly changes: UserChanges;
+  readonly sync: UserSync;
 }
 
 /** A consumer group's configuration, or the defaults if the group does not exist yet. */

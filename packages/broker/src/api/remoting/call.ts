@@ -28,17 +28,20 @@ import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { remotingSender } from '../../leader/transactions/producers.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
-import { type AdminSource } from '../admin/admin-source.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
-import { type ApiServices } from '../common/services.js';
+import { type ApiServices, type Users } from '../common/services.js';
+import { type ConsumerProgress } from '../common/consumer-progress.js';
+import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 
 /** The dependencies of the remoting handlers. */
 export interface RemotingServices extends ApiServices {
   readonly settings: BrokerSettings;
   readonly live: Pick<LiveSettings, 'recordOf'>;
   readonly messaging: MessagingService;
-  readonly admin: AdminSource;
+  readonly users: Users;
+  readonly progress: ConsumerProgress;
+  readonly addresses: Pick<GroupAddresses, 'raft'>;
   readonly raftStatus: () => RaftStatus;
   readonly disk: ApiServices['disk'] &
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;

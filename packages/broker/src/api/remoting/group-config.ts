@@ -17,7 +17,7 @@ import {
   type ToolOptions,
 } from '../../leader/metadata/tool-options.js';
 import { type GroupConfig } from '../../messaging.js';
-import { QUEUES_MAX } from '../admin/admin-service.js';
+import { QUEUES_MAX } from '../common/resource-checks.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type RemotingServices } from './call.js';
 import {

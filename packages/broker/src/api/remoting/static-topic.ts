@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { parseJsonBody, SUCCESS, Values } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
-import { QUEUES_MAX } from '../admin/admin-service.js';
+import { QUEUES_MAX } from '../common/resource-checks.js';
 import { type Call, type RemotingServices } from './call.js';
 import { requireFixedValues, unsupportedValue } from './request-fields.js';
 import { FIXED_TOPIC_FIELDS, permissionIn } from './topic-config.js';

@@ -4,7 +4,7 @@ import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { putToolOptions } from '../../leader/metadata/tool-options.js';
 import { type TopicConfig } from '../../messaging.js';
-import { requireNoMembers } from '../admin/admin-service.js';
+import { requireNoMembers } from '../common/resource-checks.js';
 import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
 import { applyGroupChange, groupChange, groupConfig } from './group-config.js';

@@ -72,8 +72,8 @@ export const toolQueryMethods: Methods = {
   GET_CONSUMER_RUNNING_INFO: { here: (services, call) => relay(services, call, call.request) },
   CONSUME_MESSAGE_DIRECTLY: { atLeader: consumeDirectly },
   QUERY_TOPICS_BY_CONSUMER: {
-    async atLeader({ admin }, { fields }) {
-      const queues = await admin.groupProgress(fields.group('group'));
+    async atLeader({ progress }, { fields }) {
+      const queues = await progress.of(fields.group('group'));
       return jsonResponse({ topicList: [...new Set(queues.map(({ topic }) => topic))] });
     },
   },
@@ -90,7 +90,7 @@ function offsetTable(
 async function topicStats(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { name } = namedTopic(services, call);
   const rows: OffsetTableRow[] = [];
-  for (const { queueId, minOffset, maxOffset } of services.admin.queueStats(name)) {
+  for (const { queueId, minOffset, maxOffset } of services.progress.queueStats(name)) {
     const lastUpdateTimestamp = await services.stored.storedAtMs(name, queueId, maxOffset - 1);
     rows.push([name, queueId, { minOffset, maxOffset, lastUpdateTimestamp }]);
   }
@@ -131,13 +131,9 @@ async function progressRows(
 ): Promise<{ rows: ProgressRow[]; consumeTps: number }> {
   const { traffic } = services.probe;
   const rows: ProgressRow[] = [];
-  for (const {
-    topic,
-    queueId,
-    committedOffset,
-    maxOffset,
-    inFlight,
-  } of await services.admin.groupProgress(group)) {
+  for (const { topic, queueId, committedOffset, maxOffset, inFlight } of await services.progress.of(
+    group,
+  )) {
     if (!isWanted(topic)) continue;
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
     const pulledTo = services.messaging.keptOffsets.isMoving({ group, topic, queueId })
@@ -160,9 +156,9 @@ async function progressRows(
   return { rows, consumeTps };
 }
 
-function unreadRows({ messaging, admin }: RemotingServices, topic: string): OffsetTableRow[] {
+function unreadRows({ messaging, progress }: RemotingServices, topic: string): OffsetTableRow[] {
   if (messaging.metadata.topic(topic) === null) return [];
-  return admin
+  return progress
     .queueStats(topic)
     .map(({ queueId, maxOffset }) => [
       topic,

@@ -153,10 +153,9 @@ function gibText(sizeBytes: number): string {
 }
 
 /** The replication status. Offsets are Raft log indexes; in RocketMQ they are byte positions. */
-function haStatus({ admin, messaging }: RemotingServices): FrameContent {
-  const { lastIndex, commitIndex, leaderId, peers, peersConnected } = admin.raft.status();
-  const addressOf = (id: number | null): string =>
-    admin.replicas().find(({ nodeId }) => nodeId === id)?.raftAddress ?? '';
+function haStatus({ raftStatus, addresses, messaging }: RemotingServices): FrameContent {
+  const { lastIndex, commitIndex, leaderId, peers, peersConnected } = raftStatus();
+  const addressOf = (id: number | null): string => (id === null ? '' : addresses.raft(id));
   const followers = peers
     .filter(({ id }) => peersConnected.includes(id))
     .map(({ id, state, matchIndex, nextIndex }) => ({

@@ -26,7 +26,7 @@ type Handler = (services: RemotingServices, call: Call) => FrameContent | Promis
  * so creating what exists and deleting what does not exist both succeed.
  */
 export const userMethods: Methods = {
-  AUTH_CREATE_USER: withPassword(async ({ admin }, call) => {
+  AUTH_CREATE_USER: withPassword(async ({ users }, call) => {
     const { type, status, ciphertext } = updateOf(call);
     if (ciphertext === null)
       throw new MqError(
@@ -35,21 +35,21 @@ export const userMethods: Methods = {
       );
     const name = userName(call);
     const user = { name, ciphertext, type: type ?? 'Normal', status: status ?? 'enable' };
-    return changed(await admin.users.changes.create(user, call));
+    return changed(await users.changes.create(user, call));
   }),
-  AUTH_UPDATE_USER: withPassword(async ({ admin }, call) =>
-    changed(await admin.users.changes.update(userName(call), updateOf(call), call)),
+  AUTH_UPDATE_USER: withPassword(async ({ users }, call) =>
+    changed(await users.changes.update(userName(call), updateOf(call), call)),
   ),
-  AUTH_DELETE_USER: atLeader(({ admin }, call) =>
-    admin.users.changes.delete(userName(call), call).then(changed, successIfMissing),
+  AUTH_DELETE_USER: atLeader(({ users }, call) =>
+    users.changes.delete(userName(call), call).then(changed, successIfMissing),
   ),
   AUTH_GET_USER: atLeader((services, call) => {
-    const user = services.admin.users.store.get(userName(call));
+    const user = services.users.store.get(userName(call));
     return user === null ? SUCCESS : jsonResponse(userInfo(services, call, user));
   }),
   AUTH_LIST_USER: atLeader((services, call) => {
     const filter = call.fields.text('filter', '');
-    const users = services.admin.users.store.list(filter);
+    const users = services.users.store.list(filter);
     // The Dashboard, which never filters, needs a body even if the cluster has no users yet.
     const respond = filter === '' ? jsonResponse : listResponse;
     return respond(users.map((user) => userInfo(services, call, user)));
@@ -57,20 +57,20 @@ export const userMethods: Methods = {
   AUTH_CREATE_ACL: atLeader(putAcl),
   AUTH_UPDATE_ACL: atLeader(putAcl),
   AUTH_DELETE_ACL: atLeader(deleteAcl),
-  AUTH_GET_ACL: atLeader(({ admin }, { fields }) => {
-    const user = admin.users.store.get(subjectName(fields.text('subject', '')));
+  AUTH_GET_ACL: atLeader(({ users }, { fields }) => {
+    const user = users.store.get(subjectName(fields.text('subject', '')));
     if (user === null) throw new MqError('NOT_FOUND', 'The subject is not exist.');
     const [acl] = aclInfo(user, '');
     return acl === undefined ? SUCCESS : jsonResponse(acl);
   }),
-  AUTH_LIST_ACL: atLeader(({ admin }, { fields, request }) => {
+  AUTH_LIST_ACL: atLeader(({ users }, { fields, request }) => {
     // RocketMQ omits an empty list of addresses, and the Dashboard 2.1.0 fails without one. Only
     // the Dashboard sends an empty filter; mqadmin leaves the field out.
     const isDashboard = ['subjectFilter', 'resourceFilter'].some(
       (one) => request.fields[one] === '',
     );
     const subjectFilter = fields.text('subjectFilter', '');
-    const acls = admin.users.store
+    const acls = users.store
       .list()
       .filter(({ name }) => (SUBJECT_PREFIX + name).includes(subjectFilter))
       .flatMap((user) => aclInfo(user, fields.text('resourceFilter', ''), isDashboard));
@@ -94,7 +94,7 @@ function atLeader(handle: Handler): { readonly atLeader: Handler } {
 function withPassword(handle: Handler): Method {
   return {
     ...atLeader(handle),
-    before({ admin }, call) {
+    before({ users }, call) {
       try {
         const name = userName(call);
         const user = Values.ofJson(call.request.body);
@@ -111,7 +111,7 @@ function withPassword(handle: Handler): Method {
         });
         if (password === '' || password === PASSWORD_MASK) return { [PASSWORD_FIELD]: '' };
         return {
-          [PASSWORD_FIELD]: admin.users.changes.encrypt(name, password!).toString('base64'),
+          [PASSWORD_FIELD]: users.changes.encrypt(name, password!).toString('base64'),
         };
       } catch (error) {
         throw asRocketmqError(error);
@@ -199,7 +199,7 @@ function aclInfo(
   return policies.length === 0 ? [] : [{ subject: SUBJECT_PREFIX + name, policies }];
 }
 
-async function putAcl({ admin }: RemotingServices, call: Call): Promise<FrameContent> {
+async function putAcl({ users }: RemotingServices, call: Call): Promise<FrameContent> {
   const acl = Values.ofJson(call.request.body);
   const subject = call.fields.text('subject', '') || acl.text('subject', '');
   const name = subjectName(subject);
@@ -218,12 +218,12 @@ async function putAcl({ admin }: RemotingServices, call: Call): Promise<FrameCon
     });
   });
   if (edits.length === 0) throw new MqError('BAD_REQUEST', 'The policies is empty.');
-  if (admin.users.store.get(name) === null)
+  if (users.store.get(name) === null)
     throw new MqError('NOT_FOUND', `The subject of ${subject} is not exist.`);
-  return changed(await admin.users.changes.changeAcl(name, () => edits, call));
+  return changed(await users.changes.changeAcl(name, () => edits, call));
 }
 
-function deleteAcl({ admin }: RemotingServices, call: Call): Promise<FrameContent> {
+function deleteAcl({ users }: RemotingServices, call: Call): Promise<FrameContent> {
   const { fields } = call;
   const name = subjectName(fields.text('subject', ''));
   const resource = fields.text('resource', '');
@@ -234,5 +234,5 @@ function deleteAcl({ admin }: RemotingServices, call: Call): Promise<FrameConten
     (only ?? entries.filter((one) => policyType === '' || one.policy === policy)).map((id) =>
       revoking(id, ['All'], null),
     );
-  return admin.users.changes.changeAcl(name, editsOf, call).then(changed, successIfMissing);
+  return users.changes.changeAcl(name, editsOf, call).then(changed, successIfMissing);
 }

@@ -8,7 +8,7 @@ import {
 } from '../../leader/metadata/tool-options.js';
 import { checkLimits, limitsOf, type TopicLimits } from '../../leader/retention/topic-limits.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
-import { checkTopic, QUEUES_MAX } from '../admin/admin-service.js';
+import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';
 import {
   attributeChanges,

@@ -6,7 +6,7 @@
  * one undecided proposal. An append that names an old version of its cursor stores nothing, so a
  * tool can repeat it at any time and at any leader.
  *
- * Callers: api/admin/record-methods.ts.
+ * Callers: api/admin/records.ts.
  */
 
 import { MqError, readInt64, type Clock } from '@raftmq/base';

@@ -90,7 +90,9 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     ...apis,
     settings,
     messaging,
-    admin: unavailable<RemotingServices['admin']>('the admin API'),
+    users: unavailable<RemotingServices['users']>('users'),
+    progress: unavailable<RemotingServices['progress']>('consumer progress'),
+    addresses: unavailable<RemotingServices['addresses']>('Raft addresses'),
     raftStatus: () =>
       site
         .nodes()

@@ -10,9 +10,13 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
-import { type Reply } from '../admin-method.js';
-import { type GroupProgress } from '../../common/consumer-progress.js';
-import { groupToWire, wireConflicts } from '../wire-group.js';
+import { type Reply } from '../wire/response.js';
+import {
+  type GroupProgress,
+  groupProgress,
+  type ProgressSource,
+} from '../../common/consumer-progress.js';
+import { groupToWire, wireConflicts } from '../wire/group.js';
 import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { type GroupMember } from '../../../cluster/clients/connected-client.js';
 import { type SubscriptionWatch } from '../../../cluster/clients/subscription-watch.js';
@@ -21,7 +25,6 @@ import { READABLE } from '../../../messaging.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
 import { type DeliveryRow, type GroupRow } from '../../../state/tables/tables.js';
 import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filtered-backlog.js';
-import { groupProgress, type ProgressSource } from '../../common/consumer-progress.js';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
 import { type QueueMessages } from './queue-messages.js';
 

@@ -6,15 +6,15 @@
  * sends. Its callers share one result if they accept its age, and a row whose offsets did not
  * change reads nothing from disk.
  *
- * Callers: api/admin/summary-methods.ts, on the leader. `AdminClient` adds up the broker groups.
+ * Callers: the admin operations, on the leader. `AdminClient` adds up the broker groups.
  */
 
 import { type Clock, Pacer, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
-import { type Reply } from '../admin-method.js';
-import { type SummarySource, type Visible } from '../summary-methods.js';
+import { onGroup, onTopic, type Caller } from '@raftmq/auth';
+import { type Reply } from '../wire/response.js';
 import { type ApiServices } from '../../common/services.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../common/traffic.js';
 import { type PeerCalls } from '../../../cluster/peers/peer-calls.js';
@@ -58,6 +58,19 @@ const TOPIC_FIGURES = [
   'outRate',
 ] as const;
 
+/** The names that a caller may see in a list. Rows and their totals leave out the others. */
+export interface Visible {
+  readonly topic: (name: string) => boolean;
+  readonly group: (name: string) => boolean;
+}
+
+export function visibleTo(caller: Caller): Visible {
+  return {
+    topic: (name) => caller.may(onTopic(name, 'List')),
+    group: (name) => caller.may(onGroup(name, 'List')),
+  };
+}
+
 interface SummariesOptions {
   readonly replica: {
     readonly state: { readonly tables: Tables };
@@ -73,7 +86,7 @@ interface SummariesOptions {
 }
 
 /** Computes and caches the summaries of one broker group. */
-export class Summaries implements SummarySource {
+export class Summaries {
   readonly #options: SummariesOptions;
   readonly #tables: Tables;
   readonly #groups: GroupSummaries;
@@ -172,6 +185,7 @@ export class Summaries implements SummarySource {
     return { groups: rows() };
   }
 
+  /** @param mayRead whether the caller may see the ids, keys and tags of a topic's messages */
   async inspect(
     request: adminProto.InspectGroupRequest,
     mayRead: (topic: string) => boolean,

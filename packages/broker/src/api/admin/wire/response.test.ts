@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { loadService } from '@raftmq/rpc';
-import { ManualClock } from '../../testing/single-node.js';
-import { writeLongResponse } from './long-response.js';
+import { ManualClock } from '../../../testing/single-node.js';
+import { writeLongResponse } from './response.js';
 
 const { response } = loadService('raftmq.admin.v1.Admin').get('ListTopics')!;
 

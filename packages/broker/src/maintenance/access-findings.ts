@@ -1,11 +1,13 @@
 import { type RefusalRow } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type BrokerSettings } from '../config/settings.js';
+import { type UserStore } from '../leader/users/user-store.js';
 
 /** A client keeps being refused if it was refused this often, and again recently. */
 const REFUSALS_MIN = 5;
 /** Idle clients send a heartbeat every 30 seconds. */
 const RECENT_MS = 60_000;
-/** For each code. */
+/** The number of clients or users that are named for each code. */
 const NAMED_MAX = 5;
 
 /** Names the clients that keep being refused, or would be, those with most refusals first. */
@@ -41,4 +43,36 @@ export function* refusalFindings(
       `${remedy} ("raftmq audit refusals" lists all clients)`,
     );
   }
+}
+
+/** The problems with users that `raftmq doctor` reports. */
+export function* userFindings(
+  store: UserStore,
+  { accessControl: mode, resetAdmin }: BrokerSettings,
+): Iterable<HealthFinding> {
+  const { unreadable, enabledSuperUsers } = store.totals();
+  if (unreadable.length > 0) {
+    const users = unreadable.toSorted().slice(0, NAMED_MAX).join(', ');
+    yield finding(
+      'passwords-unreadable',
+      { count: unreadable.length, users },
+      `the passwords of ${unreadable.length} users cannot be decrypted, such as ${users}`,
+      'add the previous cluster secret as the second line of clusterSecretFile, or set new passwords',
+      mode === 'enforce',
+    );
+  }
+  if (mode !== 'off' && store.isReady && enabledSuperUsers === 0)
+    yield finding(
+      'no-super-user',
+      {},
+      'the cluster has no enabled Super user',
+      'restart the brokers with resetAdmin and an admin password',
+    );
+  if (resetAdmin)
+    yield finding(
+      'admin-reset',
+      {},
+      'resetAdmin is on, so a restart or a leader change can reset the admin password again',
+      'restart the broker without resetAdmin',
+    );
 }

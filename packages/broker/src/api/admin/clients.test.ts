@@ -5,8 +5,8 @@ import { type FoundMessage } from '../../leader/query/found-message.js';
 import { telemetry } from '../grpc/telemetry.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 import { callContext, callUnary, ApiFixture, settle } from '../../testing/api-fixture.js';
-import { adminContext } from './admin-method.js';
-import { memberMethods } from './member-methods.js';
+import { adminMethods } from './admin-service.js';
+import { type AdminServices } from './operation.js';
 
 interface Response {
   readonly result: { readonly code: number; readonly message: string };
@@ -80,11 +80,9 @@ function connect(clientId: string, language: string, type = 2) {
 
 async function ask(name: string, request: object = {}): Promise<Response> {
   const search = async () => ({ messages, nextPosition: null, missingBytes: 0 });
-  const queries = { byId: search, byKey: search, list: search };
+  const services = { ...api.services, stored: { byId: search } } as unknown as AdminServices;
   const { path, request: requests, response } = service.get(name)!;
-  const method = memberMethods(adminContext(api.services), queries).find(
-    (one) => one.path === path,
-  )!;
+  const method = adminMethods(services).find((one) => one.path === path)!;
   const bytes = requests.encode({
     messageId: 'M1',
     group: 'workers',

@@ -1,23 +1,26 @@
 import { randomUUID } from 'node:crypto';
-import { MqError } from '@raftmq/base';
+import { setImmediate } from 'node:timers/promises';
+import { onGroup, onTopic, onCluster } from '@raftmq/auth';
+import { MqError, runYielding } from '@raftmq/base';
 import {
+  statusCode,
   checkGroupName,
   checkTopicName,
   clientType,
   encodeVerifyMessage,
   grpcSdk,
-  statusCode,
   statusCodeName,
   ZLIB_READER,
 } from '@raftmq/protocol';
-import { type adminProto, type RawMethod } from '@raftmq/rpc';
+import { type adminProto } from '@raftmq/rpc';
+import { type ClientResponse } from '../../cluster/clients/client-commands.js';
+import { listClients } from '../../cluster/clients/client-list.js';
+import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
 import { type MemberFinder, type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
-import { type ClientResponse } from '../../cluster/clients/client-commands.js';
-import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
-import { atLeader, inResult, type AdminContext } from './admin-method.js';
-import { type QuerySource } from './admin-source.js';
-import { checkMessageId } from './message-methods.js';
+import { type MessageQueries } from '../../leader/query/message-queries.js';
+import { checkMessageId } from './messages.js';
+import { operations } from './operation.js';
 import {
   parseResponse,
   stackCommand,
@@ -43,23 +46,39 @@ const pushTypes: ReadonlySet<number> = new Set([
   clientType.LITE_PUSH_CONSUMER,
 ]);
 
-/**
- * The methods that send a command to one consumer and return its response. They change no state.
- */
-export function memberMethods(
-  context: AdminContext,
-  messages: Pick<QuerySource['messages'], 'byId'>,
-): readonly RawMethod[] {
-  const { members, ownGroup, bodies } = context.services;
-  return [
-    atLeader(context, 'VerifyMessage', inResult, async (request) => {
+export const CLIENT_OPERATIONS = operations({
+  ListClients: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: async ({ messaging, state, registry, subscriptions, groupClock }, query, caller) => {
+      const deliveries = messaging.role.writable ? state.tables.deliveries() : [];
+      const clients = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
+      const list = await runYielding(listClients(clients, query), () => setImmediate());
+      const isShown = ({ group, clientType: type }: (typeof list.clients)[number]): boolean =>
+        group === '' || type === clientType.PRODUCER || caller.may(onGroup(group, 'Get', 'List'));
+      const shown = list.clients.filter(isShown).map((client) => ({
+        ...client,
+        topics: client.topics.filter(({ topic }) => caller.may(onTopic(topic, 'Get', 'List'))),
+      }));
+      return { ...list, clients: shown };
+    },
+  },
+  VerifyMessage: {
+    runsOn: 'leader',
+    permission: ({ group }) => [onGroup(group, 'Update'), onTopic('', 'Get')],
+    audit: ({ group, messageId }, response) => ({
+      resource: `Group:${group}`,
+      details: { messageId, clientId: response?.clientId },
+    }),
+    handle: async ({ stored, members, bodies, ownGroup }, request) => {
       const { messageId, topic } = request;
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      const { entry, position, sizeBytes } = await messageInQueue(messages, messageId, topic);
+      const { entry, position, sizeBytes } = await messageInQueue(stored, messageId, topic);
       const start = position - entry.position;
       const record = entry.frame.subarray(start, start + sizeBytes);
-      const response = await ask(members, request, grpcSdk.verifiesMessages, {
+      const response = await invokeMember(members, request, grpcSdk.verifiesMessages, {
         grpc: async (nonce, language) =>
           encodeVerifyMessage(
             await bodies.convertOne(record, grpcSdk.bodyReader({ language })),
@@ -76,9 +95,14 @@ export function memberMethods(
         reason: response.text,
         clientIds: response.clientIds,
       };
-    }),
-    atLeader(context, 'PrintStack', inResult, async (request) => {
-      const response = await ask(members, request, grpcSdk.printsStacks, {
+    },
+  },
+  PrintStack: {
+    runsOn: 'leader',
+    permission: ({ group }) => [onGroup(group, 'Get')],
+    audit: null,
+    handle: async ({ members }, request) => {
+      const response = await invokeMember(members, request, grpcSdk.printsStacks, {
         grpc: (nonce) =>
           telemetryCommandCodec().encode({ printThreadStackTraceCommand: { nonce } }),
         remoting: () => stackCommand,
@@ -86,13 +110,13 @@ export function memberMethods(
       if (response.code !== statusCode.OK) throw refusal(response);
       const { member, clientIds, text } = response;
       return { clientId: member.clientId, stack: text, clientIds };
-    }),
-  ];
-}
+    },
+  },
+});
 
 /** The oldest consumable message with this id; dead-letter copies are newer. */
 async function messageInQueue(
-  messages: Pick<QuerySource['messages'], 'byId'>,
+  messages: MessageQueries,
   messageId: string,
   topic: string,
 ): Promise<FoundMessage> {
@@ -116,7 +140,7 @@ async function messageInQueue(
   );
 }
 
-async function ask(
+async function invokeMember(
   members: MemberFinder,
   { group, clientId, timeoutMs }: adminProto.PrintStackRequest,
   isSupported: (member: ReachableMember) => boolean,
@@ -129,13 +153,13 @@ async function ask(
   let response: ClientResponse;
   if (member.protocol === 'grpc') {
     const nonce = randomUUID();
-    const question = {
+    const request = {
       clientId: id,
       nonce,
       command: await command.grpc(nonce, member.language),
       timeoutMs,
     };
-    response = await members.invokeGrpc(member.nodeId, question);
+    response = await members.invokeGrpc(member.nodeId, request);
   } else {
     const remoting = await command.remoting();
     const fields = { ...remoting.request.fields, consumerGroup: group, clientId: id };
@@ -152,11 +176,11 @@ function choose(
   clientId: string,
   isSupported: (member: ReachableMember) => boolean,
 ): ReachableMember {
-  const fitness = (member: ReachableMember): number =>
+  const score = (member: ReachableMember): number =>
     (pushTypes.has(member.clientType) ? 2 : 0) + (isSupported(member) ? 1 : 0);
   const candidates =
     clientId === ''
-      ? [...connected].sort((a, b) => fitness(b) - fitness(a))
+      ? [...connected].sort((a, b) => score(b) - score(a))
       : connected.filter((member) => member.clientId === clientId);
   const [chosen] = candidates;
   if (chosen !== undefined) return chosen;
@@ -172,22 +196,22 @@ function choose(
 /** The error for a client that rejected the command. */
 function refusal({ member, code, text }: MemberResponse): MqError {
   const { clientId, language } = member;
-  const words = text === '' ? '' : `: ${text}`;
+  const detail = text === '' ? '' : `: ${text}`;
   switch (code) {
     case statusCode.VERIFY_FIFO_MESSAGE_UNSUPPORTED:
       return new MqError(
         'UNSUPPORTED',
-        `client ${clientId} consumes in order, and cannot verify a single message (VERIFY_FIFO_MESSAGE_UNSUPPORTED)${words}`,
+        `client ${clientId} consumes in order, and cannot verify a single message (VERIFY_FIFO_MESSAGE_UNSUPPORTED)${detail}`,
       );
     case statusCode.MESSAGE_CORRUPTED:
       return new MqError(
         'MESSAGE_CORRUPTED',
-        `client ${clientId} cannot read the message's body${words}`,
+        `client ${clientId} cannot read the message's body${detail}`,
       );
     default:
       return new MqError(
         'UNSUPPORTED',
-        `client ${clientId} (${language}) refuses with ${statusCodeName(code) ?? code}${words}; another member may do it`,
+        `client ${clientId} (${language}) refuses with ${statusCodeName(code) ?? code}${detail}; another member may do it`,
       );
   }
 }

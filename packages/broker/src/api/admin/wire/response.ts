@@ -1,5 +1,23 @@
+/*
+ * The messages of the admin API, as the operations and the summaries both need them: the types and
+ * encoding of responses, and consumer groups. Nothing here reads or changes the state of the broker.
+ */
+
 import { type Clock } from '@raftmq/base';
-import { type ProtoMethod } from '@raftmq/rpc';
+import { type ProtoMethod, type adminProto, type ProtoComplete } from '@raftmq/rpc';
+
+type Response<M extends keyof adminProto.Admin> = adminProto.Admin[M]['response'];
+
+/** Every field of a response. A list may be a generator, which is encoded in parts. */
+type Fields<T> = {
+  readonly [Field in keyof T]: T[Field] extends readonly (infer Element)[]
+    ? Iterable<ProtoComplete<Element>>
+    : ProtoComplete<T[Field]> | undefined;
+};
+
+/** What a handler returns: its response without the result. */
+export type Reply<M extends keyof adminProto.Admin> =
+  Response<M> extends adminProto.AdminResult ? void : Fields<Omit<Response<M>, 'result'>>;
 
 /** List entries per part; encoding them takes less than a millisecond. */
 const ENTRIES_PER_PART = 64;
@@ -35,4 +53,8 @@ export async function writeLongResponse(
 /** An array, or a generator. */
 function isList(value: unknown): boolean {
   return Array.isArray(value) || (typeof value === 'object' && value !== null && 'next' in value);
+}
+
+export function sortedByName<T extends { readonly name: string }>(configs: Iterable<T>): T[] {
+  return [...configs].sort((a, b) => (a.name < b.name ? -1 : 1));
 }

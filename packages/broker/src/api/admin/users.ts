@@ -1,22 +1,21 @@
 import { isIP } from 'node:net';
-import { MqError } from '@raftmq/base';
 import {
-  evaluate,
-  onCluster,
+  type Change,
   onGroup,
   onTopic,
+  onCluster,
+  type Action,
+  evaluate,
   parseAclEntry,
   parsePolicyType,
   parseUserStatus,
   parseUserType,
   sourceIpOf,
-  type AccessMode,
-  type Action,
   type Permission,
   type User,
 } from '@raftmq/auth';
-import { type adminProto, type ProtoComplete, type RawMethod } from '@raftmq/rpc';
-import { apiCall } from '../../cluster/forwarding/api-call.js';
+import { MqError } from '@raftmq/base';
+import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import {
   eachAction,
   granting,
@@ -24,105 +23,122 @@ import {
   revoking,
   type AclEdit,
 } from '../../leader/users/acl-edits.js';
-import { noUser, type UserChanges } from '../../leader/users/user-changes.js';
+import { noUser } from '../../leader/users/user-changes.js';
 import { type PolicyEntry } from '../../leader/users/user-records.js';
 import { type StoredUser, type UserStore } from '../../leader/users/user-store.js';
-import {
-  asFailure,
-  atLeader,
-  decodeRequest,
-  here,
-  inResult,
-  type AdminContext,
-} from './admin-method.js';
+import { operations, type AdminServices } from './operation.js';
 
 const USERS_PER_PAGE = 500;
 /** A page ends after the user that reaches this count. */
 const ENTRIES_PER_PAGE = 2_000;
 const ENTRIES_PER_REQUEST_MAX = 4_000;
 
-/** What the methods for users need from the broker. */
-export interface UserSource {
-  readonly mode: AccessMode;
-  readonly store: UserStore;
-  readonly changes: UserChanges;
-  /** Waits briefly until the followers have applied what this leader has. */
-  readonly awaitFollowers: () => Promise<void>;
-}
-
-/** The methods of `raftmq.admin.v1.Admin` for users and their ACLs. */
-export function userMethods(
-  context: AdminContext,
-  { mode, store, changes }: UserSource,
-  cluster: string,
-): readonly RawMethod[] {
-  const existing = (name: string): StoredUser => {
-    const user = store.get(name);
-    if (user === null) throw noUser(name);
-    return user;
-  };
-  const mayReadCluster = (name: string, address: string): boolean => {
-    const user = store.find(name);
-    const origin = { sourceIp: sourceIpOf(address), cluster };
-    return user !== null && evaluate(user, onCluster('Get'), origin).isAllowed;
-  };
-  const from = (name: string, filter: string, cursor: string): StoredUser[] =>
-    name === '' ? store.list(filter).filter((user) => user.name >= cursor) : [existing(name)];
-  const create = atLeader(context, 'CreateUser', inResult, async (request, caller) => {
-    const { name, encryptedPassword: ciphertext } = request;
-    if (ciphertext.length === 0) throw new MqError('BAD_REQUEST', 'password can not be blank');
-    const type = parseUserType(request.type || 'Normal');
-    const status = parseUserStatus(request.status || 'enable');
-    const entries = limited(request.acl).map(entryOf);
-    const wanted = { name, type, status, ciphertext, acl: entries.map(granting) };
-    const warnings = await changes.create(wanted, { caller }, request.dryRun);
-    return { warnings: [...denialWarnings(wanted, entries), ...warnings] };
-  });
-  const update = atLeader(context, 'UpdateUser', inResult, async (request, caller) => {
-    const { name, type, status, encryptedPassword, force } = request;
-    const wanted = {
-      type: type === '' ? null : parseUserType(type),
-      status: status === '' ? null : parseUserStatus(status),
-      ciphertext: encryptedPassword.length === 0 ? null : encryptedPassword,
-    };
-    if (request.dryRun) throw new MqError('BAD_REQUEST', 'UpdateUser has no dry run');
-    if (request.acl.length > 0)
-      throw new MqError('BAD_REQUEST', 'UpdateUser does not change the ACL; call ChangeAcl');
-    return { warnings: await changes.update(name, wanted, { caller, force }) };
-  });
-  return [
-    here(context, 'WhoAmI', (_, { userName, isSuper, address }) => ({
-      mode,
-      hasUsers: store.count > 0,
-      name: userName ?? '',
-      type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
-      readOnly: mode === 'enforce' && userName !== null && !mayChange(store.find(userName)),
-      restricted: mode === 'enforce' && userName !== null && !mayReadCluster(userName, address),
-      revision: userName === null ? 0 : store.revisionOf(userName),
-    })),
-    atLeader(context, 'ListUsers', inResult, async ({ name, filter, cursor }) => {
-      const users = from(name, filter, cursor);
+/** Users and their ACLs. `UserChanges` also checks that only a Super user changes a Super user. */
+export const USER_OPERATIONS = operations({
+  WhoAmI: {
+    runsOn: 'replica',
+    permission: 'anyone',
+    audit: null,
+    handle: ({ users: { store }, settings }, _, { userName, isSuper, address }) => {
+      const isEnforced = settings.accessControl === 'enforce' && userName !== null;
+      const user = isEnforced ? store.find(userName) : null;
+      const origin = { sourceIp: sourceIpOf(address), cluster: settings.cluster };
+      const mayReadCluster = user !== null && evaluate(user, onCluster('Get'), origin).isAllowed;
+      return {
+        mode: settings.accessControl,
+        hasUsers: store.count > 0,
+        name: userName ?? '',
+        type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
+        readOnly: isEnforced && !mayChange(user),
+        restricted: isEnforced && !mayReadCluster,
+        revision: userName === null ? 0 : store.revisionOf(userName),
+      };
+    },
+  },
+  ListUsers: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ users: { store } }, { name, filter, cursor }) => {
+      const users = selectUsers(store, name, filter, cursor);
       const nextCursor = users[USERS_PER_PAGE]?.name;
       return { users: users.slice(0, USERS_PER_PAGE).map(userToWire), nextCursor };
+    },
+  },
+  CreateUser: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: userChange,
+    beforeForwarding: encryptPassword,
+    handle: async ({ users: { changes } }, request, caller) => {
+      const { name, encryptedPassword: ciphertext } = request;
+      if (ciphertext.length === 0) throw new MqError('BAD_REQUEST', 'password can not be blank');
+      const type = parseUserType(request.type || 'Normal');
+      const status = parseUserStatus(request.status || 'enable');
+      const entries = limited(request.acl).map(entryOf);
+      const wanted = { name, type, status, ciphertext, acl: entries.map(granting) };
+      const warnings = await changes.create(wanted, { caller }, request.dryRun);
+      return { warnings: [...denialWarnings(wanted, entries), ...warnings] };
+    },
+  },
+  UpdateUser: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: userChange,
+    beforeForwarding: encryptPassword,
+    handle: async ({ users: { changes } }, request, caller) => {
+      const { name, type, status, encryptedPassword, force } = request;
+      const wanted = {
+        type: type === '' ? null : parseUserType(type),
+        status: status === '' ? null : parseUserStatus(status),
+        ciphertext: encryptedPassword.length === 0 ? null : encryptedPassword,
+      };
+      if (request.dryRun) throw new MqError('BAD_REQUEST', 'UpdateUser has no dry run');
+      if (request.acl.length > 0)
+        throw new MqError('BAD_REQUEST', 'UpdateUser does not change the ACL; call ChangeAcl');
+      return { warnings: await changes.update(name, wanted, { caller, force }) };
+    },
+  },
+  DeleteUser: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: ({ name, force }) => ({
+      resource: `User:${name}`,
+      details: { force: force || undefined },
     }),
-    encryptingPassword(context, changes, 'CreateUser', create),
-    encryptingPassword(context, changes, 'UpdateUser', update),
-    atLeader(context, 'DeleteUser', inResult, async ({ name, force }, caller) => ({
+    handle: async ({ users: { changes } }, { name, force }, caller) => ({
       warnings: await changes.delete(name, { caller, force }),
-    })),
-    atLeader(context, 'ListAcls', inResult, async ({ user, resourceFilter, cursor }) =>
-      aclPage(from(user, '', cursor), resourceFilter),
-    ),
-    atLeader(context, 'ChangeAcl', inResult, async (request, caller) => {
+    }),
+  },
+  ListAcls: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ users: { store } }, { user, resourceFilter, cursor }) =>
+      aclPage(selectUsers(store, user, '', cursor), resourceFilter),
+  },
+  ChangeAcl: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: ({ user, grant, revoke, replace }) => ({
+      resource: `User:${user}`,
+      details: { grant: aclText(grant), revoke: aclText(revoke), replace: replace || undefined },
+    }),
+    handle: async ({ users: { changes } }, request, caller) => {
       const warnings: string[] = [];
       const edits = (user: StoredUser): readonly AclEdit[] =>
         editsOf(request, user, (text) => warnings.push(text));
       return {
         warnings: warnings.concat(await changes.changeAcl(request.user, edits, { caller })),
       };
-    }),
-    atLeader(context, 'CheckAccess', inResult, async (request, { address }) => {
-      const user = existing(request.user);
+    },
+  },
+  CheckAccess: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ users, settings: { cluster } }, request, { address }) => {
+      const user = requireUser(users.store, request.user);
       const sourceIp = request.sourceIp || sourceIpOf(address);
       if (isIP(sourceIp) === 0)
         throw new MqError('BAD_REQUEST', `the source ip "${sourceIp}" is not an IP address`);
@@ -133,43 +149,59 @@ export function userMethods(
           eachAction(actions).map((action) => check(user, resource, action, { sourceIp, cluster })),
         );
       return { checks };
-    }),
-    here(context, 'GetPasswordKeys', () => {
+    },
+  },
+  GetPasswordKeys: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ users: { store } }) => {
       const { users, unreadable, needSecondSecret } = store.totals();
       const keyIds = store.cipher?.keyIds ?? [];
       return { keyIds, users, unreadable: unreadable.length, needSecondSecret };
-    }),
-  ];
+    },
+  },
+});
+
+function aclText(entries: readonly adminProto.AclEntry[]): string {
+  const entryText = (entry: adminProto.AclEntry): string => {
+    const { policy, decision, actions, resource, sourceIps } = entry;
+    const from = sourceIps.length === 0 ? '' : `from ${sourceIps.join(',')}`;
+    return [policy, decision, actions.join(','), resource, from].filter(Boolean).join(' ');
+  };
+  return entries.map(entryText).join('; ');
 }
 
-/** Encrypts the password of a request first, so that it is never forwarded in plain text. */
-function encryptingPassword(
-  { services, methods }: AdminContext,
-  changes: UserChanges,
-  name: 'CreateUser' | 'UpdateUser',
-  method: RawMethod,
-): RawMethod {
-  const { request: requests, response: responses } = methods.get(name)!;
-  const { handler } = method as Extract<RawMethod, { kind: 'unary' }>;
+function userChange(request: adminProto.PutUserRequest): Change {
+  const { name, type, status, acl, force } = request;
+  const setsPassword = request.password !== '';
   return {
-    kind: 'unary',
-    path: method.path,
-    handler: (bytes, context) => {
-      if (apiCall(context, services.clock, 0).hops > 0) return handler(bytes, context);
-      const { password, ...request } = decodeRequest<adminProto.PutUserRequest>(
-        requests,
-        name,
-        bytes,
-      );
-      let encryptedPassword: Buffer | undefined;
-      try {
-        if (password !== '') encryptedPassword = changes.encrypt(request.name, password);
-      } catch (error) {
-        return responses.encode(inResult(asFailure(services, name, error)));
-      }
-      return handler(requests.encode({ ...request, encryptedPassword }), context);
-    },
+    resource: `User:${name}`,
+    details: { type, status, setsPassword, acl: aclText(acl), force: force || undefined },
   };
+}
+
+/** A password is never forwarded in plain text. */
+function encryptPassword(
+  { users }: AdminServices,
+  request: adminProto.PutUserRequest,
+): adminProto.PutUserRequest {
+  const { name, password } = request;
+  const encryptedPassword =
+    password === '' ? Buffer.alloc(0) : users.changes.encrypt(name, password);
+  return { ...request, password: '', encryptedPassword };
+}
+
+function requireUser(store: UserStore, name: string): StoredUser {
+  const user = store.get(name);
+  if (user === null) throw noUser(name);
+  return user;
+}
+
+/** The named user; without a name, the users from `cursor` on that match the filter. */
+function selectUsers(store: UserStore, name: string, filter: string, cursor: string): StoredUser[] {
+  if (name !== '') return [requireUser(store, name)];
+  return store.list(filter).filter((user) => user.name >= cursor);
 }
 
 function userToWire(user: StoredUser): ProtoComplete<adminProto.User> {

@@ -1,19 +1,15 @@
-import { type AccessMode, type AuditEvent, type AuditLog } from '@raftmq/auth';
-import { type adminProto, type RawMethod } from '@raftmq/rpc';
-import { type ApiServices } from '../common/services.js';
-import { adminContext, here } from './admin-method.js';
+import { type AuditEvent, onCluster } from '@raftmq/auth';
+import { type adminProto } from '@raftmq/rpc';
+import { operations } from './operation.js';
 
 const EVENTS_MAX = 2_000;
 
-/** The methods of `raftmq.admin.v1.Admin` that read this replica's audit log. */
-export function auditMethods(
-  services: ApiServices,
-  audit: AuditLog,
-  mode: AccessMode,
-): readonly RawMethod[] {
-  const context = adminContext(services);
-  return [
-    here(context, 'ListAuditEvents', (query) => ({
+export const AUDIT_OPERATIONS = operations({
+  ListAuditEvents: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ audit }, query) => ({
       events: audit
         .events()
         .filter((event) => matches(event, query))
@@ -22,20 +18,25 @@ export function auditMethods(
           ...event,
           details: Object.entries(event.details).map(([name, value]) => ({ name, value })),
         })),
-    })),
-    here(context, 'ListRefusals', ({ sinceMs }) => ({
+    }),
+  },
+  ListRefusals: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ audit, registry, settings }, { sinceMs }) => ({
       refusals: [...audit.refusals.rows()]
         .filter(({ lastMs }) => lastMs >= sinceMs)
         .map(({ connectionId, ...row }) => ({
           ...row,
-          clientId: row.clientId || services.registry.remoting.clientId(connectionId),
+          clientId: row.clientId || registry.remoting.clientId(connectionId),
         })),
-      mode,
+      mode: settings.accessControl,
       startedAtMs: audit.startedAtMs,
       incomplete: audit.refusals.dropped > 0,
-    })),
-  ];
-}
+    }),
+  },
+});
 
 function matches(event: AuditEvent, query: adminProto.ListAuditEventsRequest): boolean {
   const is = (wanted: string, value: string): boolean => wanted === '' || wanted === value;

@@ -1,4 +1,4 @@
-import { onGroup, onTopic } from '@raftmq/auth';
+import { onGroup, onTopic, onSome } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkTopicName,
@@ -8,45 +8,52 @@ import {
   type MessageFilter,
   parseMessageFilter,
 } from '@raftmq/protocol';
-import { type adminProto, type RawMethod } from '@raftmq/rpc';
-import { type FoundMessage } from '../../leader/query/found-message.js';
-import { type QueryResponse } from '../../leader/query/message-queries.js';
-import { type ListQuery } from '../../leader/query/message-scan.js';
-import { type TraceResponse } from '../../leader/query/message-trace.js';
-import { atLeader, inResult, type AdminContext, type Reply } from './admin-method.js';
-import { type QuerySource } from './admin-source.js';
+import { type adminProto } from '@raftmq/rpc';
 import {
   BODY_ERROR_PROPERTY,
   DECOMPRESSED_BYTES_MAX,
   type BodyConverter,
 } from '../../leader/common/body-converter.js';
+import { type FoundMessage } from '../../leader/query/found-message.js';
+import { type QueryResponse } from '../../leader/query/message-queries.js';
+import { type ListQuery } from '../../leader/query/message-scan.js';
+import { type TraceResponse } from '../../leader/query/message-trace.js';
+import { type TimerName } from '../../state/tables/timers-row.js';
+import { operations } from './operation.js';
+import { type Reply } from './wire/response.js';
 
 const MESSAGE_ID_LENGTH_MAX = 256;
 const SEARCH_TEXT_LENGTH_MAX = 32_768;
 /** After this many decompressed bytes, a response omits the bodies that are compressed. */
 const DECOMPRESSION_BUDGET_BYTES = 2 * DECOMPRESSED_BYTES_MAX;
 
-/** The message queries. They are read-only and run on the leader. */
-export function messageMethods(
-  context: AdminContext,
-  { messages, traces }: QuerySource,
-): readonly RawMethod[] {
-  const { bodies } = context.services;
-  return [
-    atLeader(context, 'GetMessage', inResult, async ({ messageId, topic, bodySizeMax }, caller) => {
+export const MESSAGE_OPERATIONS = operations({
+  GetMessage: {
+    runsOn: 'leader',
+    // The handler checks the topics of what it finds.
+    permission: ({ topic }) => [
+      topic === '' ? onSome('Topic', 'Sub', 'Get') : onTopic(topic, 'Sub', 'Get'),
+    ],
+    audit: null,
+    handle: async ({ stored, bodies }, { messageId, topic, bodySizeMax }, caller) => {
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      const found = await messages.byId(messageId, topic);
+      const found = await stored.byId(messageId, topic);
       const readable = found.messages.filter(({ message }) =>
         caller.may(onTopic(message.topic, 'Sub', 'Get')),
       );
       return wireResponse(bodies, { ...found, messages: readable }, bodySizeMax);
-    }),
-    atLeader(context, 'QueryMessages', inResult, async (request) => {
+    },
+  },
+  QueryMessages: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: async ({ stored, bodies }, request) => {
       const { topic, key, fromTimestamp, throughTimestamp, beforePosition, bodySizeMax } = request;
       checkTopicName(topic);
       if (key === '') throw new MqError('BAD_REQUEST', 'a query by key needs a key');
-      const response = await messages.byKey({
+      const response = await stored.byKey({
         topic,
         key,
         fromMs: fromTimestamp,
@@ -55,11 +62,16 @@ export function messageMethods(
         countMax: countOf(request.countMax),
       });
       return wireResponse(bodies, response, bodySizeMax);
-    }),
-    atLeader(context, 'ListMessages', inResult, async (request) => {
+    },
+  },
+  ListMessages: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: async ({ stored, bodies }, request) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
-      const { nextOffsets, scanned, remaining, ...response } = await messages.list({
+      const { nextOffsets, scanned, remaining, ...response } = await stored.list({
         topic,
         queueId: queueId < 0 ? null : queueId,
         start: startOf(request),
@@ -75,8 +87,14 @@ export function messageMethods(
         nextOffsets,
         progress: { scanned, remaining },
       };
-    }),
-    atLeader(context, 'SearchMessages', inResult, async (request, caller) => {
+    },
+  },
+  SearchMessages: {
+    runsOn: 'leader',
+    // The handler checks the topics of what it finds.
+    permission: ({ topic }) => [topic === '' ? onSome('Topic', 'Get') : onTopic(topic, 'Get')],
+    audit: null,
+    handle: async ({ stored, bodies }, request, caller) => {
       const { text, topic, fromTopic, bodySizeMax } = request;
       if (text === '' || text.length > SEARCH_TEXT_LENGTH_MAX)
         throw new MqError(
@@ -84,17 +102,23 @@ export function messageMethods(
           `a search needs an ID or key of 1 to ${SEARCH_TEXT_LENGTH_MAX} characters, not ${text.length}`,
         );
       if (topic !== '') checkTopicName(topic);
-      const found = await messages.byText({
+      const found = await stored.byText({
         text,
         topic,
         fromTopic,
         countMax: countOf(request.countMax),
         mayRead: (name) => caller.may(onTopic(name, 'Get')),
       });
-      const wired = await wireResponse(bodies, { ...found, nextPosition: null }, bodySizeMax);
-      return { ...found, messages: wired.messages };
-    }),
-    atLeader(context, 'TraceMessage', inResult, async ({ position, fromPosition }, caller) => {
+      const converted = await wireResponse(bodies, { ...found, nextPosition: null }, bodySizeMax);
+      return { ...found, messages: converted.messages };
+    },
+  },
+  TraceMessage: {
+    runsOn: 'leader',
+    // The handler checks the topics of what it finds.
+    permission: () => [onSome('Topic', 'Get')],
+    audit: null,
+    handle: async ({ traces }, { position, fromPosition }, caller) => {
       const trace = await traces.trace(position, fromPosition === 0 ? null : fromPosition);
       caller.require(onTopic(trace.found.message.topic, 'Get'));
       const isShown = ({ group }: { readonly group: string }): boolean =>
@@ -105,9 +129,38 @@ export function messageMethods(
         groups: trace.groups.filter(isShown),
         committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
       });
+    },
+  },
+  ListDelayedMessages: {
+    runsOn: 'leader',
+    // The handler checks the topics of what it finds.
+    permission: ({ topic }) => [topic === '' ? onSome('Topic', 'Get') : onTopic(topic, 'Get')],
+    audit: null,
+    handle: async ({ stored, delayed }, request, caller) => {
+      if (request.topic !== '') checkTopicName(request.topic);
+      const query = {
+        ...request,
+        from: timerName(request.from ?? { dueMs: 0, id: 0 }),
+        countMax: Math.max(0, request.countMax),
+        mayRead: (topic: string) => caller.may(onTopic(topic, 'Get')),
+      };
+      const { messages, next } = await stored.guarded(() => delayed.list(query));
+      return { messages, next: next ?? undefined };
+    },
+  },
+  RecallDelayedMessage: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Update')],
+    audit: ({ topic, dueMs, id }) => ({
+      resource: `Topic:${topic}`,
+      details: { dueMs, id },
     }),
-  ];
-}
+    handle: ({ delayed }, request) => {
+      checkTopicName(request.topic);
+      return delayed.recall(request.topic, timerName(request));
+    },
+  },
+});
 
 /** @throws MqError ILLEGAL_MESSAGE_ID */
 export function checkMessageId(messageId: string): void {
@@ -161,12 +214,12 @@ async function wireResponse(
   bodySizeMax: number,
 ): Promise<Reply<'GetMessage'>> {
   const budget = { leftBytes: DECOMPRESSION_BUDGET_BYTES };
-  const wired: adminProto.FoundMessage[] = [];
+  const converted: adminProto.FoundMessage[] = [];
   for (const found of messages) {
     const wire = wireMessage(found, bodySizeMax);
     const compression = compressionOf(found.message.sysFlag);
-    if (compression === null || bodySizeMax <= 0) wired.push(wire);
-    else if (budget.leftBytes <= 0) wired.push(wireMessage(found, 0));
+    if (compression === null || bodySizeMax <= 0) converted.push(wire);
+    else if (budget.leftBytes <= 0) converted.push(wireMessage(found, 0));
     else {
       const change = await bodies
         .convertBody(found.message.body, compression, PLAIN_READER, Infinity, budget)
@@ -176,11 +229,11 @@ async function wireResponse(
             userProperties: [...wire.userProperties, { name: BODY_ERROR_PROPERTY, value }],
           }),
         );
-      wired.push({ ...wire, ...change, gzip: false });
+      converted.push({ ...wire, ...change, gzip: false });
     }
   }
   return {
-    messages: wired,
+    messages: converted,
     nextPosition: nextPosition ?? 0,
     missingBytes,
     nextOffsets: [],
@@ -235,4 +288,12 @@ function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.Found
     entryIndex: entry.index,
     entryTerm: entry.term,
   };
+}
+
+function timerName({ dueMs, id }: TimerName): TimerName {
+  if (dueMs >= 0 && id >= 0) return { dueMs, id };
+  throw new MqError(
+    'BAD_REQUEST',
+    `a delivery time and an id must not be negative: ${dueMs}, ${id}`,
+  );
 }

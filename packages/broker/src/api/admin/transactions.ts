@@ -1,18 +1,20 @@
-import { onTopic } from '@raftmq/auth';
+import { onTopic, onSome } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { decodeStoredMessage, isBlank, transactionSource } from '@raftmq/protocol';
-import { type adminProto, type RawMethod } from '@raftmq/rpc';
+import { type adminProto } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
-import { asResult, atLeader, inResult, type AdminContext } from './admin-method.js';
+import { operations } from './operation.js';
 
 const LIST_DEFAULT = 100;
 const LIST_MAX = 10_000;
 
-/** The methods of `raftmq.admin.v1.Admin` about transactions. */
-export function transactionMethods(context: AdminContext): readonly RawMethod[] {
-  const { transactions } = context.services.messaging;
-  return [
-    atLeader(context, 'GetTransaction', inResult, async ({ transactionId }, caller) => {
+export const TRANSACTION_OPERATIONS = operations({
+  GetTransaction: {
+    runsOn: 'leader',
+    // The handler checks the topics of what it finds.
+    permission: () => [onSome('Topic', 'Get')],
+    audit: null,
+    handle: async ({ messaging: { transactions } }, { transactionId }, caller) => {
       if (isBlank(transactionId)) throw unknownTransaction(transactionId);
       const found = await transactions.find(transactionId);
       const statuses = found.filter(({ topic }) => caller.may(onTopic(topic, 'Get')));
@@ -28,22 +30,42 @@ export function transactionMethods(context: AdminContext): readonly RawMethod[] 
           }),
         ),
       };
-    }),
-    atLeader(context, 'ListTransactions', inResult, async (request) => ({
+    },
+  },
+  ListTransactions: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: ({ messaging: { transactions } }, request) => ({
       transactions: transactions.list(checkFilter(request)).map(wireStatus),
-    })),
-    atLeader(context, 'ResumeTransactions', inResult, async ({ topic, transactionId }) => ({
-      count: await transactions.resume(orNull(topic), orNull(transactionId)),
-    })),
-    atLeader(context, 'DecideTransaction', asResult, async ({ topic, transactionId, commit }) => {
-      await transactions.end(topic, transactionId, commit, transactionSource.UNSPECIFIED);
-      context.services.logger.info(
-        { topic, transactionId, commit },
-        'transaction decided by an operator',
-      );
     }),
-  ];
-}
+  },
+  ResumeTransactions: {
+    runsOn: 'leader',
+    // A commit makes messages appear in the topic.
+    permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
+    audit: ({ topic, transactionId }, response) => ({
+      resource: `Topic:${topic || '*'}`,
+      details: { transactionId, resumed: response?.count },
+    }),
+    handle: async ({ messaging: { transactions } }, { topic, transactionId }) => ({
+      count: await transactions.resume(orNull(topic), orNull(transactionId)),
+    }),
+  },
+  DecideTransaction: {
+    runsOn: 'leader',
+    // A commit makes messages appear in the topic.
+    permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
+    audit: ({ topic, transactionId, commit }) => ({
+      resource: `Topic:${topic || '*'}`,
+      details: { transactionId, commit },
+    }),
+    handle: async ({ messaging: { transactions }, logger }, { topic, transactionId, commit }) => {
+      await transactions.end(topic, transactionId, commit, transactionSource.UNSPECIFIED);
+      logger.info({ topic, transactionId, commit }, 'transaction decided by an operator');
+    },
+  },
+});
 
 function checkFilter({
   topic,

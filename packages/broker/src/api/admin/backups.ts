@@ -1,0 +1,22 @@
+import { SUPER_USER } from '@raftmq/auth';
+import { operations } from './operation.js';
+
+/** A backup changes nothing, but contains everything, including the key for receipt handles. */
+export const BACKUP_OPERATIONS = operations({
+  CopyState: {
+    runsOn: 'replica',
+    permission: () => [SUPER_USER],
+    audit: ({ throughIndex }) => ({ resource: 'Backup', details: { throughIndex } }),
+    handle: ({ backups }, { throughIndex }) => backups.readState(throughIndex),
+  },
+  CopyLog: {
+    runsOn: 'replica',
+    permission: () => [SUPER_USER],
+    audit: ({ throughIndex }) => ({
+      resource: 'Backup',
+      details: { throughIndex },
+      repeats: 'operation',
+    }),
+    handle: ({ backups }, request) => backups.readLog(request),
+  },
+});

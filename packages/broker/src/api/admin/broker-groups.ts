@@ -1,0 +1,130 @@
+import { SUPER_USER, NO_PERMISSIONS, onCluster } from '@raftmq/auth';
+import { MqError, formatHostPort, checkFormatVersion } from '@raftmq/base';
+import { type RemainderKind } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
+import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
+import { operations, type AdminServices } from './operation.js';
+
+const MARK_TIMEOUT_MS = 5_000;
+const MARK_POLL_MS = 50;
+
+export const BROKER_GROUP_OPERATIONS = operations({
+  ListBrokerGroups: {
+    runsOn: 'replica',
+    // Tools find the replicas and the leader with this, as they can at a NameServer.
+    permission: NO_PERMISSIONS,
+    isDiagnostic: true,
+    audit: null,
+    handle: ({ settings, messaging }) => ({
+      cluster: settings.cluster,
+      brokerGroups: messaging.metadata.brokerGroups().map(({ name, replicas }) => ({
+        name,
+        replicas: replicas.map(({ nodeId, host, port }) => ({
+          nodeId,
+          grpcAddress: formatHostPort(host, port),
+          raftAddress: undefined,
+        })),
+      })),
+    }),
+  },
+  PrepareMove: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: ({ brokerGroup }) => ({
+      resource: `BrokerGroup:${brokerGroup}`,
+      repeats: 'operation',
+    }),
+    handle: async ({ messaging }, { brokerGroup }) => ({
+      brokerGroupState: messaging.metadata.brokerGroupState(brokerGroup),
+      readers: await messaging.moves.readers(),
+    }),
+  },
+  JoinCluster: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: (_, response) => ({
+      resource: 'Cluster',
+      details: { state: response?.brokerGroupState },
+      repeats: 'operation',
+    }),
+    handle: ({ messaging }) => messaging.moves.join(),
+  },
+  DecommissionBrokerGroup: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: ({ abandon }, response) => ({
+      resource: 'Cluster',
+      details: { abandon: abandon.join(','), state: response?.brokerGroupState },
+      repeats: 'operation',
+    }),
+    handle: ({ messaging }, { readers, abandon }) =>
+      messaging.moves.decommission(readers, abandon as readonly RemainderKind[]),
+  },
+  ForgetBrokerGroup: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: ({ name }) => ({ resource: `BrokerGroup:${name}` }),
+    handle: ({ messaging }, { name }) => messaging.metadata.forgetBrokerGroup(name),
+  },
+  FinalizeUpgrade: {
+    runsOn: 'leader',
+    permission: () => [SUPER_USER],
+    audit: ({ formatVersion, dryRun }) => ({
+      resource: 'Cluster',
+      details: { formatVersion, dryRun },
+    }),
+    handle: finalizeUpgrade,
+  },
+});
+
+/**
+ * Raises the format version of this broker group, and waits until every replica has marked its data
+ * directory. Every replica must be running, because only a running one shows which build it has.
+ */
+async function finalizeUpgrade(
+  { ownGroup: brokerGroup, messaging, addresses, dataFormat, peers, clock }: AdminServices,
+  { formatVersion, dryRun }: adminProto.FinalizeUpgradeRequest,
+): Promise<void> {
+  const { format, cluster } = messaging;
+  checkFormatVersion('the request', formatVersion);
+  const others = (): readonly number[] =>
+    addresses.forPeers().flatMap(({ nodeId }) => (nodeId === peers.nodeId ? [] : nodeId));
+  if (formatVersion > format.version) {
+    if (!cluster.table.joined)
+      throw refused(
+        `broker group ${brokerGroup} has not joined its cluster yet; see "raftmq doctor"`,
+      );
+    const replicas = await formatsOfOthers(peers);
+    for (const id of others()) {
+      const replica = replicas.find(({ nodeId }) => nodeId === id);
+      if (replica === undefined)
+        throw refused(
+          `replica ${id} of ${brokerGroup} does not respond to its leader; start it, or remove it with "raftmq raft remove"`,
+        );
+      if (replica.formatVersionMax < formatVersion)
+        throw refused(
+          `replica ${id} of ${brokerGroup} reads format versions up to ${replica.formatVersionMax}; upgrade it`,
+        );
+    }
+  }
+  if (dryRun) return;
+  await format.raise(formatVersion);
+  for (const untilMs = clock.monotonicMs() + MARK_TIMEOUT_MS; ;) {
+    const marked = (await formatsOfOthers(peers)).filter(
+      (one) => one.dataFormatVersion >= formatVersion,
+    );
+    const missing = others().filter((id) => !marked.some(({ nodeId }) => nodeId === id));
+    if (dataFormat.version < formatVersion) missing.push(peers.nodeId);
+    if (missing.length === 0) return;
+    if (clock.monotonicMs() > untilMs)
+      throw new MqError(
+        'REQUEST_TIMEOUT',
+        `${brokerGroup} has format version ${formatVersion} now, but replica ${missing.join(', ')} has not applied the change yet; do not start an older version there`,
+      );
+    await new Promise<void>((resolve) => clock.setTimer(MARK_POLL_MS, resolve));
+  }
+}
+
+function refused(reason: string): MqError {
+  return new MqError('PRECONDITION_FAILED', `cannot finalize the upgrade: ${reason}`);
+}

@@ -1,0 +1,85 @@
+import { SUPER_USER, onCluster } from '@raftmq/auth';
+import { MqError, measureProcess, errorText, type DebugInfo } from '@raftmq/base';
+import { NAMESRV_SERVICE } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
+import { operations } from './operation.js';
+
+const MEASURE_MS_MAX = 10_000;
+const NAMESERVER_TIMEOUT_MS = 5_000;
+
+export const BROKER_OPERATIONS = operations({
+  GetHealth: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    isDiagnostic: true,
+    audit: null,
+    handle: async ({ findings, facts, driver, groupClock }) => ({
+      findings: await findings(),
+      leaderChanges: driver.leaderChanges,
+      facts: facts(),
+      nowMs: Math.round(groupClock.wallMs()),
+    }),
+  },
+  GetStats: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ summaries }, request) => summaries.stats(request),
+  },
+  MeasureProcess: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: async ({ settings: { brokerGroup, nodeId }, driver }, { durationMs }) => {
+      const use = await measureProcess(Math.min(Math.max(1, durationMs), MEASURE_MS_MAX));
+      return { brokerGroup, nodeId, leads: driver.status().role === 'leader', ...use };
+    },
+  },
+  ListSettings: {
+    runsOn: 'replica',
+    permission: () => [onCluster('Get')],
+    audit: null,
+    handle: ({ live }, _, caller) => ({
+      settings: Array.from(live.list(), (setting) =>
+        isSecretPath(setting) && !caller.may(SUPER_USER)
+          ? { ...setting, value: '(hidden)' }
+          : setting,
+      ),
+    }),
+  },
+  PutSetting: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    // No live setting is a secret, but a rejected value might be one.
+    audit: ({ name, value }, response) => ({
+      resource: `Setting:${name}`,
+      details: response === null ? {} : { value: value || '(unset)' },
+    }),
+    handle: ({ messaging, live }, { name, value }) =>
+      messaging.cluster.put(...live.recordOf(name, value)),
+  },
+  GetDebugInfo: {
+    runsOn: 'replica',
+    // NameServers have no users, so a broker checks the caller and calls them.
+    permission: () => [SUPER_USER],
+    audit: null,
+    handle: async ({ settings, debugInfo, channel }, { nameserver }) => {
+      const nameservers = settings.namesrvAddr;
+      if (nameserver === '') return { ...(await debugInfo()), nameservers };
+      if (!nameservers.includes(nameserver))
+        throw new MqError('BAD_REQUEST', 'the NameServer is not in namesrvAddr of this broker');
+      const deadlineMs = Date.now() + NAMESERVER_TIMEOUT_MS;
+      const info = await channel(nameserver)
+        .service(NAMESRV_SERVICE)
+        .unary<DebugInfo>('GetDebugInfo', {}, { deadlineMs })
+        .catch((error: unknown) => {
+          throw new MqError('PRECONDITION_FAILED', errorText(error), { cause: error });
+        });
+      return { ...info, nameservers };
+    },
+  },
+});
+
+function isSecretPath({ name, value }: adminProto.Setting): boolean {
+  return value !== '' && /(Secret|Key|Password)File$/.test(name);
+}

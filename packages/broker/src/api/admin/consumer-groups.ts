@@ -1,0 +1,142 @@
+import { onGroup, onTopic, onSome } from '@raftmq/auth';
+import { MqError } from '@raftmq/base';
+import { checkGroupName, checkTopicName, consumeLimits, noGroup, noTopic } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
+import { type GroupConfig, type ResetTarget } from '../../messaging.js';
+import { listedGroups } from '../common/object-permissions.js';
+import { requireNoMembers } from '../common/resource-checks.js';
+import { operations } from './operation.js';
+import { visibleTo } from './summaries/summaries.js';
+import { groupFromWire, groupToWire, sameGroup, wireConflicts } from './wire/group.js';
+import { sortedByName } from './wire/response.js';
+
+export const CONSUMER_GROUP_OPERATIONS = operations({
+  PutGroup: {
+    runsOn: 'leader',
+    permission: ({ group }) => [onGroup(group?.name ?? '', 'Update')],
+    audit: ({ group }) => ({
+      resource: `Group:${group?.name ?? ''}`,
+      details: {
+        fifo: group?.fifo,
+        maxAttempts: group?.maxAttempts || undefined,
+        paused: group?.paused,
+        consumeFrom: group?.consumeFrom,
+        retryPolicy: group?.retryPolicy ? JSON.stringify(group.retryPolicy) : undefined,
+      },
+    }),
+    handle: async ({ messaging, quotas, settings }, { group, createOnly }, caller) => {
+      const config = checkGroup(group, settings.groupMaxAttempts);
+      checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
+      await quotas.admitCreation(caller, 'group', config.name);
+      await messaging.metadata.putGroup(config);
+    },
+  },
+  DeleteGroup: {
+    runsOn: 'leader',
+    permission: ({ name }) => [onGroup(name, 'Delete')],
+    audit: ({ name }) => ({ resource: `Group:${name}` }),
+    handle: async ({ messaging, members }, { name, dryRun }) => {
+      checkGroupName(name);
+      if (messaging.metadata.group(name) === null) throw noGroup(name);
+      requireNoMembers(name, await members.find(name));
+      if (!dryRun) await messaging.metadata.deleteGroup(name);
+    },
+  },
+  ListGroups: {
+    runsOn: 'leader',
+    // The list contains only what the caller may list.
+    permission: ({ name }) => [name === '' ? onSome('Group', 'List') : onGroup(name, 'Get')],
+    audit: null,
+    handle: async ({ messaging: { metadata }, subscriptions, progress }, { name }, caller) => {
+      if (name === '') {
+        // With the progress of all groups, the response would be too large.
+        const groups = sortedByName(listedGroups(caller, metadata.groups())).map(groupToWire);
+        return { groups: groups.map((group) => ({ group, progress: [], conflicts: [] })) };
+      }
+      const group = metadata.group(name);
+      if (group === null) throw noGroup(name);
+      const conflicts = wireConflicts(subscriptions.conflicts(name));
+      return {
+        groups: [{ group: groupToWire(group), progress: await progress.of(name), conflicts }],
+      };
+    },
+  },
+  SummarizeGroups: {
+    runsOn: 'leader',
+    permission: () => [onSome('Group', 'List')],
+    audit: null,
+    handle: ({ summaries }, request, caller) => summaries.groups(request, visibleTo(caller)),
+  },
+  InspectGroup: {
+    runsOn: 'leader',
+    permission: ({ group }) => [onGroup(group, 'Get')],
+    audit: null,
+    handle: ({ summaries }, request, caller) => {
+      checkGroupName(request.group);
+      return summaries.inspect(request, (topic) => caller.may(onTopic(topic, 'Sub', 'Get')));
+    },
+  },
+  ResetOffset: {
+    runsOn: 'leader',
+    // This shows the offsets of the topic, and can subscribe the group to it.
+    permission: ({ group, topic }) => [
+      onGroup(group, 'Update'),
+      onTopic(topic, 'Sub', 'Get', 'Update'),
+    ],
+    audit: ({ group, topic, queueId, target, value }) => ({
+      resource: `Group:${group}`,
+      details: { topic, queueId: queueId < 0 ? undefined : queueId, target, value },
+    }),
+    handle: ({ messaging, resets }, request) => {
+      const { group, topic, queueId, dryRun } = request;
+      checkGroupName(group);
+      checkTopicName(topic);
+      if (messaging.metadata.topic(topic) === null) throw noTopic(topic);
+      const queue = queueId < 0 ? null : queueId;
+      const target = targetOf(request);
+      return resets.reset(group, topic, queue, target, dryRun);
+    },
+  },
+});
+
+function checkGroup(group: adminProto.Group | null, defaultMaxAttempts: number): GroupConfig {
+  if (group === null) throw new MqError('BAD_REQUEST', 'the request contains no group');
+  checkGroupName(group.name);
+  const maxAttempts = group.maxAttempts === 0 ? defaultMaxAttempts : group.maxAttempts;
+  if (maxAttempts < 1 || maxAttempts > consumeLimits.groupAttemptsMax) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `the maximum number of attempts must be 1 to ${consumeLimits.groupAttemptsMax}, not ${maxAttempts}`,
+    );
+  }
+  return groupFromWire(group, maxAttempts);
+}
+
+function checkGroupChange(old: GroupConfig | null, config: GroupConfig, createOnly: boolean): void {
+  if (old === null || !createOnly) return;
+  if (sameGroup(old, config)) return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `group ${config.name} exists with other settings: fifo ${old.fifo}, ${old.maxAttempts} attempts`,
+  );
+}
+
+function targetOf({ target, value }: adminProto.ResetOffsetRequest): ResetTarget {
+  if ((target === 0 || target === 1) && value !== 0)
+    throw new MqError(
+      'BAD_REQUEST',
+      'the value of a reset needs the target TIMESTAMP or OFFSET; set the target, or omit the value',
+    );
+  switch (target) {
+    case 0:
+      return { kind: 'beginning' };
+    case 1:
+      return { kind: 'end' };
+    case 2:
+      return { kind: 'timestamp', timestampMs: value };
+    case 3:
+      return { kind: 'offset', offset: value };
+    default:
+      throw new MqError('BAD_REQUEST', `the target ${String(target)} of a reset is not known`);
+  }
+}

@@ -1,0 +1,82 @@
+import { onGroup, onTopic, onSome } from '@raftmq/auth';
+import { statusCode, statusOf, checkGroupName, OK_STATUS, deadLetterTopic } from '@raftmq/protocol';
+import { deadLetterLimits } from '../../leader/dead-letters/resend.js';
+import { resendCheck } from '../common/object-permissions.js';
+import { operations } from './operation.js';
+
+export const DEAD_LETTER_OPERATIONS = operations({
+  ListDeadLetters: {
+    runsOn: 'leader',
+    permission: ({ group }) => [
+      onGroup(group, 'Get'),
+      onTopic(deadLetterTopic(group), 'Sub', 'Get'),
+    ],
+    audit: null,
+    handle: async ({ messaging }, { group, fromOffset, countMax, selection }) => {
+      checkGroupName(group);
+      const count = countMax > 0 ? countMax : deadLetterLimits.pageMax;
+      const { letters, nextOffset, endOffset } = await messaging.deadLetterResend.page(
+        group,
+        fromOffset,
+        count,
+        selection ?? undefined,
+      );
+      return {
+        letters: letters.map((letter) => ({
+          ...letter,
+          tag: letter.tag ?? '',
+          properties: Object.fromEntries(letter.properties),
+        })),
+        nextOffset,
+        endOffset,
+        selected: true,
+      };
+    },
+  },
+  CountDeadLetters: {
+    runsOn: 'leader',
+    permission: () => [onSome('Group', 'Get')],
+    audit: null,
+    handle: async ({ deadLetterCounts }, _, caller) => ({
+      groups: await deadLetterCounts.groups((group) => caller.may(onGroup(group, 'Get'))),
+    }),
+  },
+  CountDeadLetterReasons: {
+    runsOn: 'leader',
+    permission: ({ group }) => [onGroup(group, 'Get')],
+    audit: null,
+    handle: ({ stored, deadLetterCounts }, { group }) => {
+      checkGroupName(group);
+      return stored.guarded(() => deadLetterCounts.reasons(group));
+    },
+  },
+  ResendDeadLetters: {
+    runsOn: 'leader',
+    // The handler also checks where each dead letter goes.
+    permission: ({ group }) => [onGroup(group, 'Update')],
+    audit: ({ group, offsets, toTopic }, response) => ({
+      resource: `Group:${group}`,
+      details: {
+        toTopic,
+        requested: offsets.length,
+        sent: response?.outcomes.filter(({ sent }) => sent).length,
+        failed: response?.outcomes.filter(({ code }) => code !== statusCode.OK).length,
+      },
+    }),
+    handle: async ({ messaging }, { group, offsets, toTopic }, caller) => {
+      checkGroupName(group);
+      const outcomes = await messaging.deadLetterResend.resend(
+        group,
+        offsets,
+        toTopic ? 'topic' : 'group',
+        resendCheck(caller, group),
+      );
+      return {
+        outcomes: outcomes.map(({ queueOffset, error, sent }) => {
+          const { code, message } = error === null ? OK_STATUS : statusOf(error, 'RAFTMQ');
+          return { queueOffset, code, message, sent };
+        }),
+      };
+    },
+  },
+});

@@ -1,0 +1,94 @@
+import { type Caller, type AuditLog, type Change, type RequiredPermissions } from '@raftmq/auth';
+import { type DebugInfo, type Clock } from '@raftmq/base';
+import { type DataFormat } from '@raftmq/broker-store';
+import { type HealthFinding } from '@raftmq/protocol';
+import { type RaftDriver } from '@raftmq/raft';
+import { type adminProto, type RpcChannel } from '@raftmq/rpc';
+import { type Users, type ApiServices } from '../common/services.js';
+import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
+import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
+import { type LiveSettings } from '../../config/live-settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
+import { type DeadLetterCounts } from '../../leader/dead-letters/counts.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { type DelayedMessages } from '../../leader/query/delayed-messages.js';
+import { type MessageQueries } from '../../leader/query/message-queries.js';
+import { type MessageTraces } from '../../leader/query/message-trace.js';
+import { type StopCheck } from '../../maintenance/stop-check.js';
+import { type BrokerStateMachine } from '../../state/state-machine.js';
+import { type ConsumerProgress } from '../common/consumer-progress.js';
+import { type ResetNotifier } from '../common/reset-notifier.js';
+import { type QuotaChanges } from '../quota/quota-changes.js';
+import { type BackupReader } from './backup-reader.js';
+import { type Summaries } from './summaries/summaries.js';
+import { type Reply } from './wire/response.js';
+
+/** The dependencies of the admin operations. */
+export interface AdminServices extends ApiServices {
+  readonly settings: BrokerSettings;
+  readonly live: LiveSettings;
+  readonly messaging: MessagingService;
+  readonly driver: RaftDriver;
+  readonly state: BrokerStateMachine;
+  readonly dataFormat: DataFormat;
+  readonly addresses: GroupAddresses;
+  readonly groupClock: Clock;
+  readonly peers: PeerCalls;
+  readonly channel: (address: string) => RpcChannel;
+  readonly resets: ResetNotifier;
+  readonly progress: ConsumerProgress;
+  readonly summaries: Summaries;
+  readonly stored: MessageQueries;
+  readonly traces: MessageTraces;
+  readonly delayed: DelayedMessages;
+  readonly deadLetterCounts: DeadLetterCounts;
+  readonly users: Users;
+  readonly audit: AuditLog;
+  readonly quotaChanges: QuotaChanges;
+  readonly replicaChanges: ReplicaChanges;
+  readonly pairChanges: PairChanges;
+  readonly stopCheck: StopCheck;
+  readonly backups: BackupReader;
+  readonly findings: () => Promise<Iterable<HealthFinding>>;
+  readonly facts: () => adminProto.NodeFacts;
+  readonly debugInfo: () => Promise<DebugInfo>;
+}
+
+/** Everything that the broker defines for one method of the admin API. */
+export interface Operation<Request, Response, Output> {
+  /**
+   * `leader`: other replicas forward the request and may retry it, so `handle` must be idempotent.
+   * `replica`: the replica that was called. A stream cannot be forwarded.
+   */
+  readonly runsOn: Output extends AsyncIterable<unknown> ? 'replica' : 'leader' | 'replica';
+  readonly permission: RequiredPermissions<Request>;
+  /** Helps to explain why there is no leader, so it accepts users that may be outdated. */
+  readonly isDiagnostic?: true;
+  /**
+   * What the audit log records; null for an operation that only reads. `response` is null unless
+   * the request succeeded. A dry run is never recorded.
+   */
+  readonly audit: ((request: Request, response: Response | null) => Change) | null;
+  /** Rewrites a request for the leader once, at the replica that the client called. */
+  readonly beforeForwarding?: (services: AdminServices, request: Request) => Request;
+  /** A thrown error becomes the `AdminResult`, or the gRPC status if the response has none. */
+  readonly handle: (services: AdminServices, request: Request, caller: Caller) => Output;
+}
+
+type Admin = adminProto.Admin;
+
+/** Operations by the name of their method. */
+export type AdminOperations<Names extends keyof Admin = keyof Admin> = {
+  readonly [M in Names]: Operation<
+    Admin[M]['request'],
+    Admin[M]['response'],
+    Admin[M]['kind'] extends 'unary' ? Reply<M> | Promise<Reply<M>> : AsyncIterable<Reply<M>>
+  >;
+};
+
+/** Declares the operations of one resource, with the types of their methods. */
+export function operations<M extends keyof Admin>(table: AdminOperations<M>): AdminOperations<M> {
+  return table;
+}

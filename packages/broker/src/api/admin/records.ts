@@ -1,0 +1,122 @@
+import { onGroup, onTopic } from '@raftmq/auth';
+import { MqError } from '@raftmq/base';
+import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
+import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
+import { checkDiskSpace } from '../common/send-admission.js';
+import { operations } from './operation.js';
+
+const TIMER_NAMES_MAX = 1_024;
+
+/** Reads and appends messages exactly as they are stored, for mirror, migrate and restore. */
+export const RECORD_OPERATIONS = operations({
+  DescribeQueues: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get'), onGroup('', 'Get')],
+    audit: null,
+    handle: async ({ messaging }, { topic, withOffsets }) => {
+      const { snapshots } = messaging.records;
+      return {
+        topics: await snapshots.topics(topic, withOffsets),
+        brokerGroups: snapshots.brokerGroups().map(({ name, state }) => ({ name, state })),
+        groups: withOffsets ? snapshots.groups() : [],
+      };
+    },
+  },
+  ReadRecords: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: async ({ messaging }, request) => {
+      const { topic, queueId, offset, countMax, originsOnly } = request;
+      const { records, ...page } = await messaging.records.reader.read(
+        topic,
+        queueId,
+        offset,
+        countMax,
+      );
+      return {
+        ...page,
+        records: Buffer.concat(originsOnly ? records.map(storedOriginField) : records),
+      };
+    },
+  },
+  AppendRecords: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
+    audit: ({ topic }) => ({ resource: `Topic:${topic}`, repeats: 'stream' }),
+    handle: async (services, request) => {
+      checkDiskSpace(services);
+      return { cursor: cursorSnapshot(await services.messaging.records.appender.append(request)) };
+    },
+  },
+  ListTimers: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: async ({ messaging }, { topic, from }) => {
+      const { timers, next, lastId } = await messaging.records.reader.timers(
+        from ?? { dueMs: 0, id: 0 },
+      );
+      const listed = timers.map(({ dueMs, id, record }) => ({
+        dueMs,
+        id,
+        topic: storedTopic(record),
+        origin: storedOriginField(record),
+      }));
+      return {
+        timers: listed.filter((timer) => topic === '' || timer.topic === topic),
+        next: next ?? undefined,
+        lastId,
+      };
+    },
+  },
+  ReadTimers: {
+    runsOn: 'leader',
+    // An ID can identify a message of any topic.
+    permission: () => [onTopic('', 'Get')],
+    audit: null,
+    handle: ({ messaging }, { timers }) => messaging.records.reader.timersNamed(limited(timers)),
+  },
+  RecallCopiedTimers: {
+    runsOn: 'leader',
+    // An ID can identify a message of any topic.
+    permission: () => [onTopic('', 'Update')],
+    audit: () => ({ resource: 'Topic:*', repeats: 'stream' }),
+    handle: ({ messaging }, { timers }) => messaging.records.reader.recallCopies(limited(timers)),
+  },
+  AdvanceOffsets: {
+    runsOn: 'leader',
+    // This shows the offsets of the topic, and can subscribe the group to it.
+    permission: ({ group, topic }) => [
+      onGroup(group, 'Update'),
+      onTopic(topic, 'Sub', 'Get', 'Update'),
+    ],
+    audit: ({ group, topic }) => ({
+      resource: `Group:${group}`,
+      details: { topic },
+      repeats: 'stream',
+    }),
+    handle: async ({ messaging }, { group, topic, generation, offsets }) => {
+      const { metadata, consumers } = messaging;
+      // A commit would create a missing group with default settings.
+      if (metadata.group(group) === null) throw noGroup(group);
+      const queueCount = messaging.records.snapshots.queueCount(topic, generation);
+      const byQueue = new Map(offsets.map(({ queueId, offset }) => [queueId, offset]));
+      if (byQueue.size > queueCount)
+        throw new MqError('BAD_REQUEST', `topic ${topic} has fewer than ${byQueue.size} queues`);
+      await Promise.all(
+        [...byQueue].map(([queueId, offset]) =>
+          consumers.updateOffset({ group, topic, queueId }, offset),
+        ),
+      );
+    },
+  },
+});
+
+function limited<T>(timers: readonly T[]): readonly T[] {
+  if (timers.length <= TIMER_NAMES_MAX) return timers;
+  throw new MqError(
+    'BAD_REQUEST',
+    `the request names ${timers.length} timers; the limit is ${TIMER_NAMES_MAX}`,
+  );
+}

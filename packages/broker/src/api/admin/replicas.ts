@@ -1,0 +1,102 @@
+import { setImmediate } from 'node:timers/promises';
+import { SUPER_USER, onCluster } from '@raftmq/auth';
+import { MqError, FORMAT_VERSION_MAX, formatHostPort, VERSION, runYielding } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
+import { operations, type AdminServices } from './operation.js';
+
+export const REPLICA_OPERATIONS = operations({
+  GetRaftStatus: {
+    runsOn: 'replica',
+    // Tools find the replicas and the leader with this, as they can at a NameServer.
+    permission: ({ withoutDigest }) => (withoutDigest ? [] : [onCluster('Get')]),
+    isDiagnostic: true,
+    audit: null,
+    handle: raftStatus,
+  },
+  TransferLeadership: {
+    runsOn: 'leader',
+    permission: () => [onCluster('Update')],
+    audit: ({ target }) => ({
+      resource: 'Cluster',
+      details: { target: target < 0 ? undefined : target },
+    }),
+    handle: async ({ settings, driver, addresses }, { target }) => {
+      if (target !== settings.nodeId && driver.status().slaveId !== null)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `${settings.brokerGroup} is a master-slave pair: stop the master, then run "raftmq raft promote ${settings.brokerGroup}"`,
+        );
+      if (target >= 0 && !addresses.voters.includes(target)) {
+        throw new MqError(
+          'BAD_REQUEST',
+          `replica ${target} is not in this group; its replicas are ${addresses.voters.join(', ')}`,
+        );
+      }
+      if (target === settings.nodeId) return;
+      await driver.transferLeadership(target < 0 ? null : target);
+    },
+  },
+  ChangeReplicas: {
+    runsOn: 'leader',
+    // The leader connects to the address in the request, and sends the whole log there.
+    permission: () => [SUPER_USER],
+    audit: ({ kind, replica }, response) => ({
+      resource: 'Cluster',
+      details: { change: kind, replica, stage: response?.stage },
+      repeats: 'operation',
+    }),
+    handle: ({ replicaChanges }, request) => replicaChanges.advance(request),
+  },
+  PromoteSlave: {
+    runsOn: 'replica',
+    permission: () => [SUPER_USER],
+    audit: ({ brokerGroup }, response) => ({
+      resource: `BrokerGroup:${brokerGroup}`,
+      details: { lastIndex: response?.lastIndex },
+    }),
+    handle: ({ pairChanges }, request) => pairChanges.promote(request),
+  },
+});
+
+async function raftStatus(
+  { settings, driver, state, addresses, stopCheck }: AdminServices,
+  { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
+): Promise<adminProto.RaftStatusResponse> {
+  const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
+  const { appliedIndex, hex: digest } = withoutDigest
+    ? { appliedIndex: state.appliedIndex, hex: '' }
+    : await runYielding(state.digestSteps(), () => setImmediate());
+  const status = driver.status();
+  const { installedBytes } = status;
+  return {
+    cluster: settings.cluster,
+    brokerGroup: settings.brokerGroup,
+    nodeId: settings.nodeId,
+    role: status.role,
+    recovery: status.recovery,
+    installedBytes: installedBytes === null ? 0 : Math.max(1, installedBytes),
+    term: status.term,
+    leaderId: status.leaderId ?? -1,
+    firstIndex: status.firstIndex,
+    lastIndex: status.lastIndex,
+    // After a restart the commit index lags until the leader sends it; applied implies committed.
+    commitIndex: Math.max(status.commitIndex, appliedIndex),
+    appliedIndex,
+    digest,
+    voters: addresses.voters,
+    replicas: addresses
+      .forClients()
+      .map(({ nodeId, host, port }) => ({
+        nodeId,
+        grpcAddress: formatHostPort(host, port),
+        raftAddress: addresses.raft(nodeId),
+      })),
+    stopState: stopCheck.state,
+    stopObstacle: stopObstacle ?? '',
+    pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
+    slaveId: status.slaveId ?? 0,
+    version: VERSION,
+    formatVersion: state.tables.shared.formatVersion,
+    formatVersionMax: FORMAT_VERSION_MAX,
+  };
+}

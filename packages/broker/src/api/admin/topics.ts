@@ -1,0 +1,166 @@
+import { setImmediate } from 'node:timers/promises';
+import { onTopic, onSome } from '@raftmq/auth';
+import { MqError, runYielding } from '@raftmq/base';
+import { brokerDefaults, checkTopicName, noTopic } from '@raftmq/protocol';
+import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { listLiteTopics } from '../../leader/query/lite-topic-list.js';
+import { READ_WRITE, type TopicConfig } from '../../messaging.js';
+import { type ConsumerProgress } from '../common/consumer-progress.js';
+import { listedTopics } from '../common/object-permissions.js';
+import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
+import { operations } from './operation.js';
+import { visibleTo } from './summaries/summaries.js';
+import { sortedByName } from './wire/response.js';
+
+export const TOPIC_OPERATIONS = operations({
+  PutTopic: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic?.name ?? '', 'Create')],
+    audit: ({ topic, onDemand, minReadQueues }) => ({
+      resource: `Topic:${topic?.name ?? ''}`,
+      details: {
+        type: topic?.type,
+        queues: topic?.queues || undefined,
+        minReadQueues: minReadQueues || undefined,
+        permission: topic?.permission || undefined,
+        onDemand: onDemand || undefined,
+      },
+    }),
+    handle: async ({ messaging, quotas }, request, caller) => {
+      const { topic, createOnly, here: isHere, onDemand, noPermission } = request;
+      const old = messaging.metadata.topic(topic?.name ?? '');
+      if (noPermission && topic?.permission !== 0)
+        throw new MqError('BAD_REQUEST', 'no_permission needs a topic with the permission 0');
+      const requested = checkTopic(topic, {
+        queues: old?.queues ?? brokerDefaults.queuesPerTopic,
+        permission: noPermission ? 0 : (old?.permission ?? READ_WRITE),
+      });
+      const config = withReadQueues(requested, old, request.minReadQueues);
+      checkTopicChange(old, config, createOnly);
+      // The broker group that spreads a new topic has admitted it.
+      if (!(onDemand && caller.isBroker && caller.userName === null))
+        await quotas.admitCreation(caller, 'topic', config.name);
+      await messaging.metadata.putTopic(config, { here: isHere, onDemand });
+    },
+  },
+  DeleteTopic: {
+    runsOn: 'leader',
+    permission: ({ name }) => [onTopic(name, 'Delete')],
+    audit: ({ name }) => ({ resource: `Topic:${name}` }),
+    handle: async ({ messaging }, { name }) => {
+      checkTopicName(name);
+      const { metadata } = messaging;
+      if ((metadata.topic(name) ?? metadata.clusterTopic(name)) === null) throw noTopic(name);
+      await messaging.metadata.deleteTopic(name);
+    },
+  },
+  ListTopics: {
+    runsOn: 'leader',
+    // The list contains only what the caller may list.
+    permission: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
+    audit: null,
+    handle: ({ messaging, progress }, { name }, caller) => {
+      const { metadata } = messaging;
+      if (name !== '' && metadata.topic(name) === null) throw noTopic(name);
+      const topics =
+        name === ''
+          ? sortedByName(listedTopics(caller, metadata.topics()))
+          : [metadata.topic(name)!];
+      return { topics: withQueues(progress, topics) };
+    },
+  },
+  SummarizeTopics: {
+    runsOn: 'leader',
+    permission: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
+    audit: null,
+    handle: ({ summaries }, request, caller) => {
+      if (request.name !== '') checkTopicName(request.name);
+      return summaries.topics(request, visibleTo(caller));
+    },
+  },
+  GetTopicStorage: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: ({ messaging }, { topic }) => messaging.retention.storage(topic),
+  },
+  PutTopicRetention: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Update')],
+    audit: ({ topic, retentionMs, retentionBytes }) => ({
+      resource: `Topic:${topic}`,
+      details: { retentionMs, retentionBytes },
+    }),
+    handle: ({ messaging, settings }, { topic, ...limits }) =>
+      messaging.retention.limit(topic, limits, settings.retentionMs),
+  },
+  PurgeTopic: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Delete')],
+    audit: ({ topic, beforeMs }, response) => ({
+      resource: `Topic:${topic}`,
+      details: { beforeMs: beforeMs === -1 ? undefined : beforeMs, messages: response?.messages },
+    }),
+    handle: async ({ messaging }, { topic, beforeMs, dryRun }) => ({
+      messages: await messaging.retention.purge(
+        topic,
+        beforeMs === -1 ? Infinity : beforeMs,
+        dryRun,
+      ),
+    }),
+  },
+  ListLiteTopics: {
+    runsOn: 'leader',
+    permission: ({ topic }) => [onTopic(topic, 'Get')],
+    audit: null,
+    handle: ({ stored, state }, request) => {
+      checkTopicName(request.topic);
+      return stored.guarded(() =>
+        runYielding(listLiteTopics(state.tables, request), () => setImmediate()),
+      );
+    },
+  },
+});
+
+/** @param minReadQueues 0 keeps the topic's count, unless its number of queues changes */
+function withReadQueues(
+  requested: TopicConfig,
+  old: TopicConfig | null,
+  minReadQueues: number,
+): TopicConfig {
+  if (minReadQueues === 0)
+    return requested.queues === old?.queues ? { ...old, ...requested } : requested;
+  if (minReadQueues < requested.queues || minReadQueues > QUEUES_MAX)
+    throw new MqError(
+      'BAD_REQUEST',
+      `minReadQueues must be from the number of queues, ${requested.queues}, to ${QUEUES_MAX}, not ${minReadQueues}`,
+    );
+  return minReadQueues === requested.queues ? requested : { ...requested, minReadQueues };
+}
+
+function checkTopicChange(old: TopicConfig | null, config: TopicConfig, createOnly: boolean): void {
+  if (old === null) return;
+  const same =
+    old.type === config.type &&
+    old.queues === config.queues &&
+    old.minReadQueues === config.minReadQueues &&
+    old.permission === config.permission;
+  if (createOnly && !same) {
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `topic ${config.name} exists with other settings: type ${old.type}, ${old.queues} queues, permission ${old.permission}`,
+    );
+  }
+}
+
+function* withQueues(
+  progress: ConsumerProgress,
+  topics: readonly TopicConfig[],
+): Iterable<ProtoComplete<adminProto.TopicStats>> {
+  for (const topic of topics)
+    yield {
+      topic,
+      queues: progress.queueStats(topic.name),
+      minReadQueues: topic.minReadQueues ?? 0,
+    };
+}
