@@ -19,8 +19,7 @@ import {
   v8Heap,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
-import { markSuperseded } from '@raftmq/broker-store';
-import { sharedBackupIndex } from '@raftmq/broker-store';
+import { markSuperseded, sharedBackupIndex } from '@raftmq/broker-store';
 import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
@@ -52,6 +51,7 @@ import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
 import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
+import { type Users } from '../api/common/services.js';
 
 export interface BrokerOptions {
   readonly settings: BrokerSettings;
@@ -107,7 +107,7 @@ export class Broker {
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
   readonly #startedAtMs: number;
-  #serves = false;
+  #isServing = false;
   #draining = false;
   #isRejoining = false;
   #isLogDamaged = false;
@@ -160,7 +160,7 @@ export class Broker {
       () => this.#servers?.grpcPort ?? settings.grpcPort,
     );
     this.#startedAtMs = this.#clock.wallMs();
-    this.#warnOfPorts();
+    this.#warnAboutPorts();
   }
 
   /**
@@ -193,7 +193,7 @@ export class Broker {
     return this.#messaging.role;
   }
 
-  /** What `/readyz` says. */
+  /** The result of `/readyz`. */
   get isReady(): boolean {
     return this.#servers.readiness.reasons().length === 0;
   }
@@ -201,6 +201,17 @@ export class Broker {
   /** Whether a NameServer has accepted this replica's latest registration. */
   get isRegistered(): boolean {
     return (this.#registration?.registeredCount ?? 0) > 0;
+  }
+
+  /** The options that most components take. */
+  get #common() {
+    return {
+      settings: this.#settings,
+      addresses: this.#addresses,
+      clock: this.#clock,
+      logger: this.#logger,
+      lifecycle: this.#lifecycle,
+    };
   }
 
   #isUnready(why: UnreadyReason['reason']): boolean {
@@ -228,7 +239,7 @@ export class Broker {
   }
 
   /** Ports that differ from `peers` are correct behind a port mapping, and a mistake otherwise. */
-  #warnOfPorts(): void {
+  #warnAboutPorts(): void {
     const { nodeId, grpcPort, raftPort } = this.#settings;
     const own = this.#peers.find((peer) => peer.nodeId === nodeId);
     if (own === undefined) return;
@@ -244,159 +255,33 @@ export class Broker {
     this.#lifecycle.opened('TLS files', () => this.#tls.close());
     // A self-signed certificate is created later, when the data directory is locked.
     if (settings.tlsCertFile !== '') await this.#tls.open();
-    const disk = new DiskWatermark({
-      path: settings.dataDir,
-      usage: this.#options.diskUsage ?? ((path) => nodeDisk.usage(path)),
-      settings,
-      intervalMs: settings.diskCheckIntervalMs,
-      clock: this.#clock,
-      logger: this.#logger,
-    });
-    this.#replica = await openReplica({
-      settings,
-      authorizer: this.#authorizer,
-      tls: this.#tls,
-      peers: this.#peers,
-      addresses: this.#addresses,
-      clock: this.#groupClock,
-      logger: this.#logger,
-      lifecycle: this.#lifecycle,
-      onFatal: this.#options.onFatal,
-      onLogDamage: (error) => void this.#exitForDamage(error).catch(this.#options.onFatal),
-      onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
-      changed: () => {
-        if (this.#serves) this.#services.leaderWatch.check();
-        this.#registration?.changed();
-        this.#registerOnce();
-        this.#metadataSync?.changed();
-      },
-      dismissed: (reason) => {
-        this.#logger.warn(
-          { reason },
-          'replica was removed from its broker group and is stopping; its data directory can be deleted',
-        );
-        this.stop().catch(this.#options.onFatal);
-        this.#options.onDismissed?.();
-      },
-      installed: this.#options.onRestart ?? ((): void => undefined),
-      superseded: () => this.#rejoin(settings.nodeId),
-    });
+    this.#replica = await this.#openReplica();
     const { audit } = this.#authorizer;
     audit.keepChangesIn(`${settings.dataDir}/audit`);
     this.#lifecycle.opened('audit log', () => audit.close());
     this.#live.follow(this.#replica.state.tables.metadata);
     this.#messaging = this.#openMessaging();
-    await disk.start();
-    this.#lifecycle.opened('disk watermark', () => disk.close());
-    this.#messaging.timers.isDiskCritical = (): boolean => disk.isCritical;
-    const { log } = this.#replica;
-    const groupDisks = new GroupDisks({
-      nodeId: settings.nodeId,
-      disk,
-      logBytes: () => log.endPosition - log.firstPosition,
-      members: this.#addresses,
-      send: (report) =>
-        void this.#services.peers.askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),
-      clock: this.#clock,
-    });
+    const disk = await this.#openDiskWatermark();
+    const groupDisks = this.#newGroupDisks(disk);
     const { retention, diskRetention } = this.#openRetention(disk);
-    const memory = new MemoryWatermark({
-      limitBytes: memoryLimit(settings.memoryLimitBytes) / settings.groups,
-      residentBytes: () => process.memoryUsage.rss() / settings.groups,
-      heap: v8Heap(),
-      clock: this.#clock,
-      logger: this.#logger,
-    });
-    memory.start();
-    this.#lifecycle.opened('memory watermark', () => memory.close());
-    const services = openApis({
-      settings,
-      secret: this.#authorizer.secret,
-      tls: this.#tls.outgoing,
-      audit,
-      addresses: this.#addresses,
-      messaging: this.#messaging,
-      disk: groupDisks,
-      memory,
-      clock: this.#clock,
-      logger: this.#logger,
-      lifecycle: this.#lifecycle,
-      draining: () => this.#draining,
-    });
-    this.#services = services;
-    this.#authorizer.observe(services.quotas);
-    this.#messaging.transactions.connect(services.producers);
-    const { incarnation } = this.#replica.identity;
-    const metadataSync = openMetadataSync({
-      isRestored: sharedBackupIndex(incarnation, incarnation) > 0,
-      settings,
-      addresses: this.#addresses,
-      messaging: this.#messaging,
-      tables: this.#replica.state.tables,
-      api: services,
-      clock: this.#clock,
-      logger: this.#logger,
-      lifecycle: this.#lifecycle,
-    });
-    this.#metadataSync = metadataSync;
-    this.#messaging.watchGroups((groups) => {
-      pushGroupSettings(services.registry.grpc, groups);
-      metadataSync.changed();
-    });
-    const users = openUsers({
-      settings,
-      admin: this.#firstAdmin,
-      showPassword: this.#options.onAdminPassword ?? ((): void => undefined),
-      authorizer: this.#authorizer,
-      replica: this.#replica,
-      messaging: this.#messaging,
-      api: services,
-      metadataSync,
-      clock: this.#clock,
-      groupClock: this.#groupClock,
-      logger: this.#logger,
-      lifecycle: this.#lifecycle,
-    });
-    const pair = {
-      settings,
-      addresses: this.#addresses,
-      channel: services.channel,
-      clock: this.#clock,
-      logger: this.#logger,
-    };
-    const offsets = this.#messaging.keptOffsets;
-    const pairChanges = new PairChanges({
-      ...this.#replica,
-      ...pair,
-      offsets,
-      tables: this.#replica.state.tables,
-    });
-    this.#pair = new PairSupervisor({
-      ...pair,
-      replica: this.#replica,
-      changes: pairChanges,
-      messaging: this.#messaging,
-      nameservers: services.nameservers,
-      rejoin: (nodeId) => this.#rejoin(nodeId),
-    });
+    const memory = this.#openMemoryWatermark();
+    this.#services = this.#openApis(groupDisks, memory);
+    const { metadataSync, users } = this.#openMetadata();
+    const pairChanges = this.#openPair();
     const balancer = this.#newBalancer();
     this.#servers = new Servers({
+      ...this.#common,
       pairChanges,
       pairObstacle: () => this.#pair.obstacle,
       users,
-      settings,
       live: this.#live,
       tls: this.#tls,
       authorizer: this.#authorizer,
-      logger: this.#logger,
-      clock: this.#clock,
       groupClock: this.#groupClock,
-      lifecycle: this.#lifecycle,
-      addresses: this.#addresses,
       startedAtMs: this.#startedAtMs,
       replica: this.#replica,
       messaging: this.#messaging,
-      services,
+      services: this.#services,
       metadataSync,
       disk,
       groupDisks,
@@ -419,9 +304,144 @@ export class Broker {
       groupDisks.checked();
       retention.diskChecked();
     };
-    this.#serves = true;
+    this.#isServing = true;
     this.#registerOnce();
     metadataSync.start();
+  }
+
+  #openReplica(): Promise<Replica> {
+    return openReplica({
+      ...this.#common,
+      authorizer: this.#authorizer,
+      tls: this.#tls,
+      peers: this.#peers,
+      clock: this.#groupClock,
+      onFatal: this.#options.onFatal,
+      onLogDamage: (error) => void this.#exitForDamage(error).catch(this.#options.onFatal),
+      onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
+      changed: () => {
+        if (this.#isServing) this.#services.leaderWatch.check();
+        this.#registration?.changed();
+        this.#registerOnce();
+        this.#metadataSync?.changed();
+      },
+      dismissed: (reason) => {
+        this.#logger.warn(
+          { reason },
+          'replica was removed from its broker group and is stopping; its data directory can be deleted',
+        );
+        this.stop().catch(this.#options.onFatal);
+        this.#options.onDismissed?.();
+      },
+      installed: this.#options.onRestart ?? ((): void => undefined),
+      superseded: () => this.#rejoin(this.#settings.nodeId),
+    });
+  }
+
+  async #openDiskWatermark(): Promise<DiskWatermark> {
+    const disk = new DiskWatermark({
+      ...this.#common,
+      path: this.#settings.dataDir,
+      usage: this.#options.diskUsage ?? ((path) => nodeDisk.usage(path)),
+      intervalMs: this.#settings.diskCheckIntervalMs,
+    });
+    await disk.start();
+    this.#lifecycle.opened('disk watermark', () => disk.close());
+    this.#messaging.timers.isDiskCritical = (): boolean => disk.isCritical;
+    return disk;
+  }
+
+  #newGroupDisks(disk: DiskWatermark): GroupDisks {
+    const { log } = this.#replica;
+    return new GroupDisks({
+      nodeId: this.#settings.nodeId,
+      disk,
+      logBytes: () => log.endPosition - log.firstPosition,
+      members: this.#addresses,
+      send: (report) =>
+        void this.#services.peers.askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),
+      clock: this.#clock,
+    });
+  }
+
+  #openMemoryWatermark(): MemoryWatermark {
+    const settings = this.#settings;
+    const memory = new MemoryWatermark({
+      limitBytes: memoryLimit(settings.memoryLimitBytes) / settings.groups,
+      residentBytes: () => process.memoryUsage.rss() / settings.groups,
+      heap: v8Heap(),
+      clock: this.#clock,
+      logger: this.#logger,
+    });
+    memory.start();
+    this.#lifecycle.opened('memory watermark', () => memory.close());
+    return memory;
+  }
+
+  #openApis(disk: GroupDisks, memory: MemoryWatermark): Apis {
+    const services = openApis({
+      ...this.#common,
+      secret: this.#authorizer.secret,
+      tls: this.#tls.outgoing,
+      audit: this.#authorizer.audit,
+      messaging: this.#messaging,
+      disk,
+      memory,
+      draining: () => this.#draining,
+    });
+    this.#authorizer.observe(services.quotas);
+    this.#messaging.transactions.connect(services.producers);
+    return services;
+  }
+
+  /** The topics, consumer groups and users that all broker groups share. */
+  #openMetadata(): { metadataSync: MetadataSync; users: Users } {
+    const { incarnation } = this.#replica.identity;
+    const metadataSync = openMetadataSync({
+      ...this.#common,
+      isRestored: sharedBackupIndex(incarnation, incarnation) > 0,
+      messaging: this.#messaging,
+      tables: this.#replica.state.tables,
+      api: this.#services,
+    });
+    this.#metadataSync = metadataSync;
+    this.#messaging.watchGroups((groups) => {
+      pushGroupSettings(this.#services.registry.grpc, groups);
+      metadataSync.changed();
+    });
+    const users = openUsers({
+      ...this.#common,
+      admin: this.#firstAdmin,
+      showPassword: this.#options.onAdminPassword ?? ((): void => undefined),
+      authorizer: this.#authorizer,
+      replica: this.#replica,
+      messaging: this.#messaging,
+      api: this.#services,
+      metadataSync,
+      groupClock: this.#groupClock,
+    });
+    return { metadataSync, users };
+  }
+
+  #openPair(): PairChanges {
+    const { channel, nameservers } = this.#services;
+    const pairChanges = new PairChanges({
+      ...this.#replica,
+      ...this.#common,
+      channel,
+      offsets: this.#messaging.keptOffsets,
+      tables: this.#replica.state.tables,
+    });
+    this.#pair = new PairSupervisor({
+      ...this.#common,
+      channel,
+      replica: this.#replica,
+      changes: pairChanges,
+      messaging: this.#messaging,
+      nameservers,
+      rejoin: (nodeId) => this.#rejoin(nodeId),
+    });
+    return pairChanges;
   }
 
   #openMessaging(): MessagingService {
@@ -514,7 +534,7 @@ export class Broker {
 
   /** Clients are not sent to a replica that is still to join, or to a master that may not lead. */
   #registerOnce(): void {
-    if (!this.#serves || this.#draining) return;
+    if (!this.#isServing || this.#draining) return;
     const { nodeId, join, brokerRole } = this.#settings;
     const { voters, pairRole } = this.#addresses;
     const isPaired = isPairRole(brokerRole) || pairRole !== '';
@@ -559,7 +579,7 @@ export class Broker {
   async #stop(): Promise<void> {
     this.#draining = true;
     this.#registration?.close();
-    await this.#handOver();
+    await this.#transferLeadership();
     this.#services.forwarder.drain();
     this.#messaging.stop();
     endTelemetry(this.#services.registry.grpc);
@@ -573,7 +593,7 @@ export class Broker {
   async #exitForDamage(error: MqError): Promise<void> {
     if (this.#isLogDamaged) return;
     this.#isLogDamaged = true;
-    if (this.#serves) {
+    if (this.#isServing) {
       this.#logger.error(
         { error: error.message },
         'log is damaged; exiting as soon as the broker group keeps its quorum without this replica',
@@ -581,17 +601,17 @@ export class Broker {
       this.#replica.driver.logDamaged(error);
       await this.#servers.stopCheck.waitUntilDispensable();
       if (this.#draining) return;
-      await this.#handOver();
+      await this.#transferLeadership();
     }
     this.#options.onFatal(error);
   }
 
   /** Gives leadership to the best follower, for as long as the settings allow. */
-  async #handOver(): Promise<void> {
+  async #transferLeadership(): Promise<void> {
     const { driver } = this.#replica;
     if (this.#addresses.voters.length <= 1 || driver.role.role !== 'leader') return;
     let cancel = (): void => undefined;
-    const tooLate = new Promise<void>((resolve) => {
+    const timeout = new Promise<void>((resolve) => {
       cancel = this.#clock.setTimer(this.#settings.handoverTimeoutMs, resolve);
     });
     const done = driver.transferLeadership(null).then(
@@ -599,7 +619,7 @@ export class Broker {
       (error: unknown) =>
         this.#logger.warn({ error: errorText(error) }, 'leadership could not be handed over'),
     );
-    await Promise.race([done, tooLate]);
+    await Promise.race([done, timeout]);
     cancel();
     // Wait briefly for the new leader, so that held requests are forwarded instead of rejected.
     if (driver.role.leaderId === null)

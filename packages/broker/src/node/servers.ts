@@ -130,7 +130,7 @@ export class Servers {
 
   constructor(parts: ServedParts) {
     this.#parts = parts;
-    this.readiness = this.#readiness(parts.disk);
+    this.readiness = this.#readiness();
     this.stopCheck = openStopCheck(parts);
   }
 
@@ -144,8 +144,7 @@ export class Servers {
 
   /** Begins to listen; the lifecycle closes what was opened. */
   async open(): Promise<void> {
-    const { settings, authorizer, services, memory } = this.#parts;
-    const { tls, clock, logger } = this.#parts;
+    const { settings, authorizer, services, memory, tls, clock, logger } = this.#parts;
     const registry = createMetricsRegistry();
     const admin = this.#adminServices(() => debugInfo(settings, registry));
     const remoting = this.#remotingApi(admin);
@@ -239,29 +238,28 @@ export class Servers {
   }
 
   #remotingApi({ users, progress, addresses, stored }: AdminServices): RemotingApi {
-    const { services } = this.#parts;
-    const { shares } = this.#parts.messaging;
-    const { state, checkpoints, consumeQueues } = this.#parts.replica;
+    const { services, settings, live, messaging, replica, retention, clock } = this.#parts;
+    const { state, checkpoints, consumeQueues } = replica;
     return openRemotingApi({
       ...services,
       users,
       progress,
       addresses,
-      raftStatus: () => this.#parts.replica.driver.status(),
-      live: this.#parts.live,
+      raftStatus: () => replica.driver.status(),
+      live,
       startedAtMs: this.#parts.startedAtMs,
-      settings: this.#parts.settings,
-      messaging: this.#parts.messaging,
+      settings,
+      messaging,
       stored,
       tables: state.tables,
       clean: {
-        log: async () => void (await this.#parts.retention.runNow()),
+        log: async () => void (await retention.runNow()),
         // A checkpoint drops the entries of deleted segments, and the flush waits for their files.
         queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
       },
-      orderlyLocks: new OrderlyLockTable(this.#parts.clock, services.peers, shares),
-      storeHost: this.#parts.addresses.storeHost,
-      delayLevelsMs: parseDelayLevels(this.#parts.settings.messageDelayLevel),
+      orderlyLocks: new OrderlyLockTable(clock, services.peers, messaging.shares),
+      storeHost: addresses.storeHost,
+      delayLevelsMs: parseDelayLevels(settings.messageDelayLevel),
       hint: () => this.#hint(),
     });
   }
@@ -277,30 +275,29 @@ export class Servers {
     ].join(' ');
   }
 
-  #readiness(disk: DiskWatermark): Readiness {
+  #readiness(): Readiness {
+    const { settings, addresses, messaging, metadataSync, authorizer, disk } = this.#parts;
     const { driver } = this.#parts.replica;
     return new Readiness({
-      role: () => this.#parts.messaging.role,
+      role: () => messaging.role,
       recovery: () => driver.status().recovery,
-      isVoter: () => this.#parts.addresses.serves(this.#parts.settings.nodeId),
-      isPaired: () => isPairRole(this.#parts.settings.brokerRole),
+      isVoter: () => addresses.serves(settings.nodeId),
+      isPaired: () => isPairRole(settings.brokerRole),
       pairObstacle: this.#parts.pairObstacle,
       missing: () => {
         const { peersConnected } = driver.status();
-        const ids = this.#parts.addresses.voters;
-        return ids.filter(
-          (id) => id !== this.#parts.settings.nodeId && !peersConnected.includes(id),
-        );
+        const ids = addresses.voters;
+        return ids.filter((id) => id !== settings.nodeId && !peersConnected.includes(id));
       },
       installedBytes: () => driver.status().installedBytes,
       installObstacle: () => driver.status().installObstacle,
       commitIndex: () => driver.status().commitIndex,
       appliedIndex: () => driver.status().appliedIndex,
-      joinsAfter: () => this.#parts.metadataSync.waitsFor,
-      knowsUsers: () => this.#parts.authorizer.isReady,
+      joinsAfter: () => metadataSync.waitsFor,
+      knowsUsers: () => authorizer.isReady,
       diskRefusing: () => disk.refusing,
       draining: this.#parts.draining,
-      lagEntriesMax: this.#parts.settings.maxReadyLagEntries,
+      lagEntriesMax: settings.maxReadyLagEntries,
     });
   }
 
@@ -402,33 +399,32 @@ export class Servers {
   }
 
   async #vitals(): Promise<Vitals> {
-    const { services, groupClock, live, clock, replica, messaging, disk, memory } = this.#parts;
+    const { services, groupClock, settings, clock, replica, messaging, disk, memory } = this.#parts;
+    const { tls, diskRetention, groupDisks } = this.#parts;
     return {
       inconsistentGroup: await runYielding(services.subscriptions.findInconsistentGroup(), () =>
         setImmediate(),
       ),
       unready: this.readiness.reasons(),
       pairObstacle: this.#parts.pairObstacle(),
-      supersededDirectory: await supersededDirectory(nodeDisk, live.current.dataDir),
+      supersededDirectory: await supersededDirectory(nodeDisk, settings.dataDir),
       raft: replica.driver.status(),
       monotonicMs: groupClock.monotonicMs(),
-      settings: live.current,
+      settings,
       diskUsedPercent: disk.usedPercent,
       disk: {
-        ...this.#parts.diskRetention.outlook,
-        diskRetention: live.current.diskRetention,
-        fullReplicas: this.#parts.messaging.role.writable
-          ? this.#parts.groupDisks.fullReplicas
-          : [],
+        ...diskRetention.outlook,
+        diskRetention: settings.diskRetention,
+        fullReplicas: messaging.role.writable ? groupDisks.fullReplicas : [],
       },
       refusedForMemory: memory.hasRefused(MINUTE_MS),
-      certificateLeftMs: this.#parts.tls.expiresAtMs - clock.wallMs(),
-      caLeftMs: this.#parts.tls.caExpiresAtMs - clock.wallMs(),
-      tlsReloadFailure: this.#parts.tls.reloadFailure,
+      certificateLeftMs: tls.expiresAtMs - clock.wallMs(),
+      caLeftMs: tls.caExpiresAtMs - clock.wallMs(),
+      tlsReloadFailure: tls.reloadFailure,
       clockDifferenceMs: groupClock.differenceMs,
       unregistered: this.#parts.unregistered(),
       omittedTopics: this.#parts.omittedTopics(),
-      topicLimit: this.#parts.messaging.metadata.topicLimit.reached,
+      topicLimit: messaging.metadata.topicLimit.reached,
       holdsOldFiles: replica.log.holdsOldFiles,
       parkedTransactions: messaging.transactions.parkedCount,
     };
