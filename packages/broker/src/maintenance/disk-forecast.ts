@@ -3,7 +3,7 @@ const WINDOW_MS = 600_000;
 const RECENT_MS = 60_000;
 const SPAN_MIN_MS = 10_000;
 /** A forecast reaches this many times as far as the measurement: 24 hours after 10 minutes. */
-const REACH = 144;
+const HORIZON_FACTOR = 144;
 
 /** Predicts when a growing number of bytes reaches a limit. */
 export class DiskForecast {
@@ -33,7 +33,7 @@ export class DiskForecast {
     const { bytesPerMs } = this;
     if (bytesPerMs === 0) return null;
     const leftMs = Math.max(0, limitBytes - this.#samples.at(-1)!.sizeBytes) / bytesPerMs;
-    return leftMs <= Math.min(this.#spanMs, WINDOW_MS) * REACH ? leftMs : null;
+    return leftMs <= Math.min(this.#spanMs, WINDOW_MS) * HORIZON_FACTOR ? leftMs : null;
   }
 
   get #spanMs(): number {

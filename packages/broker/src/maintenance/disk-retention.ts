@@ -146,7 +146,7 @@ export class DiskRetention {
     const forces = settings.diskRetention === 'all' && !this.#isFilledByOthers;
     const forcedEnd = forces ? endAt(this.#limitPercent) : 0;
     const consumedEnd = unconsumed[0]?.position ?? Infinity;
-    this.#noteHolders(frees && consumedEnd < log.oldestSegment.end ? wantedEnd : 0);
+    this.#updateHolders(frees && consumedEnd < log.oldestSegment.end ? wantedEnd : 0);
     if (this.#isLogSmall) return null;
     return {
       forcedEnd,
@@ -219,7 +219,7 @@ export class DiskRetention {
   }
 
   /** @param wantedEnd the position up to which the log should be deleted; 0 = nothing holds it */
-  #noteHolders(wantedEnd: number): void {
+  #updateHolders(wantedEnd: number): void {
     const { log, disk, settings, logger } = this.#options;
     const wasHeld = this.isHeld;
     const end = wantedEnd === 0 ? 0 : Math.max(wantedEnd, log.oldestSegment.end);

@@ -7,7 +7,7 @@ const leading = (peer: object = {}): Vitals['raft'] => ({
   commitIndex: 500,
   peers: [{ id: 1, matchIndex: 400, contactMs: 9_000, ...peer } as PeerStatus],
 });
-const well: Vitals = {
+const healthy: Vitals = {
   unready: [],
   raft: leading(),
   monotonicMs: 10_000,
@@ -47,12 +47,12 @@ test.each<[string, Partial<Vitals>]>([
   ['log-held', { holdsOldFiles: true }],
   ['transactions-parked', { parkedTransactions: 1 }],
 ])('finds "%s" (! = failing)', (expected, vitals) => {
-  const found = [...findings({ ...well, ...vitals })];
+  const found = [...findings({ ...healthy, ...vitals })];
   expect(found.map(({ code, failing }) => code + (failing ? '!' : '')).join()).toBe(expected);
 });
 
 test('a finding has the values of its sentence as parameters', () => {
-  const vitals = { ...well, diskUsedPercent: 80.9, raft: leading({ matchIndex: 1 }) };
+  const vitals = { ...healthy, diskUsedPercent: 80.9, raft: leading({ matchIndex: 1 }) };
   expect([...findings(vitals)].map(({ parameters }) => parameters)).toEqual([
     { usedPercent: '80' },
     { nodeId: '1', lagEntries: '499' },

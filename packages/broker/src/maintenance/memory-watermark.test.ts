@@ -16,7 +16,7 @@ let memory: MemoryWatermark;
 beforeEach(() => {
   clock = new FakeClock();
   [residentMib, heapMib, buffersMib, garbageMib, collections, lines] = [100, 20, 10, 0, 0, []];
-  const told = (fields: object, line: string): void =>
+  const record = (fields: object, line: string): void =>
     void lines.push(`${line} ${JSON.stringify(fields)}`);
   memory = new MemoryWatermark({
     limitBytes: 512 * MIB,
@@ -34,7 +34,7 @@ beforeEach(() => {
       },
     },
     clock,
-    logger: { ...silentLogger, warn: told, info: told },
+    logger: { ...silentLogger, warn: record, info: record },
   });
   memory.start();
 });

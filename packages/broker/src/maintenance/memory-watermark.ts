@@ -12,7 +12,7 @@ import {
 
 const CHECK_INTERVAL_MS = 100;
 /** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
-const REST_INTERVAL_MS = 2_000;
+const IDLE_INTERVAL_MS = 2_000;
 /**
  * The share of the limit above which sends are rejected; the rest absorbs bursts between checks.
  */
@@ -75,19 +75,19 @@ export class MemoryWatermark {
   #requestBytes = 0;
   /** Bytes of sends completed in about the last OVERLOAD_WAIT_MS, as a decaying total. */
   #respondedBytes = 0;
-  #lookedAtMs = 0;
+  #checkedAtMs = 0;
   #waitingBytesMax = Infinity;
   #full = false;
   /** One shared error: creating it costs more than the rest of a rejection. */
   #refusal: MqError | null = null;
   /** The value of `refused` before the current episode; null outside an episode. */
-  #toldRefused: number | null = null;
+  #refusedBefore: number | null = null;
   #refusedAtMs = 0;
   #collectAfterMs = 0;
   #cancel: CancelTimer | null = null;
-  /** `#quiet`: no send since the last check. `#resting`: the idle interval is in use. */
+  /** `#quiet`: no send since the last check. `#isIdle`: the idle interval is in use. */
   #quiet = false;
-  #resting = false;
+  #isIdle = false;
 
   constructor(options: MemoryWatermarkOptions) {
     this.#options = options;
@@ -96,10 +96,10 @@ export class MemoryWatermark {
   }
 
   start(): void {
-    const intervalMs = this.#resting ? REST_INTERVAL_MS : CHECK_INTERVAL_MS;
+    const intervalMs = this.#isIdle ? IDLE_INTERVAL_MS : CHECK_INTERVAL_MS;
     this.#cancel = this.#options.clock.setTimer(intervalMs, () => {
       this.#check();
-      this.#resting = this.#quiet && !this.#full && this.#holdsLittle();
+      this.#isIdle = this.#quiet && !this.#full && this.#isHeapSmall();
       this.#quiet = true;
       this.start();
     });
@@ -108,7 +108,7 @@ export class MemoryWatermark {
   close(): void {
     this.#cancel?.();
     this.#cancel = null;
-    this.#resting = false;
+    this.#isIdle = false;
   }
 
   /** The bytes of in-flight sends. */
@@ -122,7 +122,7 @@ export class MemoryWatermark {
    */
   enter(sizeBytes: number): void {
     this.#quiet = false;
-    if (this.#resting) {
+    if (this.#isIdle) {
       this.close();
       this.#check();
       this.start();
@@ -164,8 +164,8 @@ export class MemoryWatermark {
     const limitMib = Math.round(this.limitBytes / MIB);
     this.refused++;
     this.#refusedAtMs = clock.monotonicMs();
-    if (this.#toldRefused === null) {
-      this.#toldRefused = this.refused - 1;
+    if (this.#refusedBefore === null) {
+      this.#refusedBefore = this.refused - 1;
       const fields = {
         limitMib,
         usedMib: Math.round(residentBytes() / MIB),
@@ -181,16 +181,16 @@ export class MemoryWatermark {
 
   #check(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    this.#respondedBytes *= Math.exp((this.#lookedAtMs - nowMs) / OVERLOAD_WAIT_MS);
-    this.#lookedAtMs = nowMs;
+    this.#respondedBytes *= Math.exp((this.#checkedAtMs - nowMs) / OVERLOAD_WAIT_MS);
+    this.#checkedAtMs = nowMs;
     this.#waitingBytesMax = this.hasRefused(OVERLOAD_MS)
       ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
       : Infinity;
     this.#full = this.#isFull() && !this.#hasCapacityAfterCollecting(nowMs);
-    if (this.#toldRefused === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
-    const refused = this.refused - this.#toldRefused;
+    if (this.#refusedBefore === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
+    const refused = this.refused - this.#refusedBefore;
     this.#options.logger.info({ refused }, 'memory recovered; accepting sends again');
-    this.#toldRefused = null;
+    this.#refusedBefore = null;
   }
 
   #isFull(): boolean {
@@ -200,10 +200,10 @@ export class MemoryWatermark {
     const { usedBytes, limitBytes } = statistics;
     if (usedBytes > mark * limitBytes) return true;
     // In this order: the second reads a file.
-    return !this.#holdsLittle(statistics) && residentBytes() > mark * this.limitBytes;
+    return !this.#isHeapSmall(statistics) && residentBytes() > mark * this.limitBytes;
   }
 
-  #holdsLittle({ usedBytes, buffersBytes } = this.#options.heap.statistics()): boolean {
+  #isHeapSmall({ usedBytes, buffersBytes } = this.#options.heap.statistics()): boolean {
     return usedBytes + buffersBytes <= HELD_SHARE * this.limitBytes;
   }
 

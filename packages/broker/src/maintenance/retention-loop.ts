@@ -93,9 +93,9 @@ export class RetentionLoop {
   /** When the last pass ended; Infinity during a pass. */
   #idleSinceMs = Infinity;
   #closed = false;
-  readonly #givenUp = new Set<NodeId>();
+  readonly #ignoredFollowers = new Set<NodeId>();
   /** The last logged message that awaits redelivery, to avoid repeating the line. */
-  #noted = '';
+  #lastLogKey = '';
   /** The end of the log at the last forced checkpoint. */
   #savedEnd = 0;
   deletedFiles = 0;
@@ -115,8 +115,8 @@ export class RetentionLoop {
   /** Starts the next pass early if disk space is short. Call it after each check of the disk. */
   diskChecked(): void {
     const { space, clock } = this.#options;
-    const isRested = clock.monotonicMs() - this.#idleSinceMs >= URGENT_INTERVAL_MS;
-    if (isRested && space.isShort && !space.isHeld) void this.#run(false);
+    const isIntervalOver = clock.monotonicMs() - this.#idleSinceMs >= URGENT_INTERVAL_MS;
+    if (isIntervalOver && space.isShort && !space.isHeld) void this.#run(false);
   }
 
   /**
@@ -234,16 +234,16 @@ export class RetentionLoop {
     const message = await runYielding(steps, () => new Promise((resolve) => setImmediate(resolve)));
     if (message === null) return false;
     const isKept = log.endPosition - log.firstPosition <= waitingMessagesBytes;
-    this.#note(message, isKept);
+    this.#logWaiting(message, isKept);
     return isKept;
   }
 
-  #note(message: WaitingMessage, isKept: boolean): void {
+  #logWaiting(message: WaitingMessage, isKept: boolean): void {
     const { logger } = this.#options;
     const { waitingMessagesBytes } = this.#options.settings;
-    const noted = `${isKept} ${Object.values(message).join('/')}`;
-    if (noted === this.#noted) return;
-    this.#noted = noted;
+    const logKey = `${isKept} ${Object.values(message).join('/')}`;
+    if (logKey === this.#lastLogKey) return;
+    this.#lastLogKey = logKey;
     if (isKept)
       logger.info(
         { ...message, waitingMessagesBytes },
@@ -273,11 +273,11 @@ export class RetentionLoop {
     const silentMs = clock.monotonicMs() - contactMs;
     const logBytes = log.endPosition - log.firstPosition;
     const isPresent = silentMs < PRESENT_MS;
-    if (isPresent) this.#givenUp.delete(id);
+    if (isPresent) this.#ignoredFollowers.delete(id);
     const isAffordable = logBytes <= absentReplicaBytes && !space.isShort;
     if (isPresent || (silentMs < absentReplicaMs && isAffordable)) return true;
-    if (!this.#givenUp.has(id)) {
-      this.#givenUp.add(id);
+    if (!this.#ignoredFollowers.has(id)) {
+      this.#ignoredFollowers.add(id);
       logger.warn(
         { peer: id, matchIndex, silentMs: Math.round(silentMs), logBytes },
         'old log files are no longer kept for an unreachable replica; it will install a snapshot when it returns',

@@ -138,8 +138,8 @@ export class StopCheck {
           return { id, other, problem: this.#problemOf(other, own.commitIndex) };
         }),
     );
-    const staying = others.filter(({ problem }) => problem === null).length;
-    if (staying >= majority) return null;
+    const healthyCount = others.filter(({ problem }) => problem === null).length;
+    if (healthyCount >= majority) return null;
     const present = others.filter(
       ({ id, other }) => other !== null || own.peersConnected.includes(id),
     );
@@ -152,7 +152,7 @@ export class StopCheck {
       problem === null ? [] : `replica ${id} ${problem}`,
     );
     return {
-      reason: `only ${staying} of ${voters.length} replicas would remain, and ${majority} are needed: ${problems.join('; ')}`,
+      reason: `only ${healthyCount} of ${voters.length} replicas would remain, and ${majority} are needed: ${problems.join('; ')}`,
       isUnconfirmed: remaining.every(({ other }) => other === null),
     };
   }

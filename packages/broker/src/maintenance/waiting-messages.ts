@@ -22,9 +22,9 @@ export function* findWaiting(
   endPosition: number,
   sinceMs: number,
 ): Steps<WaitingMessage | null> {
-  let looked = 0;
+  let scanned = 0;
   for (const { group, topic, queueId, state } of tables.deliveries()) {
-    if (++looked % ROWS_PER_STEP === 0) yield;
+    if (++scanned % ROWS_PER_STEP === 0) yield;
     const offset = state.quiet ? null : state.firstWaiting(sinceMs);
     if (offset === null) continue;
     const { fromOffset, count, positions } = consumeQueues.read(topic, queueId, offset, 1);

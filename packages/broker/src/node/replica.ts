@@ -154,7 +154,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     manifest.flushed();
   });
   const hardState = await openHardState(options, mustExist);
-  const beginning = backup === '' ? '' : await leaveBackedUpGroup(log, backup);
+  const backupName = backup === '' ? '' : await leaveBackedUpGroup(log, backup);
   const start = { settings, log, logger };
   const peerRegistry = await openPeerRegistry(options, {
     mustExist,
@@ -167,7 +167,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   // Only a directory that has all three, log, votes and peers, gets an identity: from then on none
   // may be missing.
   const identity: Identity =
-    known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), beginning));
+    known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), backupName));
 
   const consumeQueues = await FileConsumeQueueStore.open({
     disk: nodeDisk,

@@ -179,7 +179,7 @@ describe('topics', () => {
 });
 
 describe('groups', () => {
-  it('stay while members are connected, which would make them again', async () => {
+  it('are not deleted while members are connected, which would recreate them', async () => {
     await call('PutGroup', { group: { name: 'workers' } });
     const members = [
       { protocol: 'grpc' as const, clientId: 'c1', clientType: 2, language: 'JAVA', nodeId: 1 },
@@ -239,7 +239,7 @@ describe('groups', () => {
 });
 
 describe('messages', () => {
-  it('are asked for with what can be found', async () => {
+  it('queries are validated, and report what was not found', async () => {
     expect(await call('GetMessage', { messageId: 'x' })).toMatchObject({
       result: { code: 20000 },
       messages: [],
@@ -350,7 +350,7 @@ describe('Raft', () => {
     });
   });
 
-  it('tells for how long a replica held up its work', async () => {
+  it('MeasureProcess reports the longest event loop pause', async () => {
     const measured = call('MeasureProcess', { durationMs: 300 });
     await new Promise((resolve) => setTimeout(resolve, 50));
     for (const endsAt = performance.now() + 50; performance.now() < endsAt;);
@@ -361,7 +361,7 @@ describe('Raft', () => {
     expect(longestPauseMs).toBeGreaterThan(25);
   });
 
-  it('hands leadership to anyone in the group, or to the best', async () => {
+  it('transfers leadership to the named voter, or to the best follower', async () => {
     expect((await call('TransferLeadership', { target: 2 })).code).toBe(20000);
     expect((await call('TransferLeadership', { target: -1 })).code).toBe(20000);
     expect((await call('TransferLeadership', { target: 0 })).code).toBe(20000);
@@ -371,7 +371,7 @@ describe('Raft', () => {
 });
 
 describe('failures', () => {
-  it('tell the replica that passed the call on to look for another leader', async () => {
+  it('of a forwarded call make the forwarding replica look for another leader', async () => {
     api.follow(1);
     await expect(call('ListTopics', {}, { 'x-raftmq-forwarded': '1' })).rejects.toMatchObject({
       status: 'UNAVAILABLE',
@@ -409,7 +409,7 @@ describe('offsets and dead letters', () => {
     ]);
   });
 
-  it('refuses a reset without names, or with a target of the future', async () => {
+  it('refuses a reset without names, or with an unknown target', async () => {
     for (const wrong of [
       { topic: 'orders' },
       { group: 'g' },
@@ -421,7 +421,7 @@ describe('offsets and dead letters', () => {
     expect(api.messaging.resets).toEqual([]);
   });
 
-  it('lists dead letters, and sends some again', async () => {
+  it('lists dead letters, and resends some', async () => {
     const page = await call<{ letters: object[] }>('ListDeadLetters', {
       group: 'g',
       fromOffset: 4,

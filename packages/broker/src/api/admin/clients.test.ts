@@ -71,14 +71,15 @@ function connect(clientId: string, language: string, type = 2) {
   if (method.kind !== 'bidi') throw new Error('Telemetry is a bidirectional stream');
   const headers = { 'x-mq-client-id': clientId, 'x-mq-language': language };
   method.handler(stream as RpcStream<Buffer, Buffer>, callContext(method.path, headers));
-  const say = (command: object): void => listener!.message(telemetryCommandCodec().encode(command));
+  const send = (command: object): void =>
+    listener!.message(telemetryCommandCodec().encode(command));
   const group = { name: 'workers' };
-  say({ settings: { clientType: type, subscription: { group, subscriptions: [] } } });
+  send({ settings: { clientType: type, subscription: { group, subscriptions: [] } } });
   commands.length = 0;
-  return { commands, say, close: () => listener!.closed?.(null) };
+  return { commands, send, close: () => listener!.closed?.(null) };
 }
 
-async function ask(name: string, request: object = {}): Promise<Response> {
+async function call(name: string, request: object = {}): Promise<Response> {
   const search = async () => ({ messages, nextPosition: null, missingBytes: 0 });
   const services = { ...api.services, stored: { byId: search } } as unknown as AdminServices;
   const { path, request: requests, response } = service.get(name)!;
@@ -100,15 +101,15 @@ describe('VerifyMessage', () => {
       [20000, true],
       [60000, false],
     ] as const) {
-      const response = ask('VerifyMessage');
+      const response = call('VerifyMessage');
       await settle();
       const trial = decodeVerifyMessage(able.commands.pop()!)!;
       expect(trial.message).toMatchObject({ messageId: 'M1', body: Buffer.from('body') });
       // Responses from another client, or to another command, are ignored.
-      others[0]!.say({ verifyMessageResult: { nonce: trial.nonce } });
-      able.say({ verifyMessageResult: { nonce: 'old' } });
+      others[0]!.send({ verifyMessageResult: { nonce: trial.nonce } });
+      able.send({ verifyMessageResult: { nonce: 'old' } });
       const status = { code, message: 'so it went' };
-      able.say({ status, verifyMessageResult: { nonce: trial.nonce } });
+      able.send({ status, verifyMessageResult: { nonce: trial.nonce } });
       expect(await response).toMatchObject({
         result: { code: 20000 },
         clientId: 'able',
@@ -126,17 +127,17 @@ describe('VerifyMessage', () => {
     // As the Node.js SDK does it.
     [50100, 'verifyMessageCommand', 50500, 'refuses with NOT_IMPLEMENTED'],
   ])('a response with %d in %s is a rejection', async (code, field, result, words) => {
-    const { commands, say } = connect('c', 'HTTP');
-    const response = ask('VerifyMessage', { clientId: 'c' });
+    const { commands, send } = connect('c', 'HTTP');
+    const response = call('VerifyMessage', { clientId: 'c' });
     await settle();
-    say({ status: { code }, [field]: { nonce: decodeVerifyMessage(commands[0]!)!.nonce } });
+    send({ status: { code }, [field]: { nonce: decodeVerifyMessage(commands[0]!)!.nonce } });
     const refused = (await response).result;
     expect(refused.code).toBe(result);
     expect(refused.message).toContain(words);
   });
 
   it('reports a missing message, queue or member', async () => {
-    const code = async (request = {}) => (await ask('VerifyMessage', request)).result;
+    const code = async (request = {}) => (await call('VerifyMessage', request)).result;
     expect(await code()).toMatchObject({
       code: 42800,
       message: expect.stringContaining('no member'),
@@ -159,30 +160,33 @@ describe('PrintStack', () => {
     telemetryCommandCodec().decode(bytes).printThreadStackTraceCommand!.nonce;
 
   it('returns the response of the client, one request at a time', async () => {
-    const { commands, say } = connect('c', 'JAVA');
-    const response = ask('PrintStack');
+    const { commands, send } = connect('c', 'JAVA');
+    const response = call('PrintStack');
     await settle();
-    expect((await ask('PrintStack')).result.code).toBe(42900);
+    expect((await call('PrintStack')).result.code).toBe(42900);
     const nonce = nonceOf(commands[0]!);
-    say({ status: { code: 20000 }, threadStackTrace: { nonce, threadStackTrace: 'main\n\tat x' } });
+    send({
+      status: { code: 20000 },
+      threadStackTrace: { nonce, threadStackTrace: 'main\n\tat x' },
+    });
     expect(await response).toMatchObject({ clientId: 'c', stack: 'main\n\tat x' });
     expect(commands).toHaveLength(1);
   });
 
   it('fails on a timeout, a disconnect or an oversized response, which leaves the stream open', async () => {
-    const { commands, say, close } = connect('c', 'PYTHON');
-    const silent = ask('PrintStack');
+    const { commands, send, close } = connect('c', 'PYTHON');
+    const silent = call('PrintStack');
     await api.clock.advance(5_000);
     expect((await silent).result).toMatchObject({
       code: 50400,
       message: expect.stringContaining('within 5000 ms'),
     });
-    const verbose = ask('PrintStack');
+    const verbose = call('PrintStack');
     await settle();
     const threadStackTrace = 'x'.repeat(api.services.settings.maxSettingsBytes);
-    say({ threadStackTrace: { nonce: nonceOf(commands[1]!), threadStackTrace } });
+    send({ threadStackTrace: { nonce: nonceOf(commands[1]!), threadStackTrace } });
     expect((await verbose).result.code).toBe(41300);
-    const left = ask('PrintStack');
+    const left = call('PrintStack');
     await settle();
     close();
     expect((await left).result).toMatchObject({

@@ -27,7 +27,7 @@ export interface Matches {
 /** Messages of a block: a block is counted once for each filter. */
 const BLOCK = 1_024;
 /** The minimum number of blocks or records examined per queue. */
-const LOOKS_MIN = 16;
+const SAMPLES_MIN = 16;
 /** Reads between two yields to the event loop. */
 const STEP = 8;
 /** Records that a filter on properties looks at in one queue. */
@@ -42,7 +42,7 @@ export class ReadBudget {
 
   /** Grants a queue part of the budget, leaving some for the following queues. */
   share(wanted: number): number {
-    const given = Math.min(wanted, Math.max(LOOKS_MIN, Math.ceil(this.#left / 4)));
+    const given = Math.min(wanted, Math.max(SAMPLES_MIN, Math.ceil(this.#left / 4)));
     this.#left = Math.max(0, this.#left - given);
     return given;
   }
@@ -114,18 +114,18 @@ export class FilteredBacklog {
       if (known === undefined) missing.push(block);
       else messages += known;
     }
-    const looked = budget.share(missing.length);
+    const sampled = budget.share(missing.length);
     let found = 0;
-    for (let i = 0; i < looked; i++) {
-      const block = missing[spaced(i, looked, missing.length)]!;
+    for (let i = 0; i < sampled; i++) {
+      const block = missing[sampleIndex(i, sampled, missing.length)]!;
       const tagged = count(block * BLOCK, (block + 1) * BLOCK);
       blocks.set(block, tagged);
       this.#keptBytes += BLOCK_KEPT_BYTES;
       found += tagged;
       if (i % STEP === STEP - 1) yield;
     }
-    if (looked === missing.length) return { messages: messages + found, isEstimate: false };
-    const estimate = Math.round((found / looked) * missing.length);
+    if (sampled === missing.length) return { messages: messages + found, isEstimate: false };
+    const estimate = Math.round((found / sampled) * missing.length);
     return { messages: messages + estimate, isEstimate: true };
   }
 
@@ -139,12 +139,12 @@ export class FilteredBacklog {
       if (this.#recordAt(run, middle) === null) first = middle + 1;
       else high = middle;
     }
-    const atHand = endOffset - first;
-    const looked = budget.share(Math.min(atHand, RECORDS_MAX));
+    const available = endOffset - first;
+    const sampled = budget.share(Math.min(available, RECORDS_MAX));
     let seen = 0;
     let found = 0;
-    for (let i = 0; i < looked; i++) {
-      const record = this.#recordAt(run, first + spaced(i, looked, atHand));
+    for (let i = 0; i < sampled; i++) {
+      const record = this.#recordAt(run, first + sampleIndex(i, sampled, available));
       if (record !== null) seen++;
       if (record !== null && filters.some((filter) => passesFilter(filter, record))) found++;
       if (i % STEP === STEP - 1) yield;
@@ -190,7 +190,7 @@ export function tagHashesOf(filters: readonly MessageFilter[]): ReadonlySet<numb
   return hashes;
 }
 
-/** Place `i` of `count` that are spread evenly over `size`. */
-function spaced(i: number, count: number, size: number): number {
+/** The index of sample `i` of `count` that are spread evenly over `size`. */
+function sampleIndex(i: number, count: number, size: number): number {
   return Math.floor(((i + 0.5) * size) / count);
 }

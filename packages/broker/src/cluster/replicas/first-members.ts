@@ -25,13 +25,13 @@ interface Start {
 
 /**
  * Clears the membership of a restored backup. Every replica appends the same entry for this.
- * @param beginning the backup's name, which starts with its last index
+ * @param backupName the backup's name, which starts with its last index
  * @returns that name, updated to the current last index
  */
-export async function leaveBackedUpGroup(log: LogStorage, beginning: string): Promise<string> {
+export async function leaveBackedUpGroup(log: LogStorage, backupName: string): Promise<string> {
   if (namedMembers(log.membership) !== null)
     await forceMembership(log, 0, { members: [], removed: [] });
-  return beginning.replace(/^\d+/, String(log.lastIndex));
+  return backupName.replace(/^\d+/, String(log.lastIndex));
 }
 
 /**

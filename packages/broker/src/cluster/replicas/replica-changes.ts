@@ -21,7 +21,7 @@ import {
 } from '../../config/node-settings.js';
 import { adminStub } from '../peers/peer-calls.js';
 
-const ASK_TIMEOUT_MS = 2_000;
+const STATUS_TIMEOUT_MS = 2_000;
 /** A replica that has not responded for this long is reported as `connecting`. */
 const SILENT_MS = 1_000;
 
@@ -75,22 +75,22 @@ export class ReplicaChanges {
         `the kind of change is "${kind}"; it must be add, remove or replace`,
       );
     const peer = readPeer(replica);
-    if (peer !== null) return this.#bringIn(kind, peer);
+    if (peer !== null) return this.#addOrReplace(kind, peer);
     throw new MqError('BAD_REQUEST', `the replica is "${replica}"; it must read ${PEER_FORM}`);
   }
 
   async #remove(id: number): Promise<ChangeProgress> {
     const { driver, settings, removed } = this.#options;
     if (removed().includes(id))
-      return this.#at(driver.status().membersCommitted ? 'done' : 'committing');
+      return this.#progress(driver.status().membersCommitted ? 'done' : 'committing');
     if (id !== settings.nodeId) return this.#begin({ kind: 'remove', id }, 'committing');
     if (this.#options.addresses.voters.length === 1)
       throw refused(`replica ${id} is the last one of its group: add another one first`);
     await driver.transferLeadership(null);
-    return this.#at('waiting');
+    return this.#progress('waiting');
   }
 
-  async #bringIn(kind: 'add' | 'replace', peer: Peer): Promise<ChangeProgress> {
+  async #addOrReplace(kind: 'add' | 'replace', peer: Peer): Promise<ChangeProgress> {
     const { driver, settings, removed } = this.#options;
     const id = peer.nodeId;
     const address = memberAddress(peer);
@@ -121,13 +121,13 @@ export class ReplicaChanges {
   async #begin(change: MemberChange, then: Stage): Promise<ChangeProgress> {
     const { driver } = this.#options;
     const refusal = driver.changeMembers(change, await this.#knownAddresses(change));
-    if (refusal === null) return this.#at(then);
+    if (refusal === null) return this.#progress(then);
     const { membersCommitted, peersConnected } = driver.status();
-    const passes =
+    const isTemporary =
       refusal === 'not-ready' ||
       (refusal === 'change-in-progress' && !membersCommitted) ||
       (refusal === 'still-there' && !peersConnected.includes(change.id));
-    if (passes) return this.#at('waiting');
+    if (isTemporary) return this.#progress('waiting');
     throw this.#refusal(refusal, change.id);
   }
 
@@ -150,7 +150,11 @@ export class ReplicaChanges {
     const address = formatHostPort(grpcHost, grpcPort);
     const advice = `start it with an empty data directory and --join true --cluster ${cluster} --broker-group ${group} --node-id ${nodeId}`;
     const found = await adminStub(this.#options.channel(address))
-      .unary('GetRaftStatus', { withoutDigest: true }, { deadlineMs: Date.now() + ASK_TIMEOUT_MS })
+      .unary(
+        'GetRaftStatus',
+        { withoutDigest: true },
+        { deadlineMs: Date.now() + STATUS_TIMEOUT_MS },
+      )
       .catch((error: unknown) => {
         throw refused(
           `the leader cannot reach a broker at ${address} (${errorText(error)}): ${advice}`,
@@ -176,20 +180,20 @@ export class ReplicaChanges {
     const status = driver.status();
     const peer = status.peers.find((each) => each.id === id);
     if (peer === undefined)
-      return this.#at(id === status.id && status.membersCommitted ? 'done' : 'waiting');
-    const isHeard =
+      return this.#progress(id === status.id && status.membersCommitted ? 'done' : 'waiting');
+    const isResponsive =
       status.peersConnected.includes(id) && clock.monotonicMs() - peer.contactMs < SILENT_MS;
-    if (!isHeard || peer.state === 'probe') return this.#at('connecting');
-    if (peer.state === 'needs-install') return this.#at('installing');
+    if (!isResponsive || peer.state === 'probe') return this.#progress('connecting');
+    if (peer.state === 'needs-install') return this.#progress('installing');
     if (peer.recovery !== 'none' || !addresses.voters.includes(id))
-      return this.#at(
+      return this.#progress(
         'learning',
         status.lastIndex - Math.max(peer.matchIndex, status.firstIndex - 1),
       );
-    return this.#at(status.membersCommitted ? 'done' : 'committing');
+    return this.#progress(status.membersCommitted ? 'done' : 'committing');
   }
 
-  #at(stage: Stage, entriesBehind = 0): ChangeProgress {
+  #progress(stage: Stage, entriesBehind = 0): ChangeProgress {
     return { stage, entriesBehind, voters: this.#options.addresses.voters };
   }
 

@@ -10,7 +10,7 @@ import { tagHashesOf } from '../../common/filtered-backlog.js';
 /** ConsumeQueue entries that are searched for the first message with a subscribed tag. */
 const SEARCHED_MAX = 256;
 
-interface Place {
+interface RecordLocation {
   readonly position: number;
   readonly sizeBytes: number;
 }
@@ -48,7 +48,7 @@ export class QueueMessages {
     pacer: Pacer,
   ): Promise<number | null> {
     const hashes = filters.length === 0 ? null : tagHashesOf(filters);
-    let oldest: Place | null = null;
+    let oldest: RecordLocation | null = null;
     for (const { topic, queueId, committedOffset, inFlight } of queues) {
       const count = hashes === null || inFlight > 0 ? 1 : SEARCHED_MAX;
       const slice = this.#queues.read(
@@ -72,7 +72,7 @@ export class QueueMessages {
     return this.#tables.lite.byId(topic, queueId)?.queueId ?? queueId;
   }
 
-  async #read({ position, sizeBytes }: Place): Promise<Buffer | null> {
+  async #read({ position, sizeBytes }: RecordLocation): Promise<Buffer | null> {
     return this.#log.cachedRecord(position, sizeBytes) ?? this.#log.readRecord(position, sizeBytes);
   }
 }

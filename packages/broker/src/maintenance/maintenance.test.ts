@@ -201,30 +201,30 @@ describe('retention', () => {
 
   it('keeps what the next start and the slowest follower need', async () => {
     const clock = new FakeClock();
-    const asked: number[] = [];
+    const calls: number[] = [];
     const loop = new RetentionLoop({
       ...settings,
       log: {
         ...positions,
         retain: async ({ keepFromIndex }) => {
-          asked.push(keepFromIndex);
-          return asked.length === 1 ? 'age' : null;
+          calls.push(keepFromIndex);
+          return calls.length === 1 ? 'age' : null;
         },
       },
       status: () =>
         ({
           peers: [70, 60].map((matchIndex) => ({ matchIndex, contactMs: clock.monotonicMs() })),
         }) as never,
-      savedIndex: () => (asked.length === 0 ? 50 : 100),
+      savedIndex: () => (calls.length === 0 ? 50 : 100),
       clock,
       onFatal: unexpected,
     });
     loop.start();
     await clock.advance(2_000);
-    expect([asked, loop.deletedFiles]).toEqual([[51, 61], 1]);
+    expect([calls, loop.deletedFiles]).toEqual([[51, 61], 1]);
     await loop.close();
     await clock.advance(20_000);
-    expect(asked).toHaveLength(2);
+    expect(calls).toHaveLength(2);
   });
 
   it('keeps files with a message that waits for its next attempt, unless the log is too large', async () => {
@@ -232,7 +232,7 @@ describe('retention', () => {
     const log = { ...positions, retain: jest.fn<CommitLog['retain']>(async () => null) };
     const logger = { ...silentLogger, info: jest.fn(), error: jest.fn() };
     const waiting = { group: 'g', topic: 't', queueId: 0, offset: 7 };
-    const asked: number[][] = [];
+    const calls: number[][] = [];
     const loop = new RetentionLoop({
       ...settings,
       log,
@@ -240,7 +240,7 @@ describe('retention', () => {
       status: () => ({ peers: [] }) as never,
       savedIndex: () => 100,
       findWaiting: function* (endPosition, sinceMs) {
-        asked.push([endPosition, sinceMs]);
+        calls.push([endPosition, sinceMs]);
         yield;
         return endPosition > 300 ? waiting : null;
       },
@@ -254,16 +254,16 @@ describe('retention', () => {
     for (const endPosition of [300, 400, 400]) needed.push(await isNeeded(endPosition, 9_000_000));
     expect(needed).toEqual([false, true, true]);
     // Its consumers have an hour at least, however short the retention is.
-    expect(asked[0]).toEqual([300, 5_400_000]);
-    const noted = { ...waiting, waitingMessagesBytes: 1_000 };
+    expect(calls[0]).toEqual([300, 5_400_000]);
+    const logFields = { ...waiting, waitingMessagesBytes: 1_000 };
     expect([logger.info.mock.calls, logger.error.mock.calls]).toEqual([
-      [[noted, expect.stringContaining('are kept')]],
+      [[logFields, expect.stringContaining('are kept')]],
       [],
     ]);
     log.endPosition = 1_001;
     expect(await isNeeded(400, 9_000_000)).toBe(false);
     expect(logger.error).toHaveBeenCalledWith(
-      noted,
+      logFields,
       expect.stringContaining('waitingMessagesBytes'),
     );
     await loop.close();
