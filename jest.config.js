@@ -1,29 +1,34 @@
 /*
  * The Jest projects. `scripts/test.mjs` combines them into tiers, and CONTRIBUTING.md says which
- * tier a new test belongs to.
+ * tier a new test belongs to. Each project compiles the sources again, so keep their number small.
  */
 const swc = [
   '@swc/jest',
   {
     jsc: { parser: { syntax: 'typescript' }, target: 'es2022' },
     module: { type: 'commonjs' },
-    sourceMaps: 'inline',
+    // Every test file would parse an inline source map again.
+    sourceMaps: true,
   },
 ];
 const common = {
-  testEnvironment: 'node',
+  testEnvironment: '<rootDir>/test/jest/environment.js',
+  injectGlobals: false,
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
   // p-map is an ES module, which Node.js can require and Jest cannot.
   transform: { '\\.ts$|/p-map/index\\.js$': swc },
   transformIgnorePatterns: ['/node_modules/(?!p-map/)'],
-  testEnvironmentOptions: { customExportConditions: ['source', 'node', 'node-addons'] },
-  modulePathIgnorePatterns: ['<rootDir>/.build/', '<rootDir>/examples/'],
+  modulePathIgnorePatterns: [
+    '<rootDir>/.build/',
+    '<rootDir>/examples/',
+    '<rootDir>/packages/[^/]+/dist/',
+  ],
   testPathIgnorePatterns: ['/node_modules/', '\\.slow\\.test\\.ts$'],
 };
 // Tests that start nodes or worker threads run the bundles, so these are rebuilt first.
 const withBundles = {
   ...common,
-  globalSetup: '<rootDir>/test/programs.js',
+  globalSetup: '<rootDir>/test/jest/global-setup.js',
   setupFilesAfterEnv: ['<rootDir>/test/harness/jest-setup.ts'],
 };
 
@@ -37,7 +42,7 @@ const project = (displayName, options, ...patterns) => ({
 module.exports = {
   // This limit only ends a test that hangs. Each wait inside a test has its own limit and message.
   testTimeout: 600_000,
-  testSequencer: '<rootDir>/test/sequencer.js',
+  testSequencer: '<rootDir>/test/jest/sequencer.js',
   coverageProvider: 'v8',
   coverageReporters: ['text-summary', 'html', 'lcovonly'],
   collectCoverageFrom: [
@@ -54,9 +59,7 @@ module.exports = {
       'chaos/src/**/*.test.ts',
       'test/architecture/**/*.test.ts',
     ),
-    project('sim', withBundles, 'test/{sim,model}/**/*.test.ts'),
-    project('integration', withBundles, 'test/integration/**/*.test.ts'),
-    project('conformance', withBundles, 'test/conformance/**/*.test.ts'),
+    project('integration', withBundles, 'test/{integration,conformance,sim,harness}/**/*.test.ts'),
     project(
       'slow',
       { ...withBundles, testPathIgnorePatterns: ['/node_modules/'] },

@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, checkNode, checkStyle, ensureInstalled, root } from './run.mjs';
 
-const DEFAULT_PROJECTS = ['unit', 'sim', 'integration', 'conformance'];
+const DEFAULT_PROJECTS = ['unit', 'integration'];
 
 /** The Jest projects of each tier. Only a tier that needs other software may skip a test. */
 const TIERS = {

@@ -4,7 +4,7 @@ const { join } = require('node:path');
 /** Bundles the programs before tests that start them, and what tests run in threads. */
 module.exports = () => {
   execFileSync(process.execPath, [
-    join(__dirname, '..', 'scripts', 'bundle.mjs'),
+    join(__dirname, '..', '..', 'scripts', 'bundle.mjs'),
     '--test-workers',
   ]);
 };

@@ -1,0 +1,51 @@
+const { constants, createContext } = require('node:vm');
+const { LegacyFakeTimers, ModernFakeTimers } = require('@jest/fake-timers');
+const { ModuleMocker } = require('jest-mock');
+const { installCommonGlobals } = require('jest-util');
+
+/**
+ * Gives each test file its own context, like Jest's `node` environment, but with an ordinary global
+ * object. Jest's is a proxy, which makes each use of `Math` or `Buffer` a call into the runtime.
+ */
+module.exports = class Environment {
+  constructor({ projectConfig: config }) {
+    const global = createContext(constants.DONT_CONTEXTIFY);
+    for (const name of Object.getOwnPropertyNames(globalThis))
+      if (!Object.hasOwn(global, name)) inherit(global, name);
+    // Node.js creates its buffers with the classes of the main context.
+    Object.assign(global, { global, ArrayBuffer, Uint8Array });
+    installCommonGlobals(global, config.globals, 'off');
+    this.global = global;
+    this.moduleMocker = new ModuleMocker(global);
+    this.fakeTimers = new LegacyFakeTimers({ config, global, moduleMocker: this.moduleMocker });
+    this.fakeTimersModern = new ModernFakeTimers({ config, global });
+  }
+
+  async setup() {}
+
+  async teardown() {
+    this.fakeTimersModern.dispose();
+  }
+
+  getVmContext() {
+    return this.global;
+  }
+
+  /** With `source`, the packages of this repository resolve to their TypeScript files. */
+  exportConditions() {
+    return ['source', 'node', 'node-addons'];
+  }
+};
+
+/** Copies a global of Node.js at its first use, because reading some of them loads a module. */
+function inherit(global, name) {
+  const set = (value) => Object.defineProperty(global, name, { value, writable: true })[name];
+  const { value, get } = Object.getOwnPropertyDescriptor(globalThis, name);
+  if (get === undefined) global[name] = value;
+  else
+    Object.defineProperty(global, name, {
+      configurable: true,
+      get: () => set(globalThis[name]),
+      set,
+    });
+}
