@@ -19,13 +19,13 @@ export function run(command, args, options = {}) {
 }
 
 /**
- * Runs a Node.js program at the lowest CPU priority, with inherited output. It is killed when this
- * process exits.
+ * Runs a Node.js program, with its output on standard error. It is killed when this process exits.
+ * @param options.inBackground gives it the lowest CPU priority
  * @returns whether it succeeded
  */
-async function runInBackground(args) {
-  const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' });
-  setPriority(child.pid, constants.priority.PRIORITY_LOW);
+export async function runNode(args, { inBackground = false, env } = {}) {
+  const child = spawn(process.execPath, args, { cwd: root, env, stdio: ['inherit', 2, 'inherit'] });
+  if (inBackground) setPriority(child.pid, constants.priority.PRIORITY_LOW);
   process.on('exit', () => child.kill());
   const [code] = await once(child, 'close');
   return code === 0;
@@ -42,7 +42,7 @@ export function ensureInstalled(folder = root) {
 }
 
 /** Type-checks and compiles all packages incrementally, then bundles the programs. */
-export function build() {
+export function build(...bundleArgs) {
   const compiler = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
   if (!existsSync(compiler)) {
     console.error('cannot build: the dependencies are not installed; run `npm ci` first');
@@ -51,7 +51,7 @@ export function build() {
   console.error('Building (tsc -b, bundles) ...');
   run(process.execPath, [compiler, '-b']);
   // A separate process, because esbuild may have been installed after this process started.
-  run(process.execPath, [join(root, 'scripts', 'bundle.mjs')]);
+  run(process.execPath, [join(root, 'scripts', 'bundle.mjs'), ...bundleArgs]);
 }
 
 /**
@@ -59,12 +59,13 @@ export function build() {
  * the CPU time that tests leave idle.
  * @returns whether they found no problem
  */
-export async function checkStyle() {
+export async function verify() {
   console.error('Checking lint, format and the types of the web app (eslint, prettier, tsc) ...');
   const cache = (name) => ['--cache', '--cache-location', `.build/${name}-cache`];
   const bin = (name, file) => join(root, 'node_modules', name, 'bin', file);
   const eslint = [bin('eslint', 'eslint.js'), '.', '--max-warnings', '0'];
   const prettier = [bin('prettier', 'prettier.cjs'), '--check', '--log-level', 'warn', '.'];
+  const runInBackground = (args) => runNode(args, { inBackground: true });
   const passed = await Promise.all([
     runInBackground([...eslint, ...cache('eslint')]),
     runInBackground([...prettier, ...cache('prettier')]),

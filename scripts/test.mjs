@@ -2,36 +2,45 @@
 //
 //   node scripts/test.mjs [TIER ...] [JEST ARGUMENT ...]
 //
-// With Jest arguments, such as a path or `-t NAME`, only the matching tests run, without lint.
-import { spawnSync } from 'node:child_process';
+// With Jest arguments, such as a path or `-t NAME`, only the matching tests run.
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { build, checkNode, checkStyle, ensureInstalled, root } from './run.mjs';
+import { build, checkNode, ensureInstalled, root, runNode, verify } from './run.mjs';
 
-const DEFAULT_PROJECTS = ['unit', 'integration'];
+/** The projects that need only Node.js. */
+const NODE_PROJECTS = ['unit', 'smoke', 'integration', 'slow', 'sim'];
 
-/** The Jest projects of each tier. Only a tier that needs other software may skip a test. */
+/**
+ * The Jest projects of each tier, and its usual duration on two cores. Only a tier that needs other
+ * software may skip a test.
+ */
 const TIERS = {
-  unit: { projects: ['unit'] },
-  default: { projects: DEFAULT_PROJECTS, checksStyle: true },
-  slow: { projects: ['slow'] },
-  compat: { projects: ['compat'], maySkip: true },
-  // One run has no idle worker between tiers. On two cores, a third worker makes clients time out.
-  ci: { projects: [...DEFAULT_PROJECTS, 'slow', 'compat'], checksStyle: true },
+  unit: { projects: ['unit'], minutes: 3 },
+  default: { projects: ['unit', 'smoke'], minutes: 4 },
+  integration: { projects: ['integration'], minutes: 5 },
+  slow: { projects: ['slow', 'sim'], minutes: 15 },
+  compat: { projects: ['compat'], minutes: 15, maySkip: true },
+  // On two cores, a third worker makes the official clients time out. The simulations have no
+  // real-time limits, so they run beside the other tests, on the CPU time that those leave idle.
+  ci: { projects: ['unit', 'smoke', 'integration', 'slow', 'compat'], minutes: 35 },
   // Its soak tests and benchmarks each need the whole machine.
   nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
-  coverage: { projects: [...DEFAULT_PROJECTS, 'slow'], jestArgs: ['--coverage'] },
+  coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
+};
+const CI_BACKGROUND = {
+  projects: ['sim'],
+  inBackground: true,
+  jestArgs: ['--testTimeout=3600000'],
 };
 
 /** Runs the tests of one tier. A run that fails without a failed test counts as one failure. */
-function runTier(name, jestArgs) {
-  const { projects, maySkip = false, workers = 2, jestArgs: tierArgs = [] } = TIERS[name];
+async function runTier(name, tier, jestArgs) {
+  const { projects, maySkip = false, workers = 2, jestArgs: tierArgs = [], inBackground } = tier;
   const results = join(root, '.build', `jest-results-${name}.json`);
   mkdirSync(join(root, '.build'), { recursive: true });
   rmSync(results, { force: true });
   const setsWorkers = jestArgs.some((arg) => /^(-i|-w|--runInBand|--maxWorkers)/.test(arg));
-  const { status } = spawnSync(
-    process.execPath,
+  const succeeded = await runNode(
     [
       join(root, 'node_modules', 'jest', 'bin', 'jest.js'),
       ...jestArgs,
@@ -40,7 +49,7 @@ function runTier(name, jestArgs) {
       ...(jestArgs.length > 0 ? ['--passWithNoTests'] : []),
       ...['--json', `--outputFile=${results}`, '--selectProjects', ...projects],
     ],
-    { cwd: root, stdio: ['inherit', 2, 'inherit'] },
+    { inBackground, env: { ...process.env, RAFTMQ_TEST_BUILT: '1' } },
   );
   let report;
   try {
@@ -52,7 +61,7 @@ function runTier(name, jestArgs) {
   const passed = report.numPassedTests;
   const failed = Math.max(
     report.numFailedTests + report.numRuntimeErrorTestSuites,
-    status === 0 ? 0 : 1,
+    succeeded ? 0 : 1,
   );
   // Jest reports the tests that `-t` leaves out as skipped.
   if (jestArgs.some((arg) => /^(-t|--testNamePattern)/.test(arg)))
@@ -69,20 +78,32 @@ function runTier(name, jestArgs) {
 const jestArgs = process.argv.slice(2);
 const tiers = [];
 while (Object.hasOwn(TIERS, jestArgs[0])) tiers.push(jestArgs.shift());
-if (tiers.length === 0) tiers.push('default');
+if (tiers.length === 0) {
+  tiers.push('default');
+  // `npm test -- PATH` also finds the tests of the other tiers that need only Node.js.
+  if (jestArgs[0]?.startsWith('-') === false) TIERS.default.projects = NODE_PROJECTS;
+}
 
 checkNode();
+const minutes = tiers.reduce((total, name) => total + TIERS[name].minutes, 0);
+if (jestArgs.length === 0 && minutes > 0)
+  console.error(`These tests take about ${minutes} minutes on two cores.`);
 ensureInstalled();
-build();
-const checksStyle = jestArgs.length === 0 && tiers.some((name) => TIERS[name].checksStyle);
-const style = checksStyle ? checkStyle() : true;
+build('--test-workers');
 
 const totals = { passed: 0, failed: 0, skipped: 0 };
+const add = (counts) => Object.entries(counts).forEach(([key, count]) => (totals[key] += count));
+const background = tiers.includes('ci')
+  ? [
+      verify().then((passed) => add({ failed: passed ? 0 : 1 })),
+      runTier('ci-background', CI_BACKGROUND, jestArgs).then(add),
+    ]
+  : [];
 for (const name of tiers) {
   console.error(`Running the ${name} tier ...`);
-  for (const [key, count] of Object.entries(runTier(name, jestArgs))) totals[key] += count;
+  add(await runTier(name, TIERS[name], jestArgs));
 }
-if (!(await style)) totals.failed++;
+await Promise.all(background);
 const { passed, failed, skipped } = totals;
 if (passed + failed === 0) console.error('No test ran.');
 console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);

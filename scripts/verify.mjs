@@ -1,7 +1,7 @@
 // npm run verify: checks types, lint and format. It changes no source file.
-import { build, checkNode, checkStyle, ensureInstalled } from './run.mjs';
+import { build, checkNode, ensureInstalled, verify } from './run.mjs';
 
 checkNode();
 ensureInstalled();
 build();
-if (!(await checkStyle())) process.exit(1);
+if (!(await verify())) process.exit(1);

@@ -25,6 +25,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm test
+      - run: npm run test:integration
 
   slow:
     runs-on: ubuntu-24.04
@@ -35,6 +36,7 @@ jobs:
         with:
           node-version: 24
           cache: npm
+      - run: npm run verify
       - run: npm run test:slow
 
   compat:

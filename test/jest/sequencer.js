@@ -1,13 +1,7 @@
 const Sequencer = require('@jest/test-sequencer').default;
 
-/**
- * Files that take long. They are small, so Jest would start them last on a fresh checkout. The
- * clients in test/compat have short timeouts, so they start after lint, which runs at first.
- */
-const LONG = [
-  /[\\/]test[\\/](sim|model|conformance|examples)[\\/]|install-snapshot|power-loss|lost-disk/,
-  /[\\/]test[\\/]compat[\\/]/,
-];
+/** Files that take long. They are small, so Jest would start them last on a fresh checkout. */
+const LONG = [/[\\/]test[\\/](compat|conformance|smoke)[\\/]/, /\.slow\.test\.ts$|[\\/]fresh-/];
 
 /** Starts the long files first, so that a run does not end with one idle core. */
 module.exports = class extends Sequencer {

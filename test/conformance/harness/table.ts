@@ -28,7 +28,7 @@ A dash means that there is no test, not that the feature fails. The Rust SDK has
 invisible duration. The Python, Go and Rust tests of "normal messages" and "several topics" use only SimpleConsumer, and those of "FIFO"
 check only the order.
 
-The table is generated, and a test fails when a run differs from it. \`npm test\` runs the Node.js SDK, \`npm run test:compat\` runs the Java,
+The table is generated, and a test fails when a run differs from it. \`npm run test:integration\` runs the Node.js SDK, \`npm run test:compat\` runs the Java,
 Python and Go SDKs, and only \`npm run test:nightly\` runs the Rust SDK. To update a column, run its suite with \`REWRITE=1\`.
 `;
 

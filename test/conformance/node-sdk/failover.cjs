@@ -104,7 +104,7 @@ run(async () => {
   const receiving = [receive(), receive()];
   await Promise.all(Array.from({ length: senders }, send));
   // What was in flight when a node died becomes visible after its invisible time of 10 s.
-  const drainUntil = Date.now() + 30_000;
+  const drainUntil = Date.now() + 120_000;
   while ([...acknowledged.keys()].some((n) => !received.has(n)) && Date.now() < drainUntil)
     await sleep(100);
   drained = true;

@@ -16,7 +16,7 @@ beforeAll(async () => {
 test(
   `loses nothing, repeats nothing that was acknowledged, while the leader is killed ${KILLS} times`,
   async () => {
-    const program = join(__dirname, 'node-sdk', 'failover.cjs');
+    const program = join(__dirname, '..', 'conformance', 'node-sdk', 'failover.cjs');
     const args = [program, '--endpoints', cluster.node(0).grpc, '--topic', 'Failover'];
     const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'pipe'] });
     let stdout = '';

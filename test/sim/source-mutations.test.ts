@@ -1,11 +1,16 @@
 import { expect, test } from '@jest/globals';
-import { raftmq } from '../harness/index.js';
+import { RAFTMQ, runNode } from '../harness/index.js';
+
+/** CI runs these tests at the lowest CPU priority. */
+const TIMEOUT_MS = 3_600_000;
+const inject = (names: string, seeds: number) =>
+  runNode([RAFTMQ, 'sim', '--mutation', names, '--seeds', String(seeds)], TIMEOUT_MS);
 
 // `raftmq sim --mutation all` has the others too.
 test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])(
   'bugs that are injected into the source are found: %s',
   async (names) => {
-    const { stdout, stderr } = await raftmq(['sim', '--mutation', names, '--seeds', '200']);
+    const { stdout, stderr } = await inject(names, 200);
     expect(stdout + stderr).toContain('2 of 2 found');
   },
 );
@@ -19,7 +24,7 @@ test.each([
   ['slave-ahead-of-master', 200],
   ['promotion-in-next-term', 200],
 ])('%s is found within %i seeds', async (name, seedsMax) => {
-  const { stdout, stderr } = await raftmq(['sim', '--mutation', name, '--seeds', String(seedsMax)]);
+  const { stdout, stderr } = await inject(name, seedsMax);
   expect(stdout + stderr).toMatch(/seed \d+ violated /);
   expect(stdout).not.toMatch(/(Reference|Type)Error/);
 });
@@ -30,11 +35,11 @@ test.each([
   ['retries-inherited', 'deleted-is-gone'],
   ['consume-from-ignored', 'start-position'],
 ])('remoting clients expose %s as a violation of %s', async (name, invariant) => {
-  const { stdout, stderr } = await raftmq(['sim', '--mutation', name, '--seeds', '200']);
+  const { stdout, stderr } = await inject(name, 200);
   expect(stdout + stderr).toContain(`violated ${invariant}`);
 });
 
 test('every source mutation matches the bundle, in which the bundler has renamed some names', async () => {
-  const { stdout, stderr } = await raftmq(['sim', '--mutation', 'all', '--seeds', '0']);
+  const { stdout, stderr } = await inject('all', 0);
   expect(stdout + stderr).toMatch(/^0 of \d+ found/m);
 });
