@@ -77,10 +77,13 @@ async function faults(cluster: Cluster, admin: AdminClient, producer: Producer):
   await well();
   await run('doctor', 0, /stalled \(its process/);
   await Promise.all(cluster.brokers('broker-b').map((node) => node.stop('SIGKILL')));
-  await waitFor(async () => (await admin.brokerGroups.list()).length === 1, 'broker-b is gone');
+  await waitFor(
+    async () => (await admin.brokerGroups.list()).some(({ isDown }) => isDown),
+    'broker-b is gone',
+  );
   await run('doctor', 1, /^FAILING: broker-b/);
   await run('config set logLevel debug', 0, /debug/);
-  await run('topic retention orders --age 1s', 0, /[KM]iB of messages, and keeps them for 1s/);
+  await run('topic retention orders --age 1s', 1, /[KM]iB of messages, and keeps them for 1s/);
   await run('topic purge orders --dry-run', 1, /would be/);
   await cluster.start();
   await well();

@@ -123,15 +123,15 @@ export class RaftMqCluster implements Cluster {
     return (await Promise.all(attempts)).flat();
   }
 
-  createTopic(name: string, type: TopicType): Promise<void> {
-    return this.#admin.topics.createOrUpdate(
+  async createTopic(name: string, type: TopicType): Promise<void> {
+    await this.#admin.topics.createOrUpdate(
       { name, type, queues: QUEUES, permission: READ_AND_WRITE },
       { brokerGroup: this.#group },
     );
   }
 
-  createGroup(name: string, fifo: boolean): Promise<void> {
-    return this.#admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts: ATTEMPTS_MAX });
+  async createGroup(name: string, fifo: boolean): Promise<void> {
+    await this.#admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts: ATTEMPTS_MAX });
   }
 
   async leader(): Promise<Server | null> {

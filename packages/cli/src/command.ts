@@ -167,8 +167,11 @@ export function printChange(
   { options, output }: Pick<CommandContext, 'options' | 'output'>,
   sentence: string,
   change: object,
+  warnings: readonly string[] = [],
 ): void {
-  output.data(options.flag('json') ? JSON.stringify(change) : sentence);
+  const fields = warnings.length === 0 ? change : { ...change, warnings };
+  output.data(options.flag('json') ? JSON.stringify(fields) : sentence);
+  for (const warning of warnings) output.note(`warning: ${warning}`);
 }
 
 /** Text to print (help or completions), or the arguments for the handler. */

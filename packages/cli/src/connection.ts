@@ -330,6 +330,7 @@ export async function endpointsOf(options: ParsedOptions): Promise<string> {
   if ('endpoints' in addresses) return addresses.endpoints;
   const groups = await withAdmin(options, (admin) => admin.brokerGroups.list());
   return groups
+    .filter(({ isDown }) => !isDown)
     .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))
     .filter((address) => address !== '')
     .join(';');

@@ -129,7 +129,7 @@ jest.mock('./connection.js', () => {
             if (name === 'cluster.upgradeStatus') return Promise.resolve(PENDING_UPGRADE);
             const [status] = responses['consumerGroups'] as ConsumerGroupStatus[];
             if (name === 'topics.inspect' && fake.topics.length === 0)
-              return Promise.reject(new Error('there is no such topic'));
+              return Promise.reject(new MqError('TOPIC_NOT_FOUND', 'there is no such topic'));
             return Promise.resolve(summariesOf(status!)[name] ?? responses[api]);
           },
       },
@@ -316,7 +316,7 @@ describe('administration', () => {
     expect(code).toBe(0);
     const topic = { name: 't', type: 'FIFO', queues: 3, permission: 6 };
     expect(fake.calls).toEqual([
-      ['topics.describe', 't'],
+      ['topics.inspect', 't'],
       ['topics.createOrUpdate', topic, { brokerGroup: 'broker-b' }],
     ]);
   });

@@ -5,14 +5,7 @@
  * Data goes to stdout and everything else to stderr. `bin/raftmq.js` calls `main` for every command
  * except `broker`, `namesrv`, `sim` and `chaos`.
  */
-import {
-  errorText,
-  isMqError,
-  nearest,
-  stopSignal,
-  unknownVariables,
-  VERSION,
-} from '@raftmq/base';
+import { errorText, isMqError, nearest, stopSignal, unknownVariables, VERSION } from '@raftmq/base';
 import { type CommandSpec, COMPLETE } from '@raftmq/base/arguments';
 import { type AdminClient } from '@raftmq/client';
 import { type Command, parseCommandLine, type ParsedOptions, UsageError } from './command.js';
@@ -35,7 +28,7 @@ const ROOT: CommandSpec = {
   subcommands: COMMANDS,
   notes: [
     'Run "raftmq help COMMAND" for the options of a command.',
-    'Exit codes: 0 success, 1 failure, 2 usage error, 70 internal error.',
+    'Exit codes: 0 success, 1 failure or incomplete result, 2 usage error, 70 internal error.',
   ],
 };
 
@@ -86,7 +79,10 @@ export async function main(
     const ended = command.endsBySignal
       ? work
       : Promise.race([work, interrupted(environment.signal)]);
-    return await (connects && !command.measures ? withDiagnosis(ended, options, output) : ended);
+    const code = await (connects && !command.measures
+      ? withDiagnosis(ended, options, output)
+      : ended);
+    return code === 0 && output.isIncomplete === true ? 1 : code;
   } catch (error) {
     return report(error, output, options);
   }

@@ -36,7 +36,7 @@ const binary: FoundMessage = {
 };
 const fake = {
   calls: [] as unknown[][],
-  found: { messages: [message], more: false, missingBytes: 0 } as FoundMessages,
+  found: { messages: [message], more: false, missingBytes: 0, missing: [] } as FoundMessages,
   traces: [] as MessageTrace[],
 };
 
@@ -92,7 +92,7 @@ describe('message get', () => {
   });
 
   test('exits with code 1 if nothing is found, and reports an incomplete search', async () => {
-    fake.found = { messages: [], more: false, missingBytes: 9 };
+    fake.found = { messages: [], more: false, missingBytes: 9, missing: [] };
     const { code, notes } = await run('message get M1');
     expect(code).toBe(1);
     expect(notes).toContain('MESSAGE_NOT_FOUND');
@@ -102,7 +102,7 @@ describe('message get', () => {
 
 describe('message query and list', () => {
   test('build the request from the flags', async () => {
-    fake.found = { messages: [message, binary], more: true, missingBytes: 5 };
+    fake.found = { messages: [message, binary], more: true, missingBytes: 5, missing: [] };
     const { data, notes } = await run(
       'message query --topic orders --key k1 --from 2026-01-01 --through 2026-01-02T00:00:00Z --count 3',
     );
@@ -122,7 +122,7 @@ describe('message query and list', () => {
     await run('message list --topic orders --from newest');
     expect(fake.calls[0]![1]).toMatchObject({ start: { kind: 'newest' }, count: 64 });
     const json = JSON.parse((await run('message list --topic orders --json')).data) as object;
-    expect(json).toMatchObject({ more: true, missingBytes: 5 });
+    expect(json).toMatchObject({ more: true, missingBytes: 5, missing: [] });
   });
 
   test.each([
@@ -157,6 +157,7 @@ describe('message trace', () => {
         groups: [{ group: 'g', status: 'CONSUMED' }],
         complete: false,
         missingBytes: 0,
+        missing: [],
       },
     ];
     const { data, notes } = await run('message trace M1');

@@ -9,6 +9,8 @@ export interface Output {
   note(line: string): void;
   /** The reader of stdout has closed it. */
   readonly isUnread?: boolean;
+  /** The result is incomplete, so the command cannot exit with code 0. */
+  isIncomplete?: boolean;
 }
 
 /** Write errors from a closed pipe (`| head`) or a closed terminal. */
@@ -45,12 +47,19 @@ export function sizeText(bytes: number): string {
   return `${Number((bytes / 1024 ** power).toFixed(1))}${SIZE_UNITS[power]}`;
 }
 
-/** Warns that a result lacks the share of some broker groups. */
+/** Says why a result is incomplete, and makes the command fail. Does nothing without reasons. */
+export function warnIncomplete(output: Output, reasons: readonly string[]): void {
+  for (const reason of reasons)
+    output.note(`warning: this result is incomplete, because ${reason}`);
+  output.isIncomplete ||= reasons.length > 0;
+}
+
+/** {@link warnIncomplete} for a result that lacks the share of some broker groups. */
 export function warnMissing(output: Output, missing: readonly MissingBrokerGroup[]): void {
-  for (const { brokerGroup, reason } of missing)
-    output.note(
-      `warning: this result is incomplete, because broker group ${brokerGroup} did not respond: ${reason}`,
-    );
+  warnIncomplete(
+    output,
+    missing.map((one) => `broker group ${one.brokerGroup} did not respond: ${one.reason}`),
+  );
 }
 
 /** A count with its noun: "1 queue", "8 queues". */

@@ -6,7 +6,6 @@
  */
 export { type AccessApi } from './admin/access-api.js';
 export {
-  type AccessChange,
   type AccessCheck,
   type AccessReport,
   type AclAction,
@@ -26,12 +25,11 @@ export {
   type UserType,
   type UserUpdate,
 } from './admin/access-model.js';
-export { type AdminClientOptions } from './admin/admin-calls.js';
+export { type AdminClientOptions, requireComplete } from './admin/admin-calls.js';
 export { AdminClient } from './admin/admin-client.js';
 export {
   type BrokerGroupsApi,
   type DecommissionOptions,
-  type ListBrokerGroupsOptions,
   type TransferLeadershipOptions,
 } from './admin/broker-groups-api.js';
 export {
@@ -136,7 +134,6 @@ export {
   type ScanMessagesOptions,
   type ScanResult,
   type SearchMessagesOptions,
-  type SearchResult,
   type TraceEvent,
   type TraceEventKind,
   type TraceMessageOptions,
@@ -148,6 +145,7 @@ export {
   type ConsumerGroupInfo,
   type ConsumerGroupStatus,
   type DeadLetterInfo,
+  type MetadataChange,
   type MissingBrokerGroup,
   type RaftGroupStatus,
   type RaftReplicaStatus,

@@ -78,6 +78,7 @@ export class Caller {
 
   async #brokers(): Promise<string> {
     const addresses = (await this.admin.brokerGroups.list())
+      .filter(({ isDown }) => !isDown)
       .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))
       .filter((address) => address !== '');
     if (addresses.length > 0) return addresses.join(';');

@@ -44,7 +44,9 @@ test('a bundle has all nodes that run, lists the others, and has no secret or bo
   const down = await cluster.follower();
   await down.kill();
   const file = join(cluster.directory, 'bundle.tar.gz');
-  const result = JSON.parse(await cluster.run('debug', 'bundle', '--output', file, '--json'));
+  const { code, stdout } = await cluster.cli(['debug', 'bundle', '--output', file, '--json']);
+  expect(code).toBe(1);
+  const result = JSON.parse(stdout);
   const read = (name: string): string =>
     execFileSync('tar', ['-xzOf', file, `raftmq-debug/${name}`], { maxBuffer: 2 ** 24 }).toString();
   const { nodes, missing } = JSON.parse(read('manifest.json')) as {

@@ -28,8 +28,11 @@ beforeAll(async () => {
   );
 });
 
-const create = (name: string, type: TopicInfo['type'] = 'NORMAL', client = admin): Promise<void> =>
-  client.topics.create({ name, type, queues: 3, permission: 6 });
+const create = (
+  name: string,
+  type: TopicInfo['type'] = 'NORMAL',
+  client = admin,
+): Promise<unknown> => client.topics.create({ name, type, queues: 3, permission: 6 });
 /** Two of three messages go to the first broker group. */
 const send = (i: number, message: MessageInput): Promise<SendReceipt> =>
   producers[Number(i % 3 === 0)]!.send(message);

@@ -243,7 +243,7 @@ describe('lists over two broker groups', () => {
   test('name a broker group that is down, and a reset fails', async () => {
     const first = cluster.adminAt(cluster.node());
     await waitFor(
-      async () => (await first.brokerGroups.list({ includeDown: true })).length === 2,
+      async () => (await first.brokerGroups.list()).length === 2,
       'broker-a knows broker-b',
     );
     await cluster.node(0, 'broker-b').stop();
@@ -260,7 +260,7 @@ describe('lists over two broker groups', () => {
     await expect(admin.topics.inspect('other')).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
     for (const line of ['topic list', 'topic describe even', 'group list', 'group describe even'])
       expect(await cluster.cli(line)).toMatchObject({
-        code: 0,
+        code: 1,
         stderr: expect.stringMatching(/incomplete.*broker-b/),
       });
     expect((await cluster.cli('consumer progress right')).code).toBe(1);

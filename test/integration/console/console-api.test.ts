@@ -161,7 +161,7 @@ test('a dry run changes nothing, and a change is visible at once', async () => {
   const preview = await api('PUT /settings/logLevel?dryRun=true', { value: 'debug' });
   expect(preview.json).toMatchObject({ current: [{ source: 'default' }] });
   expect(await logLevel()).toMatchObject({ source: 'default' });
-  expect((await api('PUT /settings/logLevel', { value: 'debug' })).json).toEqual({});
+  expect((await api('PUT /settings/logLevel', { value: 'debug' })).json).toEqual({ warnings: [] });
   expect(await logLevel()).toMatchObject({ source: 'cluster', value: 'debug' });
 });
 

@@ -54,7 +54,7 @@ test('a preview counts the messages, and changes nothing', async () => {
     skipped: 3,
     redelivered: 0,
   });
-  expect(await json('POST /topics/dry/purge?dryRun', {})).toEqual({ messages: 3, down: [] });
+  expect(await json('POST /topics/dry/purge?dryRun', {})).toEqual({ messages: 3, missing: [] });
   expect(await json('DELETE /topics/dry?dryRun')).toMatchObject({ topic: { messages: 3 } });
   expect(await json('DELETE /groups/dry?dryRun')).toMatchObject({ group: { lag: 3 } });
   const limits = { retentionMs: 1, retentionBytes: 1 };

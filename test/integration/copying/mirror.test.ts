@@ -39,7 +39,7 @@ class Side {
     );
   }
 
-  put(name: string, type: TopicInfo['type'] = 'NORMAL', queues = 1): Promise<void> {
+  put(name: string, type: TopicInfo['type'] = 'NORMAL', queues = 1): Promise<unknown> {
     return this.admin.topics.createOrUpdate({ name, type, queues, permission: 6 });
   }
 

@@ -90,7 +90,7 @@ const countOf = (body: string): number => received.filter((other) => other === b
 
 const noneIsOpen = (): Promise<boolean> =>
   waitFor(
-    async () => (await admin.transactions.list()).length === 0,
+    async () => (await admin.transactions.list()).transactions.length === 0,
     'all transactions are decided',
   );
 
@@ -112,7 +112,7 @@ describe('transactions of a group of three', () => {
       expect(checked).toEqual([]);
       await producer.close();
     }
-    expect(await admin.transactions.list()).toEqual([]);
+    expect((await admin.transactions.list()).transactions).toEqual([]);
   });
 
   test('another producer, at another replica, handles the checks of a producer that is gone', async () => {
@@ -144,7 +144,7 @@ describe('transactions of a group of three', () => {
     );
     const id = receipt.transactionId;
     await waitFor(
-      async () => (await admin.transactions.list({ state: 'parked' })).length === 1,
+      async () => (await admin.transactions.list({ state: 'parked' })).transactions.length === 1,
       'it is parked',
     );
     expect(checked).toHaveLength(CHECK_MAX);

@@ -75,7 +75,7 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
   const { queues } = (await admin.topics.describe('notes')).at(-1)!;
   expect(queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0)).toBeGreaterThanOrEqual(2);
   await waitFor(
-    async () => (await admin.brokerGroups.list({ includeDown: true })).length === 1,
+    async () => (await admin.brokerGroups.list()).length === 1,
     'broker-a is no longer listed',
   );
 });

@@ -149,7 +149,7 @@ describe.each(Array.from({ length: count }, (_, at) => FORMAT_VERSION_MIN + at))
           to: FORMAT_VERSION_MAX,
         });
         expect(identityOf(dataDir).formatVersion).toBe(FORMAT_VERSION_MAX);
-        for (const transaction of await admin.transactions.list())
+        for (const transaction of (await admin.transactions.list()).transactions)
           await admin.transactions.commit(transaction);
         await Promise.all(consumers.map((consumer) => consumer.start()));
         const bodies: string[] = [];

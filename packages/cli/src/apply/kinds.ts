@@ -2,12 +2,13 @@
 import pMap from 'p-map';
 import { formatDuration, isMqError, MqError } from '@raftmq/base';
 import {
-  type AccessChange,
+  type MetadataChange,
   type AdminClient,
   type ConsumerGroupInfo,
   type Identity,
   type Quota,
   type TopicInfo,
+  requireComplete,
 } from '@raftmq/client';
 import {
   checkGroupName,
@@ -71,8 +72,8 @@ export interface Kind<
     given: Given<Spec> | null,
   ): Promise<string | null>;
   /** @param changed the identifying fields, and the fields that change */
-  put(cluster: Cluster, stored: Stored | null, changed: Given<Spec>): Promise<void>;
-  remove(cluster: Cluster, stored: Stored): Promise<void>;
+  put(cluster: Cluster, stored: Stored | null, changed: Given<Spec>): Promise<unknown>;
+  remove(cluster: Cluster, stored: Stored): Promise<unknown>;
 }
 
 interface StoredTopic extends TopicSpec {
@@ -205,15 +206,11 @@ async function topicDeletionRefusal(
 
 /** @throws MqError HA_NOT_AVAILABLE if a broker group does not respond */
 async function hasPendingMessages(admin: AdminClient, topic: string): Promise<boolean> {
-  if ((await admin.transactions.list({ topic, limit: 1 })).length > 0) return true;
+  const { transactions } = requireComplete(await admin.transactions.list({ topic, limit: 1 }));
+  if (transactions.length > 0) return true;
   for (let cursor: string | undefined; ;) {
-    const page = await admin.delayedMessages.list({ topic, count: 1, cursor });
+    const page = requireComplete(await admin.delayedMessages.list({ topic, count: 1, cursor }));
     if (page.messages.length > 0) return true;
-    if (page.missing.length > 0)
-      throw new MqError(
-        'HA_NOT_AVAILABLE',
-        `broker group ${page.missing[0]!.brokerGroup} did not list the delayed messages of topic ${topic}; run the command again`,
-      );
     if (page.cursor === null) return false;
     cursor = page.cursor;
   }
@@ -245,8 +242,9 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
   },
   refusal: async ({ admin, allowsLoss }, stored, changed) => {
     if (changed !== null) return null;
-    const { members, deadLetters, retrying } = (await admin.consumerGroups.inspect(stored!.name))
-      .summary;
+    const { members, deadLetters, retrying } = requireComplete(
+      await admin.consumerGroups.inspect(stored!.name),
+    ).summary;
     if (members > 0)
       return `it has ${counted(members, 'connected consumer')}; stop its consumers first`;
     return deadLetters + retrying > 0 && !allowsLoss
@@ -328,7 +326,7 @@ export const users: Kind<UserSpec, UserSpec> = {
   remove: (cluster, { name }) => report(cluster, cluster.admin.access.deleteUser(name)),
 };
 
-async function report({ warn }: Cluster, change: Promise<AccessChange>): Promise<void> {
+async function report({ warn }: Cluster, change: Promise<MetadataChange>): Promise<void> {
   for (const warning of (await change).warnings) warn(warning);
 }
 

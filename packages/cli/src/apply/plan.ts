@@ -26,7 +26,7 @@ export interface Change {
   readonly fields: readonly FieldChange[];
   /** Why the change must not be made. */
   readonly refusal: string | null;
-  readonly make: () => Promise<void>;
+  readonly make: () => Promise<unknown>;
 }
 
 export interface Plan {

@@ -1,4 +1,4 @@
-import { type AccessChange, type AclEntry } from '@raftmq/client';
+import { type MetadataChange, type AclEntry } from '@raftmq/client';
 import { type CommandContext, printChange } from '../command.js';
 import { addressesOf, securityOf } from '../connection.js';
 import { table } from '../output.js';
@@ -10,10 +10,9 @@ export function printAccessChange(
   context: CommandContext,
   sentence: string,
   fields: object,
-  { warnings }: AccessChange,
+  { warnings }: MetadataChange,
 ): number {
-  printChange(context, sentence, { ...fields, warnings });
-  for (const warning of warnings) context.output.note(`warning: ${warning}`);
+  printChange(context, sentence, { ...fields, warnings }, warnings);
   return 0;
 }
 

@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { Document, isScalar, stringify, visit } from 'yaml';
-import { errorText, MqError } from '@raftmq/base';
+import { errorText } from '@raftmq/base';
 import { declaredIn } from '../apply/declared.js';
 import { readDocuments } from '../apply/input.js';
 import { type Cluster, KINDS, users } from '../apply/kinds.js';
@@ -212,32 +212,17 @@ export const exportCommand: Command = {
   },
 };
 
-/** Connects to every broker group, because a missing one would make its topics look absent. */
 function withCluster(
-  context: CommandContext,
+  { options, output }: CommandContext,
   run: (cluster: Cluster) => Promise<number>,
 ): Promise<number> {
-  const { options, output } = context;
-  return withAdmin(options, async (admin) => {
-    const groups = await admin.brokerGroups.list({ includeDown: true });
-    const down = groups.find(({ isDown }) => isDown);
-    if (down !== undefined)
-      throw new MqError(
-        'HA_NOT_AVAILABLE',
-        `broker group ${down.name} is down; run the command again when it is back, or remove it with "raftmq cluster forget"`,
-      );
-    const cluster: Cluster = {
+  return withAdmin(options, async (admin) =>
+    run({
       admin,
-      brokerGroups: groups.map(({ name }) => name).sort(),
+      brokerGroups: (await admin.brokerGroups.list()).map(({ name }) => name),
       identity: await admin.access.whoAmI(),
       allowsLoss: options.flag('allow-message-loss'),
       warn: (text) => output.note(`warning: ${text}`),
-    };
-    if ((await admin.brokerGroups.list()).length >= groups.length) return run(cluster);
-    const addresses = groups.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
-    const endpoints = addresses.filter((address) => address !== '').join(';');
-    return withAdmin(options.with({ endpoints, namesrv: undefined }), (all) =>
-      run({ ...cluster, admin: all }),
-    );
-  });
+    }),
+  );
 }

@@ -2,7 +2,7 @@ import { type AuditEvent, type Refusal, type RefusalReport } from '@raftmq/clien
 import { type Command, JSON_OPTION, type ParsedOptions, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime, printable, timeText } from '../message-text.js';
-import { counted, table } from '../output.js';
+import { counted, table, warnIncomplete } from '../output.js';
 
 const KINDS = ['change', 'refusal'] as const;
 const RESULTS = ['success', 'failure', 'unknown', 'refused', 'would-refuse'] as const;
@@ -52,10 +52,10 @@ export const auditCommand: Command = {
       cursor: options.text('cursor'),
     };
     const page = await withAdmin(options, (admin) => admin.audit.list(query));
+    warnIncomplete(output, page.warnings);
     if (options.flag('json')) return printJson(output, page);
     const heads = 'TIME BROKER USER ADDRESS ACTION RESOURCE RESULT COUNT DETAILS'.split(' ');
     for (const line of table(heads, page.events.map(eventRow))) output.data(line);
-    for (const sentence of page.warnings) output.note(sentence);
     if (page.nextCursor !== null)
       output.note(`there are older events: add --cursor ${page.nextCursor}`);
     return 0;

@@ -114,7 +114,7 @@ export const backupCommand: Command = {
 
 /** Includes broker groups that are down, because a backup without them is incomplete. */
 async function chosenGroups(admin: AdminClient, name: string): Promise<readonly BrokerGroupInfo[]> {
-  const groups = await admin.brokerGroups.list({ includeDown: true });
+  const groups = await admin.brokerGroups.list();
   const chosen = groups.filter((group) => name === '' || group.name === name);
   if (chosen.length > 0) return chosen;
   const names = groups.map((group) => group.name).join(', ');

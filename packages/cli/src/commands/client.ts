@@ -3,7 +3,7 @@ import { type ConnectedClient } from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { printable } from '../message-text.js';
-import { table } from '../output.js';
+import { table, warnIncomplete } from '../output.js';
 
 /** `raftmq client list`. */
 export const clientListCommand: Command = {
@@ -31,6 +31,7 @@ export const clientListCommand: Command = {
     };
     const limit = options.integer('limit', 1, 20_000);
     const all = await withAdmin(options, (admin) => admin.clients.list(only));
+    warnIncomplete(output, all.warnings);
     const clients = all.clients.slice(0, limit);
     const more = all.more || all.clients.length > limit;
     if (options.flag('json')) return printJson(output, { ...all, clients, more });
@@ -47,7 +48,6 @@ export const clientListCommand: Command = {
       'FILTER',
     ];
     for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
-    for (const sentence of all.warnings) output.note(sentence);
     if (more)
       output.note('there are more clients: raise --limit, or filter with --group or --topic');
     return 0;

@@ -37,6 +37,7 @@ export const clusterUpgradeCommand: Command = {
       return 0;
     }
     const status = await withAdmin(options, ({ cluster }) => cluster.upgradeStatus());
+    output.isIncomplete = status.state === 'unknown';
     if (options.flag('json')) return printJson(output, status);
     const rows = status.replicas.map((one) => [
       one.brokerGroup,

@@ -15,7 +15,7 @@ export const clusterListCommand: Command = {
   run: async ({ options, output }) => {
     const [groups, upgrade] = await withAdmin(options, (admin) =>
       Promise.all([
-        admin.brokerGroups.list({ includeDown: true }),
+        admin.brokerGroups.list(),
         // The list is most needed when brokers are unreachable, so it does not depend on them.
         Promise.race([
           admin.cluster.upgradeStatus().catch(() => null),

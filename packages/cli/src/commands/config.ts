@@ -1,6 +1,6 @@
 import { type Command, JSON_OPTION, printJson, printChange, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { table } from '../output.js';
+import { table, warnIncomplete } from '../output.js';
 
 /** `raftmq config list`. */
 export const configListCommand: Command = {
@@ -17,6 +17,7 @@ export const configListCommand: Command = {
   ],
   run: async ({ options, output }) => {
     const found = await withAdmin(options, (admin) => admin.settings.list());
+    warnIncomplete(output, found.warnings);
     const settings = found.settings.filter(
       ({ live, advanced, source }) =>
         live ||
@@ -32,7 +33,6 @@ export const configListCommand: Command = {
       value,
     ]);
     for (const line of table(['SETTING', 'FROM', 'BROKERS', 'VALUE'], rows)) output.data(line);
-    for (const sentence of found.warnings) output.note(sentence);
     return 0;
   },
 };
@@ -41,13 +41,14 @@ const change: Command['run'] = async ({ positionals, options, output }) => {
   const [name = '', value = null] = positionals;
   if (value === '')
     throw new UsageError('the value is empty; use "raftmq config unset" to revert a setting');
-  await withAdmin(options, (admin) =>
+  const { warnings } = await withAdmin(options, (admin) =>
     value === null ? admin.settings.unset(name) : admin.settings.set(name, value),
   );
   printChange(
     { options, output },
     `${name} is now ${value ?? 'the startup value'} on every broker`,
     { name, value },
+    warnings,
   );
   return 0;
 };

@@ -16,7 +16,9 @@ jest.mock('../connection.js', () => {
   const real = new client.AdminClient({ endpoints: '127.0.0.1:1' });
   real.close();
   const consumerGroups = {
-    describe: (name: string): Promise<{ brokerGroup: string; progress: object[] }[]> => {
+    describe: (
+      name: string,
+    ): Promise<{ brokerGroup: string; group: object; progress: object[] }[]> => {
       fake.calls.push(['describe', name]);
       const group = { name: 'g', fifo: true, maxAttempts: 5, consumeFrom: { kind: 'last' } };
       const entry = { topic: 't', queueId: 1, committedOffset: 3, maxOffset: 9, inFlight: 2 };
@@ -33,12 +35,17 @@ jest.mock('../connection.js', () => {
       const queues = status.progress.map((one) => ({ brokerGroup: status.brokerGroup, ...one }));
       return { queues, missing: [] };
     },
-    // The real method, which merges the changes through the fake `describe` and `createOrUpdate`.
+    configs: async (name: string) => {
+      const [status] = await consumerGroups.describe(name);
+      if (status === undefined) throw new MqError('CONSUMER_GROUP_NOT_FOUND', 'no such group');
+      return [status.group];
+    },
+    // The real method, which merges the changes through the fake `configs` and `createOrUpdate`.
     // eslint-disable-next-line @typescript-eslint/unbound-method
     update: real.consumerGroups.update,
     createOrUpdate: (...values: unknown[]) => {
       fake.calls.push(['createOrUpdate', ...values]);
-      return Promise.resolve();
+      return Promise.resolve({ warnings: [] });
     },
     resetOffsets: (request: unknown) => {
       fake.calls.push(['resetOffsets', request]);

@@ -20,7 +20,6 @@ export const consumerProgressCommand: Command = {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['Exits with code 1 if a broker group did not respond, because the lag is then too low.'],
   run: async ({ positionals, options, output }) => {
     const group = positionals[0]!;
     const topic = options.text('topic');
@@ -28,13 +27,12 @@ export const consumerProgressCommand: Command = {
       admin.consumerGroups.inspect(group, { limit: 0 }),
     );
     warnMissing(output, missing);
-    const code = missing.length === 0 ? 0 : 1;
     const queues = all.filter((entry) => topic === '' || entry.topic === topic);
     const lag = queues.reduce((sum, queue) => sum + queue.lag, 0);
     const lagEstimated = queues.some((queue) => queue.lagEstimated);
     const inFlight = queues.reduce((sum, queue) => sum + queue.inFlight, 0);
     if (options.flag('json'))
-      return printJson(output, { group, lag, lagEstimated, inFlight, queues, missing }) || code;
+      return printJson(output, { group, lag, lagEstimated, inFlight, queues, missing });
     const rows = queues.map((queue) => [
       queue.brokerGroup,
       queue.topic,
@@ -48,7 +46,7 @@ export const consumerProgressCommand: Command = {
     for (const line of table(heads, rows)) output.data(line);
     for (const line of refusals(queues)) output.data(line);
     output.data(`${group}: lag ${amount(lag, lagEstimated)}, in flight ${inFlight}`);
-    return code;
+    return 0;
   },
 };
 

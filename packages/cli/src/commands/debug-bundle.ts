@@ -40,7 +40,7 @@ export const debugBundleCommand: Command = {
   },
   notes: [
     'The archive has no passwords, keys or message bodies. It has addresses, and the names of topics, consumer groups, clients and users.',
-    'With access control, you must be a Super user. Nodes that do not respond are listed in manifest.json.',
+    'With access control, you must be a Super user. Nodes that do not respond are listed in manifest.json, and the exit code is then 1.',
   ],
   run: async ({ options, output }) => {
     const createdAt = new Date().toISOString();
@@ -59,7 +59,7 @@ export const debugBundleCommand: Command = {
       `wrote ${file}: ${counted(nodes.length, 'node')}, ${Math.ceil(archive.length / 1024)} KiB`,
       { file, sizeBytes: archive.length, nodes, missing },
     );
-    return 0;
+    return missing.length === 0 ? 0 : 1;
   },
 };
 

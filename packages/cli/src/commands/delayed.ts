@@ -3,6 +3,7 @@ import {
   type AdminClient,
   type DelayedMessage,
   type ListDelayedMessagesOptions,
+  type DelayedMessagePage,
 } from '@raftmq/client';
 import {
   type Command,
@@ -13,7 +14,7 @@ import {
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { optionalTime, printable, timeText } from '../message-text.js';
-import { counted, type Output, table, warnMissing } from '../output.js';
+import { counted, table, warnMissing } from '../output.js';
 
 /** `raftmq delayed list`. */
 export const delayedListCommand: Command = {
@@ -39,7 +40,8 @@ export const delayedListCommand: Command = {
       throughMs: throughMsOf(options),
     };
     const count = options.integer('count', 1, 1_000_000);
-    const found = await withAdmin(options, (admin) => collect(admin, query, count, output));
+    const found = await withAdmin(options, (admin) => collect(admin, query, count));
+    warnMissing(output, found.missing);
     if (options.flag('json')) return printJson(output, found);
     const rows = found.messages.map((message) => [
       timeText(message.dueMs),
@@ -65,8 +67,7 @@ async function collect(
   admin: AdminClient,
   query: ListDelayedMessagesOptions,
   count: number,
-  output: Output,
-): Promise<{ readonly messages: readonly DelayedMessage[]; readonly more: boolean }> {
+): Promise<Omit<DelayedMessagePage, 'cursor'> & { readonly more: boolean }> {
   const messages: DelayedMessage[] = [];
   for (let cursor: string | undefined; ;) {
     const page = await admin.delayedMessages.list({
@@ -75,10 +76,8 @@ async function collect(
       cursor,
     });
     messages.push(...page.messages);
-    if (page.cursor === null || messages.length >= count) {
-      warnMissing(output, page.missing);
-      return { messages, more: page.cursor !== null };
-    }
+    if (page.cursor === null || messages.length >= count)
+      return { messages, more: page.cursor !== null, missing: page.missing };
     cursor = page.cursor;
   }
 }

@@ -1,5 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { type DeadLetterInfo, type DeadLetterSelection, type AdminClient } from '@raftmq/client';
+import {
+  type DeadLetterInfo,
+  type DeadLetterSelection,
+  type AdminClient,
+  type ListDeadLettersOptions,
+} from '@raftmq/client';
 import {
   type Command,
   JSON_OPTION,
@@ -25,11 +30,13 @@ const FILTER_OPTION: OptionTable = {
     doc: 'dead-lettered at or after: a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
   },
   through: { value: 'TIME', doc: 'dead-lettered at or before' },
+  'broker-group': { value: 'NAME', doc: 'only on this broker group' },
 };
 
 /** The conditions that the brokers evaluate. */
-function brokerSelection(options: ParsedOptions): DeadLetterSelection {
+function brokerSelection(options: ParsedOptions): Omit<ListDeadLettersOptions, 'consumerGroup'> {
   return {
+    brokerGroup: options.text('broker-group') || undefined,
     reason: options.text('reason'),
     fromMs: optionalTime(options, 'from'),
     throughMs: optionalTime(options, 'through'),

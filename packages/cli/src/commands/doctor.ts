@@ -64,6 +64,7 @@ function unreachable(error: unknown): Diagnosis {
     replicas: 0,
     findings: [finding],
     leaderChanges: [],
+    missing: [],
     nodes: [],
   };
 }

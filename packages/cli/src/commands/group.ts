@@ -39,12 +39,12 @@ export const groupCreateCommand: Command = {
       maxAttempts: options.integer('max-attempts', 1, consumeLimits.groupAttemptsMax),
       ...groupChanges(options),
     };
-    await withAdmin(options, (admin) =>
+    const { warnings } = await withAdmin(options, (admin) =>
       admin.consumerGroups[options.flag('if-new') ? 'create' : 'createOrUpdate'](group),
     );
     const order = group.fifo ? 'in order' : 'concurrent';
     const sentence = `consumer group ${group.name} (${order}, ${counted(group.maxAttempts, 'attempt')}) is ready`;
-    printChange({ options, output }, sentence, group);
+    printChange({ options, output }, sentence, group, warnings);
     return 0;
   },
 };
@@ -75,8 +75,15 @@ export const groupUpdateCommand: Command = {
       ...groupChanges(options),
     };
     if (Object.keys(changes).length === 0) throw new UsageError('no setting to change was given');
-    await withAdmin(options, (admin) => admin.consumerGroups.update(name, changes));
-    printChange({ options, output }, `consumer group ${name} is updated`, { name, ...changes });
+    const { warnings } = await withAdmin(options, (admin) =>
+      admin.consumerGroups.update(name, changes),
+    );
+    printChange(
+      { options, output },
+      `consumer group ${name} is updated`,
+      { name, ...changes },
+      warnings,
+    );
     return 0;
   },
 };
@@ -90,14 +97,13 @@ export const groupDeleteCommand: Command = {
   ],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    const counts = await withAdmin(options, async (admin) => {
+    const { warnings, ...counts } = await withAdmin(options, async (admin) => {
       const found = await countFailed(admin, name).catch((error: unknown) => {
-        // The user may be allowed to delete the group, but not to read its topics.
+        // A broker group may be down, or the user may not be allowed to read the group's topics.
         if (isMqError(error)) return { deadLetters: null, retries: null };
         throw error;
       });
-      await admin.consumerGroups.delete(name);
-      return found;
+      return { ...found, warnings: (await admin.consumerGroups.delete(name)).warnings };
     });
     const { deadLetters, retries } = counts;
     const what =
@@ -105,7 +111,7 @@ export const groupDeleteCommand: Command = {
         ? 'its dead letters and pending retries, which could not be counted'
         : `${counted(deadLetters, 'dead letter')} and ${retries} pending retr${retries === 1 ? 'y' : 'ies'}`;
     const sentence = `consumer group ${name} is deleted, with ${what}`;
-    printChange({ options, output }, sentence, { name, ...counts });
+    printChange({ options, output }, sentence, { name, ...counts }, warnings);
     return 0;
   },
 };

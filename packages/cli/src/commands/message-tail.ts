@@ -1,7 +1,8 @@
-import { type FoundMessage } from '@raftmq/client';
+import { type FoundMessage, type MissingBrokerGroup } from '@raftmq/client';
 import { type Command, JSON_OPTION } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { bodyPreview, FILTER_OPTIONS, messageJson, printable, timeText } from '../message-text.js';
+import { warnMissing } from '../output.js';
 
 const BODY_SIZE_MAX = 64 * 1024;
 const PREVIEW_LENGTH = 200;
@@ -26,6 +27,7 @@ export const messageTailCommand: Command = {
     const last = options.integer('last', 0, 64);
     let left = options.has('count') ? options.integer('count', 1, 1e9) : Infinity;
     return withAdmin(options, async (admin) => {
+      const missing = new Map<string, MissingBrokerGroup>();
       const messages = admin.messages.tail({
         topic,
         last,
@@ -33,12 +35,17 @@ export const messageTailCommand: Command = {
         sql: options.text('sql'),
         maxBodyBytes: BODY_SIZE_MAX,
         signal,
-        onWaiting: (group, { message }) => output.note(`waiting for ${group}: ${message}`),
+        onWaiting: (brokerGroup, { message: reason }) => {
+          missing.set(brokerGroup, { brokerGroup, reason });
+          output.note(`waiting for ${brokerGroup}: ${reason}`);
+        },
+        onResumed: (brokerGroup) => missing.delete(brokerGroup),
       });
       for await (const message of messages) {
         output.data(options.flag('json') ? JSON.stringify(messageJson(message)) : lineOf(message));
         if (--left === 0 || output.isUnread === true) break;
       }
+      warnMissing(output, [...missing.values()]);
       return 0;
     });
   },

@@ -140,12 +140,13 @@ export const messageGetCommand: Command = {
     const found = await withAdmin(options, (admin) => admin.messages.findById(id, { topic }));
     if (found.messages.length === 0)
       throw messageNotFound({ messageId: id, topic, missingBytes: found.missingBytes });
-    const { more, missingBytes } = found;
+    const { more, missingBytes, missing } = found;
+    warnMissing(output, missing);
     if (more) output.note('more messages have this ID; use --topic, or raise maxQueryMessages');
     const note = missingNote(missingBytes);
     if (note !== null) output.note(note);
     if (options.flag('json'))
-      return printJson(output, { messages: found.messages.map(messageJson) });
+      return printJson(output, { messages: found.messages.map(messageJson), missing });
     found.messages.forEach((message, i) => {
       if (i > 0) output.data('');
       for (const line of messageLines(message)) output.data(line);
@@ -192,7 +193,8 @@ export const messageQueryCommand: Command = {
       }),
     );
     showMessages(found, options.flag('json'), output);
-    if (found.messages.length === 0) output.note(`no message of topic ${topic} has the key ${key}`);
+    if (found.messages.length + found.missing.length === 0)
+      output.note(`no message of topic ${topic} has the key ${key}`);
     return 0;
   },
 };
@@ -221,8 +223,8 @@ export const messageSearchCommand: Command = {
       }),
     );
     showMessages(found, options.flag('json'), output, true);
-    warnMissing(output, found.missing);
-    if (found.messages.length === 0) output.note(`no message has the ID or key ${printable(text)}`);
+    if (found.messages.length + found.missing.length === 0)
+      output.note(`no message has the ID or key ${printable(text)}`);
     return 0;
   },
 };
@@ -234,7 +236,8 @@ function showMessages(
   output: Output,
   withTopic = false,
 ): void {
-  const { messages, more, missingBytes } = found;
+  const { messages, more, missingBytes, missing } = found;
+  warnMissing(output, missing);
   if (json) {
     output.data(JSON.stringify({ ...found, messages: messages.map(messageJson) }));
   } else {
@@ -348,7 +351,6 @@ async function scan(
     scanned += page.scanned;
   } while (page.remaining > 0 && messages.length < count && scanned < maxScanned);
   const { remaining, missing } = page;
-  warnMissing(output, missing);
   if (remaining > 0 && messages.length < count)
     output.note(
       `stopped after ${scanned} messages; raise --max-scanned to examine the other ${remaining}`,
@@ -359,6 +361,7 @@ async function scan(
     messages,
     more: remaining > 0 && messages.length >= count,
     missingBytes: 0,
+    missing,
     scanned,
     remaining,
   };
@@ -385,6 +388,7 @@ export const messageTraceCommand: Command = {
     const traces = await withAdmin(options, (admin) =>
       admin.messages.trace(positionals[0]!, { topic: options.text('topic') }),
     );
+    warnMissing(output, traces[0]!.missing);
     if (options.flag('json')) return printJson(output, { traces: traces.map(traceJson) });
     traces.forEach((trace, i) => {
       if (i > 0) output.data('');

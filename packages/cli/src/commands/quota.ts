@@ -99,7 +99,7 @@ export const quotaSetCommand: Command = {
       throw new UsageError('give at least one limit, such as --send-messages 1000');
     const changes = Object.fromEntries(given.map((limit) => [limit, limitOf(options, limit)]));
     return withAdmin(options, async ({ quotas }) => {
-      await quotas.set(target.kind, target.name, changes);
+      const { warnings } = await quotas.set(target.kind, target.name, changes);
       const all = await quotas.list();
       const { limits = {} } =
         all.quotas.find(({ kind, name }) => kind === target.kind && name === target.name) ?? {};
@@ -109,7 +109,7 @@ export const quotaSetCommand: Command = {
           : `${QUOTA_FLAGS[limit]} ${amountText(limit, limits[limit])}`,
       );
       const sentence = `${quotaText(target)} is now: ${texts.join(', ') || 'no limits'}`;
-      printChange(context, sentence, { ...target, limits });
+      printChange(context, sentence, { ...target, limits }, warnings);
       for (const warning of all.warnings) output.note(warning);
       return 0;
     });
@@ -123,8 +123,10 @@ export const quotaDeleteCommand: Command = {
   options: { ...DEFAULT_OPTION, ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async (context) => {
     const target = targetOf(context);
-    await withAdmin(context.options, ({ quotas }) => quotas.delete(target.kind, target.name));
-    printChange(context, `${quotaText(target)} is deleted`, { ...target, deleted: true });
+    const { warnings } = await withAdmin(context.options, ({ quotas }) =>
+      quotas.delete(target.kind, target.name),
+    );
+    printChange(context, `${quotaText(target)} is deleted`, { ...target, deleted: true }, warnings);
     return 0;
   },
 };
@@ -143,6 +145,7 @@ export const quotaListCommand: Command = {
     const isWanted = (one: Pick<Quota, 'kind' | 'name'>): boolean =>
       one.kind === (kind ?? one.kind) && one.name === (name ?? one.name);
     const all = await withAdmin(options, (admin) => admin.quotas.list());
+    output.isIncomplete = all.incomplete;
     const [quotas, usage] = [all.quotas.filter(isWanted), all.usage.filter(isWanted)];
     if (options.flag('json')) return printJson(output, { ...all, quotas, usage });
     const rows = QUOTA_KINDS.flatMap((one) => [

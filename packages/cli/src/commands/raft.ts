@@ -4,7 +4,7 @@ import { type Promotion, type RaftReplicaStatus } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { timeText } from '../message-text.js';
-import { table } from '../output.js';
+import { table, warnMissing } from '../output.js';
 
 const DIGEST_LENGTH_SHOWN = 12;
 const EXIT_MUST_NOT_STOP = 3;
@@ -65,16 +65,21 @@ export const raftElectionsCommand: Command = {
   ],
   run: async ({ options, output }) => {
     const name = options.text('broker-group');
-    const { leaderChanges, nodes } = await withAdmin(options, (admin) => admin.cluster.diagnose());
+    const {
+      leaderChanges,
+      nodes,
+      missing: down,
+    } = await withAdmin(options, (admin) => admin.cluster.diagnose());
     const names = new Set(nodes.map(({ brokerGroup }) => brokerGroup));
     if (name !== '' && !names.has(name))
       throw new UsageError(
         `--broker-group is "${name}"; it must be one of ${[...names].join(', ')}`,
       );
-    const elections = leaderChanges.filter(
-      ({ brokerGroup }) => name === '' || brokerGroup === name,
-    );
-    if (options.flag('json')) return printJson(output, { elections });
+    const isWanted = (one: { brokerGroup: string }): boolean =>
+      name === '' || one.brokerGroup === name;
+    const [elections, missing] = [leaderChanges.filter(isWanted), down.filter(isWanted)];
+    warnMissing(output, missing);
+    if (options.flag('json')) return printJson(output, { elections, missing });
     const rows = elections.map((election) => [
       timeText(election.electedAtMs),
       election.brokerGroup,

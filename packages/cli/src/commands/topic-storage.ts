@@ -9,7 +9,7 @@ import {
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
-import { bytesOf, sizeText } from '../output.js';
+import { bytesOf, sizeText, warnMissing } from '../output.js';
 import { durationMsOf } from '../times.js';
 
 /** `raftmq topic retention`. */
@@ -37,6 +37,7 @@ export const topicRetentionCommand: Command = {
         name,
         ...storage,
       });
+      warnMissing(output, storage.missing);
       return 0;
     });
   },
@@ -63,17 +64,16 @@ export const topicPurgeCommand: Command = {
     const before = options.isFlag('before')
       ? { beforeMs: Math.max(0, parseTime('before', options.text('before'), Date.now())) }
       : {};
-    const { messages, down } = await withAdmin(options, (admin) =>
+    const { messages, missing } = await withAdmin(options, (admin) =>
       admin.topics.purge(name, { ...before, dryRun }),
     );
     printChange(
       { options, output },
       `${messages} messages of topic ${name} ${dryRun ? 'would be' : 'are'} dropped`,
-      { name, messages, dryRun, down },
+      { name, messages, dryRun, missing },
     );
-    for (const group of down)
-      output.note(`${group} is down and was not purged: run the command again when it is back`);
-    return down.length === 0 ? 0 : 1;
+    warnMissing(output, missing);
+    return 0;
   },
 };
 

@@ -1,8 +1,9 @@
-import { TOPIC_SORTS } from '@raftmq/client';
+import { isMqError } from '@raftmq/base';
+import { TOPIC_SORTS, type AdminClient, type TopicInfo } from '@raftmq/client';
 import { topicTypes } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { counted, sizeText, table, warnMissing } from '../output.js';
+import { counted, sizeText, table, warnMissing, type Output } from '../output.js';
 import { notePage, rateCell, summaryFlags, summaryOptionsOf } from './summary-options.js';
 
 const READ_AND_WRITE = 6;
@@ -36,29 +37,48 @@ export const topicCreateCommand: Command = {
     const permission = options.integer('perm', 0, READ_AND_WRITE);
     const ifNew = options.flag('if-new');
     let had = 0;
-    const topic = await withAdmin(options, async (admin) => {
-      const [known] = ifNew ? [] : await admin.topics.describe(name);
-      had = known?.topic.queues ?? 0;
+    const { topic, warnings } = await withAdmin(options, async (admin) => {
+      const known = ifNew ? null : await configOf(admin, name, output);
+      had = known?.queues ?? 0;
       const wanted = {
         name,
-        type: options.isFlag('type') ? type : (known?.topic.type ?? type),
-        queues: options.isFlag('queues') ? queues : (known?.topic.queues ?? queues),
-        permission: options.isFlag('perm') ? permission : (known?.topic.permission ?? permission),
+        type: options.isFlag('type') ? type : (known?.type ?? type),
+        queues: options.isFlag('queues') ? queues : (known?.queues ?? queues),
+        permission: options.isFlag('perm') ? permission : (known?.permission ?? permission),
       };
-      await admin.topics[ifNew ? 'create' : 'createOrUpdate'](wanted, {
+      const change = await admin.topics[known === null ? 'create' : 'createOrUpdate'](wanted, {
         brokerGroup: options.text('broker-group') || undefined,
       });
-      return wanted;
+      return { topic: wanted, ...change };
     });
     const sentence = `topic ${topic.name} (${topic.type}, ${counted(topic.queues, 'queue')} per broker group) is ready`;
     const rest =
       topic.queues < had
         ? '; the extra queues accept no new messages and are removed once consumed'
         : '';
-    printChange({ options, output }, sentence + rest, topic);
+    printChange({ options, output }, sentence + rest, topic, warnings);
     return 0;
   },
 };
+
+/**
+ * @returns undefined if the topic does not exist; null if it may exist on a broker group that is
+ * unavailable, so that its settings must not be replaced with defaults
+ */
+async function configOf(
+  admin: AdminClient,
+  name: string,
+  output: Output,
+): Promise<TopicInfo | null | undefined> {
+  try {
+    return (await admin.topics.inspect(name)).config;
+  } catch (error) {
+    if (isMqError(error) && error.code === 'TOPIC_NOT_FOUND') return undefined;
+    if (!isMqError(error) || error.code !== 'HA_NOT_AVAILABLE') throw error;
+    output.note(`continuing as with --if-new: ${error.message}`);
+    return null;
+  }
+}
 
 /** `raftmq topic delete`. */
 export const topicDeleteCommand: Command = {
@@ -66,8 +86,8 @@ export const topicDeleteCommand: Command = {
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    await withAdmin(options, (admin) => admin.topics.delete(name));
-    printChange({ options, output }, `topic ${name} is deleted`, { name });
+    const { warnings } = await withAdmin(options, (admin) => admin.topics.delete(name));
+    printChange({ options, output }, `topic ${name} is deleted`, { name }, warnings);
     return 0;
   },
 };

@@ -36,7 +36,8 @@ jest.mock('../connection.js', () => ({
     work({
       transactions: {
         describe: (...values: unknown[]) => respond(['get', ...values], [parked]),
-        list: (...values: unknown[]) => respond(['list', ...values], [parked]),
+        list: (...values: unknown[]) =>
+          respond(['list', ...values], { transactions: [parked], missing: [] }),
         resume: (...values: unknown[]) => respond(['resume', ...values], resumed),
       },
     }),

@@ -2,7 +2,7 @@ import { MqError } from '@raftmq/base';
 import { type TransactionInfo } from '@raftmq/client';
 import { type Command, JSON_OPTION, UsageError, printJson, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { table } from '../output.js';
+import { table, warnMissing } from '../output.js';
 
 /** `raftmq transaction get`. */
 export const transactionGetCommand: Command = {
@@ -74,11 +74,12 @@ export const transactionListCommand: Command = {
     const state = options.choice('state', ['pending', 'parked', 'all']);
     const limit = options.integer('limit', 1, LIMIT_MAX);
     const filter = { topic: options.text('topic'), ...(state === 'all' ? {} : { state }) };
-    const transactions = await withAdmin(options, (admin) =>
+    const { transactions, missing } = await withAdmin(options, (admin) =>
       admin.transactions.list({ ...filter, limit }),
     );
+    warnMissing(output, missing);
     if (options.flag('json'))
-      return printJson(output, { transactions: transactions.map(transactionJson) });
+      return printJson(output, { transactions: transactions.map(transactionJson), missing });
     const rows = transactions.map((transaction) => [
       transaction.transactionId,
       transaction.topic,

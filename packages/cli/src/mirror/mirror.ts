@@ -239,9 +239,8 @@ export class Mirror {
       await from.createOrUpdate({ name: own, fifo: false, maxAttempts: 1 });
     const targetGroups = new Map((await to.list()).map(({ group }) => [group.name, group]));
     const present = new Set<string>();
-    for (const [name, config] of new Map(
-      (await from.list()).map(({ group }) => [group.name, group]),
-    )) {
+    for (const config of await from.configs()) {
+      const { name } = config;
       if (isMirrorGroup(name) || chosen?.has(name) === false) continue;
       // A group that started at "last" on the standby would skip its backlog.
       const group = { ...config, consumeFrom: { kind: 'first' } } as const;

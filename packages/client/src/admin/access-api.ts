@@ -1,7 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { statusCode } from '@raftmq/protocol';
 import {
-  type AccessChange,
   type AccessCheck,
   type AccessReport,
   type AclEntry,
@@ -23,6 +22,7 @@ import {
   type ResultMethod,
 } from './admin-calls.js';
 import { callEveryReplica, describeFailures } from './every-replica.js';
+import { type MetadataChange } from './model.js';
 
 type ChangeMethod = 'CreateUser' | 'UpdateUser' | 'DeleteUser' | 'ChangeAcl';
 
@@ -75,7 +75,7 @@ export class AccessApi {
    * @throws MqError `PRECONDITION_FAILED` if the user exists with other values, or the cluster has
    *   no secret
    */
-  createUser({ name, password, type, enabled, acl }: NewUser): Promise<AccessChange> {
+  createUser({ name, password, type, enabled, acl }: NewUser): Promise<MetadataChange> {
     return this.#change('CreateUser', { name, password, type, status: statusOf(enabled), acl });
   }
 
@@ -108,7 +108,7 @@ export class AccessApi {
    * Changes the password, type or status of a user.
    * @throws MqError `PRECONDITION_FAILED` for the last enabled Super user, unless `force` is set
    */
-  async updateUser(name: string, update: UserUpdate): Promise<AccessChange> {
+  async updateUser(name: string, update: UserUpdate): Promise<MetadataChange> {
     const { password, type, enabled, force } = update;
     if (password === '') throw new MqError('BAD_REQUEST', 'password can not be blank');
     return this.#change('UpdateUser', { name, password, type, status: statusOf(enabled), force });
@@ -118,7 +118,7 @@ export class AccessApi {
    * Deletes a user and its ACL.
    * @throws MqError `PRECONDITION_FAILED` for the last enabled Super user, unless `force` is set
    */
-  deleteUser(name: string, options: { readonly force?: boolean } = {}): Promise<AccessChange> {
+  deleteUser(name: string, options: { readonly force?: boolean } = {}): Promise<MetadataChange> {
     return this.#change('DeleteUser', { name, force: options.force });
   }
 
@@ -145,7 +145,7 @@ export class AccessApi {
     user: string,
     entries: readonly AclEntryInput[],
     options: { readonly replace?: boolean } = {},
-  ): Promise<AccessChange> {
+  ): Promise<MetadataChange> {
     return this.#change('ChangeAcl', { user, grant: entries, replace: options.replace });
   }
 
@@ -153,7 +153,7 @@ export class AccessApi {
    * Removes actions or whole entries. A resource must be spelled as in its entry.
    * @throws MqError `NOT_FOUND` if the user has none of them
    */
-  revoke(user: string, entries: readonly AclRevocation[]): Promise<AccessChange> {
+  revoke(user: string, entries: readonly AclRevocation[]): Promise<MetadataChange> {
     return this.#change('ChangeAcl', { user, revoke: entries });
   }
 
@@ -188,7 +188,7 @@ export class AccessApi {
   async #change<M extends ChangeMethod>(
     method: M,
     request: AdminRequest<M>,
-  ): Promise<AccessChange> {
+  ): Promise<MetadataChange> {
     const { warnings } = await this.#call(method, request);
     return { warnings };
   }

@@ -65,12 +65,6 @@ export interface UserUpdate extends Partial<Pick<NewUser, 'password' | 'type' | 
   readonly force?: boolean;
 }
 
-/** The result of a change to a user or an ACL. */
-export interface AccessChange {
-  /** One for each broker group that does not have the change yet, and for each part without effect. */
-  readonly warnings: readonly string[];
-}
-
 /** How a broker sees the caller. */
 export interface Identity {
   /** The setting `accessControl` of the broker that responded. */

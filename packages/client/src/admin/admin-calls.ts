@@ -1,3 +1,9 @@
+/*
+ * How admin calls reach the cluster. `brokerGroups` is the only discovery: it finds every broker
+ * group, whichever addresses the client was given. `#fanOut` calls them, and has three policies for
+ * a broker group that is unavailable: `gather` returns it in `missing`, `broadcast` fails, and
+ * `change` warns that it gets the change later. None of them omits a broker group silently.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHostPort, MqError, type Pacer, parseHostPort } from '@raftmq/base';
 import { decodeReason, NameserverClient, statusCode } from '@raftmq/protocol';
@@ -14,7 +20,7 @@ import {
 import { callFailure, isTransportFailure, statusToError } from '../status-error.js';
 import { GrpcTransport } from './grpc-transport.js';
 import { type AdminResponses, listPacer } from './long-lists.js';
-import { type BrokerGroupInfo, type MissingBrokerGroup } from './model.js';
+import { type BrokerGroupInfo, type MissingBrokerGroup, type MetadataChange } from './model.js';
 import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 
 /**
@@ -24,7 +30,7 @@ import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 export interface AdminClientOptions extends Omit<ClientOptions, 'endpoints'> {
   /** NameServer addresses, as `host:port;host:port`. */
   readonly namesrv?: string;
-  /** Broker gRPC addresses, as `host:port;host:port`. Include a replica of every broker group. */
+  /** Broker gRPC addresses, as `host:port;host:port`. One reachable broker is enough. */
   readonly endpoints?: string;
   /**
    * Set it if you poll summaries, as a dashboard does. Summaries and `cluster.stats` then notice a
@@ -54,18 +60,24 @@ type MethodReturning<T> = {
 /** The methods whose response reports success or failure in a `result` field. */
 export type ResultMethod = MethodReturning<{ readonly result: adminProto.AdminResult | null }>;
 
+/** The methods that report success or failure, in a `result` field or as their whole response. */
+export type CheckedMethod = ResultMethod | MethodReturning<adminProto.AdminResult>;
+
 /** Selects the broker groups of a call, and the failure that is expected from some of them. */
-export interface BroadcastOptions {
+export interface FanOutOptions {
   /** Default: all broker groups. */
   readonly brokerGroup?: string | undefined;
-  /** The error code of a broker group that does not have the resource. */
-  readonly notFound?: MqError['code'];
-  readonly timeoutMs?: number;
-}
-
-interface GatherOptions extends BroadcastOptions {
+  /** The result of an earlier discovery, to use instead of a new one. */
+  readonly groups?: readonly BrokerGroupInfo[];
   /** Whether a polling client may use the broker groups that it found recently. */
   readonly isPolled?: boolean;
+  /**
+   * The error codes of a broker group that does not have the resource. Such an error fails the call
+   * only if no broker group has the resource, and `isOptional` is not set.
+   */
+  readonly notFound?: MqError['code'] | readonly MqError['code'][];
+  readonly isOptional?: boolean;
+  readonly timeoutMs?: number;
 }
 
 export interface BrokerGroupResponse<M extends AdminMethod> {
@@ -73,6 +85,12 @@ export interface BrokerGroupResponse<M extends AdminMethod> {
   readonly response: AdminResponse<M>;
 }
 
+export interface Gathered<M extends AdminMethod> {
+  readonly responses: readonly BrokerGroupResponse<M>[];
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** Gives each broker group its own request, or skips it with null. */
 type RequestOf<M extends AdminMethod> = (brokerGroup: string) => AdminRequest<M> | null;
 
 /** A change needs a leader, so it may have to wait for an election. */
@@ -80,7 +98,7 @@ export const CHANGE_TIMEOUT_MS = 10_000;
 /** A busy leader computes a summary slowly, because it serves its clients first. */
 export const SUMMARY_TIMEOUT_MS = 10_000;
 /** The options of a call for a summary. */
-export const SUMMARY_CALL: GatherOptions = { timeoutMs: SUMMARY_TIMEOUT_MS, isPolled: true };
+export const SUMMARY_CALL: FanOutOptions = { timeoutMs: SUMMARY_TIMEOUT_MS, isPolled: true };
 /** See {@link AdminClientOptions.polling}. */
 const RECENT_MS = 5_000;
 const REST_MS = 10;
@@ -103,7 +121,7 @@ export class AdminCalls {
   /** The addresses of the admin API of brokers that have the setting `adminPort`. */
   readonly #adminAddresses = new Map<string, string>();
   readonly #isPolling: boolean;
-  /** The last result of `allBrokerGroups` of a polling client, until a replica does not respond. */
+  /** The last result of `brokerGroups` of a polling client, until a replica does not respond. */
   #recent: { readonly groups: readonly BrokerGroupInfo[]; readonly atMs: number } | null = null;
 
   /** @throws MqError CONFIG_INVALID if no address is given, or an address is malformed */
@@ -144,16 +162,13 @@ export class AdminCalls {
     return listPacer(this.#isPolling);
   }
 
-  /**
-   * The broker groups that have a registered or reachable replica, ordered by name.
-   * @throws MqError HA_NOT_AVAILABLE if no server responds, PRECONDITION_FAILED if there is none
-   */
-  async brokerGroups(): Promise<readonly BrokerGroupInfo[]> {
+  /** The broker groups that the NameServers list, or that have a reachable broker in `endpoints`. */
+  async #seeds(): Promise<readonly BrokerGroupInfo[]> {
     const groups =
       this.#namesrv === null
-        ? await this.#discover(this.#brokers)
-        : (await this.#namesrv.cluster()).map(({ brokerGroup, ...rest }) => ({
-            name: brokerGroup,
+        ? await this.#probe(this.#brokers)
+        : (await this.#namesrv.cluster()).map(({ brokerGroup: name, ...rest }) => ({
+            name,
             ...rest,
           }));
     if (groups.length === 0) {
@@ -171,18 +186,42 @@ export class AdminCalls {
    */
   async entryPoints(): Promise<readonly (readonly string[])[]> {
     if (this.#namesrv !== null)
-      return (this.#recentGroups() ?? (await this.brokerGroups())).map(leaderFirst);
+      return (this.#recentGroups() ?? (await this.#seeds())).map(leaderFirst);
     return this.#failed.preferred(this.#brokers).map((address) => [address]);
   }
 
-  /** As {@link brokerGroups}, plus the broker groups that are only in the cluster's metadata. */
-  async allBrokerGroups(): Promise<readonly BrokerGroupInfo[]> {
+  /**
+   * Every broker group of the cluster, ordered by name, including those that are down.
+   * @param options `bestEffort`: if no broker provides the cluster's metadata, return the registered
+   *   broker groups instead of failing. It is for reports that show which brokers are unreachable.
+   * @throws MqError HA_NOT_AVAILABLE if no server responds, PRECONDITION_FAILED if there is none
+   */
+  async brokerGroups({ bestEffort = false } = {}): Promise<readonly BrokerGroupInfo[]> {
     const atMs = performance.now();
-    const groups = await this.#findAllBrokerGroups();
-    // A broker group that is down may return at any time.
-    const isReusable = this.#isPolling && !groups.some(({ isDown }) => isDown);
-    this.#recent = isReusable ? { groups, atMs } : null;
-    return groups;
+    const seeds = await this.#seeds();
+    try {
+      const groups = [...seeds, ...(await this.#others(seeds))].sort(byName);
+      // A broker group that is down may return at any time.
+      const isReusable = this.#isPolling && !groups.some(({ isDown }) => isDown);
+      this.#recent = isReusable ? { groups, atMs } : null;
+      return groups;
+    } catch (error) {
+      if (bestEffort) return seeds;
+      throw error;
+    }
+  }
+
+  /** @throws MqError BAD_REQUEST if the broker group is unknown, HA_NOT_AVAILABLE if it is down */
+  async brokerGroup(name: string): Promise<BrokerGroupInfo> {
+    const groups = [...(await this.#seeds())];
+    if (!groups.some((group) => group.name === name)) groups.push(...(await this.#others(groups)));
+    const found = groups.find((group) => group.name === name);
+    if (found?.isDown) throw downError(found);
+    if (found !== undefined) return found;
+    throw new MqError(
+      'BAD_REQUEST',
+      `there is no broker group "${name}"; known are ${groups.map((group) => group.name).join(', ')}`,
+    );
   }
 
   #recentGroups(): readonly BrokerGroupInfo[] | null {
@@ -190,31 +229,24 @@ export class AdminCalls {
     return recent !== null && performance.now() < recent.atMs + RECENT_MS ? recent.groups : null;
   }
 
-  async #findAllBrokerGroups(): Promise<readonly BrokerGroupInfo[]> {
-    let groups = await this.brokerGroups();
-    let names = new Set(groups.map(({ name }) => name));
-    for (const group of groups) {
-      const response = await this.unary(leaderFirst(group), 'ListBrokerGroups', {}).catch(
-        () => null,
-      );
-      if (response === null) continue;
-      let absent = response.brokerGroups.filter(({ name }) => !names.has(name));
-      if (this.#namesrv === null) {
-        // A broker group that is missing from `endpoints` may still be running.
-        const addresses = absent.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
-        const found = await this.#discover(addresses).catch(() => []);
-        groups = [...groups, ...found.filter(({ name }) => !names.has(name))];
-        names = new Set(groups.map(({ name }) => name));
-        absent = absent.filter(({ name }) => !names.has(name));
-      }
-      const down = absent.map((known) => downBrokerGroup(response.cluster, known));
-      return [...groups, ...down].sort(byName);
-    }
-    return groups;
+  /** The broker groups that only the cluster's metadata names. */
+  async #others(seeds: readonly BrokerGroupInfo[]): Promise<readonly BrokerGroupInfo[]> {
+    const { cluster, brokerGroups } = await this.unary(
+      seeds.flatMap(leaderFirst),
+      'ListBrokerGroups',
+      {},
+    );
+    const others = brokerGroups.filter(({ name }) => !seeds.some((seed) => seed.name === name));
+    const addresses = others.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
+    // The NameServers list every broker group that runs, but `endpoints` need not.
+    const running = this.#namesrv === null ? await this.#probe(addresses).catch(() => []) : [];
+    return others.map(
+      (other) => running.find(({ name }) => name === other.name) ?? downBrokerGroup(cluster, other),
+    );
   }
 
   /** Finds the broker groups of these brokers. The status with the highest term wins. */
-  async #discover(addresses: readonly string[]): Promise<readonly BrokerGroupInfo[]> {
+  async #probe(addresses: readonly string[]): Promise<readonly BrokerGroupInfo[]> {
     const found = new Map<string, BrokerGroupInfo>();
     let failure: unknown = null;
     await Promise.all(
@@ -234,111 +266,121 @@ export class AdminCalls {
     return [...found.values()];
   }
 
-  /** Applies a change at the selected broker groups. `notFound` fails only if all report it. */
-  async change<M extends MethodReturning<adminProto.AdminResult>>(
+  /**
+   * Calls the broker groups that are available, and returns the others in `missing`.
+   * @throws MqError if no broker group responds, or one refuses the request
+   */
+  async gather<M extends CheckedMethod>(
     method: M,
-    request: AdminRequest<M>,
-    { brokerGroup, notFound }: BroadcastOptions = {},
-  ): Promise<void> {
-    const groups = await this.select(brokerGroup);
-    const outcomes = await Promise.all(
-      groups.map(async (group) => {
-        try {
-          checkResult(await this.unary(leaderFirst(group), method, request, CHANGE_TIMEOUT_MS));
-          return null;
-        } catch (error) {
-          return callFailure(error);
-        }
-      }),
-    );
-    const failures = outcomes.filter((outcome) => outcome !== null);
-    const unexpected = failures.find((failure) => failure.code !== notFound);
-    if (unexpected !== undefined) throw unexpected;
-    if (failures.length > 0 && failures.length === outcomes.length) throw failures[0]!;
-  }
-
-  /** Calls the selected broker groups in parallel, and omits those that report `notFound`. */
-  async broadcast<M extends ResultMethod>(
-    method: M,
-    request: AdminRequest<M>,
-    { brokerGroup, notFound, timeoutMs }: BroadcastOptions,
-  ): Promise<readonly BrokerGroupResponse<M>[]> {
-    const groups = await this.select(brokerGroup);
-    const responses = await Promise.all(
-      groups.map(async (group) => {
-        const response = await this.unary(leaderFirst(group), method, request, timeoutMs);
-        const failure = resultError(response.result);
-        if (failure === null) return [{ brokerGroup: group.name, response }];
-        if (failure.code !== notFound) throw failure;
-        return [];
-      }),
-    );
-    return responses.flat();
+    request: AdminRequest<M> | RequestOf<M>,
+    options: FanOutOptions = {},
+  ): Promise<Gathered<M>> {
+    return this.#fanOut(await this.#select(options), method, request, options, () => true);
   }
 
   /**
-   * Like {@link broadcast}, but a broker group that is unavailable is reported instead of failing
-   * the call. Use it only to read.
-   * @param request a function gives each broker group its own request, or skips it with null
-   * @throws MqError if no broker group responds, or one refuses the request
+   * Calls every broker group. If one is known to be down, none is called.
+   * @throws MqError if a broker group is unavailable, or refuses the request
    */
-  async gather<M extends ResultMethod>(
+  async broadcast<M extends CheckedMethod>(
     method: M,
-    request: AdminRequest<M> | RequestOf<M>,
-    { brokerGroup: only, notFound, timeoutMs, isPolled }: GatherOptions = {},
-  ): Promise<{
-    readonly responses: readonly BrokerGroupResponse<M>[];
-    readonly missing: readonly MissingBrokerGroup[];
-  }> {
-    const recent = isPolled === true ? this.#recentGroups() : null;
-    const groups = await (only === undefined
-      ? (recent ?? this.allBrokerGroups())
-      : this.select(only));
-    const outcomes = await Promise.all(
-      groups.map(async (group) => {
-        const brokerGroup = group.name;
-        const own =
-          typeof request === 'function' ? (request as RequestOf<M>)(brokerGroup) : request;
-        if (own === null) return null;
-        try {
-          if (group.isDown) throw new MqError('HA_NOT_AVAILABLE', 'all of its replicas are down');
-          const response = await this.unary(leaderFirst(group), method, own, timeoutMs);
-          checkResult(response.result);
-          return { brokerGroup, response };
-        } catch (error) {
-          const failure = callFailure(error);
-          if (failure.code === notFound) return null;
-          if (!UNAVAILABLE_CODES.has(failure.code)) throw failure;
-          return { brokerGroup, failure };
-        }
-      }),
+    request: AdminRequest<M>,
+    options: FanOutOptions = {},
+  ): Promise<readonly BrokerGroupResponse<M>[]> {
+    const groups = await this.#select(options);
+    requireRunning(groups);
+    return (await this.#fanOut(groups, method, request, options, () => false)).responses;
+  }
+
+  /**
+   * Changes metadata that the broker groups share, at all of them that run. One that is down copies
+   * the change from the others when it returns.
+   */
+  async change<M extends CheckedMethod>(
+    method: M,
+    request: AdminRequest<M>,
+    options: FanOutOptions = {},
+  ): Promise<MetadataChange> {
+    const { missing } = await this.#fanOut(
+      await this.#select(options),
+      method,
+      request,
+      { timeoutMs: CHANGE_TIMEOUT_MS, ...options },
+      ({ isDown }) => isDown === true,
     );
-    const failed = outcomes.flatMap((one) => (one?.failure === undefined ? [] : [one]));
-    if (failed.length === groups.length) throw failed[0]!.failure;
     return {
-      responses: outcomes.flatMap((one) =>
-        one?.response === undefined
-          ? []
-          : [{ brokerGroup: one.brokerGroup, response: one.response }],
+      warnings: missing.map(
+        ({ brokerGroup }) =>
+          `broker group ${brokerGroup} is down; it gets the change when it returns`,
       ),
-      missing: failed.map(({ brokerGroup, failure }) => ({ brokerGroup, reason: failure.message })),
     };
   }
 
-  /** The broker group with this name, or all broker groups. */
-  async select(name: string | undefined): Promise<readonly BrokerGroupInfo[]> {
-    return name === undefined ? this.brokerGroups() : [await this.brokerGroup(name)];
+  async #select({
+    brokerGroup,
+    groups,
+    isPolled,
+  }: FanOutOptions): Promise<readonly BrokerGroupInfo[]> {
+    if (brokerGroup !== undefined) return [await this.brokerGroup(brokerGroup)];
+    return groups ?? (isPolled === true ? this.#recentGroups() : null) ?? this.brokerGroups();
   }
 
-  /** @throws MqError BAD_REQUEST if the broker group is unknown */
-  async brokerGroup(name: string): Promise<BrokerGroupInfo> {
-    const groups = await this.brokerGroups();
-    const found = groups.find((group) => group.name === name);
-    if (found !== undefined) return found;
-    throw new MqError(
-      'BAD_REQUEST',
-      `there is no broker group "${name}"; known are ${groups.map((group) => group.name).join(', ')}`,
+  async #fanOut<M extends CheckedMethod>(
+    groups: readonly BrokerGroupInfo[],
+    method: M,
+    request: AdminRequest<M> | RequestOf<M>,
+    { notFound, isOptional, timeoutMs = this.#options.requestTimeoutMs }: FanOutOptions,
+    mayBeMissing: (group: BrokerGroupInfo) => boolean,
+  ): Promise<Gathered<M>> {
+    const outcomes = await Promise.allSettled(
+      groups.map(async (group) => {
+        const own = typeof request === 'function' ? (request as RequestOf<M>)(group.name) : request;
+        return own === null ? null : this.call(group, method, own, timeoutMs);
+      }),
     );
+    const responses: BrokerGroupResponse<M>[] = [];
+    const missing: MissingBrokerGroup[] = [];
+    let absent: MqError | undefined;
+    for (const [i, outcome] of outcomes.entries()) {
+      const { name: brokerGroup, isDown } = groups[i]!;
+      if (outcome.status === 'fulfilled') {
+        if (outcome.value !== null) responses.push({ brokerGroup, response: outcome.value });
+        continue;
+      }
+      const failure = callFailure(outcome.reason);
+      if ([notFound].flat().includes(failure.code)) {
+        absent ??= failure;
+        continue;
+      }
+      if (!UNAVAILABLE_CODES.has(failure.code)) throw failure;
+      missing.push({
+        brokerGroup,
+        reason: isDown ? 'all of its replicas are down' : failure.message,
+      });
+      if (!mayBeMissing(groups[i]!) || missing.length === groups.length)
+        throw new MqError(failure.code, describeMissing(missing), { cause: failure });
+    }
+    if (responses.length === 0 && absent !== undefined && !isOptional)
+      throw notFoundOr(absent, missing);
+    return { responses, missing };
+  }
+
+  /**
+   * Calls one broker group, given by itself or by its name.
+   * @throws MqError if it is unavailable, or its response reports a failure
+   */
+  async call<M extends CheckedMethod>(
+    to: BrokerGroupInfo | string,
+    method: M,
+    request: AdminRequest<M>,
+    timeoutMs = CHANGE_TIMEOUT_MS,
+  ): Promise<AdminResponse<M>> {
+    const group = typeof to === 'string' ? await this.brokerGroup(to) : to;
+    if (group.isDown) throw downError(group);
+    const response = await this.unary(leaderFirst(group), method, request, timeoutMs);
+    const result: unknown = 'result' in response ? response.result : response;
+    checkResult(result as adminProto.AdminResult | null);
+    return response;
   }
 
   /** Tries the addresses in order until one responds. Recently failed addresses come last. */
@@ -416,12 +458,43 @@ export class AdminCalls {
 }
 
 /** The error for a resource that no broker group reported: it may be on one that is missing. */
-export function notFoundOr(notFound: MqError, missing: readonly MissingBrokerGroup[]): MqError {
+function notFoundOr(notFound: MqError, missing: readonly MissingBrokerGroup[]): MqError {
   if (missing.length === 0) return notFound;
-  const { brokerGroup, reason } = missing[0]!;
   return new MqError(
     'HA_NOT_AVAILABLE',
-    `broker group ${brokerGroup} did not respond (${reason}), and on the others ${notFound.message}`,
+    `${describeMissing(missing)}, and on the others ${notFound.message}`,
+  );
+}
+
+/**
+ * Returns a result if it has the share of every broker group.
+ * @throws MqError `HA_NOT_AVAILABLE` that names the broker groups in `missing`, if there are any
+ */
+export function requireComplete<T extends Record<'missing', readonly MissingBrokerGroup[]>>(
+  result: T,
+): T {
+  if (result.missing.length === 0) return result;
+  throw new MqError(
+    'HA_NOT_AVAILABLE',
+    `${describeMissing(result.missing)}; try again when it is back`,
+  );
+}
+
+function describeMissing(missing: readonly MissingBrokerGroup[]): string {
+  return missing
+    .map(({ brokerGroup, reason }) => `broker group ${brokerGroup} is unavailable: ${reason}`)
+    .join('; ');
+}
+
+/** @throws MqError HA_NOT_AVAILABLE if one of the broker groups is down */
+export function requireRunning(groups: readonly BrokerGroupInfo[]): void {
+  for (const group of groups) if (group.isDown) throw downError(group);
+}
+
+function downError({ name }: BrokerGroupInfo): MqError {
+  return new MqError(
+    'HA_NOT_AVAILABLE',
+    `broker group ${name} is down; start it, or run "raftmq cluster forget ${name}" if it is permanently lost`,
   );
 }
 

@@ -152,6 +152,7 @@ describe('AdminClient', () => {
   test('asks the leader to change something', async () => {
     await admin.topics.create(topic);
     expect(cluster.requests).toEqual([
+      expect.objectContaining({ method: 'ListBrokerGroups' }),
       {
         method: 'PutTopic',
         nodeId: 1,
@@ -174,7 +175,7 @@ describe('AdminClient', () => {
 
   test('shows a broker group that is down, as brokers remember it', async () => {
     cluster.remembered = ['broker-a', 'broker-b'];
-    const [here, away] = await admin.brokerGroups.list({ includeDown: true });
+    const [here, away] = await admin.brokerGroups.list();
     expect(here).toMatchObject({ name: 'broker-a', leaderId: 1 });
     expect(away).toMatchObject({ name: 'broker-b', leaderId: -1, isDown: true });
     const [, status] = await admin.cluster.raftStatus();
@@ -186,7 +187,7 @@ describe('AdminClient', () => {
     cluster.brokerGroupOf = (nodeId) => (nodeId === 0 ? 'broker-b' : 'broker-a');
     cluster.rememberedAt = 0;
     const direct = new AdminClient({ endpoints: cluster.address(1) });
-    const groups = await direct.brokerGroups.list({ includeDown: true });
+    const groups = await direct.brokerGroups.list();
     expect(groups.map(({ name, isDown = false }) => [name, isDown])).toEqual([
       ['broker-a', false],
       ['broker-b', false],

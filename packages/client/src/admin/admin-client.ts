@@ -26,6 +26,9 @@ import { TransactionsApi } from './transactions-api.js';
  * Administers a cluster. An operation applies to every broker group unless it names one. A change
  * is not atomic across broker groups: if it fails, repeat it.
  *
+ * While a broker group is unavailable, an operation either names it in the `missing` or `warnings`
+ * of its result, or rejects with an error that names it.
+ *
  * Operations reject with an `MqError`. Any of them can fail with `HA_NOT_AVAILABLE` (no server is
  * reachable, or a broker group has no leader), `REQUEST_TIMEOUT` or `UNAUTHORIZED`.
  *

@@ -1,25 +1,7 @@
-import { MqError } from '@raftmq/base';
 import { type BrokerGroupState, type MoveProgress, type RemainderKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import {
-  type AdminCalls,
-  type AdminRequest,
-  type AdminResponse,
-  CHANGE_TIMEOUT_MS,
-  checkResult,
-  type ResultMethod,
-} from './admin-calls.js';
+import { type AdminCalls, CHANGE_TIMEOUT_MS } from './admin-calls.js';
 import { type BrokerGroupInfo } from './model.js';
-import { leaderFirst } from './replica-view.js';
-
-/** Options of {@link BrokerGroupsApi.list}. */
-export interface ListBrokerGroupsOptions {
-  /**
-   * Also lists the broker groups that only the cluster's metadata names: those that are down, and
-   * those that are missing from `endpoints`. Default: false.
-   */
-  readonly includeDown?: boolean | undefined;
-}
 
 /** Options of {@link BrokerGroupsApi.transferLeadership}. */
 export interface TransferLeadershipOptions {
@@ -45,29 +27,26 @@ export class BrokerGroupsApi {
   }
 
   /**
-   * Lists the broker groups, ordered by name.
+   * Lists the broker groups, ordered by name, including those that are down. If no broker responds,
+   * it lists those that are registered at the NameServer.
    * @throws MqError `PRECONDITION_FAILED` if no broker is registered at the NameServer
    */
-  list(options: ListBrokerGroupsOptions = {}): Promise<readonly BrokerGroupInfo[]> {
-    return options.includeDown ? this.#calls.allBrokerGroups() : this.#calls.brokerGroups();
+  list(): Promise<readonly BrokerGroupInfo[]> {
+    return this.#calls.brokerGroups({ bestEffort: true });
   }
 
   /**
    * Transfers the leadership of a broker group to another replica.
    * @throws MqError `BAD_REQUEST` if the broker group is unknown
    */
-  transferLeadership(name: string, options: TransferLeadershipOptions = {}): Promise<void> {
-    return this.#calls.change(
-      'TransferLeadership',
-      { target: options.to ?? -1 },
-      { brokerGroup: name },
-    );
+  async transferLeadership(name: string, options: TransferLeadershipOptions = {}): Promise<void> {
+    await this.#calls.call(name, 'TransferLeadership', { target: options.to ?? -1 });
   }
 
   /** Returns the membership state of a broker group, as the first running broker group sees it. */
   async getState(name: string): Promise<BrokerGroupState> {
-    const [first] = await this.#calls.brokerGroups();
-    const response = await this.#call(first!, 'PrepareMove', { brokerGroup: name });
+    const first = await this.#firstRunning();
+    const response = await this.#calls.call(first, 'PrepareMove', { brokerGroup: name });
     return response.brokerGroupState as BrokerGroupState;
   }
 
@@ -78,7 +57,7 @@ export class BrokerGroupsApi {
    * broker group is down, or `PRECONDITION_FAILED` while a replica runs an older version
    */
   join(name: string): Promise<MoveProgress> {
-    return this.#step(name, (group) => this.#call(group, 'JoinCluster', {}));
+    return this.#step(name, (group) => this.#calls.call(group, 'JoinCluster', {}));
   }
 
   /**
@@ -88,7 +67,7 @@ export class BrokerGroupsApi {
    */
   decommission(name: string, { abandon }: DecommissionOptions = {}): Promise<MoveProgress> {
     return this.#step(name, (group, readers) =>
-      this.#call(group, 'DecommissionBrokerGroup', { readers, abandon }),
+      this.#calls.call(group, 'DecommissionBrokerGroup', { readers, abandon }),
     );
   }
 
@@ -97,8 +76,8 @@ export class BrokerGroupsApi {
    * @throws MqError `BAD_REQUEST` if the broker group is unknown
    */
   async forget(name: string): Promise<void> {
-    const [first] = await this.#calls.brokerGroups();
-    await this.#calls.change('ForgetBrokerGroup', { name }, { brokerGroup: first!.name });
+    const first = await this.#firstRunning();
+    await this.#calls.call(first, 'ForgetBrokerGroup', { name });
   }
 
   /** Checks that every broker group can take part, and then calls `advance` on the named one. */
@@ -109,22 +88,24 @@ export class BrokerGroupsApi {
       readers: readonly adminProto.TopicReader[],
     ) => Promise<adminProto.MoveProgress>,
   ): Promise<MoveProgress> {
-    const known = await this.#calls.allBrokerGroups();
+    const known = await this.#calls.brokerGroups();
     const own =
       known.find((group) => group.name === name) ??
       this.#lastSeen.get(name) ??
       (await this.#calls.brokerGroup(name));
     this.#lastSeen.set(name, own);
     const others = known.filter((group) => group.name !== name);
-    const [, ...prepared] = await Promise.all(
-      [own, ...others].map((group) => this.#call(group, 'PrepareMove', { brokerGroup: name })),
+    const [, ...prepared] = await this.#calls.broadcast(
+      'PrepareMove',
+      { brokerGroup: name },
+      { groups: [own, ...others], timeoutMs: CHANGE_TIMEOUT_MS },
     );
     const { brokerGroupState, topicsMoving, awaited, remains } = await advance(
       own,
-      prepared.flatMap(({ readers }) => readers),
+      prepared.flatMap(({ response }) => response.readers),
     );
     const outdated = others.flatMap((group, i) =>
-      prepared[i]!.brokerGroupState === brokerGroupState ? [] : group.name,
+      prepared[i]!.response.brokerGroupState === brokerGroupState ? [] : group.name,
     );
     return {
       brokerGroupState: brokerGroupState as BrokerGroupState,
@@ -134,24 +115,7 @@ export class BrokerGroupsApi {
     };
   }
 
-  async #call<M extends ResultMethod>(
-    group: BrokerGroupInfo,
-    method: M,
-    request: AdminRequest<M>,
-  ): Promise<AdminResponse<M>> {
-    if (group.isDown === true) {
-      throw new MqError(
-        'HA_NOT_AVAILABLE',
-        `broker group ${group.name} is down; start it, or run "raftmq cluster forget ${group.name}" if it is permanently lost`,
-      );
-    }
-    const response = await this.#calls.unary(
-      leaderFirst(group),
-      method,
-      request,
-      CHANGE_TIMEOUT_MS,
-    );
-    checkResult(response.result);
-    return response;
+  async #firstRunning(): Promise<BrokerGroupInfo> {
+    return (await this.#calls.brokerGroups()).find(({ isDown }) => !isDown)!;
   }
 }

@@ -4,11 +4,11 @@ import {
   type AdminCalls,
   type AdminRequest,
   type AdminResponse,
-  resultError,
+  requireRunning,
 } from './admin-calls.js';
 import { type ConnectedClients, mergeClients } from './connected-clients.js';
 import { callEveryReplica } from './every-replica.js';
-import { leaderFirst } from './replica-view.js';
+import { callFailure } from '../status-error.js';
 
 /** Options of {@link ClientsApi.list}. A client must match every filter that is set. */
 export interface ListClientsOptions {
@@ -109,13 +109,17 @@ export class ClientsApi {
     notFound: MqError['code'],
   ): Promise<AdminResponse<M>> {
     const timeoutMs = request.timeoutMs! + LOOKUP_TIMEOUT_MS;
-    let failure: MqError | null = null;
-    for (const broker of await this.#calls.brokerGroups()) {
-      const response = await this.#calls.unary(leaderFirst(broker), method, request, timeoutMs);
-      failure = resultError(response.result);
-      if (failure === null) return response;
-      if (failure.code !== notFound) throw failure;
+    const groups = await this.#calls.brokerGroups();
+    let failure: MqError | undefined;
+    for (const group of groups.filter(({ isDown }) => !isDown)) {
+      try {
+        return await this.#calls.call(group, method, request, timeoutMs);
+      } catch (error) {
+        failure = callFailure(error);
+        if (failure.code !== notFound) throw failure;
+      }
     }
+    requireRunning(groups);
     throw failure!;
   }
 }

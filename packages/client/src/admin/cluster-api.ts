@@ -1,14 +1,14 @@
 import { errorText, isMqError, MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { callFailure, isTransportFailure } from '../status-error.js';
-import { CHANGE_TIMEOUT_MS, checkResult, type AdminCalls } from './admin-calls.js';
+import { type AdminCalls } from './admin-calls.js';
 import { ConsumerGroupsApi } from './consumer-groups-api.js';
 import { debugNodes, type NodeDebugInfo } from './debug-nodes.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { callEveryReplica } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
 import { totalOf } from './group-diagnosis.js';
-import { leaderFirst, mostUpToDate, summarize } from './replica-view.js';
+import { mostUpToDate, summarize } from './replica-view.js';
 import { type ClusterStats, type FreshnessOptions, type TrafficStats } from './summary-model.js';
 import { upgradeStatusOf, type UpgradeStatus } from './upgrade.js';
 
@@ -94,22 +94,13 @@ export class ClusterApi {
       );
     if (from === to) return { from, to };
     // A finalized broker group would wait for its replicas again, and fail if one is down by now.
-    const groups = (await this.#calls.allBrokerGroups()).filter(
+    const groups = (await this.#calls.brokerGroups()).filter(
       ({ name }) => !status.finalizedGroups.includes(name),
     );
     // No broker group changes unless the leaders of all of them agree.
     for (const isCheck of dryRun ? [true] : [true, false])
-      for (const group of groups) {
-        const request = { formatVersion: to, dryRun: isCheck };
-        checkResult(
-          await this.#calls.unary(
-            leaderFirst(group),
-            'FinalizeUpgrade',
-            request,
-            CHANGE_TIMEOUT_MS,
-          ),
-        );
-      }
+      for (const group of groups)
+        await this.#calls.call(group, 'FinalizeUpgrade', { formatVersion: to, dryRun: isCheck });
     return { from, to };
   }
 
@@ -152,7 +143,7 @@ export class ClusterApi {
 
   /** Returns the Raft status of every broker group. An unreachable replica has `up: false`. */
   async raftStatus({ digest = true }: RaftStatusOptions = {}): Promise<readonly RaftGroupStatus[]> {
-    const groups = await this.#calls.allBrokerGroups();
+    const groups = await this.#calls.brokerGroups({ bestEffort: true });
     return Promise.all(groups.map((group) => this.#raftStatusOf(group, !digest)));
   }
 

@@ -1,12 +1,8 @@
-import { MqError } from '@raftmq/base';
-import { noGroup } from '@raftmq/protocol';
 import { type adminProto, type ProtoInput } from '@raftmq/rpc';
 import {
   type AdminCalls,
   type AdminRequest,
   CHANGE_TIMEOUT_MS,
-  notFoundOr,
-  resultError,
   SUMMARY_CALL,
 } from './admin-calls.js';
 import {
@@ -14,9 +10,9 @@ import {
   type ConsumerGroupStatus,
   type ResetQueue,
   type ResetTarget,
+  type MetadataChange,
 } from './model.js';
 import { STALLED_AFTER_MS } from './group-diagnosis.js';
-import { leaderFirst } from './replica-view.js';
 import { known, mergeGroup, openMessageOf, pageOfGroups, mergeByName } from './summaries.js';
 import {
   type ConsumerGroupDetail,
@@ -44,6 +40,7 @@ export interface ResetOffsetsOptions {
 
 const RESET_TARGETS = { beginning: 0, end: 1, timestamp: 2, offset: 3 } as const;
 const NOT_FOUND = { notFound: 'CONSUMER_GROUP_NOT_FOUND' } as const;
+const OPTIONAL = { ...NOT_FOUND, isOptional: true };
 
 /** Manages consumer groups. Available as `AdminClient.consumerGroups`. */
 export class ConsumerGroupsApi {
@@ -104,7 +101,6 @@ export class ConsumerGroupsApi {
       { group: name, countMax: limit, stalledAfterMs },
       { ...NOT_FOUND, ...SUMMARY_CALL },
     );
-    if (responses.length === 0) throw notFoundOr(noGroup(name), missing);
     const shares = responses.map(({ brokerGroup, response }) => ({
       brokerGroup,
       row: response.summary!,
@@ -148,15 +144,26 @@ export class ConsumerGroupsApi {
   }
 
   /**
+   * Returns the configuration of all consumer groups, or of one. The broker groups share it, so one
+   * available broker group is enough.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async configs(name?: string): Promise<readonly ConsumerGroupInfo[]> {
+    const { responses } = await this.#calls.gather('ListGroups', { name }, NOT_FOUND);
+    const all = responses.flatMap(({ response }) => response.groups);
+    return [...new Map(all.map(({ group }) => [group!.name, fromProto(group!)])).values()];
+  }
+
+  /**
    * Creates a consumer group. Succeeds if it already exists with the same configuration.
    * @throws MqError `PRECONDITION_FAILED` if it exists with a different configuration
    */
-  create(config: ConsumerGroupInfo): Promise<void> {
+  create(config: ConsumerGroupInfo): Promise<MetadataChange> {
     return this.#calls.change('PutGroup', { group: toProto(config), createOnly: true });
   }
 
   /** Creates a consumer group, or replaces the configuration of an existing consumer group. */
-  createOrUpdate(config: ConsumerGroupInfo): Promise<void> {
+  createOrUpdate(config: ConsumerGroupInfo): Promise<MetadataChange> {
     return this.#calls.change('PutGroup', { group: toProto(config) });
   }
 
@@ -165,20 +172,22 @@ export class ConsumerGroupsApi {
    * so it can overwrite a concurrent change.
    * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
    */
-  async update(name: string, changes: Partial<Omit<ConsumerGroupInfo, 'name'>>): Promise<void> {
-    const [current] = await this.describe(name);
-    if (current === undefined) throw noGroup(name);
-    await this.createOrUpdate({ ...current.group, ...changes });
+  async update(
+    name: string,
+    changes: Partial<Omit<ConsumerGroupInfo, 'name'>>,
+  ): Promise<MetadataChange> {
+    const [current] = await this.configs(name);
+    return this.createOrUpdate({ ...current!, ...changes });
   }
 
   /**
    * Deletes a consumer group and its offsets.
    * @throws MqError `CONSUMER_GROUP_NOT_FOUND`, or `PRECONDITION_FAILED` while it has members
    */
-  async delete(name: string): Promise<void> {
+  async delete(name: string): Promise<MetadataChange> {
     // The dry run keeps one broker group from deleting what another one refuses to delete.
-    for (const dryRun of [true, false])
-      await this.#calls.change('DeleteGroup', { name, dryRun }, NOT_FOUND);
+    await this.#calls.change('DeleteGroup', { name, dryRun: true }, NOT_FOUND);
+    return this.#calls.change('DeleteGroup', { name }, NOT_FOUND);
   }
 
   /**
@@ -196,42 +205,21 @@ export class ConsumerGroupsApi {
         : target.kind === 'offset'
           ? target.offset
           : 0;
-    const done: ResetQueue[] = [];
-    let notFound: MqError | null = null;
-    const brokers = await (brokerGroup === undefined
-      ? this.#calls.allBrokerGroups()
-      : this.#calls.select(brokerGroup));
-    const down = brokers.find(({ isDown }) => isDown);
-    if (down !== undefined) {
-      throw new MqError(
-        'HA_NOT_AVAILABLE',
-        `broker group ${down.name} is down, so no offset was reset; try again when it is back, or reset the other broker groups by name`,
-      );
-    }
-    for (const broker of brokers) {
-      const response = await this.#calls.unary(
-        leaderFirst(broker),
-        'ResetOffset',
-        { group: consumerGroup, topic, queueId, target: RESET_TARGETS[target.kind], value, dryRun },
-        CHANGE_TIMEOUT_MS,
-      );
-      const failure = resultError(response.result);
-      // A consumer group that was created on first use may be missing from some broker groups.
-      if (failure?.code === 'CONSUMER_GROUP_NOT_FOUND' || failure?.code === 'TOPIC_NOT_FOUND') {
-        notFound = failure;
-        continue;
-      }
-      if (failure !== null) throw failure;
-      const { queues, unreachedClients } = response;
+    // A consumer group that was created on first use may be missing from some broker groups.
+    const notFound = ['CONSUMER_GROUP_NOT_FOUND', 'TOPIC_NOT_FOUND'] as const;
+    const responses = await this.#calls.broadcast(
+      'ResetOffset',
+      { group: consumerGroup, topic, queueId, target: RESET_TARGETS[target.kind], value, dryRun },
+      { brokerGroup, notFound, timeoutMs: CHANGE_TIMEOUT_MS },
+    );
+    return responses.flatMap(({ brokerGroup: name, response: { queues, unreachedClients } }) => {
       const unreached = unreachedClients.length === 0 ? {} : { unreachedClients };
-      for (const queue of queues) done.push({ brokerGroup: broker.name, ...queue, ...unreached });
-    }
-    if (done.length === 0 && notFound !== null) throw notFound;
-    return done;
+      return queues.map((queue) => ({ brokerGroup: name, ...queue, ...unreached }));
+    });
   }
 
   async #list(request: AdminRequest<'ListGroups'>): Promise<readonly ConsumerGroupStatus[]> {
-    const responses = await this.#calls.broadcast('ListGroups', request, NOT_FOUND);
+    const responses = await this.#calls.broadcast('ListGroups', request, OPTIONAL);
     return responses.flatMap(({ brokerGroup, response }) =>
       response.groups.map((entry) => ({
         brokerGroup,

@@ -7,11 +7,10 @@ import {
 } from '@raftmq/protocol';
 import {
   type AdminCalls,
-  type AdminMethod,
+  type CheckedMethod,
   type AdminRequest,
   type AdminResponse,
   CHANGE_TIMEOUT_MS,
-  checkResult,
 } from './admin-calls.js';
 import {
   type AppendRecordsOptions,
@@ -45,22 +44,20 @@ export class CopiesApi {
   /**
    * Describes all topics, or one, on every broker group of the cluster. The result reflects every
    * change that was acknowledged before the call.
-   * @throws MqError if no broker group responds; otherwise a failed one is reported as down
+   * @throws MqError if no broker group responds, or one refuses the request
    */
   async describe(
     options: { readonly topic?: string; readonly withOffsets?: boolean } = {},
   ): Promise<readonly BrokerGroupQueues[]> {
     const known = await this.#brokerGroups();
-    const running = known.filter(({ isDown }) => isDown !== true);
-    const outcomes = await Promise.allSettled(
-      running.map(({ name }) => this.#call(name, 'DescribeQueues', options)),
-    );
-    const responses = new Map(
-      outcomes.flatMap((outcome, i) =>
-        outcome.status === 'fulfilled' ? [[running[i]!.name, outcome.value] as const] : [],
-      ),
-    );
-    if (responses.size === 0) throw (outcomes[0] as PromiseRejectedResult).reason;
+    const gathered = await this.#calls
+      .gather('DescribeQueues', options, { groups: known, timeoutMs: CHANGE_TIMEOUT_MS })
+      .catch((error: unknown) => {
+        this.#known = null;
+        throw error;
+      });
+    if (gathered.missing.length > 0) this.#known = null;
+    const responses = new Map(gathered.responses.map((one) => [one.brokerGroup, one.response]));
     const states = new Map(known.map(({ name }) => [name, 'active']));
     for (const { brokerGroups } of responses.values())
       for (const { name, state } of brokerGroups) states.set(name, state);
@@ -182,27 +179,21 @@ export class CopiesApi {
 
   async #brokerGroups(): Promise<readonly BrokerGroupInfo[]> {
     try {
-      return await (this.#known ??= this.#calls.allBrokerGroups());
+      return await (this.#known ??= this.#calls.brokerGroups());
     } catch (error) {
       this.#known = null;
       throw error;
     }
   }
 
-  async #call<M extends AdminMethod>(
+  async #call<M extends CheckedMethod>(
     brokerGroup: string,
     method: M,
     request: AdminRequest<M>,
   ): Promise<AdminResponse<M>> {
     try {
-      const group =
-        (await this.#brokerGroups()).find(({ name }) => name === brokerGroup) ??
-        (await this.#calls.brokerGroup(brokerGroup));
-      const addresses = leaderFirst(group);
-      const response = await this.#calls.unary(addresses, method, request, CHANGE_TIMEOUT_MS);
-      const result: unknown = 'result' in response ? response.result : response;
-      checkResult(result as AdminResponse<'AdvanceOffsets'>);
-      return response;
+      const group = (await this.#brokerGroups()).find(({ name }) => name === brokerGroup);
+      return await this.#calls.call(group ?? brokerGroup, method, request);
     } catch (error) {
       this.#known = null;
       throw error;

@@ -1,13 +1,8 @@
-import { type MqError } from '@raftmq/base';
-import { noGroup } from '@raftmq/protocol';
 import {
   type AdminCalls,
   type AdminRequest,
   type AdminResponse,
-  CHANGE_TIMEOUT_MS,
-  checkResult,
   resultError,
-  notFoundOr,
 } from './admin-calls.js';
 import { decodeCursor, encodeCursor } from './cursor.js';
 import {
@@ -20,7 +15,6 @@ import {
 } from './dead-letter-model.js';
 import { QUERY_TIMEOUT_MS } from './found-message.js';
 import { type DeadLetterInfo, type ResendOutcome } from './model.js';
-import { leaderFirst } from './replica-view.js';
 
 /** Options of {@link DeadLettersApi.list}. */
 export interface ListDeadLettersOptions extends DeadLetterSelection {
@@ -99,7 +93,6 @@ export class DeadLettersApi {
       { group: consumerGroup },
       { notFound: 'CONSUMER_GROUP_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS },
     );
-    if (responses.length === 0) throw notFoundOr(noGroup(consumerGroup), missing);
     const reasons = new Map<string, DeadLetterReason>();
     for (const one of responses.flatMap(({ response }) => response.reasons)) {
       const key = `${one.originTopic} ${one.reason}`;
@@ -131,7 +124,6 @@ export class DeadLettersApi {
       (name) => ({ ...listRequest(options), fromOffset: positions.get(name)?.[0], countMax }),
       { brokerGroup, notFound: 'CONSUMER_GROUP_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS },
     );
-    if (responses.length === 0) throw notFoundOr(noGroup(options.consumerGroup), missing);
     const letters = responses
       .flatMap(({ brokerGroup: name, response }) => lettersOf(name, response))
       .sort((a, b) => a.storedMs - b.storedMs);
@@ -149,33 +141,22 @@ export class DeadLettersApi {
   /**
    * Iterates over the dead letters of a consumer group, by broker group and oldest first. Pages are
    * fetched as the iteration proceeds.
-   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`; `HA_NOT_AVAILABLE` if a broker group is down
    */
   async *list(options: ListDeadLettersOptions): AsyncIterable<DeadLetterInfo> {
-    const brokers = await this.#calls.select(options.brokerGroup);
-    let notFound: MqError | null = null;
-    let found = false;
-    for (const broker of brokers) {
-      let fromOffset = 0;
-      for (;;) {
-        const response = await this.#calls.unary(leaderFirst(broker), 'ListDeadLetters', {
-          ...listRequest(options),
-          fromOffset,
-          countMax: LETTERS_PER_PAGE,
-        });
-        const failure = resultError(response.result);
-        if (failure?.code === 'CONSUMER_GROUP_NOT_FOUND') {
-          notFound = failure;
-          break;
-        }
-        if (failure !== null) throw failure;
-        found = true;
-        yield* lettersOf(broker.name, response);
-        fromOffset = response.nextOffset;
-        if (fromOffset >= response.endOffset) break;
+    const request = { ...listRequest(options), countMax: LETTERS_PER_PAGE };
+    const firstPages = await this.#calls.broadcast('ListDeadLetters', request, {
+      brokerGroup: options.brokerGroup,
+      notFound: 'CONSUMER_GROUP_NOT_FOUND',
+    });
+    for (const { brokerGroup, response } of firstPages) {
+      for (let page = response; ;) {
+        yield* lettersOf(brokerGroup, page);
+        const fromOffset = page.nextOffset;
+        if (fromOffset >= page.endOffset) break;
+        page = await this.#calls.call(brokerGroup, 'ListDeadLetters', { ...request, fromOffset });
       }
     }
-    if (!found && notFound !== null) throw notFound;
   }
 
   /**
@@ -186,19 +167,18 @@ export class DeadLettersApi {
     options: Omit<ResendDeadLettersOptions, 'toTopic'>,
   ): Promise<readonly DeadLetterInfo[]> {
     const { consumerGroup: group, brokerGroup } = options;
-    const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
+    const owner = await this.#calls.brokerGroup(brokerGroup);
     const wanted = new Set(options.offsets);
     const letters: DeadLetterInfo[] = [];
     for (let left = [...wanted].sort((a, b) => a - b); left.length > 0;) {
       const fromOffset = left[0]!;
       const countMax =
         left.findLast((offset) => offset < fromOffset + LETTERS_PER_PAGE)! - fromOffset + 1;
-      const page = await this.#calls.unary(addresses, 'ListDeadLetters', {
+      const page = await this.#calls.call(owner, 'ListDeadLetters', {
         group,
         fromOffset,
         countMax,
       });
-      checkResult(page.result);
       for (const letter of page.letters)
         if (wanted.has(letter.queueOffset)) letters.push({ brokerGroup, ...letter });
       left = left.filter((offset) => offset >= page.nextOffset && offset < page.endOffset);
@@ -214,16 +194,14 @@ export class DeadLettersApi {
    */
   async resend(options: ResendDeadLettersOptions): Promise<readonly ResendOutcome[]> {
     const { consumerGroup, brokerGroup, offsets, toTopic = false } = options;
-    const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
+    const owner = await this.#calls.brokerGroup(brokerGroup);
     const outcomes: ResendOutcome[] = [];
     for (let at = 0; at < offsets.length; at += RESENDS_PER_CALL) {
-      const response = await this.#calls.unary(
-        addresses,
-        'ResendDeadLetters',
-        { group: consumerGroup, offsets: offsets.slice(at, at + RESENDS_PER_CALL), toTopic },
-        CHANGE_TIMEOUT_MS,
-      );
-      checkResult(response.result);
+      const response = await this.#calls.call(owner, 'ResendDeadLetters', {
+        group: consumerGroup,
+        offsets: offsets.slice(at, at + RESENDS_PER_CALL),
+        toTopic,
+      });
       for (const { queueOffset, code, message, sent } of response.outcomes)
         outcomes.push({ queueOffset, error: resultError({ code, message }), sent });
     }

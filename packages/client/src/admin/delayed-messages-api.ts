@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { isGroupTopic } from '@raftmq/protocol';
-import { type AdminCalls } from './admin-calls.js';
+import { type AdminCalls, requireComplete } from './admin-calls.js';
 import { decodeCursor, encodeCursor } from './cursor.js';
 import { QUERY_TIMEOUT_MS } from './found-message.js';
 import { type TraceMessageOptions } from './message-model.js';
@@ -107,7 +107,8 @@ export class DelayedMessagesApi {
 
   /**
    * Finds the pending delayed messages with an ID. There are several if a producer sent it twice.
-   * @throws MqError `MESSAGE_NOT_FOUND`; `RECALL_FAILED` if the message exists but is not pending
+   * @throws MqError `MESSAGE_NOT_FOUND`; `RECALL_FAILED` if the message exists but is not pending;
+   * `HA_NOT_AVAILABLE` if a broker group is down
    */
   async findById(
     messageId: string,
@@ -117,6 +118,7 @@ export class DelayedMessagesApi {
       topic,
       maxBodyBytes: 0,
     });
+    requireComplete(stored);
     if (stored.messages.length === 0) throw messageNotFound({ messageId, topic, ...stored });
     const pending = new Map<string, DelayedMessage>();
     for (const { state, topic: name, messageId: text, dueTimestamp: dueMs } of stored.messages) {
@@ -130,7 +132,7 @@ export class DelayedMessagesApi {
           throughMs: dueMs,
           cursor,
         });
-        for (const one of page.messages)
+        for (const one of requireComplete(page).messages)
           if (one.messageId === text) pending.set(`${one.brokerGroup}/${one.timerId}`, one);
         cursor = page.cursor ?? undefined;
       } while (cursor !== undefined);
@@ -147,11 +149,7 @@ export class DelayedMessagesApi {
    * works if the broker setting `recallEnable` is off.
    * @throws MqError `RECALL_FAILED` if the message was already delivered or recalled
    */
-  recall({ brokerGroup, topic, dueMs, timerId }: DelayedMessageRef): Promise<void> {
-    return this.#calls.change(
-      'RecallDelayedMessage',
-      { topic, dueMs, id: timerId },
-      { brokerGroup },
-    );
+  async recall({ brokerGroup, topic, dueMs, timerId }: DelayedMessageRef): Promise<void> {
+    await this.#calls.call(brokerGroup, 'RecallDelayedMessage', { topic, dueMs, id: timerId });
   }
 }

@@ -6,6 +6,7 @@ import { type ConsumerGroupSummary } from './summary-model.js';
 import { nodesOf, type NodeInfo } from './nodes.js';
 import { pairRoleOf } from './replica-view.js';
 import { upgradeStatusOf } from './upgrade.js';
+import { type MissingBrokerGroup } from './model.js';
 
 /** A problem found by a health check. */
 export interface Finding extends HealthFinding {
@@ -68,6 +69,8 @@ export interface Diagnosis {
   readonly leaderChanges: readonly LeaderChange[];
   /** Every replica with its role, version and resource usage, by broker group and node ID. */
   readonly nodes: readonly NodeInfo[];
+  /** The broker groups of which no replica responded. Their elections are unknown. */
+  readonly missing: readonly MissingBrokerGroup[];
 }
 
 type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
@@ -103,6 +106,9 @@ export function diagnose(
     findings,
     leaderChanges: groups.flatMap(leaderChanges).sort((a, b) => a.electedAtMs - b.electedAtMs),
     nodes: groups.flatMap(nodesOf),
+    missing: groups
+      .filter((replicas) => replicas.every(({ response }) => response === null))
+      .flatMap(([one]) => (one ? { brokerGroup: one.brokerGroup, reason: one.failure } : [])),
   };
 }
 

@@ -83,7 +83,7 @@ export async function callEveryReplica<M extends AdminMethod>(
     );
     return [...listed, ...others].sort((a, b) => a.nodeId - b.nodeId);
   };
-  const groups = await Promise.all((await calls.allBrokerGroups()).map(callGroup));
+  const groups = await Promise.all((await calls.brokerGroups({ bestEffort: true })).map(callGroup));
   const replicas = groups.flat();
   const refusal = replicas.find(({ error }) => error?.code === 'UNAUTHORIZED')?.error;
   if (refusal !== undefined && replicas.every(({ response }) => response === null)) throw refusal;

@@ -1,5 +1,4 @@
-import { noTopic } from '@raftmq/protocol';
-import { type AdminCalls, notFoundOr } from './admin-calls.js';
+import { type AdminCalls } from './admin-calls.js';
 import { QUERY_TIMEOUT_MS } from './found-message.js';
 import { type MissingBrokerGroup } from './model.js';
 
@@ -65,7 +64,6 @@ export class LiteTopicsApi {
       { topic, prefix, after, countMax },
       { notFound: 'TOPIC_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS },
     );
-    if (responses.length === 0) throw notFoundOr(noTopic(topic), missing);
     const all = responses
       .flatMap(({ brokerGroup, response }) =>
         response.liteTopics.map((one) => ({ brokerGroup, ...one })),

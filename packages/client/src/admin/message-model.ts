@@ -63,6 +63,8 @@ export interface FoundMessages {
   readonly more: boolean;
   /** Bytes of log that were not searched, because their index is being rebuilt. */
   readonly missingBytes: number;
+  /** The broker groups that did not respond, and so were not searched. */
+  readonly missing: readonly MissingBrokerGroup[];
 }
 
 /** Options of `AdminClient.messages.trace`. */
@@ -116,12 +118,6 @@ export interface SearchMessagesOptions extends FindByIdOptions {
   readonly text: string;
   /** Maximum number of messages. Default: 64. */
   readonly count?: number | undefined;
-}
-
-/** The result of `AdminClient.messages.search`. */
-export interface SearchResult extends FoundMessages {
-  /** The broker groups that did not respond, and so were not searched. */
-  readonly missing: readonly MissingBrokerGroup[];
 }
 
 /** Options of `AdminClient.messages.scan`. To continue, repeat them with `cursor`. */
@@ -226,4 +222,6 @@ export interface MessageTrace {
   readonly complete: boolean;
   /** Bytes of log that were not searched, because their index is being rebuilt. */
   readonly missingBytes: number;
+  /** The broker groups that did not respond, and so were not searched. */
+  readonly missing: readonly MissingBrokerGroup[];
 }

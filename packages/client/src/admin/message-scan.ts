@@ -1,5 +1,4 @@
-import { noTopic } from '@raftmq/protocol';
-import { type AdminCalls, type AdminRequest, notFoundOr } from './admin-calls.js';
+import { type AdminCalls, type AdminRequest } from './admin-calls.js';
 import { decodeCursor, encodeCursor, type Positions } from './cursor.js';
 import {
   byStoreTime,
@@ -10,10 +9,10 @@ import {
 } from './found-message.js';
 import {
   type FoundMessage,
+  type FoundMessages,
   type ScanMessagesOptions,
   type ScanResult,
   type SearchMessagesOptions,
-  type SearchResult,
 } from './message-model.js';
 import { type MissingBrokerGroup } from './model.js';
 
@@ -22,14 +21,13 @@ const STARTED = '';
 
 /** See `MessagesApi.scan`. */
 export async function scan(calls: AdminCalls, options: ScanMessagesOptions): Promise<ScanResult> {
-  const { topic, brokerGroup, queueId, order = 'newest', count = DEFAULT_COUNT } = options;
+  const { brokerGroup, queueId, order = 'newest', count = DEFAULT_COUNT } = options;
   const positions = decodeCursor(options.cursor);
   const { responses, missing } = await calls.gather(
     'ListMessages',
     (name) => ({ ...scanRequest(options), ...startOf(options, positions, name) }),
     { brokerGroup, notFound: 'TOPIC_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS },
   );
-  if (responses.length === 0) throw notFoundOr(noTopic(topic), missing);
   const found = responses
     .flatMap(({ brokerGroup: name, response }) =>
       response.messages.map((one) => foundMessage(one, name)),
@@ -98,7 +96,7 @@ function rewind(offsets: number[], surplus: readonly FoundMessage[], newestFirst
 export async function search(
   calls: AdminCalls,
   options: SearchMessagesOptions,
-): Promise<SearchResult> {
+): Promise<FoundMessages> {
   const { text, topic, count = DEFAULT_COUNT, maxBodyBytes = DEFAULT_MAX_BODY_BYTES } = options;
   const request = { text, topic, countMax: count, bodySizeMax: maxBodyBytes };
   // By broker group and position, because a key may equal the ID.

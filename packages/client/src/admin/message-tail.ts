@@ -26,6 +26,8 @@ export interface TailOptions {
   readonly signal: AbortSignal;
   /** Called when a broker group becomes unavailable. Polling continues; no message is skipped. */
   readonly onWaiting?: (brokerGroup: string, error: MqError) => void;
+  /** Called when such a broker group responds again. */
+  readonly onResumed?: (brokerGroup: string) => void;
 }
 
 const PAUSE_MS = 200;
@@ -48,7 +50,7 @@ export class MessageTail {
 
   async *messages(): AsyncIterable<FoundMessage> {
     const { topic, last = 0, signal } = this.#options;
-    let groups = await this.#calls.allBrokerGroups();
+    let groups = await this.#calls.brokerGroups();
     let groupsAtMs = performance.now();
     while (!signal.aborted) {
       const isFirst = this.#offsets.size === 0;
@@ -61,7 +63,7 @@ export class MessageTail {
       if (!this.#hasMore) await setTimeout(PAUSE_MS);
       if (performance.now() - groupsAtMs < GROUPS_AGE_MAX_MS) continue;
       const known = new Set(groups.map(({ name }) => name));
-      groups = await this.#calls.allBrokerGroups().catch(() => groups);
+      groups = await this.#calls.brokerGroups().catch(() => groups);
       groupsAtMs = performance.now();
       // A broker group that has just joined is read from its first message.
       for (const { name: group } of groups)
@@ -100,6 +102,8 @@ export class MessageTail {
       else throw error;
       if (!wasUnavailable && this.#unavailable.has(group)) onWaiting?.(group, error);
       return [];
+    } finally {
+      if (wasUnavailable && !this.#unavailable.has(group)) this.#options.onResumed?.(group);
     }
   }
 }

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { gzipSync } from 'node:zlib';
-import { type AdminCalls, type BroadcastOptions } from './admin-calls.js';
+import { type AdminCalls, type FanOutOptions } from './admin-calls.js';
 import { messageNotFound, MessagesApi } from './messages-api.js';
 
 interface Asked {
@@ -15,15 +15,16 @@ function adminOf(respond: (asked: Asked, group: string) => object): {
   readonly asked: Asked[];
 } {
   const asked: Asked[] = [];
-  const broadcast = (method: string, request: object, { brokerGroup: group }: BroadcastOptions) => {
+  const gather = (method: string, request: object, { brokerGroup: group }: FanOutOptions) => {
     const call = { method, request: request as Record<string, unknown>, group };
     asked.push(call);
     const groups = group === undefined ? ['a', 'b'] : [group];
-    return Promise.resolve(
-      groups.map((name) => ({ brokerGroup: name, response: respond(call, name) })),
-    );
+    return Promise.resolve({
+      responses: groups.map((name) => ({ brokerGroup: name, response: respond(call, name) })),
+      missing: [],
+    });
   };
-  return { admin: new MessagesApi({ broadcast } as unknown as AdminCalls), asked };
+  return { admin: new MessagesApi({ gather } as unknown as AdminCalls), asked };
 }
 
 const wire = (messageId: string, storeTimestamp: number, fields: object = {}): object => ({

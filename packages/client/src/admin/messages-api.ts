@@ -1,7 +1,13 @@
 import { MqError } from '@raftmq/base';
-import { noTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { type AdminCalls, type AdminRequest, type BrokerGroupResponse } from './admin-calls.js';
+import {
+  type AdminCalls,
+  type AdminRequest,
+  type BrokerGroupResponse,
+  type FanOutOptions,
+  type Gathered,
+  requireComplete,
+} from './admin-calls.js';
 import {
   byStoreTime,
   DEFAULT_COUNT,
@@ -20,7 +26,6 @@ import {
   type ScanMessagesOptions,
   type ScanResult,
   type SearchMessagesOptions,
-  type SearchResult,
   type TraceEvent,
   type TraceEventKind,
   type TraceMessageOptions,
@@ -48,18 +53,19 @@ export class MessagesApi {
    * Finds the messages with an ID, oldest first. There are several if the message was sent twice,
    * delayed, or copied to a dead-letter queue. If there is none, `messages` is empty.
    * @param messageId the message ID, or RocketMQ's offset message ID
+   * @throws MqError `HA_NOT_AVAILABLE` if there is none, but a broker group could not be searched
    */
   async findById(messageId: string, options: FindByIdOptions = {}): Promise<FoundMessages> {
     const { topic, maxBodyBytes = DEFAULT_MAX_BODY_BYTES } = options;
-    const responses = await this.#query('GetMessage', {
-      messageId,
-      topic,
-      bodySizeMax: maxBodyBytes,
-    });
+    const request = { messageId, topic, bodySizeMax: maxBodyBytes };
+    const { responses, missing } = await this.#query('GetMessage', request, { isOptional: true });
+    const messages = messagesOf(responses).sort(byStoreTime);
+    if (messages.length === 0) requireComplete({ missing });
     return {
-      messages: messagesOf(responses).sort(byStoreTime),
+      messages,
       more: responses.some(({ response }) => response.nextPosition > 0),
-      missingBytes: missing(responses),
+      missingBytes: missingBytesOf(responses),
+      missing,
     };
   }
 
@@ -69,14 +75,17 @@ export class MessagesApi {
    */
   async findByKey(options: FindByKeyOptions): Promise<FoundMessages> {
     const count = options.count ?? DEFAULT_COUNT;
-    const perGroup = await this.#groupsOf(options.topic);
-    const results = await Promise.all(perGroup.map((group) => this.#queryGroup(options, group)));
+    const { responses, missing } = await this.#query('ListTopics', { name: options.topic });
+    const results = await Promise.all(
+      responses.map(({ brokerGroup }) => this.#queryGroup(options, brokerGroup)),
+    );
     const messages = results.flatMap((result) => result.messages).sort(byStoreTime);
     messages.reverse();
     return {
       messages: messages.slice(0, count),
       more: messages.length > count || results.some(({ more }) => more),
       missingBytes: results.reduce((sum, { missingBytes }) => sum + missingBytes, 0),
+      missing,
     };
   }
 
@@ -85,7 +94,7 @@ export class MessagesApi {
    * searches all topics that the caller may read. Keys of messages that wait for their delivery time
    * or their transaction are not indexed.
    */
-  search(options: SearchMessagesOptions): Promise<SearchResult> {
+  search(options: SearchMessagesOptions): Promise<FoundMessages> {
     return search(this.#calls, options);
   }
 
@@ -103,7 +112,7 @@ export class MessagesApi {
    * @throws MqError `TOPIC_NOT_FOUND`
    */
   async list(options: ListMessagesOptions): Promise<FoundMessages> {
-    const { start } = options;
+    const { start, brokerGroup } = options;
     const count = options.count ?? DEFAULT_COUNT;
     const request: AdminRequest<'ListMessages'> = {
       topic: options.topic,
@@ -113,14 +122,14 @@ export class MessagesApi {
       countMax: count,
       bodySizeMax: options.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES,
     };
-    const responses = await this.#query('ListMessages', request, options.brokerGroup);
-    if (responses.length === 0) throw noTopic(options.topic);
+    const { responses, missing } = await this.#query('ListMessages', request, { brokerGroup });
     const messages = messagesOf(responses).sort(byStoreTime);
     const newest = start.kind === 'newest';
     return {
       messages: newest ? messages.slice(-count) : messages.slice(0, count),
       more: messages.length > count || responses.some(({ response }) => response.nextPosition > 0),
       missingBytes: 0,
+      missing,
     };
   }
 
@@ -132,13 +141,13 @@ export class MessagesApi {
     messageId: string,
     { topic }: TraceMessageOptions = {},
   ): Promise<readonly MessageTrace[]> {
-    const { messages, more, missingBytes } = await this.findById(messageId, {
+    const { messages, more, missingBytes, missing } = await this.findById(messageId, {
       topic,
       maxBodyBytes: 0,
     });
     if (messages.length === 0) throw messageNotFound({ messageId, topic, missingBytes });
     const traces: MessageTrace[] = [];
-    for (const message of messages) traces.push(await this.#traceOne(message));
+    for (const message of messages) traces.push({ ...(await this.#traceOne(message)), missing });
     return more ? traces.map((trace) => ({ ...trace, complete: false })) : traces;
   }
 
@@ -150,27 +159,19 @@ export class MessagesApi {
     return new MessageTail(this.#calls, options).messages();
   }
 
-  /** Omits the broker groups that do not have the topic or, in a trace, the message. */
   #query<M extends QueryMethod>(
     method: M,
     request: AdminRequest<M>,
-    brokerGroup?: string,
-  ): Promise<readonly BrokerGroupResponse<M>[]> {
-    const notFound = method === 'TraceMessage' ? 'MESSAGE_NOT_FOUND' : 'TOPIC_NOT_FOUND';
-    return this.#calls.broadcast(method, request, {
-      brokerGroup,
-      notFound,
-      timeoutMs: QUERY_TIMEOUT_MS,
-    });
+    options?: FanOutOptions,
+  ): Promise<Gathered<M>> {
+    const defaults = { notFound: 'TOPIC_NOT_FOUND', timeoutMs: QUERY_TIMEOUT_MS } as const;
+    return this.#calls.gather(method, request, { ...defaults, ...options });
   }
 
-  async #groupsOf(topic: string): Promise<readonly string[]> {
-    const responses = await this.#query('ListTopics', { name: topic });
-    if (responses.length === 0) throw noTopic(topic);
-    return responses.map(({ brokerGroup }) => brokerGroup);
-  }
-
-  async #queryGroup(options: FindByKeyOptions, group: string): Promise<FoundMessages> {
+  async #queryGroup(
+    options: FindByKeyOptions,
+    brokerGroup: string,
+  ): Promise<Omit<FoundMessages, 'missing'>> {
     const count = options.count ?? DEFAULT_COUNT;
     const messages: FoundMessage[] = [];
     let beforePosition = 0;
@@ -185,9 +186,9 @@ export class MessagesApi {
         countMax: count - messages.length,
         bodySizeMax: options.maxBodyBytes ?? DEFAULT_MAX_BODY_BYTES,
       };
-      const responses = await this.#query('QueryMessages', request, group);
+      const { responses } = await this.#query('QueryMessages', request, { brokerGroup });
       messages.push(...messagesOf(responses));
-      missingBytes = Math.max(missingBytes, missing(responses));
+      missingBytes = Math.max(missingBytes, missingBytesOf(responses));
       beforePosition = responses[0]?.response.nextPosition ?? 0;
       if (beforePosition === 0) return { messages, more: false, missingBytes };
       if (messages.length >= count) break;
@@ -195,8 +196,9 @@ export class MessagesApi {
     return { messages, more: true, missingBytes };
   }
 
-  async #traceOne(message: FoundMessage): Promise<MessageTrace> {
+  async #traceOne(message: FoundMessage): Promise<Omit<MessageTrace, 'missing'>> {
     const { position, brokerGroup } = message;
+    const at = { brokerGroup, notFound: 'MESSAGE_NOT_FOUND', isOptional: true } as const;
     const events: TraceEvent[] = [];
     const attempts = new Map<string, { count: number; suspended: boolean }>();
     let groups: readonly adminProto.GroupConsumeStatus[] = [];
@@ -204,7 +206,7 @@ export class MessagesApi {
     let missingBytes = 0;
     let fromPosition = 0;
     for (let calls = 0; calls < MAX_CALLS; calls++) {
-      const [page] = await this.#query('TraceMessage', { position, fromPosition }, brokerGroup);
+      const [page] = (await this.#query('TraceMessage', { position, fromPosition }, at)).responses;
       // Retention deleted the message between two calls.
       if (page === undefined) break;
       for (const event of page.response.events) events.push(numbered(event, attempts));
@@ -259,7 +261,7 @@ function messagesOf(responses: readonly MessagePage[]): FoundMessage[] {
   );
 }
 
-function missing(responses: readonly MessagePage[]): number {
+function missingBytesOf(responses: readonly MessagePage[]): number {
   return responses.reduce((sum, { response }) => sum + response.missingBytes, 0);
 }
 

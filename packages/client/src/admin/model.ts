@@ -27,7 +27,7 @@ export interface BrokerGroupInfo {
   readonly leaderId: number;
   /** The known replicas. */
   readonly replicas: readonly ReplicaInfo[];
-  /** Set if no replica is registered, and only the cluster's metadata names the broker group. */
+  /** Set if no replica is registered or reachable, and only the cluster's metadata names the broker group. */
   readonly isDown?: true;
 }
 
@@ -325,4 +325,10 @@ export interface MissingBrokerGroup {
   readonly brokerGroup: string;
   /** Why it did not respond. */
   readonly reason: string;
+}
+
+/** The result of a change to a topic, a consumer group, a setting, a quota, a user or an ACL. */
+export interface MetadataChange {
+  /** One for each broker group that does not have the change yet, and for each part without effect. */
+  readonly warnings: readonly string[];
 }

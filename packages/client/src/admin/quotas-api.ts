@@ -2,6 +2,7 @@ import { MqError } from '@raftmq/base';
 import { DEFAULT_QUOTA, type QuotaKind, type QuotaLimit } from '@raftmq/protocol';
 import { type AdminCalls } from './admin-calls.js';
 import { callRespondingReplicas } from './every-replica.js';
+import { type MetadataChange } from './model.js';
 
 /** The limits on a user, a namespace or a topic. */
 export interface Quota {
@@ -37,6 +38,8 @@ export interface QuotaList {
   readonly quotas: readonly Quota[];
   /** Also has the users, namespaces and topics that have used a default quota, up to 1,000 each. */
   readonly usage: readonly QuotaUsage[];
+  /** Whether a replica did not respond, so that `usage` may be too low. */
+  readonly incomplete: boolean;
   /** Replicas that did not respond, and quotas that have no effect. */
   readonly warnings: readonly string[];
 }
@@ -76,6 +79,7 @@ export class QuotasApi {
     return {
       quotas: quotas.sort(byKindAndName),
       usage: [...usage.values()].sort(byKindAndName),
+      incomplete: warnings.length > 0,
       warnings: ignoresUsers ? [...warnings, userWarning] : warnings,
     };
   }
@@ -90,9 +94,9 @@ export class QuotasApi {
     kind: QuotaKind,
     name: string,
     limits: Readonly<Partial<Record<QuotaLimit, number | 'unlimited' | null | undefined>>>,
-  ): Promise<void> {
+  ): Promise<MetadataChange> {
     const given = Object.entries(limits).filter(([, max]) => max !== undefined);
-    await this.#calls.change('PutQuota', {
+    return this.#calls.change('PutQuota', {
       kind,
       name,
       limits: given.flatMap(([limit, max]) =>
@@ -106,7 +110,7 @@ export class QuotasApi {
    * Deletes a quota. The default quota of its kind applies again.
    * @throws MqError `BAD_REQUEST` if there is no such quota
    */
-  delete(kind: QuotaKind, name: string): Promise<void> {
+  delete(kind: QuotaKind, name: string): Promise<MetadataChange> {
     return this.#calls.change('DeleteQuota', { kind, name }, { notFound: 'BAD_REQUEST' });
   }
 }

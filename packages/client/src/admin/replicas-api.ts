@@ -169,7 +169,7 @@ export class ReplicasApi {
    * milliseconds, at most 10,000. Meant for benchmarks: the replicas wake up every millisecond.
    */
   async measure({ durationMs }: { readonly durationMs: number }): Promise<readonly ReplicaUse[]> {
-    const uses = (await this.#calls.brokerGroups()).flatMap(({ replicas }) =>
+    const uses = (await this.#calls.brokerGroups({ bestEffort: true })).flatMap(({ replicas }) =>
       replicas.map(async ({ grpcAddress }) => {
         try {
           const { brokerGroup, ...use } = await this.#calls.unaryAt(

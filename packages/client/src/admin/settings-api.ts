@@ -1,5 +1,6 @@
 import { type AdminCalls } from './admin-calls.js';
 import { callEveryReplica, describeFailures } from './every-replica.js';
+import { type MetadataChange } from './model.js';
 
 /** A value of a setting, and the replicas that use this value. */
 export interface SettingValue {
@@ -59,7 +60,7 @@ export class SettingsApi {
    * @param value the value as it would be written on the command line
    * @throws MqError `BAD_REQUEST` for an invalid name or value, or a setting that needs a restart
    */
-  set(name: string, value: string): Promise<void> {
+  set(name: string, value: string): Promise<MetadataChange> {
     return this.#calls.change('PutSetting', { name, value });
   }
 
@@ -67,7 +68,7 @@ export class SettingsApi {
    * Undoes `set`: each broker returns to the value that it was started with.
    * @throws MqError `BAD_REQUEST` for an invalid name, or a setting that needs a restart
    */
-  unset(name: string): Promise<void> {
+  unset(name: string): Promise<MetadataChange> {
     return this.#calls.change('PutSetting', { name });
   }
 }

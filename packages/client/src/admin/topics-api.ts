@@ -2,14 +2,15 @@ import { noTopic, parseTopicType } from '@raftmq/protocol';
 import {
   type AdminCalls,
   type AdminRequest,
-  type AdminResponse,
   CHANGE_TIMEOUT_MS,
   SUMMARY_CALL,
-  notFoundOr,
-  resultError,
 } from './admin-calls.js';
-import { type TopicInfo, type TopicStatus } from './model.js';
-import { leaderFirst } from './replica-view.js';
+import {
+  type TopicInfo,
+  type TopicStatus,
+  type MetadataChange,
+  type MissingBrokerGroup,
+} from './model.js';
 import { mergeTopic, pageOfTopics, mergeByName } from './summaries.js';
 import {
   type SummarizeTopicsOptions,
@@ -43,6 +44,8 @@ export interface TopicStorage extends TopicRetention {
   readonly sizeBytes: number;
   /** Whether `sizeBytes` was estimated from samples. */
   readonly sizeEstimated: boolean;
+  /** The broker groups that did not respond, and are not counted in `sizeBytes`. */
+  readonly missing: readonly MissingBrokerGroup[];
 }
 
 /** Options of {@link TopicsApi.purge}. */
@@ -57,11 +60,13 @@ export interface PurgeTopicOptions {
 export interface PurgeTopicResult {
   /** The number of messages dropped. */
   readonly messages: number;
-  /** The broker groups that are down and therefore keep their messages. */
-  readonly down: readonly string[];
+  /** The broker groups that did not respond, and may therefore keep their messages. */
+  readonly missing: readonly MissingBrokerGroup[];
 }
 
 const NOT_FOUND = { notFound: 'TOPIC_NOT_FOUND' } as const;
+const OPTIONAL = { ...NOT_FOUND, isOptional: true };
+const STORAGE_CALL = { ...NOT_FOUND, timeoutMs: CHANGE_TIMEOUT_MS };
 
 /** Manages topics. Available as `AdminClient.topics`. */
 export class TopicsApi {
@@ -110,7 +115,7 @@ export class TopicsApi {
         .filter(({ topic }) => topic!.name === name)
         .map((row) => ({ brokerGroup, row })),
     );
-    if (shares.length === 0) throw notFoundOr(noTopic(name), missing);
+    if (shares.length === 0) throw noTopic(name);
     const summary = mergeTopic(shares);
     const { topic, retentionMs, retentionBytes } = shares[0]!.row;
     return {
@@ -137,12 +142,12 @@ export class TopicsApi {
    * Creates a topic. Succeeds if the topic already exists with the same configuration.
    * @throws MqError `PRECONDITION_FAILED` if it exists with a different configuration
    */
-  create(topic: TopicInfo, options: TopicOptions = {}): Promise<void> {
+  create(topic: TopicInfo, options: TopicOptions = {}): Promise<MetadataChange> {
     return this.#put({ topic, createOnly: true }, options);
   }
 
   /** Creates a topic, or replaces the configuration of an existing topic. */
-  createOrUpdate(topic: TopicInfo, options: TopicOptions = {}): Promise<void> {
+  createOrUpdate(topic: TopicInfo, options: TopicOptions = {}): Promise<MetadataChange> {
     return this.#put({ topic }, options);
   }
 
@@ -150,7 +155,7 @@ export class TopicsApi {
    * Deletes a topic and its messages.
    * @throws MqError `TOPIC_NOT_FOUND`
    */
-  delete(name: string): Promise<void> {
+  delete(name: string): Promise<MetadataChange> {
     return this.#calls.change('DeleteTopic', { name }, NOT_FOUND);
   }
 
@@ -159,13 +164,18 @@ export class TopicsApi {
    * @throws MqError `TOPIC_NOT_FOUND`
    */
   async getStorage(name: string): Promise<TopicStorage> {
-    const responses = await this.#callOwners(name, 'GetTopicStorage', { topic: name });
-    const { retentionMs, retentionBytes } = responses[0]!;
+    const { responses, missing } = await this.#calls.gather(
+      'GetTopicStorage',
+      { topic: name },
+      STORAGE_CALL,
+    );
+    const { retentionMs, retentionBytes } = responses[0]!.response;
     return {
       retentionMs,
       retentionBytes,
-      sizeBytes: responses.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
-      sizeEstimated: responses.some(({ sizeEstimated }) => sizeEstimated),
+      sizeBytes: responses.reduce((sum, { response }) => sum + response.sizeBytes, 0),
+      sizeEstimated: responses.some(({ response }) => response.sizeEstimated),
+      missing,
     };
   }
 
@@ -173,7 +183,10 @@ export class TopicsApi {
    * Sets the retention limits of a topic. Messages beyond a limit are dropped, consumed or not.
    * @throws MqError `TOPIC_NOT_FOUND`, or `BAD_REQUEST` for an invalid limit
    */
-  setRetention(name: string, { retentionMs, retentionBytes }: TopicRetention): Promise<void> {
+  setRetention(
+    name: string,
+    { retentionMs, retentionBytes }: TopicRetention,
+  ): Promise<MetadataChange> {
     return this.#calls.change(
       'PutTopicRetention',
       { topic: name, retentionMs, retentionBytes },
@@ -188,15 +201,19 @@ export class TopicsApi {
    */
   async purge(name: string, options: PurgeTopicOptions = {}): Promise<PurgeTopicResult> {
     const { beforeMs = -1, dryRun } = options;
-    const down = (await this.#calls.allBrokerGroups())
-      .filter(({ isDown }) => isDown)
-      .map((group) => group.name);
-    const responses = await this.#callOwners(name, 'PurgeTopic', { topic: name, beforeMs, dryRun });
-    return { messages: responses.reduce((sum, { messages }) => sum + messages, 0), down };
+    const { responses, missing } = await this.#calls.gather(
+      'PurgeTopic',
+      { topic: name, beforeMs, dryRun },
+      STORAGE_CALL,
+    );
+    return {
+      messages: responses.reduce((sum, { response }) => sum + response.messages, 0),
+      missing,
+    };
   }
 
   async #list(request: AdminRequest<'ListTopics'>): Promise<readonly TopicStatus[]> {
-    const responses = await this.#calls.broadcast('ListTopics', request, NOT_FOUND);
+    const responses = await this.#calls.broadcast('ListTopics', request, OPTIONAL);
     return responses.flatMap(({ brokerGroup, response }) =>
       response.topics.map(({ topic, queues, minReadQueues }) => ({
         brokerGroup,
@@ -210,7 +227,7 @@ export class TopicsApi {
   #put(
     request: AdminRequest<'PutTopic'>,
     { brokerGroup, minReadQueues }: TopicOptions,
-  ): Promise<void> {
+  ): Promise<MetadataChange> {
     return this.#calls.change(
       'PutTopic',
       {
@@ -221,28 +238,5 @@ export class TopicsApi {
       },
       { brokerGroup },
     );
-  }
-
-  /** Calls every running broker group that has the topic, even one missing from `endpoints`. */
-  async #callOwners<M extends 'GetTopicStorage' | 'PurgeTopic'>(
-    topic: string,
-    method: M,
-    request: AdminRequest<M>,
-  ): Promise<readonly AdminResponse<M>[]> {
-    const responses: AdminResponse<M>[] = [];
-    for (const group of await this.#calls.allBrokerGroups()) {
-      if (group.isDown) continue;
-      const response = await this.#calls.unary(
-        leaderFirst(group),
-        method,
-        request,
-        CHANGE_TIMEOUT_MS,
-      );
-      const failure = resultError(response.result);
-      if (failure === null) responses.push(response);
-      else if (failure.code !== 'TOPIC_NOT_FOUND') throw failure;
-    }
-    if (responses.length === 0) throw noTopic(topic);
-    return responses;
   }
 }

@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type AdminCalls, type AdminRequest, type BrokerGroupResponse } from './admin-calls.js';
+import { type AdminCalls, type BrokerGroupResponse } from './admin-calls.js';
 import { type MissingBrokerGroup, type TransactionInfo, type TransactionState } from './model.js';
 
 /** Options of {@link TransactionsApi.list}. */
@@ -23,7 +23,7 @@ export interface ResumeTransactionsOptions {
 /** Identifies a transaction. Every {@link TransactionInfo} has these fields. */
 export type TransactionRef = Pick<TransactionInfo, 'brokerGroup' | 'topic' | 'transactionId'>;
 
-const NOT_FOUND = { notFound: 'INVALID_TRANSACTION_ID' } as const;
+const NOT_FOUND = { notFound: 'INVALID_TRANSACTION_ID', isOptional: true } as const;
 
 /** Inspects and decides transactions. Available as `AdminClient.transactions`. */
 export class TransactionsApi {
@@ -34,14 +34,8 @@ export class TransactionsApi {
     this.#calls = calls;
   }
 
-  /** Lists undecided transactions, oldest first. */
-  list(options: ListTransactionsOptions = {}): Promise<readonly TransactionInfo[]> {
-    const { topic, state, limit = 100 } = options;
-    return this.#find('ListTransactions', { topic, state, countMax: limit });
-  }
-
-  /** As {@link list}, but reports a broker group that does not respond instead of failing. */
-  async listAvailable(options: ListTransactionsOptions = {}): Promise<{
+  /** Lists undecided transactions. */
+  async list(options: ListTransactionsOptions = {}): Promise<{
     /** Oldest first. */
     readonly transactions: readonly TransactionInfo[];
     /** Whether a broker group has reached `limit`, and so may have more. */
@@ -59,10 +53,13 @@ export class TransactionsApi {
   /**
    * Returns an undecided or recently decided transaction. There are several entries if, for
    * example, the producer retried the send at another broker group.
-   * @throws MqError `INVALID_TRANSACTION_ID` if no broker group has the transaction
+   * @throws MqError `INVALID_TRANSACTION_ID` if no broker group has the transaction;
+   * `HA_NOT_AVAILABLE` if a broker group is down
    */
   async describe(transactionId: string): Promise<readonly TransactionInfo[]> {
-    const found = await this.#find('GetTransaction', { transactionId });
+    const found = transactionsOf(
+      await this.#calls.broadcast('GetTransaction', { transactionId }, NOT_FOUND),
+    );
     if (found.length > 0) return found;
     throw new MqError(
       'INVALID_TRANSACTION_ID',
@@ -87,31 +84,24 @@ export class TransactionsApi {
    * Commits a transaction on behalf of its producer. The call is idempotent.
    * @throws MqError `INVALID_TRANSACTION_ID` if the transaction was rolled back
    */
-  commit({ brokerGroup, topic, transactionId }: TransactionRef): Promise<void> {
-    return this.#calls.change(
-      'DecideTransaction',
-      { topic, transactionId, commit: true },
-      { brokerGroup },
-    );
+  async commit({ brokerGroup, topic, transactionId }: TransactionRef): Promise<void> {
+    await this.#calls.call(brokerGroup, 'DecideTransaction', {
+      topic,
+      transactionId,
+      commit: true,
+    });
   }
 
   /**
    * Rolls a transaction back on behalf of its producer. The call is idempotent.
    * @throws MqError `INVALID_TRANSACTION_ID` if the transaction was committed
    */
-  rollback({ brokerGroup, topic, transactionId }: TransactionRef): Promise<void> {
-    return this.#calls.change(
-      'DecideTransaction',
-      { topic, transactionId, commit: false },
-      { brokerGroup },
-    );
-  }
-
-  async #find<M extends 'GetTransaction' | 'ListTransactions'>(
-    method: M,
-    request: AdminRequest<M>,
-  ): Promise<readonly TransactionInfo[]> {
-    return transactionsOf(await this.#calls.broadcast(method, request, NOT_FOUND));
+  async rollback({ brokerGroup, topic, transactionId }: TransactionRef): Promise<void> {
+    await this.#calls.call(brokerGroup, 'DecideTransaction', {
+      topic,
+      transactionId,
+      commit: false,
+    });
   }
 }
 

@@ -30,11 +30,15 @@ export const clusterRoutes = area('Cluster', {
     summary: 'List the leader elections with their cause and downtime, newest first.',
     query: { brokerGroup: Type.Optional(brokerGroup) },
     cacheMs: 1_000,
-    handle: async ({ admin, query }) => ({
-      elections: (await admin.cluster.diagnose()).leaderChanges
-        .filter((one) => one.brokerGroup === (query.brokerGroup ?? one.brokerGroup))
-        .reverse(),
-    }),
+    handle: async ({ admin, query }) => {
+      const { leaderChanges, missing } = await admin.cluster.diagnose();
+      const isWanted = (one: { brokerGroup: string }): boolean =>
+        one.brokerGroup === (query.brokerGroup ?? one.brokerGroup);
+      return {
+        elections: leaderChanges.filter(isWanted).reverse(),
+        missing: missing.filter(isWanted),
+      };
+    },
   }),
   'GET /cluster/digests': route({
     summary: 'Show the Raft indexes and the state digest of every replica.',

@@ -120,12 +120,12 @@ export const messageRoutes = area('Stored messages', {
     },
     example: { group: 'billing' },
     preview: async ({ admin, body }) => {
-      const { clients } = await admin.clients.list({
+      const { clients, warnings } = await admin.clients.list({
         consumerGroup: body.group,
         clientId: body.clientId,
         limit: 100,
       });
-      return { clientIds: clients.map(({ clientId }) => clientId) };
+      return { clientIds: clients.map(({ clientId }) => clientId), warnings };
     },
     handle: ({ admin, params, body: { group, ...options } }) =>
       admin.clients.verifyMessage({ messageId: params.id, consumerGroup: group, ...options }),

@@ -9,16 +9,18 @@ const params = { name: Type.String({ description: 'The name of a setting.' }) };
 interface SettingPreview {
   /** The values that the replicas use now. */
   readonly current: readonly SettingValue[];
+  /** One message for each replica that did not respond. */
+  readonly warnings: readonly string[];
 }
 
 async function previewChange(admin: AdminClient, name: string): Promise<SettingPreview> {
-  const { settings } = await admin.settings.list();
+  const { settings, warnings } = await admin.settings.list();
   const current = settings.filter((setting) => setting.name === name);
   if (current.length === 0)
     throw new HttpError(404, 'NOT_FOUND', `no broker reports a setting "${name}"`);
   if (!current.some(({ live }) => live))
     throw new HttpError(400, 'BAD_REQUEST', `"${name}" can only be changed with a restart`);
-  return { current };
+  return { current, warnings };
 }
 
 export const settingsRoutes = area('Settings', {

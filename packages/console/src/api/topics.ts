@@ -1,4 +1,4 @@
-import { TOPIC_SORTS, type TopicSummary } from '@raftmq/client';
+import { TOPIC_SORTS, type TopicSummary, type MissingBrokerGroup } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
 import { area, oneOf, route } from '../route.js';
 import { summaryQuery } from './lists.js';
@@ -27,6 +27,8 @@ interface RetentionPreview {
   readonly tooOld: number;
   /** The bytes beyond the size limit, if the broker groups hold equal shares; null if unknown. */
   readonly excessBytes: number | null;
+  /** The broker groups that did not respond, whose messages are not counted. */
+  readonly missing: readonly MissingBrokerGroup[];
 }
 
 export const topicRoutes = area('Topics', {
@@ -69,7 +71,7 @@ export const topicRoutes = area('Topics', {
     example: { queues: 16 },
     handle: async ({ admin, params, body }) => {
       const { config } = await admin.topics.inspect(params.topic);
-      await admin.topics.createOrUpdate({ ...config, ...body });
+      return admin.topics.createOrUpdate({ ...config, ...body });
     },
   }),
   'PUT /topics/:topic/retention': route({
@@ -85,7 +87,7 @@ export const topicRoutes = area('Topics', {
     },
     example: { retentionMs: 86_400_000, retentionBytes: 0 },
     preview: async ({ admin, params, body }): Promise<RetentionPreview> => {
-      const { summary } = await admin.topics.inspect(params.topic);
+      const { summary, missing } = await admin.topics.inspect(params.topic);
       const { sizeBytes, brokerGroups } = summary;
       const purge = { beforeMs: Math.max(0, Date.now() - body.retentionMs), dryRun: true };
       const limitBytes = body.retentionBytes * brokerGroups.length || Infinity;
@@ -93,13 +95,14 @@ export const topicRoutes = area('Topics', {
         topic: summary,
         tooOld: body.retentionMs && (await admin.topics.purge(params.topic, purge)).messages,
         excessBytes: sizeBytes === null ? null : Math.max(0, sizeBytes - limitBytes),
+        missing,
       };
     },
     handle: ({ admin, params, body }) => admin.topics.setRetention(params.topic, body),
   }),
   'POST /topics/:topic/purge': route({
     summary: 'Delete the messages of a topic, and keep the topic.',
-    description: 'The broker groups in `down` keep their messages: repeat the request later.',
+    description: 'The broker groups in `missing` keep their messages: repeat the request later.',
     params: { topic },
     body: {
       beforeMs: Type.Optional(

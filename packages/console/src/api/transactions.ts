@@ -1,4 +1,4 @@
-import { type AdminClient, type TransactionInfo } from '@raftmq/client';
+import { type AdminClient, type TransactionInfo, requireComplete } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
 import { area, oneOf, route } from '../route.js';
@@ -58,7 +58,7 @@ export const transactionRoutes = area('Transactions', {
       limit: pageLimit(10_000, 500),
     },
     cacheMs: 1_000,
-    handle: ({ admin, query }) => admin.transactions.listAvailable(query),
+    handle: ({ admin, query }) => admin.transactions.list(query),
   }),
   'POST /transactions/:id/commit': decision(
     'commit',
@@ -77,9 +77,10 @@ export const transactionRoutes = area('Transactions', {
     },
     example: { topic: 'payments' },
     preview: async ({ admin, body: { topic, transactionId } }) => {
-      const found = await (transactionId
-        ? admin.transactions.describe(transactionId)
-        : admin.transactions.list({ topic, state: 'parked', limit: RESUME_PREVIEW_MAX }));
+      const parked = { topic, state: 'parked', limit: RESUME_PREVIEW_MAX } as const;
+      const found = transactionId
+        ? await admin.transactions.describe(transactionId)
+        : requireComplete(await admin.transactions.list(parked)).transactions;
       return {
         parked: found.filter((one) => one.state === 'parked' && one.topic === (topic || one.topic))
           .length,

@@ -36,7 +36,9 @@ export const TOPIC_OPERATIONS = operations({
         permission: noPermission ? 0 : (old?.permission ?? READ_WRITE),
       });
       const config = withReadQueues(requested, old, request.minReadQueues);
-      checkTopicChange(old, config, createOnly);
+      // The topic may exist on other broker groups only.
+      const shared = isHere || onDemand ? null : messaging.metadata.clusterTopic(config.name);
+      checkTopicChange(old ?? shared?.topic ?? null, config, createOnly);
       // The broker group that spreads a new topic has admitted it.
       if (!(onDemand && caller.isBroker && caller.userName === null))
         await quotas.admitCreation(caller, 'topic', config.name);

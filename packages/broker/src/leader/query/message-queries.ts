@@ -24,6 +24,7 @@ import {
   storedPropertiesText,
   storedStoreTimestampMs,
   type StoredHost,
+  noTopic,
 } from '@raftmq/protocol';
 import { type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -343,7 +344,7 @@ export class MessageQueries {
   #needTopic(topic: string): number {
     const row = this.#source.tables.topics.get(topic);
     if (row !== undefined) return row.readQueues;
-    throw new MqError('TOPIC_NOT_FOUND', `topic ${topic} does not exist`);
+    throw noTopic(topic);
   }
 
   async #search(term: Term, search: Search): Promise<QueryResponse> {

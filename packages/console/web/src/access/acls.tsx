@@ -25,7 +25,7 @@ import {
   useTableState,
   useUrlState,
 } from '../ui/index.js';
-import { confirmation, t } from './texts.js';
+import { t } from './texts.js';
 
 export const ACTIONS = ['Pub', 'Sub', 'Get', 'List', 'Create', 'Update', 'Delete', 'All'] as const;
 const ROLES = ['producer', 'consumer', 'read-only', 'custom'] as const;
@@ -119,7 +119,7 @@ function Revoke({ user, entry }: { user: string; entry: AclEntry }): ReactNode {
           .map((one) => t('revokePreview', { entry: entryText(one) }))
       }
       run={() => call('POST /access/users/:user/revoke', input)}
-      done={confirmation('granted', user)}
+      done={() => t('granted', { name: user })}
     />
   );
 }
@@ -197,7 +197,7 @@ export function Grant(props: { user?: string }): ReactNode {
       valid={user !== '' && isComplete}
       command={['acl', verb, user || 'USER', ...flags, ...repeated('--source-ip', sourceIps)]}
       run={() => call('POST /access/users/:user/grant', { params: { user }, body })}
-      done={confirmation('granted', user)}
+      done={() => t('granted', { name: user })}
     >
       {props.user === undefined && (
         <UserField value={user} onChange={(name) => form.setValues({ user: name })} />

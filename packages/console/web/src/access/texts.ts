@@ -193,9 +193,3 @@ export const t = defineTexts('access', {
   deleteQuota: ['Delete the quota of {{name}}', '删除 {{name}} 的配额'],
   quotaDeleted: ['The quota of {{name}} was deleted.', '已删除 {{name}} 的配额。'],
 });
-
-/** The confirmation of a change, followed by the broker groups that do not have the change yet. */
-export const confirmation =
-  (key: Parameters<typeof t>[0], name: string) =>
-  ({ warnings }: { readonly warnings: readonly string[] }): string =>
-    [t(key, { name }), ...warnings].join(' ');

@@ -23,7 +23,7 @@ import {
   useUrlState,
 } from '../ui/index.js';
 import { Grant } from './acls.js';
-import { confirmation, t } from './texts.js';
+import { t } from './texts.js';
 
 export function Users(): ReactNode {
   const [url, setUrl] = useUrlState({ q: '' });
@@ -148,7 +148,7 @@ function CreateUser(): ReactNode {
       run={() =>
         call('POST /access/users', { body: { name, password, type: isSuper ? 'Super' : 'Normal' } })
       }
-      done={confirmation('userCreated', name)}
+      done={() => t('userCreated', { name })}
     >
       <TextInput label={common('name')} data-autofocus {...form.getInputProps('name')} />
       <PasswordField value={password} onChange={(value) => form.setFieldValue('password', value)} />
@@ -165,7 +165,7 @@ function UserActions({ user }: { user: UserInfo }): ReactNode {
   const change = (body: { password?: string; enabled?: boolean; type?: UserInfo['type'] }) => ({
     variant: 'row' as const,
     run: () => call('PATCH /access/users/:user', { params, body }),
-    done: confirmation('userSaved', name),
+    done: () => t('userSaved', { name }),
   });
   const titled = (label: string) => ({ label, title: `${label}: ${name}` });
   return (
@@ -206,7 +206,7 @@ function UserActions({ user }: { user: UserInfo }): ReactNode {
         preview={() => preview('DELETE /access/users/:user', { params })}
         renderPreview={({ acl }) => t('deletePreview', { count: acl.length })}
         run={() => call('DELETE /access/users/:user', { params })}
-        done={confirmation('userDeleted', name)}
+        done={() => t('userDeleted', { name })}
       />
     </div>
   );

@@ -16,6 +16,7 @@ import {
   Notice,
   Page,
   Panel,
+  PartialResult,
   preview,
   Time,
   TopicLink,
@@ -76,8 +77,9 @@ export function MessagePage(): ReactNode {
       actions={message && <Actions id={messageId} message={message} traces={traces ?? []} />}
     >
       <Loaded query={found}>
-        {() => (
+        {({ missing }) => (
           <>
+            <PartialResult unavailable={missing} />
             <Panel>
               <Details message={message!} />
             </Panel>
@@ -203,11 +205,11 @@ function VerifyAction({
       command={commands.verify(id, topic, group || 'GROUP')}
       valid={group !== ''}
       preview={async () => {
-        const { clientIds } = await preview('POST /messages/:id/verify', input);
-        if (clientIds.length === 0) throw new Error(t('noMembers', { group }));
-        return clientIds;
+        const members = await preview('POST /messages/:id/verify', input);
+        if (members.clientIds.length === 0) throw new Error(t('noMembers', { group }));
+        return members;
       }}
-      renderPreview={(clientIds) => t('verifyPreview', { count: clientIds.length, group })}
+      renderPreview={({ clientIds }) => t('verifyPreview', { count: clientIds.length, group })}
       run={() => call('POST /messages/:id/verify', input)}
       renderResult={({ consumed, clientId, reason }) => (
         <Notice tone={consumed ? 'good' : 'bad'} title={t(consumed ? 'verifyGood' : 'verifyBad')}>

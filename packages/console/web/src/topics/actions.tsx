@@ -1,5 +1,5 @@
 /* What you can do with a topic. */
-import { NativeSelect, NumberInput, Stack, TextInput } from '@mantine/core';
+import { NativeSelect, NumberInput, TextInput } from '@mantine/core';
 import { useSetState } from '@mantine/hooks';
 import { useState, type ReactNode } from 'react';
 import {
@@ -13,7 +13,6 @@ import {
   EditAction,
   Facts,
   isCount,
-  Notice,
   parseDuration,
   parseSize,
   preview,
@@ -155,8 +154,10 @@ export function PurgeTopic({ name }: { name: string }): ReactNode {
     params: { topic: name },
     body: age === '' ? {} : { beforeMs: Math.max(0, Date.now() - ageMs!) },
   });
-  const notPurged = (down: readonly string[]): string =>
-    down.length === 0 ? '' : t('notPurged', { names: down.join(', ') });
+  const notPurged = (missing: readonly { brokerGroup: string }[]): string =>
+    missing.length === 0
+      ? ''
+      : t('notPurged', { names: missing.map((one) => one.brokerGroup).join(', ') });
   return (
     <Action
       label={t('purge')}
@@ -168,14 +169,9 @@ export function PurgeTopic({ name }: { name: string }): ReactNode {
       valid={ageMs !== null}
       command={['topic', 'purge', name, ...(age === '' ? [] : ['--before', age])]}
       preview={() => preview('POST /topics/:topic/purge', input())}
-      renderPreview={({ messages, down }) => (
-        <Stack gap="xs">
-          <strong>{t('willPurge', { count: messages })}</strong>
-          {down.length > 0 && <Notice tone="warn">{notPurged(down)}</Notice>}
-        </Stack>
-      )}
+      renderPreview={({ messages }) => <strong>{t('willPurge', { count: messages })}</strong>}
       run={() => call('POST /topics/:topic/purge', input())}
-      done={({ messages, down }) => `${t('purged', { count: messages })} ${notPurged(down)}`}
+      done={({ messages, missing }) => `${t('purged', { count: messages })} ${notPurged(missing)}`}
     >
       <TextInput
         label={t('olderThan')}

@@ -6,10 +6,14 @@ import { useId, useState, type ReactNode } from 'react';
 import { commandLine, type CommandArgs } from './command-line.js';
 import { Icon, type IconName } from './icon.js';
 import { useCanChange } from './session.js';
-import { Loading, Notice } from './states.js';
+import { Loading, Notice, PartialResult, Warnings } from './states.js';
 import { common } from './texts.js';
 import { toast } from './toasts.js';
 import { Command } from './values.js';
+
+/** The fields in which any response names the broker groups that it does not cover. */
+const gapsOf = (response: unknown): { missing?: { brokerGroup: string }[]; warnings?: string[] } =>
+  response ?? {};
 
 interface ActionProps<Result, Preview> {
   /** Of the button. It is also the default title and the default label of the confirmation. */
@@ -93,7 +97,7 @@ function ActionForm<Result, Preview>(
   const action = useMutation({
     mutationFn: props.run,
     onSuccess: (result) => {
-      if (props.done) toast(props.done(result));
+      if (props.done) toast([props.done(result), ...(gapsOf(result).warnings ?? [])].join(' '));
       if (!props.renderResult) close();
       props.onDone?.(result);
     },
@@ -140,6 +144,8 @@ function ActionForm<Result, Preview>(
             <div className="caption">{common('preview')}</div>
             {dryRun.isPending && <Loading />}
             {dryRun.isError && <Notice tone="bad">{dryRun.error.message}</Notice>}
+            <PartialResult unavailable={gapsOf(dryRun.data).missing} />
+            <Warnings warnings={gapsOf(dryRun.data).warnings} />
             {dryRun.isSuccess && props.renderPreview?.(dryRun.data)}
           </div>
         )}

@@ -1,11 +1,10 @@
 /* The dialogs that topics and consumer groups have in common. */
-import { Stack, TextInput } from '@mantine/core';
-import { useState, type ComponentProps, type ReactNode } from 'react';
+import { TextInput } from '@mantine/core';
+import { useState, type ReactNode } from 'react';
 import { Action } from './action.js';
 import { type CommandArgs } from './command-line.js';
 import { isName } from './input.js';
 import { links, useGo } from './links.js';
-import { PartialResult } from './states.js';
 import { common } from './texts.js';
 
 /** The first word of the resource's commands. */
@@ -83,9 +82,7 @@ export function EditAction(props: {
 }
 
 /** Returns to the list afterward. */
-export function DeleteAction<
-  Preview extends { missing: ComponentProps<typeof PartialResult>['unavailable'] },
->(props: {
+export function DeleteAction<Preview>(props: {
   kind: Kind;
   name: string;
   description: string;
@@ -94,7 +91,7 @@ export function DeleteAction<
   run: () => Promise<unknown>;
   done: () => string;
 }): ReactNode {
-  const { kind, name, renderPreview, ...action } = props;
+  const { kind, name, ...action } = props;
   const go = useGo();
   return (
     <Action
@@ -105,12 +102,6 @@ export function DeleteAction<
       danger
       confirmName={name}
       command={[kind, 'delete', name]}
-      renderPreview={(preview) => (
-        <Stack gap="xs">
-          <PartialResult unavailable={preview.missing} />
-          {renderPreview(preview)}
-        </Stack>
-      )}
       onDone={() => go(links[`${kind}s`]())}
     />
   );
