@@ -17,9 +17,9 @@ const FOLDERS = [
   'examples',
 ];
 const ROOT_PAGES = readdirSync(root).filter((name) => name.endsWith('.md'));
-/** Build output, and lock files that list the names of other projects. */
+/** Build output, golden data, and lock files that list the names of other projects. */
 const GENERATED =
-  /^(node_modules|dist|bundle|target|typedoc|__pycache__|\.venv|order-service|go\.sum|Cargo\.lock|package-lock\.json|.*\.png)$/;
+  /^(node_modules|dist|bundle|target|typedoc|format-\d.*|__pycache__|\.venv|order-service|go\.sum|Cargo\.lock|package-lock\.json|.*\.png)$/;
 /** Files whose purpose is to name the terms, and the interface that RocketMQ defines. */
 const EXEMPT = /^test\/architecture\/terms(\.test)?\.ts$|^proto\/apache\//;
 

@@ -1,5 +1,5 @@
 /*
- * Compares the brokers' CPU time per message with that of the last release, and exits with code 1
+ * Compares the brokers' CPU time per message with that of the baseline, and exits with code 1
  * on a regression. Both clusters have three replicas, run at once, and get the same load from the
  * same client in alternating turns. Needs Linux, the Git history and 15 GB of disk.
  *
@@ -17,7 +17,7 @@ import { RemotingClient } from '@raftmq/rpc';
 import { startCluster, type Cluster, type ClusterNode, type Settings } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { CHECKOUT } from '../checkout.js';
-import { buildCommit, launcherOf } from '../nightly/old-build.js';
+import { BASELINE_COMMIT, buildCommit, launcherOf } from '../baseline.js';
 import { say } from '../say.js';
 import { verdict, type BenchResult } from '../soak/programs.js';
 import { runTool } from '../tools.js';
@@ -26,8 +26,6 @@ import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
 import { medianRatio, numberOf, selected, takeTurns } from './turns.js';
 
-/** The base as long as the history has no release tag. */
-const BASE_BEFORE_FIRST_RELEASE = 'bfca7d22';
 /** Messages; more than a broker keeps in memory. */
 const BACKLOG = 64_000;
 const MAX_TURN_MS = 120_000;
@@ -164,13 +162,6 @@ async function compare(clusters: readonly Cluster[], name: keyof typeof LOADS): 
   for (const { client } of sides) await client.close();
 }
 
-/** The highest release tag before the current commit. Pre-releases do not count. */
-function lastRelease(): string {
-  const query = 'tag --list v* --merged HEAD --no-contains HEAD --sort=-version:refname';
-  const tags = runTool('git', query.split(' ')).split('\n');
-  return tags.find((tag) => /^v[\d.]+$/.test(tag)) ?? BASE_BEFORE_FIRST_RELEASE;
-}
-
 /** A busy machine must not cause an election. An older base has one setting for each timer. */
 function electionSettings(launcher: string): Settings {
   const help = runTool(process.execPath, [launcher, 'broker', '--help']);
@@ -180,7 +171,7 @@ function electionSettings(launcher: string): Settings {
 }
 
 async function main(): Promise<void> {
-  const base = values.base ?? lastRelease();
+  const base = values.base ?? BASELINE_COMMIT;
   say(`the base is ${base}`);
   const checkouts = [existsSync(launcherOf(base)) ? base : buildCommit(base), values.candidate];
   const clusters: Cluster[] = [];

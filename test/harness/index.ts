@@ -22,3 +22,4 @@ export {
 } from './commands.js';
 export { type ClusterNode, type Settings } from './node.js';
 export { acceptsConnections, reservePorts } from './ports.js';
+export { filesOf } from './files.js';

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { CHECKOUT, compiled } from '../checkout.js';
 import { runNode } from '../harness/index.js';
-import { launcherOf } from './old-build.js';
+import { launcherOf } from '../baseline.js';
 
 const TIMEOUT_MS = 900_000;
 /** For each millisecond of CPU time that a process uses, it wastes this many more. */

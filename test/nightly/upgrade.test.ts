@@ -1,112 +1,97 @@
 /*
- * Upgrades from the last build of format version 1, and the ways back to it.
- * `RAFTMQ_TEST_OLD_BUILD` names a built checkout of that commit; without it, the test builds the
- * commit from the Git history.
+ * Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. Finalization is
+ * tested with a variant of this build that supports one more format version.
  */
-import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { main } from '@raftmq/cli';
-import { AdminClient, Producer, SimpleConsumer, type MessageView } from '@raftmq/client';
+import { AdminClient, type MessageView } from '@raftmq/client';
+import { baselineCheckout, launcherOf } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
-import { ADMIN, GrpcCaller } from '../harness/grpc-caller.js';
-import { Machines, RAFTMQ, type Machine } from '../integration/machines.js';
+import { ADMIN } from '../harness/grpc-caller.js';
+import {
+  autoClose,
+  createCluster,
+  filesOf,
+  RAFTMQ,
+  raftmqInProcess,
+  temporaryDirectory,
+  type Cluster,
+  type ClusterNode,
+} from '../harness/index.js';
 import { say } from '../say.js';
 import { runTool } from '../tools.js';
-import { buildCommit, launcherOf } from './old-build.js';
 
-const OLD_COMMIT = 'bc61999';
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
 const DELAY_MS = 10_000;
 const PAUSE_MS = 40;
 
-const closers: (() => unknown)[] = [];
+/** Runs this build, and raises the newest format version in each bundle as it is loaded. */
+const NEXT_LAUNCHER = `
+const { prototype } = require('node:module');
+const compile = prototype._compile;
+prototype._compile = function (code, ...rest) {
+  return compile.call(this, code.replace('FORMAT_VERSION_MAX = ', '$&1 + '), ...rest);
+};
+require((process.argv[1] = ${JSON.stringify(RAFTMQ)}));
+`;
+
 let old: string;
-let machines: Machines;
+let next: string;
+let cluster: Cluster;
 let isLoaded = true;
 let isConsuming = true;
 
 beforeAll(() => {
-  old = launcherOf(process.env['RAFTMQ_TEST_OLD_BUILD'] ?? buildCommit(OLD_COMMIT));
+  old = launcherOf(baselineCheckout());
+  next = join(temporaryDirectory(), 'raftmq-next');
+  writeFileSync(next, NEXT_LAUNCHER);
 });
-beforeEach(() => {
+beforeEach(async () => {
   isLoaded = isConsuming = true;
-  machines = new Machines(
-    '--transaction-check-first-ms=2s',
-    '--transaction-check-interval-ms=2s',
-    '--transaction-check-max=1000',
-    '--disk-refuse-percent=99',
-    '--segment-size-bytes=1MiB',
-  );
-});
-afterEach(async () => {
-  isLoaded = isConsuming = false;
-  await Promise.allSettled(closers.splice(0).map(async (close) => await close()));
-  await machines.close();
-});
-
-/** The name and the SHA-256 digest of every file. */
-function filesOf(directory: string): string[] {
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => statSync(join(directory, name)).isFile())
-    .map(
-      (name) =>
-        `${name} ${createHash('sha256')
-          .update(readFileSync(join(directory, name)))
-          .digest('hex')}`,
-    )
-    .sort();
-}
-
-/** The start flags of each machine. */
-const flagsOf = new WeakMap<Machine, readonly string[]>();
-
-async function createGroup(name: string, count: number): Promise<Machine[]> {
-  const group: Machine[] = [];
-  while (group.length < count) group.push(await machines.broker(group.length));
-  const flags = [`--broker-group=${name}`, `--peers=${group.map(({ line }) => line).join(';')}`];
-  for (const machine of group) flagsOf.set(machine, flags);
-  return group;
-}
-
-async function restart(machine: Machine, launcher: string): Promise<void> {
-  await machine.end('SIGTERM');
-  machine.launcher = launcher;
-  await machine.start(...flagsOf.get(machine)!);
-}
-
-function isReady(machine: Machine): Promise<unknown> {
-  return waitFor(() => machine.output.includes('"ready":true'), `${machine.line} is ready`).catch(
-    (cause: unknown) => {
-      throw new Error(machines.output, { cause });
+  cluster = await createCluster({
+    groups: 0,
+    processes: true,
+    settings: {
+      transactionCheckFirstMs: '2s',
+      transactionCheckIntervalMs: '2s',
+      transactionCheckMax: 1000,
+      diskRefusePercent: 99,
+      segmentSizeBytes: '1MiB',
     },
-  );
+  });
+});
+afterEach(() => {
+  isLoaded = isConsuming = false;
+});
+
+const createGroup = (name: string, replicas: number): Promise<ClusterNode[]> =>
+  cluster.createGroup(name, { replicas });
+
+async function restart(node: ClusterNode, launcher: string): Promise<void> {
+  await node.stop();
+  node.launcher = launcher;
+  await node.start();
 }
 
-async function restartAll(replicas: readonly Machine[], launcher: string): Promise<void> {
-  await Promise.all(replicas.map((machine) => restart(machine, launcher)));
-  await Promise.all(replicas.map(isReady));
+async function restartAll(replicas: readonly ClusterNode[], launcher: string): Promise<void> {
+  await Promise.all(replicas.map((node) => restart(node, launcher)));
+  await Promise.all(replicas.map((node) => node.ready()));
 }
 
 /** Runs a command of this build. @returns its exit code, followed by its output */
 async function raftmq(...words: string[]): Promise<string> {
-  const lines: string[] = [];
-  const print = (text: string): void => void lines.push(text);
-  const { signal } = new AbortController();
-  const code = await main(words, { variables: {}, output: { data: print, note: print }, signal });
-  return `${code}: ${lines.join('\n')}`;
+  const { code, stdout, stderr } = await raftmqInProcess(words);
+  return `${code}: ${stdout}${stderr}`;
 }
 
 test('upgrade, go back, upgrade again and finalize: everything pending is delivered', async () => {
   const group = await createGroup('broker-a', 3);
   await restartAll(group, old);
 
-  const endpoints = group.map(({ endpoint }) => endpoint).join(';');
-  const admin = new AdminClient({ endpoints });
+  const { admin } = cluster;
   for (const [name, type] of Object.entries(TOPICS))
     await waitFor(
       () =>
@@ -122,25 +107,15 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     maxAttempts: 100,
     consumeFrom: { kind: 'first' },
   });
-  const producer = new Producer({
-    endpoints,
+  const producer = await cluster.producer({
     topics: ['open'],
     checker: { check: () => (isLoaded ? 'unknown' : 'commit') },
   });
-  const consumers = Object.keys(TOPICS).map(
-    (topic) =>
-      new SimpleConsumer({
-        endpoints,
-        group: 'g',
-        subscriptions: { [topic]: '*' },
-        awaitMs: 1_000,
-      }),
+  const consumers = await Promise.all(
+    Object.keys(TOPICS).map((topic) =>
+      cluster.simpleConsumer({ group: 'g', subscriptions: { [topic]: '*' }, awaitMs: 1_000 }),
+    ),
   );
-  for (const client of [producer, ...consumers]) {
-    closers.push(() => client.close());
-    await client.start();
-  }
-  closers.push(() => admin.close());
 
   // The old build grants these leases, and the finalized cluster gets their acknowledgments.
   const holder = consumers.pop()!;
@@ -181,30 +156,33 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     return waitFor(() => sent.size >= goal, 'more sends are acknowledged');
   };
   const roll = async (launcher: string, replicas = group): Promise<void> => {
-    for (const machine of replicas) {
+    for (const node of replicas) {
       await sendsGoOn();
-      await restart(machine, launcher);
-      await isReady(machine);
+      await restart(node, launcher);
+      await node.ready();
     }
   };
 
-  await roll(RAFTMQ, group.slice(0, 2));
-  await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
-  await roll(RAFTMQ, group.slice(2));
-  await roll(old);
   await roll(RAFTMQ);
-  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: 1 });
-  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 1, to: 3 });
+  await cluster.converged(group);
+  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'finalized' });
+  await roll(next, group.slice(0, 2));
+  await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
+  await roll(next, group.slice(2));
+  await roll(old);
+  await roll(next);
+  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: 3 });
+  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 3, to: 4 });
 
-  for (const machine of group) {
-    await machine.end(machine.id === 1 ? 'SIGKILL' : 'SIGTERM');
-    const before = filesOf(machine.directory);
-    await restart(machine, old);
-    expect(await machine.end()).toBe(1);
-    expect(machine.output).toMatch(/^raftmq broker: \S+ has format version 3, .*newer version\n$/);
-    expect(filesOf(machine.directory)).toEqual(before);
-    await restart(machine, RAFTMQ);
-    await isReady(machine);
+  for (const node of group) {
+    await node.stop(node.id === 1 ? 'SIGKILL' : 'SIGTERM');
+    const before = filesOf(node.dataDir);
+    await restart(node, old);
+    expect(await node.exited()).toBe(1);
+    expect(node.output).toMatch(/^raftmq broker: \S+ has format version 4, .*newer version\n$/);
+    expect(filesOf(node.dataDir)).toEqual(before);
+    await restart(node, next);
+    await node.ready();
   }
 
   await sendsGoOn();
@@ -214,7 +192,7 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   isConsuming = false;
   await Promise.all(receivers);
   for (const message of held) await holder.ack(message);
-  await machines.agree(...group);
+  await cluster.converged(group);
   const counts = ['plain', 'later', 'open'].map(
     (topic) => `${[...sent].filter((body) => body.startsWith(topic)).length} ${topic}`,
   );
@@ -222,9 +200,8 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
 });
 
 test('several broker groups are finalized together, also after an interruption', async () => {
-  const namesrv = (await machines.startNameserver()).endpoint;
-  const admin = new AdminClient({ namesrv });
-  closers.push(() => admin.close());
+  const namesrv = (await (await cluster.createNameserver({}, { launcher: old })).start()).grpc;
+  const admin = autoClose(new AdminClient({ namesrv }));
   const upgrade = (action: string): Promise<string> =>
     raftmq('cluster', 'upgrade', action, '--namesrv', namesrv);
   const expectVersions = (expected: string): Promise<unknown> =>
@@ -235,63 +212,64 @@ test('several broker groups are finalized together, also after an interruption',
   const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
   await restartAll([...a, ...b], old);
 
-  await restartAll(a, RAFTMQ);
-  await expectVersions('1111');
-  expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b reads .* up to 1/);
+  await restartAll(a, next);
+  await expectVersions('3333');
+  await restartAll([cluster.nameserver], RAFTMQ);
+  await cluster.ready();
+  await expectVersions('3333');
+  expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b reads .* up to 3/);
   await admin.topics.create({ name: 'mixed', type: 'NORMAL', queues: 1, permission: 6 });
   expect(await admin.topics.describe('mixed')).toHaveLength(2);
-  await b[0]!.end('SIGTERM');
+  await b[0]!.stop('SIGTERM');
   expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b does not respond/);
-  await restartAll(b, RAFTMQ);
-  await restartAll(await createGroup('broker-c', 1), RAFTMQ);
-  await expectVersions('11111');
+  await restartAll(b, next);
+  await restartAll(await createGroup('broker-c', 1), next);
+  await expectVersions('33333');
 
   // This is the state after a command that was interrupted after the first broker group.
   const leader = await waitFor(async () => {
     const [status] = await admin.cluster.raftStatus();
     return a.find(({ id }) => id === status!.leader);
   }, 'broker-a has a leader');
-  const caller = new GrpcCaller(leader.endpoint, null);
-  closers.push(() => caller.close());
-  await caller.outcome('FinalizeUpgrade', { formatVersion: 3 }, ADMIN);
-  await expectVersions('33311');
-  const follower = a.find((machine) => machine !== leader)!;
-  await follower.end('SIGKILL');
+  const caller = cluster.grpc(leader);
+  await caller.outcome('FinalizeUpgrade', { formatVersion: 4 }, ADMIN);
+  await expectVersions('44433');
+  const follower = a.find((node) => node !== leader)!;
+  await follower.stop('SIGKILL');
   const status = await upgrade('status');
   expect(await upgrade('finalize')).toMatch(/^0: the upgrade is finalized/);
   expect(status).toContain('broker-a cannot go back');
   expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
 
-  await restartAll([follower, ...(await createGroup('broker-d', 1))], RAFTMQ);
-  await expectVersions('333333');
+  await restartAll([follower, ...(await createGroup('broker-d', 1))], next);
+  await expectVersions('444444');
   await restart(b[0]!, old);
-  expect(await b[0]!.end()).toBe(1);
+  expect(await b[0]!.exited()).toBe(1);
 });
 
 test('the old build starts from a backup that this build took before finalizing', async () => {
-  const backup = mkdtempSync(join(tmpdir(), 'raftmq-backup-'));
-  closers.push(() => rmSync(backup, { recursive: true }));
+  const backup = temporaryDirectory();
   const [original] = await createGroup('broker-a', 1);
-  const run = async (line: string, { endpoint }: Machine): Promise<string> => {
-    const output = await raftmq(...line.split(' '), '--endpoints', endpoint);
+  const run = async (line: string, { grpc }: ClusterNode): Promise<string> => {
+    const output = await raftmq(...line.split(' '), '--endpoints', grpc);
     expect(output).toMatch(/^0: /);
     return output;
   };
   await restartAll([original!], old);
   await run('topic create orders --queues 1', original!);
   await run('message send --topic orders --body before-upgrade', original!);
-  await restartAll([original!], RAFTMQ);
+  await restartAll([original!], next);
   await run('message send --topic orders --body after-upgrade', original!);
   await run(`backup --to ${backup}`, original!);
   const [generation] = /\d{8}T[\d.]+Z/.exec(await raftmq('backup', 'list', '--from', backup))!;
   await run('cluster upgrade finalize', original!);
   await run(`backup --to ${backup}`, original!);
-  await original!.end('SIGTERM');
+  await original!.stop('SIGTERM');
 
-  const restore = async (replicas: readonly Machine[], ...flags: string[]): Promise<void> => {
+  const restore = async (replicas: readonly ClusterNode[], ...flags: string[]): Promise<void> => {
     const words = ['restore', '--from', backup, '--broker-group', 'broker-a', ...flags];
-    for (const { directory } of replicas)
-      expect(await raftmq(...words, '--data-dir', directory)).toMatch(/^0: /);
+    for (const { dataDir } of replicas)
+      expect(await raftmq(...words, '--data-dir', dataDir)).toMatch(/^0: /);
   };
   const group = await createGroup('broker-a', 3);
   await restore(group, '--generation', generation);
@@ -303,9 +281,9 @@ test('the old build starts from a backup that this build took before finalizing'
   const [tooNew] = await createGroup('broker-a', 1);
   await restore([tooNew!]);
   await restart(tooNew!, old);
-  expect(await tooNew!.end()).toBe(1);
-  expect(tooNew!.output).toContain('written by a newer version');
-  await restartAll([tooNew!], RAFTMQ);
+  expect(await tooNew!.exited()).toBe(1);
+  expect(tooNew!.output).toContain('has format version 4');
+  await restartAll([tooNew!], next);
 });
 
 test('the chaos checks pass while every restart switches a broker between the two builds', () => {

@@ -1,101 +1,162 @@
 /*
- * Every build opens the golden data directory of every format version, and computes the same bytes
- * from its log. If this test fails, a format has changed, and the change needs a format version.
+ * Every build opens the golden data of every supported format version, computes the same bytes from
+ * its log, and refuses older data. If this test fails, a format has changed without a new version.
  *
- * `REWRITE=N` rewrites the directory of version N, with `RAFTMQ_TEST_OLD_BUILD` if that is set.
- * Never rewrite a version that was released.
+ *   format-N/unjoined   killed before the broker group had a format version
+ *   format-N/killed     the same directory with messages, killed before its first checkpoint
+ *   format-N/stopped    the same directory after a restart, a backup and a graceful stop
+ *   format-1, format-2  written by builds of these versions
+ *   format-[12]-*       what the baseline (`test/baseline.ts`) makes of those two
+ *
+ * `REWRITE=N` rewrites version N: the oldest with the baseline, a newer one with this build. Never
+ * rewrite a version that was released.
  */
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test } from '@jest/globals';
-import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock } from '@raftmq/base';
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock, type Clock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import { roleEntries, type SimpleConsumer } from '@raftmq/client';
 import { KvStateStore, openRocksDb } from '@raftmq/broker-store';
+import { baselineCheckout, launcherOf } from '../../baseline.js';
 import { CHECKOUT } from '../../checkout.js';
-import { startBroker } from '../local-group.js';
-import { Machines } from '../machines.js';
+import {
+  createCluster,
+  credentialsOf,
+  filesOf,
+  RAFTMQ,
+  raftmqInProcess,
+  runNode,
+  startCluster,
+  temporaryDirectory,
+  type Cluster,
+  type CommandResult,
+} from '../../harness/index.js';
 
 const TOPICS = { plain: 'NORMAL', ordered: 'FIFO', later: 'DELAY', open: 'TRANSACTION' } as const;
 const PENDING = ['later 0', 'open 0', 'ordered 0', 'plain 0', 'plain 1'];
 const DELAY_MS = 300_000;
-const scratch = mkdtempSync(join(tmpdir(), 'raftmq-golden-'));
-afterAll(() => rmSync(scratch, { recursive: true, force: true }));
+/** Every other live setting is stored as the opposite of its default, or as its default plus 1. */
+const LIVE_VALUES: Readonly<Record<string, string>> = {
+  logLevel: 'warn',
+  retentionHours: '4',
+  diskRetention: 'off',
+  diskRefusePercent: '99',
+  groupConsumeFrom: 'last',
+  maxMessageBytes: '65536',
+};
 
-const goldenOf = (version: number): string => join(__dirname, 'testdata', `format-${version}`);
-const consumerOf = (endpoints: string, topic: string): SimpleConsumer =>
-  new SimpleConsumer({ endpoints, group: topic, subscriptions: { [topic]: '*' }, awaitMs: 0 });
+const goldenOf = (name: string): string => join(__dirname, 'testdata', name);
+const consumerOf = (cluster: Cluster, topic: string): Promise<SimpleConsumer> =>
+  cluster.simpleConsumer({ group: topic, subscriptions: { [topic]: '*' }, awaitMs: 0 });
+const restore = (backup: string, dataDir: string): Promise<CommandResult> =>
+  raftmqInProcess(['restore', '--from', backup, '--data-dir', dataDir]);
 
-/** Leaves leases, a delayed message and an open transaction pending. */
-async function writeGolden(version: number): Promise<void> {
-  const machines = new Machines('--segment-size-bytes=64KiB', '--disk-refuse-percent=99');
-  const machine = await machines.broker(0);
-  const old = process.env['RAFTMQ_TEST_OLD_BUILD'];
-  if (old !== undefined) machine.launcher = join(old, 'packages/cli/bin/raftmq.js');
-  const endpoints = (await machine.start()).endpoint;
-  const admin = new AdminClient({ endpoints });
-  const producer = new Producer({ endpoints, checker: { check: () => 'unknown' } });
-  try {
-    await waitFor(() => machine.output.includes('"ready":true'), 'the broker is ready');
-    await producer.start();
-    for (const [name, type] of Object.entries(TOPICS)) {
-      await admin.topics.create({ name, type, queues: 1, permission: 6 });
-      await admin.consumerGroups.create({
-        name,
-        fifo: type === 'FIFO',
-        maxAttempts: 9,
-        consumeFrom: { kind: 'first' },
-      });
-    }
-    const plain = { topic: 'plain', tag: 't', keys: ['k'] };
-    await producer.sendBatch(
-      ['consumed', 'plain 0', 'plain 1'].map((body) => ({ ...plain, body })),
-    );
-    await producer.send({ topic: 'ordered', body: 'ordered 0', messageGroup: 'm' });
-    await producer.send({ topic: 'later', body: 'later 0', delayMs: DELAY_MS });
-    await producer.send({ topic: 'open', body: 'open 0' }, producer.beginTransaction());
-    const rolledBack = producer.beginTransaction();
-    await producer.send({ topic: 'open', body: 'rolled back' }, rolledBack);
-    await rolledBack.rollback();
-    for (const topic of ['plain', 'ordered']) {
-      const consumer = consumerOf(endpoints, topic);
-      await consumer.start();
-      const [first] = await consumer.receive(2, 60_000);
-      if (topic === 'plain') await consumer.ack(first!);
-      await consumer.close();
-    }
-    await machine.end('SIGTERM');
-    rmSync(goldenOf(version), { recursive: true, force: true });
-    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|audit|tls)[^/]*$/.test(path);
-    cpSync(machine.directory, goldenOf(version), { recursive: true, filter });
-  } finally {
-    admin.close();
-    await producer.close();
-    await machines.close();
-  }
-}
-
-function copyOf(version: number): string {
-  const copy = mkdtempSync(join(scratch, 'data-'));
-  cpSync(goldenOf(version), copy, { recursive: true });
-  return copy;
-}
-
-/** Starts a broker as if `laterMs` had passed since the directory was created. */
-async function open(dataDir: string, laterMs: number): ReturnType<typeof startBroker> {
-  const { createdAtMs } = identityOf(dataDir);
-  const offsetMs = createdAtMs + laterMs - Date.now();
-  const broker = await startBroker(
-    { dataDir, diskRefusePercent: '99' },
-    {
-      wallMs: () => Date.now() + offsetMs,
-      monotonicMs: () => systemClock.monotonicMs(),
-      setTimer: (delayMs, fire) => systemClock.setTimer(delayMs, fire),
-    },
+/** The settings that the cluster overrides. */
+async function liveSettingsOf({ admin }: Cluster): Promise<Record<string, string>> {
+  const stored = (await admin.settings.list()).settings.filter(
+    ({ source }) => source === 'cluster',
   );
-  await waitFor(() => broker.role.writable, 'the broker leads');
-  return broker;
+  return Object.fromEntries(stored.map(({ name, value }) => [name, value]));
+}
+
+/** Sets every live setting, and leaves leases, a delayed message and an open transaction pending. */
+async function fill(cluster: Cluster): Promise<void> {
+  const { admin } = cluster;
+  for (const { name, value, live } of (await admin.settings.list()).settings) {
+    const other = /^\d/.test(value) ? Number(value) + 1 : value === 'false';
+    if (live) await admin.settings.set(name, LIVE_VALUES[name] ?? String(other));
+  }
+  await cluster.addUser({ name: 'shop', acl: roleEntries('producer', { topics: ['plain'] }) });
+  for (const [name, type] of Object.entries(TOPICS)) {
+    await cluster.createTopic(name, type);
+    await admin.consumerGroups.create({
+      name,
+      fifo: type === 'FIFO',
+      maxAttempts: 9,
+      consumeFrom: { kind: 'first' },
+    });
+  }
+  const producer = await cluster.producer({ checker: { check: () => 'unknown' } });
+  const plain = { topic: 'plain', tag: 't', keys: ['k'] };
+  await producer.sendBatch(['consumed', 'plain 0', 'plain 1'].map((body) => ({ ...plain, body })));
+  await producer.send({ topic: 'ordered', body: 'ordered 0', messageGroup: 'm' });
+  await producer.send({ topic: 'later', body: 'later 0', delayMs: DELAY_MS });
+  await producer.send({ topic: 'open', body: 'open 0' }, producer.beginTransaction());
+  const rolledBack = producer.beginTransaction();
+  await producer.send({ topic: 'open', body: 'rolled back' }, rolledBack);
+  await rolledBack.rollback();
+  for (const topic of ['plain', 'ordered']) {
+    const consumer = await consumerOf(cluster, topic);
+    const [first] = await consumer.receive(2, 60_000);
+    if (topic === 'plain') await consumer.ack(first!);
+    await consumer.close();
+  }
+  await producer.close();
+}
+
+async function writeGolden(version: number): Promise<void> {
+  const golden = goldenOf(`format-${version}`);
+  const launcher = version === FORMAT_VERSION_MIN ? launcherOf(baselineCheckout()) : RAFTMQ;
+  const bootIdFile = join(temporaryDirectory(), 'boot-id');
+  writeFileSync(bootIdFile, 'golden');
+  const settings = { segmentSizeBytes: '64KiB', checkpointIntervalMs: '10m', bootIdFile };
+  const cluster = await createCluster({ processes: true, secure: true, launcher, settings });
+  const node = cluster.node();
+  const save = async (name: string, signal: NodeJS.Signals): Promise<void> => {
+    await node.stop(signal);
+    const filter = (path: string): boolean =>
+      !/\/(LOG|LOCK|OPTIONS|lock|audit|tls)[^/]*$/.test(path);
+    cpSync(node.dataDir, join(golden, name), { recursive: true, filter });
+  };
+  rmSync(golden, { recursive: true, force: true });
+  await node.start({ namesrvAddr: '127.0.0.1:1' });
+  await waitFor(() => node.output.includes('new broker group is waiting'), 'the broker waits');
+  await save('unjoined', 'SIGKILL');
+  await fill(await cluster.start());
+  writeFileSync(
+    join(golden, 'settings.json'),
+    `${JSON.stringify(await liveSettingsOf(cluster), null, 2)}\n`,
+  );
+  await save('killed', 'SIGKILL');
+  await cluster.start();
+  const backup = [launcher, 'backup', '--to', join(golden, 'backup')];
+  expect(await runNode(backup, undefined, cluster.variables())).toMatchObject({ code: 0 });
+  await save('stopped', 'SIGTERM');
+}
+
+function copyOf(name: string, to = temporaryDirectory()): string {
+  cpSync(goldenOf(name), to, { recursive: true });
+  return to;
+}
+
+/** Starts a broker whose clock continues from `nowMs`. It creates no user, but accepts stored ones. */
+async function open(dataDir: string, nowMs: number, secure = true): Promise<Cluster> {
+  const offsetMs = nowMs - Date.now();
+  const clock: Clock = {
+    wallMs: () => Date.now() + offsetMs,
+    monotonicMs: () => systemClock.monotonicMs(),
+    setTimer: (delayMs, fire) => systemClock.setTimer(delayMs, fire),
+  };
+  const settings = { dataDir, diskRefusePercent: 99, adminPasswordFile: undefined };
+  return startCluster({ secure, settings, inject: { clock } });
+}
+
+/** Commits the open transactions, and returns the sorted bodies that the consumer groups get. */
+async function receivePending(cluster: Cluster): Promise<string[]> {
+  const { transactions } = cluster.admin;
+  for (const transaction of (await transactions.list()).transactions)
+    await transactions.commit(transaction);
+  const consumers = await Promise.all(
+    Object.keys(TOPICS).map((topic) => consumerOf(cluster, topic)),
+  );
+  const bodies: string[] = [];
+  await waitFor(async () => {
+    for (const consumer of consumers)
+      for (const { body } of await consumer.receive(8, 600_000)) bodies.push(body.toString());
+    return bodies.length >= PENDING.length;
+  }, 'the pending messages are delivered');
+  return bodies.sort();
 }
 
 const identityOf = (dataDir: string): { createdAtMs: number; formatVersion: number } =>
@@ -125,51 +186,114 @@ function codecs(): string {
 }
 
 const count = FORMAT_VERSION_MAX - FORMAT_VERSION_MIN + 1;
-describe.each(Array.from({ length: count }, (_, at) => FORMAT_VERSION_MIN + at))(
-  'format version %d',
-  (version) => {
-    test('this build computes the stored rows from the log', async () => {
-      if (process.env['REWRITE'] === String(version)) await writeGolden(version);
-      const replayed = copyOf(version);
-      rmSync(join(replayed, 'state'), { recursive: true });
-      await (await open(replayed, 0)).stop();
-      expect(await rowsOf(replayed)).toEqual(await rowsOf(copyOf(version)));
-      expect(identityOf(replayed).formatVersion).toBe(version);
-    });
+const VERSIONS = Array.from({ length: count }, (_, at) => FORMAT_VERSION_MIN + at);
 
-    test('this build delivers everything pending, after it has finalized the upgrade', async () => {
-      const dataDir = copyOf(version);
-      const broker = await open(dataDir, 2 * DELAY_MS);
-      const endpoints = broker.grpcAddress;
-      const admin = new AdminClient({ endpoints });
-      const consumers = Object.keys(TOPICS).map((topic) => consumerOf(endpoints, topic));
-      try {
-        expect(await admin.cluster.finalizeUpgrade()).toEqual({
-          from: version,
-          to: FORMAT_VERSION_MAX,
-        });
-        expect(identityOf(dataDir).formatVersion).toBe(FORMAT_VERSION_MAX);
-        for (const transaction of (await admin.transactions.list()).transactions)
-          await admin.transactions.commit(transaction);
-        await Promise.all(consumers.map((consumer) => consumer.start()));
-        const bodies: string[] = [];
-        await waitFor(async () => {
-          for (const consumer of consumers)
-            for (const { body } of await consumer.receive(8, 600_000)) bodies.push(body.toString());
-          return bodies.length >= PENDING.length;
-        }, 'the pending messages are delivered');
-        expect(bodies.sort()).toEqual(PENDING);
-      } finally {
-        admin.close();
-        await Promise.all(consumers.map((consumer) => consumer.close()));
-        await broker.stop();
-      }
+describe.each(VERSIONS)('format version %d', (version) => {
+  const golden = `format-${version}`;
+  let createdAtMs: number;
+
+  beforeAll(async () => {
+    if (process.env['REWRITE'] === String(version)) await writeGolden(version);
+    ({ createdAtMs } = identityOf(goldenOf(`${golden}/stopped`)));
+  });
+
+  test('this build computes the stored rows from the log', async () => {
+    const replayed = copyOf(`${golden}/stopped`);
+    rmSync(join(replayed, 'state'), { recursive: true });
+    await (await open(replayed, createdAtMs)).stop();
+    expect(await rowsOf(replayed)).toEqual(await rowsOf(copyOf(`${golden}/stopped`)));
+    expect(identityOf(replayed).formatVersion).toBe(version);
+  });
+
+  test.each<[string, (dataDir: string) => unknown]>([
+    ['the directory of a stopped broker', (to) => copyOf(`${golden}/stopped`, to)],
+    [
+      'a directory without a checkpoint',
+      async (to) => {
+        expect(await rowsOf(copyOf(`${golden}/killed`))).toEqual({});
+        copyOf(`${golden}/killed`, to);
+      },
+    ],
+    [
+      'a directory that is not marked with its version yet',
+      (to) => {
+        copyOf(`${golden}/killed`, to);
+        copyOf(`${golden}/unjoined/identity.json`, join(to, 'identity.json'));
+      },
+    ],
+    [
+      'a backup',
+      async (to) =>
+        expect(await restore(goldenOf(`${golden}/backup`), to)).toMatchObject({ code: 0 }),
+    ],
+  ])('%s opens with all messages, offsets, users and live settings', async (_name, prepare) => {
+    const dataDir = temporaryDirectory();
+    await prepare(dataDir);
+    const cluster = await open(dataDir, createdAtMs + 2 * DELAY_MS);
+    expect(await cluster.admin.cluster.finalizeUpgrade()).toEqual({
+      from: version,
+      to: FORMAT_VERSION_MAX,
     });
-  },
-);
+    expect(identityOf(dataDir).formatVersion).toBe(FORMAT_VERSION_MAX);
+    const settings = readFileSync(goldenOf(`${golden}/settings.json`), 'utf8');
+    expect(await liveSettingsOf(cluster)).toEqual(JSON.parse(settings));
+
+    // The acknowledged message is stored, and the group's offset is past it.
+    expect(await cluster.run('message', 'list', '--topic', 'plain')).toContain('consumed');
+    expect(await receivePending(cluster)).toEqual(PENDING);
+
+    const shop = await cluster.producer({ credentials: credentialsOf('shop') });
+    await shop.send({ topic: 'plain', body: 'allowed' });
+    await expect(
+      shop.send({ topic: 'ordered', body: 'denied', messageGroup: 'm' }),
+    ).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  });
+
+  test('a broker group that had no format version yet gets one', async () => {
+    const { admin } = await open(copyOf(`${golden}/unjoined`), createdAtMs, false);
+    expect(await admin.cluster.upgradeStatus()).toMatchObject({
+      formatVersion: FORMAT_VERSION_MAX,
+    });
+  });
+});
+
+describe('older format versions', () => {
+  const refusalOf = (version: number): RegExp =>
+    new RegExp(`has format version ${version}, .* needs at least .*cluster upgrade finalize`);
+
+  test.each([
+    ['format-1', 1],
+    ['format-2', 2],
+    ['format-2-restored', 2],
+  ])('the data directory %s is refused and left unchanged', async (name, version) => {
+    const dataDir = copyOf(name);
+    await expect(startCluster({ settings: { dataDir } })).rejects.toThrow(refusalOf(version));
+    expect(filesOf(dataDir)).toEqual(filesOf(goldenOf(name)));
+  });
+
+  test.each([1, 2])('a backup of version %d is refused and left unchanged', async (version) => {
+    const name = `format-${version}-backup`;
+    const [backup, dataDir] = [copyOf(name), temporaryDirectory()];
+    const refusal = expect.stringMatching(refusalOf(version));
+    expect(await restore(backup, dataDir)).toMatchObject({ code: 1, stderr: refusal });
+    expect(await raftmqInProcess(['backup', 'verify', '--from', backup])).toMatchObject({
+      code: 1,
+      stdout: refusal,
+    });
+    expect(filesOf(backup)).toEqual(filesOf(goldenOf(name)));
+    expect(filesOf(dataDir)).toEqual([]);
+  });
+
+  test('a log that begins at version 1 is replayed if the upgrade was finalized', async () => {
+    const dataDir = copyOf('format-1-finalized');
+    rmSync(join(dataDir, 'state'), { recursive: true });
+    const cluster = await open(dataDir, identityOf(dataDir).createdAtMs + 2 * DELAY_MS, false);
+    expect(await receivePending(cluster)).toEqual(PENDING);
+  });
+});
 
 test('no codec has gained or lost a field within the newest format version', () => {
-  const path = `${goldenOf(FORMAT_VERSION_MAX)}-codecs.txt`;
+  const path = `${goldenOf(`format-${FORMAT_VERSION_MAX}`)}-codecs.txt`;
   if (process.env['REWRITE'] === String(FORMAT_VERSION_MAX)) writeFileSync(path, codecs());
   expect(codecs()).toBe(readFileSync(path, 'utf8'));
 });
