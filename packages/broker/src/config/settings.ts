@@ -68,8 +68,8 @@ export function checkBrokerSettings(settings: BrokerSettings): void {
 }
 
 function checkPairSettings({ brokerRole, brokerId, peers, namesrvAddr }: BrokerSettings): void {
-  const invalid = (why: string): MqError =>
-    new MqError('CONFIG_INVALID', `setting "brokerRole" is ${brokerRole}, ${why}`);
+  const invalid = (reason: string): MqError =>
+    new MqError('CONFIG_INVALID', `setting "brokerRole" is ${brokerRole}, ${reason}`);
   if (brokerRole === 'SLAVE' && brokerId === 0) throw invalid('so "brokerId" must be above 0');
   if (brokerRole !== 'SLAVE' && brokerId > 0)
     throw invalid(`and "brokerId" is ${brokerId}: only a SLAVE has a brokerId above 0`);

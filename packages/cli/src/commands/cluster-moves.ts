@@ -128,7 +128,7 @@ export async function moveBrokerGroup(
   const untilMs = performance.now() + seconds * 1_000;
   // Fail at once if the address is wrong.
   await admin.brokerGroups.list();
-  for (let said = ''; ;) {
+  for (let printed = ''; ;) {
     let state: string;
     let pauseMs = WAITING_PAUSE_MS;
     try {
@@ -143,7 +143,7 @@ export async function moveBrokerGroup(
       if (!isMqError(error) || !TRANSIENT.has(error.code)) throw error;
       state = `waiting: ${error.message}`;
     }
-    if (state !== said) output.note(`${name}: ${(said = state)}`);
+    if (state !== printed) output.note(`${name}: ${(printed = state)}`);
     if (performance.now() >= untilMs)
       throw new MqError(
         'PRECONDITION_FAILED',

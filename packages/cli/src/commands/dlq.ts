@@ -213,9 +213,9 @@ export const dlqResendCommand: Command = {
 function selection(options: ParsedOptions): (letter: DeadLetterInfo) => boolean {
   const ids = new Set(options.list('id'));
   const filters = options.list('filter').length;
-  const ways = Number(ids.size > 0) + Number(filters > 0) + Number(options.flag('all'));
+  const selectorCount = Number(ids.size > 0) + Number(filters > 0) + Number(options.flag('all'));
   const hasCondition = ['reason', 'from', 'through'].some((flag) => options.has(flag));
-  if (ways > 1 || (ways === 0 && !hasCondition))
+  if (selectorCount > 1 || (selectorCount === 0 && !hasCondition))
     throw new UsageError(
       'select the messages with one of --id ID, --filter KEY=VALUE, or --all, or with --reason, --from and --through',
     );

@@ -12,7 +12,7 @@ import { sideOf, TWO_CLUSTER_OPTIONS } from '../connection.js';
 
 const TOPICS_SHOWN = 3;
 /** One quiet round could be a pause of a producer that still runs. */
-const ROUNDS_TO_BE_SURE = 2;
+const CONFIRMATION_ROUNDS = 2;
 /** During a large backlog, a round ends after this time, so that the status stays current. */
 const ROUND_MS_MIN = 10_000;
 const RETRY_GRACE_MS_MIN = 5_000;
@@ -92,7 +92,7 @@ export const mirrorCommand: Command = {
         const line = options.flag('json') ? JSON.stringify(status) : describe(status);
         if (line !== lastLine) output.data((lastLine = line));
         settledRounds = status.isSettled ? settledRounds + 1 : 0;
-        if (ends && settledRounds === ROUNDS_TO_BE_SURE) return isCaughtUp(status) ? 0 : 1;
+        if (ends && settledRounds === CONFIRMATION_ROUNDS) return isCaughtUp(status) ? 0 : 1;
         await mirror.keepCopying(after(Math.max(intervalMs, 4 * mirror.listingMs)));
       }
       return ends || total(status.lost) > 0 ? 1 : 0;

@@ -172,6 +172,6 @@ function rowsWithoutUse({ kind, name, limits }: Quota): string[][] {
 function usageRow(usage: QuotaUsage): (string | number)[] {
   const { kind, name, limit, max, used, refused, isDefault } = usage;
   const amounts = [max, used].map((amount) => amountText(limit, amount));
-  const who = printable(name) || '(anonymous)';
-  return [kind, who, QUOTA_FLAGS[limit], ...amounts, refused, isDefault ? 'default' : 'own'];
+  const label = printable(name) || '(anonymous)';
+  return [kind, label, QUOTA_FLAGS[limit], ...amounts, refused, isDefault ? 'default' : 'own'];
 }

@@ -36,10 +36,10 @@ export const topicCreateCommand: Command = {
     const queues = options.integer('queues', 1, 1024);
     const permission = options.integer('perm', 0, READ_AND_WRITE);
     const ifNew = options.flag('if-new');
-    let had = 0;
+    let previousCount = 0;
     const { topic, warnings } = await withAdmin(options, async (admin) => {
       const known = ifNew ? null : await configOf(admin, name, output);
-      had = known?.queues ?? 0;
+      previousCount = known?.queues ?? 0;
       const wanted = {
         name,
         type: options.isFlag('type') ? type : (known?.type ?? type),
@@ -53,7 +53,7 @@ export const topicCreateCommand: Command = {
     });
     const sentence = `topic ${topic.name} (${topic.type}, ${counted(topic.queues, 'queue')} per broker group) is ready`;
     const rest =
-      topic.queues < had
+      topic.queues < previousCount
         ? '; the extra queues accept no new messages and are removed once consumed'
         : '';
     printChange({ options, output }, sentence + rest, topic, warnings);

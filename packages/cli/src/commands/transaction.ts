@@ -148,18 +148,18 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
           ({ topic }) => !options.has('topic') || topic === options.text('topic'),
         );
         const open = found.filter(({ decidedAtMs }) => decidedAtMs === null);
-        const meant = open.length > 0 ? open : found;
+        const candidates = open.length > 0 ? open : found;
         // A send that was retried on another broker group stores one transaction twice.
-        const names = new Set(meant.map((one) => `${one.transactionId} --topic ${one.topic}`));
+        const names = new Set(candidates.map((one) => `${one.transactionId} --topic ${one.topic}`));
         if (names.size !== 1) {
-          const why =
+          const reason =
             names.size === 0
               ? 'is not in that topic'
               : `may mean ${[...names].join(', or ')}; name one`;
-          throw new MqError('INVALID_TRANSACTION_ID', `transaction ${id} ${why}`);
+          throw new MqError('INVALID_TRANSACTION_ID', `transaction ${id} ${reason}`);
         }
-        for (const one of meant) await admin.transactions[word](one);
-        const { transactionId, topic } = meant[0]!;
+        for (const one of candidates) await admin.transactions[word](one);
+        const { transactionId, topic } = candidates[0]!;
         const state = word === 'commit' ? 'committed' : 'rolled-back';
         printChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {
           transactionId,

@@ -194,8 +194,8 @@ export const userWhoAmICommand: Command = {
     const identity = await withAdmin(options, (admin) => admin.access.whoAmI());
     if (options.flag('json')) return printJson(output, identity);
     const { user, mode } = identity;
-    const who = user === null ? 'not authenticated' : `${user.name} (${user.type})`;
-    output.data(`${who}; access control: ${mode}`);
+    const label = user === null ? 'not authenticated' : `${user.name} (${user.type})`;
+    output.data(`${label}; access control: ${mode}`);
     return 0;
   },
 };

@@ -75,8 +75,8 @@ export interface Diagnosis {
 
 type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 
-const UNSTEADY_CHANGES = 3;
-const UNSTEADY_WINDOW_MS = 600_000;
+const UNSTABLE_CHANGES = 3;
+const UNSTABLE_WINDOW_MS = 600_000;
 
 /** The states in which the members of a consumer group are connected, and messages still wait. */
 const STUCK: readonly GroupDiagnosisCode[] = [
@@ -210,18 +210,18 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         };
   }
   const sinceMs =
-    Math.max(...replicas.map(({ response }) => response?.nowMs ?? 0)) - UNSTEADY_WINDOW_MS;
-  const unasked = leaderChanges(replicas).filter(
+    Math.max(...replicas.map(({ response }) => response?.nowMs ?? 0)) - UNSTABLE_WINDOW_MS;
+  const unplanned = leaderChanges(replicas).filter(
     ({ cause, electedAtMs }) =>
       electedAtMs > sinceMs && cause !== 'start' && cause !== 'handed-over',
   );
-  if (unasked.length >= UNSTEADY_CHANGES)
+  if (unplanned.length >= UNSTABLE_CHANGES)
     yield {
       ...whole,
       ...finding(
         'leader-unsteady',
-        { count: unasked.length, minutes: UNSTEADY_WINDOW_MS / 60_000 },
-        `the broker group lost its leader ${unasked.length} times in 10 minutes`,
+        { count: unplanned.length, minutes: UNSTABLE_WINDOW_MS / 60_000 },
+        `the broker group lost its leader ${unplanned.length} times in 10 minutes`,
         'check CPU, memory and network of its machines; "raftmq raft elections" shows the causes',
       ),
     };
@@ -280,11 +280,11 @@ function leaderChanges(replicas: Replicas): readonly LeaderChange[] {
     const ofTerm = seen.filter((change) => change.term === term);
     // A replica that was down reports an older leader as the previous one.
     const previousTerm = Math.max(...ofTerm.map((change) => change.previousTerm));
-    const witnesses = ofTerm.filter((change) => change.previousTerm === previousTerm);
-    const { cause } = witnesses.sort(
+    const reports = ofTerm.filter((change) => change.previousTerm === previousTerm);
+    const { cause } = reports.sort(
       (a, b) => ELECTION_CAUSES.indexOf(b.cause) - ELECTION_CAUSES.indexOf(a.cause),
     )[0]!;
-    const first = witnesses.sort((a, b) => a.electedAtMs - b.electedAtMs)[0]!;
+    const first = reports.sort((a, b) => a.electedAtMs - b.electedAtMs)[0]!;
     return { ...first, cause, downtimeMs: cause === 'start' ? null : first.leaderlessMs };
   });
 }

@@ -178,12 +178,12 @@ function blocked({ name, subscriptions }: GroupFacts): Cause | undefined {
     const { topic, queueId, clientId, openMs, behind: count, attempt, state } = ordered;
     const message = nameOf(ordered);
     const isFailing = state === 'retrying' || (attempt ?? 1) > 1;
-    const why = isFailing ? `keeps failing on client ${clientId}` : `client ${clientId} holds`;
+    const reason = isFailing ? `keeps failing on client ${clientId}` : `client ${clientId} holds`;
     return {
       code: 'blocked-queue',
       severity: 'error',
       params: { topic, queueId, message, clientId, openMs, behind: count },
-      message: `FIFO queue ${queueId} of topic ${topic} has been blocked for ${formatDuration(openMs)} by message ${message}, which ${why}, with ${count} more behind it.`,
+      message: `FIFO queue ${queueId} of topic ${topic} has been blocked for ${formatDuration(openMs)} by message ${message}, which ${reason}, with ${count} more behind it.`,
       remedy: `Find out why the consumer does not finish this message: see its log, or ${stack}. To skip the message, reset the queue to offset ${ordered.queueOffset + 1}.`,
       blocker: ordered,
     };

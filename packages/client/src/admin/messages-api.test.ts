@@ -3,28 +3,28 @@ import { gzipSync } from 'node:zlib';
 import { type AdminCalls, type FanOutOptions } from './admin-calls.js';
 import { messageNotFound, MessagesApi } from './messages-api.js';
 
-interface Asked {
+interface RecordedRequest {
   readonly method: string;
   readonly request: Record<string, unknown>;
   readonly group: string | undefined;
 }
 
 /** Broker groups a and b, whose responses come from `respond`. */
-function adminOf(respond: (asked: Asked, group: string) => object): {
+function adminOf(respond: (recorded: RecordedRequest, group: string) => object): {
   readonly admin: MessagesApi;
-  readonly asked: Asked[];
+  readonly recorded: RecordedRequest[];
 } {
-  const asked: Asked[] = [];
+  const recorded: RecordedRequest[] = [];
   const gather = (method: string, request: object, { brokerGroup: group }: FanOutOptions) => {
     const call = { method, request: request as Record<string, unknown>, group };
-    asked.push(call);
+    recorded.push(call);
     const groups = group === undefined ? ['a', 'b'] : [group];
     return Promise.resolve({
       responses: groups.map((name) => ({ brokerGroup: name, response: respond(call, name) })),
       missing: [],
     });
   };
-  return { admin: new MessagesApi({ gather } as unknown as AdminCalls), asked };
+  return { admin: new MessagesApi({ gather } as unknown as AdminCalls), recorded };
 }
 
 const wire = (messageId: string, storeTimestamp: number, fields: object = {}): object => ({
@@ -42,7 +42,7 @@ const ids = (found: { readonly messages: readonly { readonly messageId: string }
   found.messages.map(({ messageId }) => messageId);
 
 test('a query by key reads all pages of every group, and merges them, newest first', async () => {
-  const { admin, asked } = adminOf(({ method, request }, group) => {
+  const { admin, recorded } = adminOf(({ method, request }, group) => {
     if (method === 'ListTopics') return {};
     const { beforePosition } = request;
     if (group === 'b') return { messages: [wire('b', 25)], nextPosition: 0, missingBytes: 4 };
@@ -54,7 +54,7 @@ test('a query by key reads all pages of every group, and merges them, newest fir
   expect(ids(found)).toEqual(['a3', 'b', 'a2', 'a1']);
   expect(found).toMatchObject({ more: false, missingBytes: 4 });
   expect(found.messages[0]!.userProperties).toEqual({ color: 'red' });
-  const pages = asked.filter(({ group }) => group === 'a').map(({ request }) => request);
+  const pages = recorded.filter(({ group }) => group === 'a').map(({ request }) => request);
   expect(pages).toMatchObject([
     { beforePosition: 0, countMax: 5 },
     { beforePosition: 20, countMax: 3 },
@@ -65,7 +65,7 @@ test('a query by key reads all pages of every group, and merges them, newest fir
 });
 
 test('a list from the end keeps the newest of all groups', async () => {
-  const { admin, asked } = adminOf((_, group) => ({
+  const { admin, recorded } = adminOf((_, group) => ({
     messages: group === 'a' ? [wire('a1', 1), wire('a5', 5)] : [wire('b3', 3), wire('b4', 4)],
     nextPosition: 0,
     missingBytes: 0,
@@ -77,7 +77,7 @@ test('a list from the end keeps the newest of all groups', async () => {
   const first = await admin.list({ topic: 't', start: { kind: 'offset', value: 9 }, count: 3 });
   expect(ids(first)).toEqual(['a1', 'b3', 'b4']);
   expect(first.more).toBe(true);
-  expect(asked[1]!.request).toMatchObject({ queueId: -1, start: 'OFFSET', startValue: 9 });
+  expect(recorded[1]!.request).toMatchObject({ queueId: -1, start: 'OFFSET', startValue: 9 });
 });
 
 test('bodies are decompressed when they are whole', async () => {

@@ -276,9 +276,9 @@ export function messageNotFound(search: {
 }): MqError {
   const { messageId, topic, missingBytes } = search;
   const where = topic ? `not in topic ${topic}` : 'not in any topic';
-  const why =
+  const reason =
     missingBytes > 0
       ? `; but ${missingBytes} bytes of the log could not be searched, because their index is being rebuilt: try again later`
       : ': it was never stored, or retention has deleted it';
-  return new MqError('MESSAGE_NOT_FOUND', `message ${messageId} is ${where}${why}`);
+  return new MqError('MESSAGE_NOT_FOUND', `message ${messageId} is ${where}${reason}`);
 }
