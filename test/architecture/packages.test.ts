@@ -114,7 +114,7 @@ describe('dependencies between packages', () => {
     expect(published).toEqual([]);
   });
 
-  test('one file knows the RocksDB binding, one file knows grpc-js, and in raft only tcp/ knows sockets', () => {
+  test('only one file imports RocksDB, only one imports grpc-js, and in raft only tcp/ uses sockets', () => {
     const knowing = (specifier: string): string[] =>
       sources
         .filter((source) => source.owner !== '' && !isTest(source))

@@ -95,7 +95,7 @@ testWith('helm')('Helm finds no fault, and the plain manifests are what it rende
   expect(readFileSync(PLAIN, 'utf8')).toBe(rendered);
 });
 
-test('the nodes take what the plain manifests give them', () => {
+test('the nodes accept the settings of the plain manifests', () => {
   expect(settingsIn(readFileSync(PLAIN, 'utf8'))).toMatchObject([
     { brokerGroup: 'broker-a', nodeId: 2, accessControl: 'enforce', allowAnonymous: false },
     { brokerGroup: 'broker-b', nodeId: 2 },
@@ -371,7 +371,7 @@ testWith('helm')(
 );
 
 testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
-  'the schemas of Kubernetes %s allow it',
+  'the manifests match the schemas of Kubernetes %s',
   (version) => {
     const validate = (text: string): string =>
       runTool('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);

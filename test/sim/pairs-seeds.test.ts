@@ -14,7 +14,7 @@ it('seed 104: a promotion fails before it is stored, and the master continues', 
   await expectClean('pairs', 104);
 });
 
-it('seed 195: the checker takes no opening of a queue for a reset', async () => {
+it('seed 195: the checker does not mistake the opening of a queue for a reset', async () => {
   await expectClean('pairs', 195);
 });
 
@@ -22,6 +22,6 @@ it('seed 429389843: send-backs end although one entry is replicated per round tr
   await expectClean('pairs', 429389843);
 });
 
-it('a seed gives the same world twice', async () => {
+it('a seed is deterministic', async () => {
   expect(await expectClean('pairs', 1)).toEqual(await expectClean('pairs', 1));
 });

@@ -8,7 +8,7 @@ it(`replicas come and go in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed}
     expect((await expectClean('replicas', seed)).replicaChanges).toBeGreaterThanOrEqual(10);
 });
 
-it('a seed gives the same world twice', async () => {
+it('a seed is deterministic', async () => {
   expect(await expectClean('replicas', 1)).toEqual(await expectClean('replicas', 1));
 });
 

@@ -10,7 +10,7 @@ export const CALL_MS_MAX = 60_000;
 export const PAUSE_MS = 100;
 export const DELAY_MS_MAX = 5_000;
 
-/** The variable that holds a client process's job. A job has a password, so it is no argument. */
+/** The variable that holds a client process's job. A job has a password, so it is not an argument. */
 export const JOB_VARIABLE = 'CHAOS_JOB';
 
 /** The parameters of a client process. */

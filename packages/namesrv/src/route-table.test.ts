@@ -92,7 +92,7 @@ describe('the leader', () => {
     expect(view()).toBe('4/1: 1 0 2');
   });
 
-  test('that left is none, and is leader again when it comes back in its term', () => {
+  test('is cleared when it leaves, and restored when it returns in the same term', () => {
     register({ nodeId: 0, leaderId: 0 });
     register({ nodeId: 1, leaderId: 0 });
     table.streamClosed(streams[0]);
@@ -134,13 +134,13 @@ describe('topics', () => {
     expect(table.topicRoute('t', 0)).toEqual([]);
   });
 
-  test('stay while the group elects', () => {
+  test('are kept during an election', () => {
     register({ nodeId: 0, leaderId: 0 });
     register({ nodeId: 1, term: 2, leaderId: -1 });
     expect(table.topicRoute('t', 0)[0]).toMatchObject({ term: 2, leaderId: -1 });
   });
 
-  test('left out are those of the same stream and version, or are asked for', () => {
+  test('that are omitted are reused from the same stream and version, or else requested', () => {
     register();
     const unchanged = { topics: [], topicsUnchanged: true };
     expect(register(unchanged)).toBe('');
@@ -150,7 +150,7 @@ describe('topics', () => {
     expect(register({ ...unchanged, nodeId: 1 })).toContain('send the list of topics');
   });
 
-  test('that changed are enough, when the others are known', () => {
+  test('can be updated incrementally when the others are known', () => {
     register({ topics: [topic('t'), topic('gone'), topic('grown')] });
     const change = { topicsUnchanged: true, changedSinceVersion: 10 };
     expect(register({ ...change, topicsVersion: 11, changedTopics: ['gone'], topics: [] })).toBe(
@@ -187,7 +187,7 @@ describe('topics', () => {
     ]);
   });
 
-  test('with names of JavaScript are names like any other', () => {
+  test('may be named like built-in JavaScript properties', () => {
     expect(table.topicRoute('__proto__', 0)).toEqual([]);
     register({ topics: [topic('__proto__'), topic('constructor')] });
     expect(table.topicRoute('__proto__', 0)).toHaveLength(1);
@@ -196,7 +196,7 @@ describe('topics', () => {
 });
 
 describe('a replica', () => {
-  test('leaves at once when its stream closes, and with the last one the group', () => {
+  test('is removed when its stream closes, and the last one removes the group', () => {
     register({ nodeId: 0 });
     register({ nodeId: 1 });
     table.streamClosed(streams[1]);
@@ -221,7 +221,7 @@ describe('a replica', () => {
     expect(table.cluster(0)[0]?.replicas[0]?.grpcAddress).toBe('new:1');
   });
 
-  test('expires after the time of silence, not before', () => {
+  test('expires after the timeout, not before', () => {
     register({ nodeId: 0 }, streams[0], 0);
     register({ nodeId: 1 }, streams[1], 60_000);
     expect(table.expire(119_999, 120_000)).toBe(0);
@@ -255,14 +255,14 @@ describe('refuses', () => {
     expect(view()).toBe('nothing');
   });
 
-  test('more groups than allowed, but not replicas of those it has', () => {
+  test('groups beyond the limit, but not replicas of known groups', () => {
     for (const group of ['a', 'b', 'c']) expect(register({ brokerGroup: group }, {})).toBe('');
     expect(register({ brokerGroup: 'd' }, {})).toContain('maxGroups');
     expect(register({ brokerGroup: 'c', nodeId: 1 }, {})).toBe('');
     expect(table.groupCount).toBe(3);
   });
 
-  test('nothing about addresses in IPv6', () => {
+  test('no IPv6 address', () => {
     expect(register({ grpcAddress: '[::1]:8081' })).toBe('');
   });
 });

@@ -47,7 +47,7 @@ export interface CallContext {
   readonly deadlineMs: number | null;
   /** `host:port` of the caller. */
   readonly peer: string;
-  /** The server enforces mutual TLS and the caller has no node certificate, so it is no broker. */
+  /** The server enforces mutual TLS and the caller has no node certificate, so it is not a broker. */
   readonly lacksNodeCertificate?: boolean;
   /** Aborted when the caller cancels, its deadline passes or its connection breaks. Made at first use. */
   readonly signal: CancelSignal;

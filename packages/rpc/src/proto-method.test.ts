@@ -60,7 +60,7 @@ test('optional fields and members of a oneof stay absent, and the oneof names th
   expect('clientType' in settings.settings!).toBe(false);
 });
 
-test('bytes that are no such message fail their call alone', async () => {
+test('a malformed message fails only its own call', async () => {
   const { server, channel, service } = await serve(SERVICE, {
     GetTopicRoute: { unary: () => ({ brokerGroups: [] }) },
     Register: {

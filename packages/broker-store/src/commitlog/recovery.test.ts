@@ -61,7 +61,7 @@ describe('a torn tail', () => {
       for (const tail of tails) {
         fs.writeFileSync(fixture.segment(0), Buffer.concat([bytes.subarray(0, cut), tail]));
         expect(frames(await openedEntries())).toEqual(frames([...old, ...whole]));
-        // What was cut is gone for good: the next start finds the same.
+        // The truncation is durable: the next start finds the same log.
         expect(fs.statSync(fixture.segment(0)).size).toBe(
           HEAD + entryEnd([...old, ...whole].at(-1)!),
         );

@@ -21,7 +21,7 @@ export interface RetentionRequest {
    * needed. `activeTimeMs` is the log's time without the downtime before this process started.
    */
   readonly isNeeded: (endPosition: number, activeTimeMs: number) => Promise<boolean>;
-  /** Why a segment that is within both limits is to be deleted all the same; null if it is not. */
+  /** Why a segment that is within both limits must be deleted anyway; null if it is not. */
   readonly earlyReason?: ((segment: SegmentRange) => RetentionReason | null) | undefined;
 }
 

@@ -51,7 +51,7 @@ test('a queue whose messages are all deleted keeps its offset across restarts', 
   }
 });
 
-/** Entry i of a queue lies at position 1000 + 100 i. */
+/** Entry i of a queue is at position 1000 + 100 i. */
 function fill(
   index: FileConsumeQueueStore,
   topic: string,

@@ -70,7 +70,7 @@ test('many rows are saved in small batches, and all or none wherever the process
     const found = await store.load();
     if (!isDone) outcomes.add(found.appliedIndex);
     expect([...found.rows]).toEqual([...(found.appliedIndex === 1 ? rows(0, 400) : change.puts)]);
-    // What was noted in vain does not come with the next one.
+    // The next save does not include the changes of the failed one.
     await store.save(3, { ...none, puts: rows(5_000, 5_512) }, none);
     expect((await store.load()).rows.size).toBe(found.rows.size + 512);
     for (const { puts, deletes } of kv.batches)

@@ -78,7 +78,7 @@ describe('the whole table', () => {
     });
   });
 
-  it('checks what the settings of a part say together', () => {
+  it('validates combinations of the settings of a component', () => {
     const settings = loadConfig(brokerSettings, { flags: { maxAppendBytes: '32MiB' } });
     expect(() => checkBrokerSettings(settings)).toThrow('maxAppendBytes');
   });

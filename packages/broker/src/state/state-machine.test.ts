@@ -456,7 +456,7 @@ describe('the state machine', () => {
         const own = consumeQueues.read(topic, queueId, from, end);
         expect(own).toEqual(leader.consumeQueues.read(topic, queueId, from, end));
         skipped += from;
-        // What it lacks lies before its log.
+        // The missing messages precede its log.
         const gone = leader.consumeQueues.read(topic, queueId, 0, from).positions;
         const firstPosition = node.log.read(node.log.firstIndex, node.log.firstIndex)[0]!.position;
         expect(Math.max(-1, ...gone)).toBeLessThan(firstPosition);
@@ -526,7 +526,7 @@ describe('the state machine', () => {
     load.step();
     await clock.advance(5_000);
     expect([stateStore.appliedIndex, timed.savedIndex]).toEqual([2, 1]);
-    // Nothing more is applied, and the log before is given free all the same.
+    // Nothing more is applied, and the earlier log is still released.
     await clock.advance(settings.stateFlushIntervalMs);
     expect(timed.savedIndex).toBe(2);
     const topic = { name: 'V', type: 'NORMAL' as const, queues: 1, permission: 6 };

@@ -128,7 +128,7 @@ export interface ApiFixtureOptions {
   readonly autoCreateTopic?: boolean;
   readonly holdMs?: number;
   readonly inFlightMax?: number;
-  /** Who hears of clients that are lost; by default the fake service. */
+  /** Is notified of lost clients; by default the fake service. */
   readonly lostFrom?: Messaging;
 }
 

@@ -149,7 +149,7 @@ describe('AdminClient', () => {
     }
   });
 
-  test('asks the leader to change something', async () => {
+  test('sends a change to the leader', async () => {
     await admin.topics.create(topic);
     expect(cluster.requests).toEqual([
       expect.objectContaining({ method: 'ListBrokerGroups' }),

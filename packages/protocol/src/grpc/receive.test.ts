@@ -306,7 +306,7 @@ describe('ReceiveMessageRequest', () => {
     attemptId: 'x',
   };
 
-  test('both ways', () => {
+  test('encodes and decodes', () => {
     expect(request.decode(encodeReceiveMessageRequest(ours))).toMatchObject(generic);
     expect(decodeReceiveMessageRequest(request.encode(generic))).toEqual(ours);
   });

@@ -62,7 +62,7 @@ describe('the reply to a producer', () => {
 });
 
 describe('the reply to a consumer', () => {
-  test('echoes, and tells the order and attempts of its group', () => {
+  test('echoes, and adds the FIFO flag and the attempts of its group', () => {
     const reply = arrive(
       mergeSettings(consumerOf(2), { language: 'GO', group: { fifo: true, maxAttempts: 5 } }),
     );

@@ -47,7 +47,7 @@ describe('statusOf', () => {
     });
   });
   test.each([new Error('secret path /x'), 'text', null, undefined, { message: 'm' }])(
-    '%p tells nothing',
+    '%p reveals no details',
     (thrown) => {
       expect(statusOf(thrown, 'JAVA')).toEqual({
         code: 50001,

@@ -38,7 +38,7 @@ describe('EndTransactionRequest', () => {
     traceContext: 'trace',
   };
 
-  test('both ways, as the generic codec has it', () => {
+  test('encodes and decodes like the generic codec', () => {
     const bytes = encodeEndTransactionRequest(request);
     expect(loadMessage('apache.rocketmq.v2.EndTransactionRequest').decode(bytes)).toEqual({
       ...request,
@@ -63,7 +63,7 @@ describe('EndTransactionRequest', () => {
   });
 });
 
-describe('a record without a place', () => {
+describe('a record without a placement', () => {
   const options: readonly [string, PrepareOptions][] = [
     ['IPv4', { sysFlag: sysFlag.TRANSACTION_PREPARED }],
     [

@@ -113,7 +113,7 @@ describe('fields', () => {
     expect(reader.tag()).toBe(0);
   });
 
-  test('a field inside cannot reach over the end of its message', () => {
+  test('a nested field cannot extend past the end of its message', () => {
     const reader = hex('0a02 0a03 616263');
     reader.tag();
     reader.enter();

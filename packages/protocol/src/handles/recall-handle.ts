@@ -18,7 +18,7 @@ const VERSION = 1;
 const TAG_SIZE_BYTES = 16;
 const FIXED_SIZE_BYTES = 1 + 1 + 8 + 8 + 1 + TAG_SIZE_BYTES;
 const TEXT_SIZE_BYTES_MAX = 255;
-/** A longer text is no handle. */
+/** A longer text is not a handle. */
 const HANDLE_LENGTH_MAX = Math.ceil(((FIXED_SIZE_BYTES + 2 * TEXT_SIZE_BYTES_MAX) * 4) / 3);
 
 /** The content of a verified handle. */

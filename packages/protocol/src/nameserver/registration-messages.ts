@@ -53,7 +53,7 @@ export interface BrokerRegistration {
   /** The broker's settings of these names; '' or absent = unknown. */
   readonly machineName?: string;
   readonly zone?: string;
-  /** If set, the message is no registration. */
+  /** If set, the message is not a registration. */
   readonly verdict?: AccessVerdict | null;
 }
 

@@ -30,7 +30,7 @@ const plain: PublishMessage = {
 
 const ipv6 = parseStoredHost('[fe80::1]:10911');
 
-/** A record in the middle of other bytes, as it lies in a frame. */
+/** A record in the middle of other bytes, as in a frame. */
 function placed(message: PublishMessage, topic: string, before: number, more: string[] = []) {
   const prepared = prepareStoredMessage(message, topic, {
     brokerProperties: more,

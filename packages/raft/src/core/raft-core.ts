@@ -183,7 +183,7 @@ export class RaftCore {
     return promotionRefusalOf(this.#replica);
   }
 
-  /** The leader's live view of one follower; undefined in other roles, or if it is no member. */
+  /** The leader's live view of one follower; undefined in other roles, or if it is not a member. */
   progressOf(
     id: NodeId,
   ): Readonly<Pick<Progress, 'state' | 'matchIndex' | 'nextIndex' | 'recovery'>> | undefined {

@@ -197,7 +197,7 @@ describe('WaitingEntries', () => {
     expect(waiting.expects(entry(3, 1))).toBe(true);
     waiting.applied(entry(3, 1), ['a']);
     expect(late).toEqual([['y', 'z'], ['a']]);
-    // Another leader's entry lies where the last two were.
+    // Another leader's entry is where the last two were.
     waiting.applied(entry(4, 2), null);
     expect([late.length, open.outcome, waiting.expects(entry(4, 1))]).toEqual([2, 'lost', false]);
   });

@@ -102,7 +102,7 @@ export interface RaftStatus extends RoleStatus {
   readonly slaveId: NodeId | null;
   /** This replica is a slave that has applied its whole log and has no contact with its master. */
   readonly isWithoutMaster: boolean;
-  /** How this replica replicates, or would replicate, as a master; null if the group is no pair. */
+  /** How this replica replicates, or would replicate, as a master; null if the group is not a pair. */
   readonly slaveMode: SlaveMode | null;
   /** False while the last membership change may still be truncated. */
   readonly membersCommitted: boolean;

@@ -11,7 +11,7 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
     (error: unknown) => (isMqError(error) ? error.code : String(error)),
   );
 
-/** Wants to hear of results that come after it was told "unknown". */
+/** Records commits that follow an unknown outcome. */
 class LateCommitProposal extends TestProposal {
   readonly #late: unknown[][];
 
@@ -514,7 +514,7 @@ describe('RaftDriver: roles, reads and time', () => {
     const votes = group.members.map((member) => member.driver.probe.campaigns);
     expect(leader.driver.probe.stalls + follower.driver.probe.stalls).toBe(0);
 
-    // Cut off, it must wake up for its election by itself; and its long sleep is no stall.
+    // Cut off, it must wake up for its election by itself; and its long sleep is not a stall.
     group.cut.add(follower.driver.status().id);
     await group.pass(8000);
     expect(follower.driver.role.role).toBe('pre-candidate');

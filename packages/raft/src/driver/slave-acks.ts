@@ -46,7 +46,7 @@ export class SlaveAcks {
   }
 
   /**
-   * How this replica replicates as a master; null if the group is no pair. A promoted slave keeps
+   * How this replica replicates as a master; null if the group is not a pair. A promoted slave keeps
    * the mode of its old master until it is configured as a master itself.
    */
   modeOf(core: RaftCore): SlaveMode | null {

@@ -170,7 +170,7 @@ describe('this replica', () => {
   });
 
   test.each([
-    ['one peer knows it as another', { id: 2, known: false }],
+    ['one peer reports an identity mismatch', { id: 2, known: false }],
     ['one peer has a log already', { id: 2, hasLog: true }],
   ])('recovers when it is new and %s, whatever comes later', async (_name, response) => {
     expect(await told(await open(), [{ id: 1 }, response, { id: 2 }, { id: 1 }])).toEqual([]);

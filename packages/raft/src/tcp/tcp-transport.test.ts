@@ -334,7 +334,7 @@ describe('a connection is closed at', () => {
     return Buffer.concat([encodeHead({ ...message, from: 1, to: 0 }), body]);
   };
   test.each([
-    ['bytes that are no frame', Buffer.alloc(40, 'GET / HTTP/1.1'), /not a raft frame/],
+    ['bytes that are not a frame', Buffer.alloc(40, 'GET / HTTP/1.1'), /not a raft frame/],
     [
       'a message in the name of another',
       encodeHead(vote(2, 0, 1)),

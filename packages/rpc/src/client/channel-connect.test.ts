@@ -161,7 +161,7 @@ describe('TLS', () => {
 
   test.each([
     ['speaks HTTP/1.1 alone', ['http/1.1'], /cannot connect/],
-    ['knows nothing of ALPN', undefined, /the server does not speak HTTP\/2/],
+    ['does not support ALPN', undefined, /the server does not speak HTTP\/2/],
   ])('at a server that %s fails calls', async (_what, ALPNProtocols, message) => {
     const { certificate, key } = await loadCertificate({ selfSignedDirectory: tlsDirectory() });
     const server = createTlsServer(

@@ -124,7 +124,7 @@ const ok = (body = 'x'): Buffer[] => [
 test.each<[string, Buffer[], string, string]>([
   ['DATA before HEADERS', [rawFrame(DATA, 0, 1, grpcMessage('x'))], 'INTERNAL', 'PROTOCOL_ERROR'],
   [
-    'a WINDOW_UPDATE of nothing',
+    'a WINDOW_UPDATE of 0',
     [rawFrame(WINDOW_UPDATE, 0, 1, uint32(0))],
     'INTERNAL',
     'PROTOCOL_ERROR',
@@ -135,7 +135,7 @@ test.each<[string, Buffer[], string, string]>([
     'INTERNAL',
     'CANCEL',
   ],
-  ['no status of HTTP', [headers(1, literalField(31, 'application/grpc'))], 'INTERNAL', 'CANCEL'],
+  ['no HTTP status', [headers(1, literalField(31, 'application/grpc'))], 'INTERNAL', 'CANCEL'],
   [
     'two of them',
     [headers(1, Buffer.concat([indexedField(8), RESPONSE_START]))],
@@ -149,12 +149,12 @@ test.each<[string, Buffer[], string, string]>([
     'CANCEL',
   ],
   [
-    'a status of HTTP in its trailers',
+    'an HTTP status in its trailers',
     [...ok().slice(0, 2), headers(1, Buffer.concat([indexedField(8), RESPONSE_OK]), true)],
     'INTERNAL',
     'CANCEL',
   ],
-  ['a status of HTTP that is none', [headers(1, literalField(8, '2x0'))], 'INTERNAL', 'CANCEL'],
+  ['an invalid HTTP status', [headers(1, literalField(8, '2x0'))], 'INTERNAL', 'CANCEL'],
   ['a path', [headers(1, Buffer.concat([RESPONSE_START, indexedField(4)]))], 'INTERNAL', 'CANCEL'],
   [
     'a field that HTTP/2 forbids',
@@ -175,14 +175,14 @@ test.each<[string, Buffer[], string, string]>([
     'CANCEL',
   ],
   [
-    'a packed message of no encoding',
+    'a compressed message without an encoding',
     [ok()[0]!, rawFrame(DATA, 0, 1, grpcMessage('x', 1))],
     'INTERNAL',
     'CANCEL',
   ],
   ['less than its content-length', [promised('7'), ...ok().slice(1)], 'INTERNAL', 'PROTOCOL_ERROR'],
   ['more than its content-length', [promised('5'), ok()[1]!], 'INTERNAL', 'PROTOCOL_ERROR'],
-  ['a content-length that is no number', [promised('-6')], 'INTERNAL', 'CANCEL'],
+  ['a non-numeric content-length', [promised('-6')], 'INTERNAL', 'CANCEL'],
   ['two responses', [...ok().slice(0, 2), ...ok().slice(1)], 'INTERNAL', 'CANCEL'],
   ['HTTP 503', [headers(1, literalField(8, '503'))], 'UNAVAILABLE', 'CANCEL'],
   ['HTTP 404', [headers(1, literalField(8, '404'))], 'UNIMPLEMENTED', 'CANCEL'],
@@ -249,7 +249,7 @@ test.each<[string, Buffer[], string, string]>([
     '100 % größer',
   ],
   [
-    'a status that is no number',
+    'a non-numeric status',
     [ok()[0]!, headers(1, literalField('grpc-status', '-3'), true)],
     'UNKNOWN',
     '',

@@ -47,7 +47,7 @@ test('a paused process reads pending data before it declares the peer dead', () 
 test('a server disconnects a vanished client within 30 s', () => {
   const { keepaliveMs, keepaliveTimeoutMs } = rpcServerLimits;
   const keepalive = new Keepalive(keepaliveMs, keepaliveTimeoutMs, 0);
-  // Its last word came right after a look.
+  // Its last data arrived right after a check.
   let nowMs = 1;
   keepalive.noteActivity();
   do nowMs += 1_000;

@@ -53,7 +53,7 @@ async function check(service: string): Promise<string> {
   });
 }
 
-/** What a watch is told, as hex. */
+/** The responses of a watch, as hex. */
 function watch(service: string): { readonly updates: string[]; readonly end: Promise<void> } {
   const updates: string[] = [];
   const path = `/${HEALTH_SERVICE}/Watch`;

@@ -186,8 +186,8 @@ test.each<[string, string, Buffer, string]>([
   ['two messages', '/t/Echo', Buffer.concat([grpcMessage('x'), grpcMessage('y')]), '12'],
   ['half a message', '/t/Echo', tooSmall, '13'],
   ['half a prefix', '/t/Echo', Buffer.alloc(3), '13'],
-  ['a message marked as packed in an unnamed way', '/t/Echo', grpcMessage('x', 1), '13'],
-  ['a message with a flag that means nothing', '/t/Echo', grpcMessage('x', 2), '13'],
+  ['a compressed message without an encoding', '/t/Echo', grpcMessage('x', 1), '13'],
+  ['a message with an unknown flag', '/t/Echo', grpcMessage('x', 2), '13'],
 ])('%s ends the call alone', async (_what, path, content, status) => {
   await start();
   const session = nodeClient();

@@ -42,7 +42,7 @@ test.each<[string, Buffer | string]>([
   ['a line without end', 'PROXY TCP4 ' + '1'.repeat(200)],
   ['an unknown command', binary(0x22, 0x11, ipv4)],
   ['addresses that are cut off', binary(0x21, 0x21, ipv4)],
-  ['more than any balancer says', binary(0x21, 0x11, Buffer.alloc(5_000))],
+  ['an oversized header', binary(0x21, 0x11, Buffer.alloc(5_000))],
 ])('%s is not a PROXY header', (_what, bytes) => {
   expect(readProxyHeader(Buffer.from(bytes))).toBeNull();
 });

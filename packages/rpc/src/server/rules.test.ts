@@ -254,7 +254,7 @@ test.each<[string, Buffer[], string]>([
     'STREAM_CLOSED',
   ],
   ['trailers that do not end it', [opened(1)], 'PROTOCOL_ERROR'],
-  ['a WINDOW_UPDATE of nothing', [rawFrame(WINDOW_UPDATE, 0, 1, uint32(0))], 'PROTOCOL_ERROR'],
+  ['a WINDOW_UPDATE of 0', [rawFrame(WINDOW_UPDATE, 0, 1, uint32(0))], 'PROTOCOL_ERROR'],
   [
     'a window over 2^31 - 1',
     [rawFrame(WINDOW_UPDATE, 0, 1, uint32(2 ** 31 - 1))],
@@ -293,10 +293,7 @@ test.each<[string, Buffer[]]>([
   ['a te other than trailers', [post, http, path, grpc, literalField('te', 'gzip')]],
   ['a value with a line break', [post, http, path, grpc, literalField('x', 'a\r\nb')]],
   ['a value with NUL', [post, http, path, grpc, literalField('x', 'a\0b')]],
-  [
-    'a content-length that is no number',
-    [post, http, path, grpc, literalField('content-length', '-1')],
-  ],
+  ['a non-numeric content-length', [post, http, path, grpc, literalField('content-length', '-1')]],
 ])('a request with %s is reset', async (_what, fields) => {
   const peer = await start();
   peer.send(rawFrame(HEADERS, END_HEADERS | END_STREAM, 1, Buffer.concat(fields)));

@@ -91,7 +91,7 @@ test('a clean disconnect is reported separately, because the client may have the
 });
 
 test.each([
-  ['gives the call up when its response is on the way', errorCode.CANCEL, ['cut off']],
+  ['cancels the call while its response is in flight', errorCode.CANCEL, ['cut off']],
   ['resets every stream without a reason', errorCode.NO_ERROR, ['hung up']],
 ])('a client that %s', async (_, code, expected) => {
   await start();

@@ -23,7 +23,7 @@ export function responseFrames(streamId: number, body: Buffer | string): Buffer 
 /** A server that says what its test wants, to one connection after another. */
 export class RawServer {
   readonly peers: RawPeer[] = [];
-  /** What each connection is told first. */
+  /** The first bytes sent on each connection. */
   greeting: Buffer = settingsFrame([]);
   /** Is asked about each new connection. */
   welcome: (peer: RawPeer) => void = () => undefined;

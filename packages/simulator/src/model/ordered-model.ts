@@ -105,7 +105,7 @@ export class OrderedModel implements DeliveryModel {
       this.#attempts.set(offset, suspended ? attempt - 1 : attempt);
     for (const { offset, attempt } of items) this.#attempts.set(offset, attempt);
     const leases = [...(repeats ? before.leases : []), facts.leaseId];
-    // What was acknowledged and is left out now is consumed for good.
+    // What was acknowledged and is left out now is consumed permanently.
     for (const { acked, offset } of before?.items ?? [])
       if (acked && offset < endOffset && !wanted.includes(offset)) this.#removed.add(offset);
     this.#committed = items[0]?.offset ?? endOffset;

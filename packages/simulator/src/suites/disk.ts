@@ -113,7 +113,7 @@ export const diskCases: readonly DiskCase[] = [
       strictEqual(bytes.length, 201);
       ok(
         bytes.subarray(100, 200).every((byte) => byte === 0),
-        'cut bytes do not come back',
+        'truncated bytes do not come back',
       );
       await file.close();
     },

@@ -205,7 +205,7 @@ export const logStorageCases: readonly LogStorageCase[] = [
     },
   },
   {
-    name: 'cuts a tail back over many units and keeps the cut',
+    name: 'truncates a tail durably across many units',
     needs: 'close',
     run: async ({ open, compactionUnitBytes }) => {
       const log = await open();

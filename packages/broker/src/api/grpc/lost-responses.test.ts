@@ -27,7 +27,7 @@ const limits = { keepaliveMs: 100, keepaliveTimeoutMs: 100 };
 
 const noopListener = { message: () => undefined, closed: () => undefined };
 
-/** Passes bytes on, until it is told to swallow them. It closes nothing by itself. */
+/** Forwards bytes until it is set to drop them. It never closes a connection by itself. */
 class Relay {
   readonly #server: Server;
   readonly #sockets: Socket[] = [];

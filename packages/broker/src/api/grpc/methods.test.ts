@@ -138,7 +138,7 @@ describe('SendMessage', () => {
     expect(api.probe.inByTopic.get('orders')).toBe(1);
   });
 
-  it('asks for a client id before anything else', async () => {
+  it('requires a client id before any other check', async () => {
     const response = await send([message()], {});
     expect(response.status.code).toBe(statusCode.CLIENT_ID_REQUIRED);
     expect(api.messaging.sent).toEqual([]);
@@ -159,7 +159,7 @@ describe('SendMessage', () => {
     expect(api.messaging.sent).toEqual([]);
   });
 
-  it('stores nothing that was passed on to another broker group', async () => {
+  it('stores nothing that was forwarded to another broker group', async () => {
     const forwarded = { 'x-mq-client-id': 'c', 'x-raftmq-forwarded': '1' };
     const { status } = await send([message()], { ...forwarded, 'x-raftmq-group': 'broker-b' });
     expect(status.code).toBe(statusCode.HA_NOT_AVAILABLE);
@@ -179,7 +179,7 @@ describe('SendMessage', () => {
     expect(status.message).toContain('raftmq topic create orders');
   });
 
-  it('creates an unknown topic of the type of the message when told to', async () => {
+  it('creates an unknown topic with the type of the message, if configured to', async () => {
     api = new ApiFixture({ autoCreateTopic: true });
     const response = await send([message({ messageGroup: 'g', messageType: messageType.FIFO })]);
     expect(response.status.code).toBe(statusCode.OK);
@@ -191,7 +191,7 @@ describe('SendMessage', () => {
     });
   });
 
-  it('stores transactional messages apart, all of a call or none', async () => {
+  it('stores transactional messages separately, and atomically per call', async () => {
     api.addTopic({ name: 'orders', type: 'MIXED' });
     const half = message({ messageType: messageType.TRANSACTION, transactionRecoveryMs: 9_000 });
     const response = await send([half]);
@@ -229,7 +229,7 @@ describe('SendMessage', () => {
     expect(api.sendBytes).toBe(0);
   });
 
-  it('stores message groups apart, and gives each part its own outcome', async () => {
+  it('stores each message group separately, with its own outcome', async () => {
     api.addTopic({ name: 'orders', type: 'FIFO' });
     const fifo = (messageId: string, messageGroup: string) =>
       message({ messageId, messageGroup, messageType: messageType.FIFO });
@@ -360,7 +360,7 @@ describe('ReceiveMessage', () => {
     expect(api.probe.traffic.received.messages).toBe(2);
   });
 
-  it('notes what the group receives with', async () => {
+  it('records the subscription of the group', async () => {
     api.services.subscriptions.used('other', 'workers', 'orders', 'TAG a');
     await receive({ filterType: 2, filterExpression: ' a > 5 ' });
     expect(api.services.subscriptions.conflicts('workers')).toMatchObject([
@@ -453,7 +453,7 @@ describe('ReceiveMessage', () => {
     expect(api.messaging.received.map((request) => request.pollingMs)).toEqual([8_500, 1_000]);
   });
 
-  it('gives back what a closed connection did not take, without counting an attempt', async () => {
+  it('releases messages not written to a closed connection, without counting an attempt', async () => {
     api.messaging.nextDelivery = [delivered('m1'), delivered('m2'), delivered('m3')];
     const writer = new FakeWriter();
     writer.closeAfter = 2;
@@ -495,7 +495,7 @@ describe('ReceiveMessage', () => {
     ['cut off', 'JAVA', 0, null],
     ['broken', 'JAVA', 0, null],
   ] as const)(
-    'gives the messages of a push consumer back, or not: %s, %s, after %i ms',
+    'whether the messages of a push consumer are released: %s, %s, after %i ms',
     async (...row) => {
       const [loss, language, afterMs, invisibleMs] = row;
       api.messaging.nextDelivery = [delivered('m1')];
@@ -653,7 +653,7 @@ describe('lite subscriptions', () => {
     return decodeStatusResponse(await callUnary(syncLiteSubscription(api.services), bytes)).code;
   };
 
-  it('reach the leader, with names and quota checked before', async () => {
+  it('reach the leader after names and quota are checked', async () => {
     expect(await sync(['a'])).toBe(statusCode.TOPIC_NOT_FOUND);
     api.addTopic({ name: 'sessions' });
     expect(await sync(['a'])).toBe(statusCode.BAD_REQUEST);
@@ -778,7 +778,7 @@ describe('clients', () => {
       ),
     ).code;
 
-  it('knows a client by its heartbeat alone, and tells who delivers', async () => {
+  it('registers a client from a heartbeat, and reports it as alive', async () => {
     expect(await sendHeartbeat(2, group)).toBe(statusCode.OK);
     expect(api.registry.grpc.describe('c1')).toEqual({
       clientType: 2,
@@ -788,7 +788,7 @@ describe('clients', () => {
     expect(api.messaging.seen).toEqual(['c1']);
   });
 
-  it('takes the type from what is known, and refuses when nothing is', async () => {
+  it('falls back to the known client type, and refuses if there is none', async () => {
     expect(await sendHeartbeat(0, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
     expect(await sendHeartbeat(9, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
     api.registry.grpc.seen('c1', { clientType: 1 });
@@ -796,7 +796,7 @@ describe('clients', () => {
     expect(api.messaging.seen).toEqual([]);
   });
 
-  it('lets a client go once', async () => {
+  it('unregisters a client once', async () => {
     api.registry.grpc.seen('c1', { clientType: 2, group: 'workers' });
     const bye = async () =>
       decodeStatusResponse(

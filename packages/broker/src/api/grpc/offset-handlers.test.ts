@@ -94,7 +94,7 @@ describe('PullMessage', () => {
 
   it.each([
     ['nothing new', null, statusCode.MESSAGE_NOT_FOUND, 'JAVA'],
-    ['an offset that retention took', 'before', statusCode.OFFSET_NOT_FOUND, 'JAVA'],
+    ['an offset that retention deleted', 'before', statusCode.OFFSET_NOT_FOUND, 'JAVA'],
     ['an offset behind the end', 'behind', statusCode.ILLEGAL_OFFSET, 'JAVA'],
     ['the same to a client that does not know the code', 'behind', statusCode.BAD_REQUEST, 'RUST'],
   ] as const)('%s', async (_, misplaced, code, language) => {

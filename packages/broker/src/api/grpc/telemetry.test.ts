@@ -124,7 +124,7 @@ describe('settings', () => {
     });
   });
 
-  it('carry what the group says', () => {
+  it('carry the configuration of the group', () => {
     api.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 3 });
     const stream = open();
     stream.receive(consumer());
@@ -171,7 +171,7 @@ describe('settings', () => {
     expect(api.registry.grpc.streams).toBe(0);
   });
 
-  it('with an illegal filter are refused to Java alone: the starts of other SDKs would wait for ever', () => {
+  it('with an illegal filter are refused only for Java, because other SDKs would hang at startup', () => {
     const java = open({ 'x-mq-client-id': 'j1', 'x-mq-language': 'JAVA' });
     java.receive(consumer('a|b'));
     expect(java.failure).toMatchObject({ status: 'INVALID_ARGUMENT' });
@@ -181,7 +181,7 @@ describe('settings', () => {
     expect(go.sent[0]?.status.code).toBe(20000);
   });
 
-  it('sent without end end the stream, but not over a longer time', async () => {
+  it('end the stream when they exceed the rate limit', async () => {
     const stream = open();
     for (let i = 0; i < 5; i++) stream.receive(producer);
     await api.clock.advance(60_001);
@@ -191,7 +191,7 @@ describe('settings', () => {
     expect(stream.failure?.message).toContain('more than 5 Settings in a minute');
   });
 
-  it('of unforeseen trouble end the stream as an internal error', () => {
+  it('that cause an unexpected error end the stream with an internal error', () => {
     api.messaging.group = () => {
       throw new TypeError('inside');
     };
@@ -217,7 +217,7 @@ describe('the Node.js SDK', () => {
     expect(stream.sent[5]).toEqual(stream.sent[0]);
   });
 
-  it('is left alone once its stream is over', async () => {
+  it('gets no more settings after its stream has ended', async () => {
     const stream = open(node('1.0.8'));
     stream.receive(producer);
     stream.listener!.closed(null);
@@ -225,7 +225,7 @@ describe('the Node.js SDK', () => {
     expect(stream.sent).toHaveLength(1);
   });
 
-  it('gets times as it reads them: milliseconds in the place of seconds', () => {
+  it('gets durations with milliseconds in the seconds field', () => {
     const initial = (version: string, command: object) => {
       const stream = open({ ...node(version), 'x-mq-client-id': version });
       stream.receive(command);
@@ -238,7 +238,7 @@ describe('the Node.js SDK', () => {
     expect(initial('1.1.0', consumer())).toEqual([17, { seconds: 1, nanos: 0 }]);
   });
 
-  it('alone gets that treatment', async () => {
+  it('is the only SDK that gets these workarounds', async () => {
     const stream = open();
     stream.receive(producer);
     await api.clock.advance(10_000);
@@ -248,7 +248,7 @@ describe('the Node.js SDK', () => {
 });
 
 describe('streams', () => {
-  it('without a client id get a command that says so, and end', () => {
+  it('without a client id get an error status, and end', () => {
     const stream = open({});
     expect(stream.sent[0]?.status.code).toBe(40017);
     expect(stream.ended).toBe(true);
@@ -256,7 +256,7 @@ describe('streams', () => {
     expect(stream.sent).toHaveLength(1);
   });
 
-  it('beyond the limit of clients are refused, and the oldest of one client gives way', () => {
+  it('are refused beyond the client limit, and a client with too many loses its oldest', () => {
     const first = open();
     open();
     open();
@@ -318,7 +318,7 @@ describe('a group that changes', () => {
     expect(api.probe.settingsPushed).toBe(2);
   });
 
-  it('is told on the newest stream of a client, and not on one that is gone or does not read', () => {
+  it('is pushed on the newest stream of a client, unless that is closed or stalled', () => {
     const first = open();
     first.receive(consumer());
     const second = open();
@@ -333,7 +333,7 @@ describe('a group that changes', () => {
     expect(second.sent).toHaveLength(2);
   });
 
-  it('is told to a C++ client only when more than its waits change: it appends them', () => {
+  it('is not pushed to a C++ client if only the retry delays change, because it appends them', () => {
     const stream = open({ 'x-mq-client-id': 'c1', 'x-mq-language': 'CPP' });
     stream.receive(consumer());
     put({ ...workers, retryPolicy: list });
@@ -342,7 +342,7 @@ describe('a group that changes', () => {
     expect(stream.sent).toHaveLength(2);
   });
 
-  it('is told to a Node.js client in its own form, which later repeats keep', async () => {
+  it('is pushed to a Node.js client in its own format, also in later repeats', async () => {
     const stream = open(node('1.0.8'));
     stream.receive(consumer());
     put({ ...workers, maxAttempts: 3 });
@@ -364,7 +364,7 @@ describe('silent clients', () => {
     expect([api.registry.grpc.describe('c1'), api.registry.size]).toEqual([null, 1]);
   });
 
-  it('keep an open stream, and are known again when they speak', async () => {
+  it('keep an open stream, and are registered again by their next request', async () => {
     const stream = open();
     stream.receive(producer);
     await api.clock.advance(140_000);

@@ -108,7 +108,7 @@ afterEach(() => {
   nameserverResponses = true;
 });
 
-test('a new broker group makes nothing before it has what the others have', async () => {
+test('a new broker group creates nothing until it has the metadata of the others', async () => {
   const a = await start('a');
   await until(() => joined(a));
   await a.fixture.service.metadata.putTopic(orders);
@@ -131,7 +131,7 @@ test('the leader of a new broker group is not ready while it refuses to create t
   expect(a.sync.waitsFor).not.toBeNull();
 });
 
-test('a new broker group whose others are gone for good can be told to serve', async () => {
+test('a new broker group can be forced to serve when the others are permanently gone', async () => {
   registered = ['gone'];
   const waits = await start('a');
   const serves = await start('b', { joinAlone: true });
@@ -153,7 +153,7 @@ test('without a NameServer response, a new broker group cannot tell whether it i
   await until(() => joined(a));
 });
 
-test('what changes while a broker group is away reaches it later, also without NameServers', async () => {
+test('a broker group catches up on changes made while it was down, even without NameServers', async () => {
   const [a, b] = [await start('a'), await start('b')];
   await until(() => joined(a) && joined(b));
   await a.fixture.service.metadata.putTopic(orders);

@@ -83,7 +83,7 @@ describe('the groups of a topic', () => {
     expect(queried).toHaveLength(2);
   });
 
-  it('outlive a NameServer that has just started and knows nothing, unless they are really gone', async () => {
+  it('are kept when a restarted NameServer has no routes yet, unless they are really gone', async () => {
     make();
     api.addTopic({ name: 'orders', queues: 4 });
     const replicas = [{ nodeId: 0, host: '10.1.0.0', port: 80 }];
@@ -100,7 +100,7 @@ describe('the groups of a topic', () => {
     expect(await names()).toEqual(['broker-a']);
   });
 
-  it('outlive their NameServers', async () => {
+  it('are kept while the NameServers are down', async () => {
     make();
     respond = () => Promise.resolve([route('broker-b', 0)]);
     await names();
@@ -111,7 +111,7 @@ describe('the groups of a topic', () => {
     expect(await names()).toEqual(['broker-b']);
   });
 
-  it('are asked for again soon while the topic is unknown everywhere', async () => {
+  it('are queried again soon while the topic is unknown everywhere', async () => {
     make();
     respond = () => Promise.resolve([]);
     expect(await names()).toEqual([]);
@@ -122,7 +122,7 @@ describe('the groups of a topic', () => {
     expect(await names()).toEqual(['broker-b']);
   });
 
-  it('leave out what cannot be used', async () => {
+  it('omit unusable entries', async () => {
     make();
     const broken = { ...route('broker-c', 0), replicas: [{ nodeId: 0, grpcAddress: 'nonsense' }] };
     const unknownType = {
@@ -136,7 +136,7 @@ describe('the groups of a topic', () => {
 });
 
 describe('leaders', () => {
-  it('of this group are those of its own role; the last one known stays first in routes', () => {
+  it('of this group come from its Raft state; the last known leader stays first in routes', () => {
     make();
     api.addTopic({ name: 'orders' });
     expect(api.directory.leaderAddress('broker-a')).toBe('10.0.0.1:8081');
@@ -146,7 +146,7 @@ describe('leaders', () => {
     expect(api.directory.own('orders')?.leaderId).toBe(0);
   });
 
-  it('of other groups are asked for again when a call to them failed, but not in a rush', async () => {
+  it('of other groups are queried again after a failed call, at a limited rate', async () => {
     make();
     respond = () => Promise.resolve([route('broker-b', 0)]);
     await names();
@@ -165,7 +165,7 @@ describe('leaders', () => {
   });
 });
 
-it('a leader that hung up is tried for a moment more, but not in a later term', async () => {
+it('a disconnected leader is still tried briefly, but not in a later term', async () => {
   make();
   const leaderIn = (term: number, leaderId: number | null): string | null => {
     api.messaging.role = { role: 'follower', term, leaderId, writable: false };

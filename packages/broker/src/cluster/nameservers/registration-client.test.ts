@@ -132,7 +132,7 @@ test('a change waits for all NameServers, but only once for a silent one', async
   expect(nameservers[1]!.received.at(-1)!.topicsVersion).toBe(9);
 });
 
-test('tells changes at once and together, with the topics when they changed', async () => {
+test('reports changes at once in one registration, with the topics if they changed', async () => {
   start();
   await waitFor(() => client.registeredCount === 2, 'registered');
   now = { ...now, term: 4, leaderId: 1 };
@@ -161,7 +161,7 @@ test('sends the topics again when a NameServer does not have them', async () => 
   await waitFor(() => client.registeredCount === 2, 'registered again');
 });
 
-test('does not ask again and again when it is refused for good', async () => {
+test('does not keep retrying after a permanent refusal', async () => {
   nameservers[0]!.refuse = () => 'a newer start is registered';
   start();
   await waitFor(
@@ -174,7 +174,7 @@ test('does not ask again and again when it is refused for good', async () => {
   expect(client.registeredCount).toBe(1);
 });
 
-test('comes back when a NameServer was away, with everything', async () => {
+test('registers in full when a NameServer comes back', async () => {
   start();
   await waitFor(() => client.registeredCount === 2, 'registered');
   const { port } = nameservers[0]!;
@@ -194,7 +194,7 @@ test('close ends the streams', async () => {
   expect(client.registeredCount).toBe(0);
 });
 
-test('the event loop turns while a long list is written, and a change meanwhile comes behind it', async () => {
+test('writing a long list does not block the event loop, and a concurrent change follows it', async () => {
   const many = Array.from({ length: 5_000 }, (_, i) => ({ ...topics[0]!, name: `t${i}` }));
   let isRead = false;
   Object.defineProperty(many.at(-1), 'name', { get: () => ((isRead = true), 'last') });

@@ -45,7 +45,7 @@ const OFFSETS_PER_CALL = 1_000;
  *
  * - A slave finds its master at the NameServers, and attaches to it.
  * - A master that has a slave starts held, and leads once the slave or a NameServer has shown that
- *   no promotion happened. It steps down for good when either shows a promotion (R35).
+ *   no promotion happened. It steps down permanently when either shows a promotion (R35).
  */
 export class PairSupervisor {
   /** Why this replica does not take its part in the pair, with the remedy; null if it does. */

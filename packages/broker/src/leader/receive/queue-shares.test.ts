@@ -51,7 +51,7 @@ test('a lock keeps a queue for as long as its owner may consume, and no longer',
   expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);
 });
 
-test('in a shared topic a pull comes back within the hold time, to say that it is still there', async () => {
+test('in a shared topic a pull returns within the hold time, so that the consumer stays active', async () => {
   await fixture.receive();
   expect(await pull(0, 20_000)).toEqual({ bodies: [], next: 0 });
 });
@@ -76,7 +76,7 @@ test('a consumer that stops polling has no share; a remoting consumer never has 
 });
 
 test.each([false, true])(
-  'a queue that changes hands at random: all is consumed, and the offset passes nothing else (in order: %s)',
+  'with random changes of the queue owner, all is consumed and the offset skips nothing (in order: %s)',
   async (fifo) => {
     const { service, clock, state } = fixture;
     const COUNT = 300;

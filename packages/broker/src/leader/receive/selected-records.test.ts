@@ -11,7 +11,7 @@ const candidates = [
   [13, 2],
 ].map(([position, sizeBytes], offset) => ({ offset, position: position!, sizeBytes: sizeBytes! }));
 
-/** Holds what lies from `firstPosition` on, and has in memory what lies from `cachedFrom` on. */
+/** A log that starts at `firstPosition`, and is cached from `cachedFrom`. */
 function logOf(firstPosition: number, cachedFrom: number, reads: number[][]): RecordLog {
   const from = (first: number, position: number, sizeBytes: number): Buffer | null =>
     position < first ? null : BYTES.subarray(position, position + sizeBytes);

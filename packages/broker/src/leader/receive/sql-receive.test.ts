@@ -269,7 +269,7 @@ test('a call that times out during a read gets a response, and the next call res
 test('an ordered message becomes a dead letter although the filter has to read it first', async () => {
   await send(4);
   log.warm = () => false;
-  // Else a call that finds nothing would look for ever.
+  // Otherwise a call that finds nothing would scan forever.
   log.beforeRead = () => void (clock.nowMs += 1);
   const filter = sql('n IN (0, 2, 3)');
   for (let attempt = 1; attempt <= 2; attempt++) {

@@ -39,7 +39,7 @@ beforeEach(() => {
   window = new TimerWindow({ cold, timers, countMax: 64, bytesMax: 16 * 1024 * 1024 });
 });
 
-/** As apply does it; the window hears of it unless told otherwise. */
+/** Acts like the state machine, and notifies the window by default. */
 function put(dueMs: number, heard = true): StoredTimer {
   const timer = { dueMs, id: ++timers.lastId, record: Buffer.alloc(100, 1) };
   timers.put(timer);

@@ -129,7 +129,7 @@ export class Cluster {
 
   /**
    * Kills a node: work that is not synced, and messages from it that are in flight, are gone.
-   * @param keepsAppends the entries of unfinished work reached the disk all the same, but its terms and votes did not
+   * @param keepsAppends the entries of unfinished work reached the disk anyway, but its terms and votes did not
    */
   crash(id: NodeId, keepsAppends = false): void {
     const node = this.node(id);
@@ -214,7 +214,7 @@ export class Cluster {
     this.step(message.to, { kind: 'message', message });
   }
 
-  /** Ends the oldest disk work of a node: it becomes durable, its messages leave, the core hears of it. */
+  /** Ends the oldest disk work of a node: it becomes durable, its messages leave, the core is notified. */
   sync(id: NodeId): boolean {
     const node = this.node(id);
     const work = node.work.shift();

@@ -204,11 +204,11 @@ describe('the table', () => {
 
 test.each([
   ['index 0', '80'],
-  ['an index behind the table', 'be'],
-  ['a name behind the table', '7f00'],
+  ['an index beyond the table', 'be'],
+  ['a name index beyond the table', '7f00'],
   ['a number without end', 'ffffffffffff'],
   ['a number that ends early', 'ff'],
-  ['a string behind the block', '00 0561'],
+  ['a string that exceeds the block', '00 0561'],
   ['a value that is missing', '0001 61'],
   ['a table size behind a field', '82 20'],
   ['padding of zeros', '0001 6181 00'],

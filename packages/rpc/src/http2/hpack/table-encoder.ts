@@ -46,7 +46,7 @@ export class HpackTableEncoder {
   readonly block: Buffer;
   sizeBytes = 0;
   #tableBytesMax: number;
-  /** The smallest size since the last block; the peer must hear of it. */
+  /** The smallest size since the last block; it must be announced to the peer. */
   #smallestBytesMax: number;
   #announcedBytesMax: number;
   /** Oldest first; the entry at `i` is number `#evicted + i` of all that ever were. */
