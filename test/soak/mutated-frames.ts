@@ -11,8 +11,8 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { startCluster, type Cluster } from '../harness/index.js';
-import { metricSum, sendMutatedFrames } from '../integration/bad-input/mutated-frames.js';
+import { startCluster, type Cluster, type ClusterNode } from '../harness/index.js';
+import { sendMutatedFrames } from '../integration/bad-input/mutated-frames.js';
 import { say } from '../say.js';
 
 const ROUNDS = 10;
@@ -20,13 +20,14 @@ const SENDERS = 8;
 /** The total for four processes, from the minimum of the first rounds to that of the last. */
 const GROWTH_MIB_MAX = 24;
 
-async function collectGarbage({ pid, metrics }: { pid: number; metrics: string }): Promise<void> {
+async function collectGarbage(cluster: Cluster, node: ClusterNode): Promise<void> {
+  const { pid } = node;
   // A process that has never collected has no such series, but always one of the second name.
   const series = /gc_duration_seconds_count.*"major"|process_start_time_seconds/;
-  const before = await metricSum([metrics], series);
+  const before = await cluster.metricSum(series, [node]);
   process.kill(pid, 'SIGUSR2');
   await waitFor(
-    async () => (await metricSum([metrics], series)) > before,
+    async () => (await cluster.metricSum(series, [node])) > before,
     `process ${pid} has collected its garbage`,
   );
 }
@@ -35,11 +36,7 @@ async function run(cluster: Cluster, frames: number, prng: Prng): Promise<boolea
   const { nodes } = cluster;
   const pids = nodes.map(({ pid }) => pid);
   const addresses = nodes.map(({ remoting }) => remoting);
-  const sum = (series: RegExp): Promise<number> =>
-    metricSum(
-      nodes.map(({ metrics }) => metrics),
-      series,
-    );
+  const sum = (series: RegExp): Promise<number> => cluster.metricSum(series, nodes);
   const heapsMib: number[] = [];
   let connections = 0;
   for (let round = 1; round <= ROUNDS; round++) {
@@ -49,7 +46,7 @@ async function run(cluster: Cluster, frames: number, prng: Prng): Promise<boolea
       ),
     );
     for (const count of made) connections += count;
-    await Promise.all(nodes.map(collectGarbage));
+    await Promise.all(nodes.map((node) => collectGarbage(cluster, node)));
     heapsMib.push(Math.round((await sum(/heap_size_used_bytes/)) / 2 ** 20));
     say(
       `${(frames / ROUNDS) * round} frames, ${connections} connections, heaps ${heapsMib.at(-1)} MiB`,

@@ -3,9 +3,14 @@ import { join, relative } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
 import { createPrng, errorText, isMqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
-import { createCluster, isAlive, startCluster, temporaryDirectory } from '../../harness/index.js';
+import {
+  createCluster,
+  isAlive,
+  startCluster,
+  temporaryDirectory,
+  type Cluster,
+} from '../../harness/index.js';
 import { FILE_DAMAGES } from './mutations.js';
 
 /*
@@ -21,27 +26,22 @@ const root = temporaryDirectory();
 const [intact, dataDir] = [join(root, 'intact'), join(root, 'data')];
 const random = createPrng(1);
 
-async function fill(endpoints: string): Promise<void> {
-  const admin = new AdminClient({ endpoints });
-  await admin.topics.createOrUpdate({ name: 'orders', type: 'NORMAL', queues: 1, permission: 6 });
-  admin.close();
-  const producer = new Producer({ endpoints });
-  await producer.start();
+async function fill(cluster: Cluster): Promise<void> {
+  await cluster.createTopic('orders');
+  const producer = await cluster.producer();
   for (const body of BODIES) await producer.send({ topic: 'orders', tag: 't', keys: ['k'], body });
   await producer.close();
 }
 
 /** @returns the numbers of the messages, as far as there are any; -1 for one that was not sent */
-async function drain(endpoints: string, group = 'readers'): Promise<number[]> {
-  const consumer = new SimpleConsumer({
-    endpoints,
+async function drain(cluster: Cluster, group = 'readers'): Promise<number[]> {
+  const consumer = await cluster.simpleConsumer({
     group,
     subscriptions: { orders: 't' },
     awaitMs: 1_000,
   });
   const numbers: number[] = [];
   try {
-    await consumer.start();
     while (numbers.length < BODIES.length) {
       const messages = await consumer.receive(32, 600_000);
       if (messages.length === 0) break;
@@ -56,7 +56,7 @@ async function drain(endpoints: string, group = 'readers'): Promise<number[]> {
 /** Starts a broker for this work. @throws what its start or the work fails with, or what would end its process */
 async function withBroker<T>(
   directory: string,
-  work: (endpoints: string) => Promise<T>,
+  work: (cluster: Cluster) => Promise<T>,
 ): Promise<T> {
   const fatal: unknown[] = [];
   const cluster = await createCluster({
@@ -67,7 +67,7 @@ async function withBroker<T>(
   try {
     await waitFor(() => broker.role.writable || fatal.length > 0, 'the broker accepts writes');
     if (fatal.length > 0) throw fatal[0];
-    return await work(broker.grpcAddress);
+    return await work(cluster);
   } catch (error) {
     throw fatal[0] ?? error;
   } finally {
@@ -105,7 +105,7 @@ test.each<[string, RegExp, 'survived' | 'survived or refused']>([
       try {
         // A damaged ConsumeQueue is rebuilt at the next start.
         const numbers = await withBroker(dataDir, drain).catch(() =>
-          withBroker(dataDir, (address) => drain(address, 'others')),
+          withBroker(dataDir, (cluster) => drain(cluster, 'others')),
         );
         if (numbers.join() !== ALL.join()) wrong.push(`${path} ${how} at ${at}: ${numbers.join()}`);
       } catch (error) {
@@ -126,15 +126,14 @@ function damageOldestSegment({ dataDir }: { readonly dataDir: string }): void {
 
 test('a leader that finds damage in an old segment exits, and another replica has the message', async () => {
   const cluster = await startCluster({ dev: true, autoRestart: false, settings: SMALL_LOG });
-  await fill(cluster.endpoints);
+  await fill(cluster);
   const leader = await cluster.leader();
   const { pid } = leader;
   damageOldestSegment(leader);
   let attempt = 0;
   await waitFor(
     async () =>
-      (await drain(cluster.endpoints, `readers-${attempt++}`).catch(() => [])).join() ===
-      ALL.join(),
+      (await drain(cluster, `readers-${attempt++}`).catch(() => [])).join() === ALL.join(),
     'all messages arrive',
   );
   expect((await cluster.leader()).id).not.toBe(leader.id);
@@ -143,7 +142,7 @@ test('a leader that finds damage in an old segment exits, and another replica ha
 
 test('a leader that finds damage while it rebuilds a replica exits only after the rebuild', async () => {
   const cluster = await startCluster({ dev: true, settings: SMALL_LOG });
-  await fill(cluster.endpoints);
+  await fill(cluster);
   const leader = await cluster.leader();
   const { pid } = leader;
   damageOldestSegment(leader);

@@ -149,15 +149,3 @@ export async function sendMutatedFrames(
   }
   return connections;
 }
-
-/** The sum of all series whose lines match, over these metrics ports. */
-export async function metricSum(addresses: readonly string[], series: RegExp): Promise<number> {
-  const pages = await Promise.all(
-    addresses.map(async (address) => (await fetch(`http://${address}/metrics`)).text()),
-  );
-  const lines = pages
-    .flatMap((page) => page.split('\n'))
-    .filter((line) => !line.startsWith('#') && series.test(line));
-  if (lines.length === 0) throw new Error(`no metric matches ${series}`);
-  return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
-}

@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { isCaughtUp, Mirror, type MirrorStatus } from '@raftmq/cli';
-import { AdminClient } from '@raftmq/client';
+import { type AdminClient } from '@raftmq/client';
 import { storedBody } from '@raftmq/protocol';
 import { autoClose, startCluster, temporaryDirectory } from '../../harness/index.js';
 
@@ -15,7 +15,7 @@ async function startSingle() {
   await cluster.createTopic('t');
   const producer = await cluster.producer();
   const send = (body: string) => producer.send({ topic: 't', body });
-  return { endpoints: cluster.endpoints, node: cluster.node(), send };
+  return { endpoints: cluster.endpoints, admin: cluster.admin, node: cluster.node(), send };
 }
 
 function mirrorOf(from: { endpoints: string }, to: { endpoints: string }): Mirror {
@@ -38,8 +38,7 @@ function settle(mirror: Mirror): Promise<MirrorStatus> {
   }, 'the mirror settles');
 }
 
-async function bodiesAt({ endpoints }: { endpoints: string }): Promise<string[]> {
-  const admin = autoClose(new AdminClient({ endpoints }));
+async function bodiesAt({ admin }: { admin: AdminClient }): Promise<string[]> {
   const queue = { brokerGroup: 'broker-a', topic: 't', queueId: 0, offset: 0 };
   return (await admin.copies.read(queue)).records.map((record) => storedBody(record).toString());
 }

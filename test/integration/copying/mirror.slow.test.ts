@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type AdminClient, type MessageView, type Producer, SimpleConsumer } from '@raftmq/client';
+import { type AdminClient, type MessageView, type Producer } from '@raftmq/client';
 import { CHECKOUT } from '../../checkout.js';
 import {
   autoClose,
@@ -76,18 +76,12 @@ function send(numbers: readonly number[]): Promise<unknown> {
 }
 
 /** All that is there for the group, which is at least `count`. */
-async function consume(
-  { endpoints }: Cluster,
-  name: string,
-  count: number,
-): Promise<MessageView[]> {
-  const consumer = new SimpleConsumer({
-    endpoints,
+async function consume(cluster: Cluster, name: string, count: number): Promise<MessageView[]> {
+  const consumer = await cluster.simpleConsumer({
     group: name,
     subscriptions: { [name]: '*' },
     awaitMs: 0,
   });
-  await consumer.start();
   const all: MessageView[] = [];
   let empty = 0;
   await waitFor(async () => {

@@ -134,12 +134,8 @@ describe('a transaction check', () => {
     const check = ({ properties }: MessageView): 'commit' | 'unknown' =>
       times.push(properties.get('TRANSACTION_CHECK_TIMES')) < 2 ? 'unknown' : 'commit';
     const producer = await cluster.producer({ checker: { check } });
-    try {
-      await producer.send({ topic: 'checks5', body: 'half' }, producer.beginTransaction());
-      await waitFor(() => times.length >= 2, 'two checks arrive');
-    } finally {
-      await producer.close();
-    }
+    await producer.send({ topic: 'checks5', body: 'half' }, producer.beginTransaction());
+    await waitFor(() => times.length >= 2, 'two checks arrive');
     expect(times.slice(0, 2)).toEqual(['1', '2']);
   });
 });

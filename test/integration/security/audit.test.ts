@@ -151,7 +151,10 @@ describe('three replicas in audit mode', () => {
     const app = remotingAs('app');
     await app.ok('HEART_BEAT', {}, heartbeatOf('app-1', 'orders'));
     for (let i = 0; i < 5; i++) await remotingAs().send('orders', 'served anyway');
-    const producer = new Producer({ endpoints: cluster.node((follower.id + 1) % 3).grpc });
+    const producer = new Producer({
+      endpoints: cluster.node((follower.id + 1) % 3).grpc,
+      requestTimeoutMs: 30_000,
+    });
     await autoClose(producer).start();
     await producer.send({ topic: 'orders', body: 'served' }).finally(() => producer.close());
 

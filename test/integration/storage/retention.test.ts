@@ -23,11 +23,9 @@ test('retention keeps pending retries, delayed messages and half messages, even 
     await cluster.start();
   };
   const held = async (): Promise<boolean> => (await broker.metric('raftmq_store_log_held{')) === 1;
-  const newProducer = async (topics: string[], commits: boolean): Promise<Producer> => {
-    const checker = { check: () => (commits ? ('commit' as const) : ('unknown' as const)) };
-    return cluster.producer({ topics, checker });
-  };
-  const newConsumer = async (): Promise<SimpleConsumer> => {
+  const newProducer = (topics: string[], resolution: 'commit' | 'unknown'): Promise<Producer> =>
+    cluster.producer({ topics, checker: { check: () => resolution } });
+  const newConsumer = (): Promise<SimpleConsumer> => {
     const subscriptions = { payments: '*', later: '*', decided: '*' };
     return cluster.simpleConsumer({ subscriptions, group: 'booking', awaitMs: 1_000 });
   };
@@ -49,7 +47,7 @@ test('retention keeps pending retries, delayed messages and half messages, even 
     ['decided', 'TRANSACTION'],
   ] as const)
     await cluster.createTopic(name, type);
-  const producer = await newProducer(['payments', 'noise', 'later', 'decided'], false);
+  const producer = await newProducer(['payments', 'noise', 'later', 'decided'], 'unknown');
   const deliveryTimestampMs = Date.now() + 10 * HOUR_MS;
   await producer.send({ topic: 'later', body: 'timed', deliveryTimestampMs });
   await producer.send({ topic: 'decided', body: 'half' }, producer.beginTransaction());
@@ -71,7 +69,7 @@ test('retention keeps pending retries, delayed messages and half messages, even 
     return noise!.queues[0]!.minOffset > 0;
   };
   await waitFor(isGone, 'old files are deleted when nothing needs them');
-  await newProducer(['decided'], true);
+  await newProducer(['decided'], 'commit');
   expect(await next(consumer, 'half')).toBe(1);
 
   await restartAt(11);

@@ -1,7 +1,7 @@
 /* Turns every message of a topic into a dead letter, resends it, and consumes it again. */
 import { expect } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { PushConsumer, RejectedMessage, SimpleConsumer } from '@raftmq/client';
+import { RejectedMessage } from '@raftmq/client';
 import { deadLetterTopic, retryTopic } from '@raftmq/protocol';
 import { seenByGrpc, seenByRemoting, type Seen, type Side } from './side.js';
 
@@ -26,13 +26,11 @@ const reject = {
   },
   async grpc(side: Side, topic: string, group: string): Promise<void> {
     const count = await side.stored(topic);
-    const consumer = new PushConsumer({
-      endpoints: side.cluster.endpoints,
+    const consumer = await side.cluster.pushConsumer({
       group,
       subscriptions: { [topic]: '*' },
       listener: () => Promise.reject(new RejectedMessage('rejected')),
     });
-    await consumer.start();
     await waitFor(
       async () => (await side.stored(deadLetterTopic(group))) === count,
       `all of ${topic} is in the dead-letter queue`,
@@ -77,11 +75,9 @@ export async function expectEqualResend(
 }
 
 async function receive(side: Side, topic: string, group: string, count: number): Promise<Seen[]> {
-  const { endpoints } = side.cluster;
   const subscriptions = { [topic]: '*' };
-  const consumer = new SimpleConsumer({ endpoints, group, subscriptions, awaitMs: 100 });
+  const consumer = await side.cluster.simpleConsumer({ group, subscriptions, awaitMs: 100 });
   const received: Seen[] = [];
-  await consumer.start();
   await waitFor(async () => {
     received.push(...(await consumer.receive(32, 600_000)).map(seenByGrpc));
     return received.length >= count;
