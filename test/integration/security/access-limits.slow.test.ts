@@ -81,8 +81,8 @@ test('a large gRPC request without credentials is refused before its body has ar
 });
 
 test('unfinished remoting frames share a small budget, and give way to a client', async () => {
-  const cluster = await startSecured();
-  const start = encodeFrame({ code: 310, body: Buffer.alloc(15 * MIB) }).subarray(0, 4 * MIB);
+  const cluster = await startSecured({ unauthenticatedTimeoutMs: '1h' });
+  const start = encodeFrame({ code: 310, body: Buffer.alloc(15 * MIB) }).subarray(0, 14 * MIB);
   const sockets = await Promise.all(Array.from({ length: 6 }, () => rawSocket(cluster.endpoints)));
   for (const socket of sockets) socket.write(start);
   await waitFor(() => sockets.filter(({ closed }) => closed).length >= 4, 'only two are buffered');

@@ -45,7 +45,8 @@ test('a disk that one large segment filled earlier recovers, and reports what wa
   while (filler.sent < 116) await filler.send();
   await broker.stop();
   broker.disk = { totalBytes: 32 * MIB };
-  await (await broker.start()).ready();
+  await broker.start();
+  await waitFor(() => broker.broker.role.writable, 'the broker leads');
   expect((await filler.finding('disk-full')).remedy).toContain('config set diskRetention all');
   await filler.admin.settings.set('diskRetention', 'all');
   await filler.resumes();
@@ -112,7 +113,7 @@ test('doctor predicts a full disk, and names a stuck consumer', async () => {
   await waitFor(async () => (await consumer.receive(1, HOUR_MS)).length === 1);
   const findings = await waitFor(async () => {
     await filler.send();
-    clock.aheadMs += 300;
+    clock.aheadMs += 1_000;
     const found = (await filler.admin.cluster.diagnose({ consumers: true })).findings;
     return found.length === 2 && found;
   }, 'both findings');
