@@ -199,7 +199,10 @@ test('a change is audited under the name of the user who made it', async () => {
   const { current } = (await api(session, 'DELETE /access/quotas/topic/theirs?dryRun=true')).json;
   expect(current.limits).toEqual(limits);
   const { events } = (await api(session, 'GET /access/audit?user=operator&limit=5')).json;
-  expect(events).toMatchObject([{ action: 'PutQuota', result: 'success' }]);
+  // Each broker group records the change.
+  expect(events).toMatchObject(
+    cluster.groups.map(() => ({ action: 'PutQuota', result: 'success' })),
+  );
 });
 
 test('users and ACLs are managed through the API', async () => {
