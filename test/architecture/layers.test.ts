@@ -51,7 +51,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   'start-scripts': ['.'],
   testkit: ['embedded'],
-  simulator: ['model', 'sim', 'suites', 'fixtures'],
+  simulator: ['model', 'sim', 'suites'],
   chaos: [
     'util',
     'history',

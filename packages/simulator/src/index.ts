@@ -1,20 +1,11 @@
 /*
- * The deterministic simulator (`raftmq sim`) and shared test fixtures. As in FoundationDB's
+ * The deterministic simulator (`raftmq sim`) and the reference models. As in FoundationDB's
  * simulation testing, the production Raft and broker code runs on virtual time, disks and networks,
  * under injected faults.
  *
  * The same seed always gives the same run. This package is private: only tests and the `raftmq sim`
  * bundle import it.
  */
-export {
-  DevCluster,
-  isAlive,
-  RAFTMQ,
-  raftmq,
-  runNode,
-  type ClusterNode,
-  type RaftStatus,
-} from './fixtures/dev-cluster.js';
 export { mutationSeeds, type Mutation } from './sim/cluster/mutations.js';
 export { BrokerChecker, type SeenDelivery } from './model/broker-checker.js';
 export { type LoggedMessage } from './model/logged-message.js';
