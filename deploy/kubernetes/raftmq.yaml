@@ -1154,7 +1154,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: raftmq-reconcile-77e5b290
+  name: raftmq-reconcile-a18edca0
   namespace: raftmq
   labels:
     app.kubernetes.io/component: jobs
