@@ -83,4 +83,4 @@ export {
 } from './superseded.js';
 export { type RetentionRequest } from './commitlog/retention.js';
 export { TermHash } from './messageindex/term-hash.js';
-export { directoryFormatVersion } from './stored-format.js';
+export { directoryFormatVersion } from './install/stored-format.js';

@@ -7,7 +7,7 @@ import {
   SEGMENT_HEAD_SIZE_BYTES,
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
-import { snapshotFormatVersion } from '../stored-format.js';
+import { snapshotFormatVersion } from '../install/stored-format.js';
 import { type BackupStore } from './backup-store.js';
 import {
   damaged,

@@ -2,14 +2,14 @@
 
 import { FORMAT_VERSION_UNSET, type Disk, type DiskFile } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
-import { scanInSteps } from './commitlog/scan.js';
+import { scanInSteps } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
   SEGMENT_HEAD_SIZE_BYTES,
   segmentFileName,
-} from './commitlog/segment-head.js';
-import { markedFormatVersion } from './identity.js';
-import { readBlocks } from './install/install-inbox.js';
+} from '../commitlog/segment-head.js';
+import { markedFormatVersion } from '../identity.js';
+import { readBlocks } from './install-inbox.js';
 
 /** The row whose first byte is the format version. */
 const VERSION_ROW = Buffer.from('r/shared/values');
