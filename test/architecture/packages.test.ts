@@ -92,7 +92,12 @@ describe('dependencies between packages', () => {
       ).toEqual([]);
       const imported = ofPackage(name)
         .filter((source) => !isTest(source))
-        .flatMap((source) => source.imports.map(({ specifier }) => specifier))
+        .flatMap(({ path, imports }) =>
+          imports
+            .map(({ specifier }) => specifier)
+            // Only tests load the `testing` folders, which are not published.
+            .filter((specifier) => specifier !== '@jest/globals' || !path.includes('/testing/')),
+        )
         .filter((specifier) => !/^(\.|node:)/.test(specifier))
         .map((specifier) => /^(@[^/]+\/)?[^/]+/.exec(specifier)![0]);
       expect(imported.filter((one) => !Object.hasOwn(dependencies, one))).toEqual([]);
