@@ -9,7 +9,7 @@ export { BenchSender } from './bench/sender.js';
 export { openTarget, topicNames, type BenchTarget } from './bench/target.js';
 export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports.js';
 export { main } from './main.js';
-export { NodeProcess, V8_THREADS } from './dev/node-process.js';
+export { NodeProcess } from './dev/node-process.js';
 export { type ProcessPlan } from './dev/plan.js';
 export { RemotingBroker } from './migrate/remoting-broker.js';
 export { Migration } from './migrate/migration.js';

@@ -24,7 +24,7 @@ const MALLOC_SETTINGS = {
 };
 
 /** Limits V8's four background threads, which otherwise starve the main thread on few cores. */
-export const V8_THREADS = `--v8-pool-size=${Math.min(4, Math.max(1, availableParallelism() - 1))}`;
+const V8_THREADS = `--v8-pool-size=${Math.min(4, Math.max(1, availableParallelism() - 1))}`;
 
 /** One child process of the development cluster. The supervisor starts, stops and restarts it. */
 export class NodeProcess<Plan extends ProcessPlan = NodePlan> {
