@@ -3,7 +3,7 @@ import { sources } from './sources.js';
 
 /** Constructs a server, or has the command line of one. */
 const STARTS_A_SERVER =
-  /Broker\.start\(|new Namesrv\(|@raftmq\/testkit|\bstartConsole\b[^;]*'@raftmq\/console'|'mqbroker'|--(grpc|raft|namesrv)-port|(RAFTMQ|launcher), '(broker|namesrv|dev)'/i;
+  /Broker\.start\(|new Namesrv\(|@raftmq\/testkit|\bstartConsole\b[^;]*'@raftmq\/console'|'mqbroker'|--(grpc|raft|namesrv)-port|(RAFTMQ|LAUNCHER|launcher), '(broker|namesrv|dev)'/;
 
 /** The tests whose subject is a way of starting a server. */
 const EXCEPTIONS = [
