@@ -5,10 +5,10 @@
  */
 import { beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { main } from '@raftmq/cli';
-import { type AnyRoute, routes, startConsole } from '@raftmq/console';
+import { type AnyRoute, routes } from '@raftmq/console';
 import { fetchMembership } from '@raftmq/protocol';
 import { COMMANDS } from '../../../../packages/cli/src/commands/catalog.js';
-import { call } from '../../../harness/console-client.js';
+import { call, startTestConsole } from '../../../harness/console-client.js';
 import { type Cluster, credentialsOf, onCleanup, startCluster } from '../../../harness/index.js';
 import { COMMAND_ROWS, EXEMPT_COMMANDS, ROUTE_ROWS, type Row } from './rows.js';
 import { NAMES, shareMetadata, startSeededCluster } from './seed.js';
@@ -158,9 +158,8 @@ describe.each(SITUATIONS)('with $title', ({ via, isDown }) => {
 
     beforeAll(async () => {
       await prepare(isDown);
-      const server = await startConsole({ cluster: { [via]: address() }, port: 0 });
-      onCleanup(() => server.stop());
-      url = `${server.url}/api/v1`;
+      const base = await startTestConsole(cluster, { cluster: { [via]: address() } });
+      url = `${base}/api/v1`;
     });
 
     test.each(named(ROUTE_ROWS))('%s', async (line, [, complete, down, options = {}]) => {
