@@ -355,7 +355,7 @@ export class AdminCalls {
       if (!UNAVAILABLE_CODES.has(failure.code)) throw failure;
       missing.push({
         brokerGroup,
-        reason: isDown ? 'all of its replicas are down' : failure.message,
+        reason: isDown ? 'all of its replicas are down or unreachable' : failure.message,
       });
       if (!mayBeMissing(groups[i]!) || missing.length === groups.length)
         throw new MqError(failure.code, describeMissing(missing), { cause: failure });
@@ -491,10 +491,11 @@ export function requireRunning(groups: readonly BrokerGroupInfo[]): void {
   for (const group of groups) if (group.isDown) throw downError(group);
 }
 
-function downError({ name }: BrokerGroupInfo): MqError {
+function downError(group: BrokerGroupInfo): MqError {
+  const { name } = group;
   return new MqError(
     'HA_NOT_AVAILABLE',
-    `broker group ${name} is down; start it, or run "raftmq cluster forget ${name}" if it is permanently lost`,
+    `broker group ${name} is down, or unreachable at ${leaderFirst(group).join(', ')}; start it or check the connection, or run "raftmq cluster forget ${name}" if it is permanently lost`,
   );
 }
 

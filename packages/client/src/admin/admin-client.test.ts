@@ -195,6 +195,14 @@ describe('AdminClient', () => {
     direct.close();
   });
 
+  test('the error for an unreachable broker group names its addresses', async () => {
+    cluster.remembered = ['broker-a', 'broker-b'];
+    const direct = new AdminClient({ endpoints: cluster.address(1) });
+    await expect(direct.topics.list().finally(() => direct.close())).rejects.toThrow(
+      `broker-b is down, or unreachable at ${cluster.address(2)}`,
+    );
+  });
+
   test('finds its groups through brokers, too', async () => {
     const direct = new AdminClient({
       endpoints: `${cluster.address(2)};${cluster.address(0)};${cluster.address(1)}`,
