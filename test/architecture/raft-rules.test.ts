@@ -47,7 +47,8 @@ test('the page on testing gives the tier that runs each test', () => {
     if (!existsSync(join(docs, '..', '..', path))) return 'missing';
     if (/^test\/(nightly|soak|bench)\//.test(path)) return 'nightly';
     if (path.startsWith('test/compat/')) return 'compat';
-    return path.endsWith('.slow.test.ts') ? 'slow' : 'fast';
+    if (/^test\/(sim|model)\/|\.slow\.test\.ts$/.test(path)) return 'slow';
+    return /^test\/(integration|conformance)\//.test(path) ? 'integration' : 'fast';
   };
   expect(listed.map(([, path, tier]) => [path, tier])).toEqual(
     listed.map(([, path]) => [path, tierOf(path!)]),
