@@ -128,7 +128,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['quota list topic limited --json', /"refused":2/, 'partial'],
   ['export', /only-on-b/, 'fails'],
 
-  ['migrate --from $NAMESRV --to $STANDBY_NAMESRV $ONLY_JOBS --until-safe', /copied \d+, lag 0/, 'waits', { stopAt: /lag 0/, status: 1 }],
+  ['migrate --from $NAMESRV --to $STANDBY_NAMESRV $ONLY_JOBS --except TRANS_CHECK_MAX_TIME_TOPIC --until-safe', /copied 2, lag 0/, 'waits', { stopAt: /lag 0/, status: 1 }],
   [`mirror ${MIRROR} --until-caught-up --interval 1s`, /copied 2, lag 0/, 'waits'],
   [`mirror verify ${MIRROR}`, /2 messages/, 'fails'],
   ['backup --to $DIR/backup', both('broker-#: complete'), 'partial'],
