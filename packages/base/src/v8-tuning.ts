@@ -3,6 +3,7 @@
  * collection, except the `gc()` that the memory watermark needs. The launcher loads this file as a
  * bundle of its own, before a program, so it imports only modules of Node.js.
  */
+import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { measureMemory, runInNewContext } from 'node:vm';
 
