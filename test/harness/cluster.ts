@@ -244,7 +244,9 @@ export class Cluster {
     if (this.#nameservers.length === 0 || this.groups.length === 0) return;
     const admin = this.adminAt(this.nameserver);
     await this.eventually('all brokers are registered', async () => {
-      const groups = (await admin.brokerGroups.list()).filter(({ leaderId }) => leaderId >= 0);
+      const groups = (await admin.brokerGroups.list({ bestEffort: true })).filter(
+        ({ leaderId }) => leaderId >= 0,
+      );
       const registered = groups.flatMap(({ replicas }) => replicas);
       return registered.filter(({ grpcAddress }) => grpcAddress).length >= this.brokers().length;
     });

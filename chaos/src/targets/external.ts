@@ -27,7 +27,9 @@ export function externalTarget(endpoints: string, group: string, control: string
     clients: GRPC_CLIENTS,
     async open(env) {
       const admin = new AdminClient({ ...login, endpoints });
-      const groups = await admin.brokerGroups.list().finally(() => admin.close());
+      const groups = await admin.brokerGroups
+        .list({ bestEffort: true })
+        .finally(() => admin.close());
       const found = groups.find((one) => one.name === group)?.replicas ?? [];
       if (found.length < 3)
         throw new Error(

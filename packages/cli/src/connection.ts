@@ -328,7 +328,7 @@ export async function withAdmin<T>(
 export async function endpointsOf(options: ParsedOptions): Promise<string> {
   const addresses = addressesOf(options);
   if ('endpoints' in addresses) return addresses.endpoints;
-  const groups = await withAdmin(options, (admin) => admin.brokerGroups.list());
+  const groups = await withAdmin(options, (admin) => admin.brokerGroups.list({ bestEffort: true }));
   return groups
     .filter(({ isDown }) => !isDown)
     .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))

@@ -77,7 +77,7 @@ export class Caller {
   }
 
   async #brokers(): Promise<string> {
-    const addresses = (await this.admin.brokerGroups.list())
+    const addresses = (await this.admin.brokerGroups.list({ bestEffort: true }))
       .filter(({ isDown }) => !isDown)
       .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress))
       .filter((address) => address !== '');

@@ -127,7 +127,7 @@ export async function moveBrokerGroup(
 ): Promise<void> {
   const untilMs = performance.now() + seconds * 1_000;
   // Fail at once if the address is wrong.
-  await admin.brokerGroups.list();
+  await admin.brokerGroups.list({ bestEffort: true });
   for (let printed = ''; ;) {
     let state: string;
     let pauseMs = WAITING_PAUSE_MS;

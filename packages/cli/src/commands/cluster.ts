@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { formatDuration } from '@raftmq/base';
+import { errorText, formatDuration } from '@raftmq/base';
 import { type NodeFacts, type ReplicaInfo, type ReplicaVersions } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -13,10 +13,16 @@ export const clusterListCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: async ({ options, output }) => {
+    let exitCode = 0;
     const [groups, upgrade] = await withAdmin(options, (admin) =>
       Promise.all([
-        admin.brokerGroups.list(),
         // The list is most needed when brokers are unreachable, so it does not depend on them.
+        admin.brokerGroups.list().catch(async (error: unknown) => {
+          const found = await admin.brokerGroups.list({ bestEffort: true });
+          output.note(`the list may be incomplete: ${errorText(error)}`);
+          exitCode = 1;
+          return found;
+        }),
         Promise.race([
           admin.cluster.upgradeStatus().catch(() => null),
           setTimeout(VERSIONS_TIMEOUT_MS, null, { ref: false }),
@@ -43,7 +49,7 @@ export const clusterListCommand: Command = {
         })),
       }));
       output.data(JSON.stringify({ groups: shown, upgrade: upgrade?.state ?? 'unknown' }));
-      return 0;
+      return exitCode;
     }
     const rows = groups.flatMap((group) =>
       [...group.replicas]
@@ -64,7 +70,7 @@ export const clusterListCommand: Command = {
     for (const line of table([...heads, 'VERSION', 'FORMAT'], rows)) output.data(line);
     if (upgrade?.state === 'pending' || upgrade?.state === 'incomplete')
       output.data(upgradeText(upgrade));
-    return 0;
+    return exitCode;
   },
 };
 

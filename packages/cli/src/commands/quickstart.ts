@@ -83,7 +83,7 @@ export const quickstartCommand: Command = {
     const admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
     try {
       // If the cluster is unreachable, this fails while there is nothing to clean up.
-      await admin.brokerGroups.list();
+      await admin.brokerGroups.list({ bestEffort: true });
       output.note(`using the temporary topic ${topic} and consumer group ${group}`);
       let isComplete: boolean;
       let isClean: boolean;

@@ -200,7 +200,7 @@ export class AdminCalls {
     const atMs = performance.now();
     const seeds = await this.#seeds();
     try {
-      const groups = [...seeds, ...(await this.#others(seeds))].sort(byName);
+      const groups = [...seeds, ...(await this.#others(seeds, bestEffort))].sort(byName);
       // A broker group that is down may return at any time.
       const isReusable = this.#isPolling && !groups.some(({ isDown }) => isDown);
       this.#recent = isReusable ? { groups, atMs } : null;
@@ -230,7 +230,10 @@ export class AdminCalls {
   }
 
   /** The broker groups that only the cluster's metadata names. */
-  async #others(seeds: readonly BrokerGroupInfo[]): Promise<readonly BrokerGroupInfo[]> {
+  async #others(
+    seeds: readonly BrokerGroupInfo[],
+    bestEffort = false,
+  ): Promise<readonly BrokerGroupInfo[]> {
     const { cluster, brokerGroups } = await this.unary(
       seeds.flatMap(leaderFirst),
       'ListBrokerGroups',
@@ -239,7 +242,13 @@ export class AdminCalls {
     const others = brokerGroups.filter(({ name }) => !seeds.some((seed) => seed.name === name));
     const addresses = others.flatMap(({ replicas }) => replicas.map((one) => one.grpcAddress));
     // The NameServers list every broker group that runs, but `endpoints` need not.
-    const running = this.#namesrv === null ? await this.#probe(addresses).catch(() => []) : [];
+    const running = await this.#probe(this.#namesrv === null ? addresses : []).catch(
+      (error: MqError) => {
+        // A broker group that refuses this client is not down.
+        if (!bestEffort && !UNAVAILABLE_CODES.has(error.code)) throw error;
+        return [];
+      },
+    );
     return others.map(
       (other) => running.find(({ name }) => name === other.name) ?? downBrokerGroup(cluster, other),
     );

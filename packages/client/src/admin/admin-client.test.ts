@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { type ProtoHandlers, RpcServer } from '@raftmq/rpc';
+import { type ProtoHandlers, RpcError, RpcServer } from '@raftmq/rpc';
 import { AdminClient } from './admin-client.js';
 
 /** One broker group whose replicas are `servers`; node 2 is configured and not running. */
@@ -13,6 +13,7 @@ class FakeCluster {
   remembered: readonly string[] = ['broker-a'];
   /** Where brokers remember the replica of each to be. */
   rememberedAt = 2;
+  refuses = (_method: string, _nodeId: number): boolean => false;
   brokerGroupOf = (_: number): string => 'broker-a';
 
   async start(): Promise<void> {
@@ -50,6 +51,7 @@ class FakeCluster {
     const record = (method: string, respond: () => object) => ({
       unary: (request: object) => {
         this.requests.push({ method, nodeId, request });
+        if (this.refuses(method, nodeId)) throw new RpcError('UNAUTHENTICATED', 'unknown user');
         return respond();
       },
     });
@@ -201,6 +203,22 @@ describe('AdminClient', () => {
     await expect(direct.topics.list().finally(() => direct.close())).rejects.toThrow(
       `broker-b is down, or unreachable at ${cluster.address(2)}`,
     );
+  });
+
+  test("the list of broker groups fails without the cluster's metadata, unless it may be incomplete", async () => {
+    cluster.refuses = (method) => method === 'ListBrokerGroups';
+    await expect(admin.brokerGroups.list()).rejects.toThrow('unknown user');
+    expect(await admin.brokerGroups.list({ bestEffort: true })).toHaveLength(1);
+  });
+
+  test('a change fails if a broker group refuses the client, and a report still shows that group', async () => {
+    cluster.remembered = ['broker-a', 'broker-b'];
+    cluster.rememberedAt = 0;
+    cluster.refuses = (_, nodeId) => nodeId === 0;
+    const direct = new AdminClient({ endpoints: cluster.address(1) });
+    await expect(direct.topics.delete('t')).rejects.toThrow('unknown user');
+    expect(await direct.brokerGroups.list({ bestEffort: true })).toHaveLength(2);
+    direct.close();
   });
 
   test('finds its groups through brokers, too', async () => {

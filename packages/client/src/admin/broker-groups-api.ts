@@ -27,12 +27,13 @@ export class BrokerGroupsApi {
   }
 
   /**
-   * Lists the broker groups, ordered by name, including those that are down. If no broker responds,
-   * it lists those that are registered at the NameServer.
+   * Lists the broker groups, ordered by name, including those that are down.
+   * @param options `bestEffort`: if no broker provides the cluster's metadata, list the broker
+   *   groups that were found instead of failing. Default: false.
    * @throws MqError `PRECONDITION_FAILED` if no broker is registered at the NameServer
    */
-  list(): Promise<readonly BrokerGroupInfo[]> {
-    return this.#calls.brokerGroups({ bestEffort: true });
+  list(options: { readonly bestEffort?: boolean } = {}): Promise<readonly BrokerGroupInfo[]> {
+    return this.#calls.brokerGroups(options);
   }
 
   /**
