@@ -44,7 +44,13 @@ export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
 
 /** Matches output that has the pattern twice: with `a` and with `b` in place of `#`. */
 const both = (pattern: string): RegExp =>
-  new RegExp(`^${['a', 'b'].map((x) => `(?=[^]*${pattern.replaceAll('#', x)})`).join('')}`);
+  Object.assign(
+    new RegExp(`^${['a', 'b'].map((x) => `(?=[^]*${pattern.replaceAll('#', x)})`).join('')}`),
+    { brokerA: new RegExp(pattern.replaceAll('#', 'a')) },
+  );
+/** What a partial result must contain: the first half of {@link both}, or else any output. */
+export const shareOfBrokerA = (complete: RegExp & { brokerA?: RegExp }): RegExp =>
+  complete.brokerA ?? /./;
 const shows = (command: string, output: RegExp): RowOptions => ({ effect: [command, output] });
 const lacks = (command: string, text: string): RowOptions =>
   shows(`${command} --json`, new RegExp(`^\\{(?!.*${text})`));

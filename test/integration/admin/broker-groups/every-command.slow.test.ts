@@ -9,8 +9,14 @@ import { type AnyRoute, routes } from '@raftmq/console';
 import { fetchMembership } from '@raftmq/protocol';
 import { COMMANDS } from '../../../../packages/cli/src/commands/catalog.js';
 import { call, startTestConsole } from '../../../harness/console-client.js';
-import { type Cluster, credentialsOf, onCleanup, startCluster } from '../../../harness/index.js';
-import { COMMAND_ROWS, EXEMPT_COMMANDS, ROUTE_ROWS, type Row } from './rows.js';
+import {
+  type Cluster,
+  credentialsOf,
+  onCleanup,
+  raftmqInProcess,
+  startCluster,
+} from '../../../harness/index.js';
+import { COMMAND_ROWS, EXEMPT_COMMANDS, ROUTE_ROWS, shareOfBrokerA, type Row } from './rows.js';
 import { NAMES, shareMetadata, startSeededCluster } from './seed.js';
 
 const PASSWORD = credentialsOf('admin').secretKey;
@@ -138,7 +144,7 @@ describe.each(SITUATIONS)('with $title', ({ via, isDown }) => {
       if (expected === 'fails' || expected === 'partial' || expected === 'waits') {
         expect(text).toMatch(NAMES_MISSING);
         expect([1, 3]).toContain(code);
-        if (expected === 'partial') expect(stdout).not.toBe('');
+        if (expected === 'partial') expect(stdout).toMatch(shareOfBrokerA(complete));
         return;
       }
       const pattern = typeof expected === 'string' ? complete : expected;
@@ -147,6 +153,11 @@ describe.each(SITUATIONS)('with $title', ({ via, isDown }) => {
         text: expect.stringMatching(pattern),
       });
       if (expected === 'deferred') expect(text).toMatch(NAMES_MISSING);
+    });
+
+    test('cluster list fails if no broker accepts the client', async () => {
+      const { code, stdout } = await raftmqInProcess(['cluster', 'list', `--${via}`, address()]);
+      expect([code, stdout.includes('broker-a')]).toEqual([1, via === 'namesrv']);
     });
 
     test('broker-b gets the changes to shared metadata', () => expectEffects(COMMAND_ROWS));
@@ -176,6 +187,7 @@ describe.each(SITUATIONS)('with $title', ({ via, isDown }) => {
       else if (expected === 'same') expectResponse(options.status ?? 200, complete);
       else if (typeof expected !== 'string') expectResponse(200, expected);
       else expectResponse(200, /"(missing|warnings)":\[[^\]]*broker-b/);
+      if (expected === 'partial') expect(text).toMatch(shareOfBrokerA(complete));
       if (!isDown) expect(text).not.toMatch(/"(missing|warnings)":\[[^\]]/);
     });
 
