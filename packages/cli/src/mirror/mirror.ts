@@ -172,6 +172,7 @@ export class Mirror {
   async #connect(): Promise<ClusterView> {
     const standby = await this.#to.fetchView(false);
     this.#to.adopt(standby);
+    requireStandbyUp(standby);
     const active = await this.#from.fetchView(true);
     this.#from.adopt(active);
     const shared = this.#to.addresses.find((one) => this.#from.addresses.includes(one));
@@ -185,11 +186,7 @@ export class Mirror {
   async #pass(withOffsets: boolean, isOver: () => boolean): Promise<Pass> {
     // The standby comes first, so that no cursor is newer than the queue ends it is compared with.
     const standby = await this.#to.fetchView(false);
-    if (standby.down.length > 0)
-      throw new MqError(
-        'HA_NOT_AVAILABLE',
-        `broker group ${standby.down.join(', ')} of the standby is down`,
-      );
+    requireStandbyUp(standby);
     return {
       copyName: `mirror-${this.#options.name}`,
       readerGroup: mirrorGroup(this.#options.name),
@@ -405,4 +402,9 @@ function offsetsOf(view: ClusterView, topic: string): unknown {
     .flatMap(({ group, epoch, offsets }) =>
       isMirrorGroup(group) ? [] : { group, epoch, offsets },
     );
+}
+
+function requireStandbyUp({ down }: ClusterView): void {
+  if (down.length === 0) return;
+  throw new MqError('HA_NOT_AVAILABLE', `broker group ${down.join(', ')} of the standby is down`);
 }
