@@ -211,9 +211,11 @@ export class ClusterNode {
   async whileDown<T>(work: () => Promise<T> | T): Promise<T> {
     assert(!this.isInProcess, `${this.name} cannot be killed; use \`processes: true\``);
     await this.stop('SIGKILL');
-    const result = await work();
-    await this.start();
-    return result;
+    try {
+      return await work();
+    } finally {
+      await this.start();
+    }
   }
 
   /** Processes only: sends a signal if the node is running. */

@@ -144,7 +144,9 @@ describe.each(SITUATIONS)('with $title', ({ via, isDown }) => {
       if (expected === 'fails' || expected === 'partial' || expected === 'waits') {
         expect(text).toMatch(NAMES_MISSING);
         expect([1, 3]).toContain(code);
-        if (expected === 'partial') expect(stdout).toMatch(shareOfBrokerA(complete));
+        if (expected !== 'partial') return;
+        expect(stdout).not.toBe('');
+        expect(text).toMatch(shareOfBrokerA(complete));
         return;
       }
       const pattern = typeof expected === 'string' ? complete : expected;

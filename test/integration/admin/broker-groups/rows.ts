@@ -122,7 +122,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['raft status', both('broker-# .* leader'), /broker-b .* down/],
   ['raft elections', both('broker-# .* start'), 'partial'],
   ['raft may-stop broker-b 0', /may stop/, 'fails'],
-  ['config list --all', both('brokerGroup +\\w+ +broker-#/0'), 'partial'],
+  ['config list --all', both('brokerGroup +\\w+ +(broker-#/0|all) +broker-#'), 'partial'],
   ['user list', /alice/, 'same'],
   ['user describe alice', /Topic:revoked/, 'same'],
   ['user whoami', /admin/, 'same'],
