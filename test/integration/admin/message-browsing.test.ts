@@ -190,19 +190,17 @@ test('dead letters are counted, selected by reason and resent to the failing gro
   await create('jobs');
   await Promise.all(range(10).map((i) => send(i, { topic: 'jobs', body: `${i}` })));
   const failing = await Promise.all(
-    cluster
-      .brokers()
-      .map(({ grpc }) =>
-        cluster.pushConsumer({
-          endpoints: grpc,
-          group: 'workers',
-          subscriptions: { jobs: '*' },
-          listener: ({ body }) =>
-            Promise.reject(
-              new RejectedMessage(Number(body.toString()) < 4 ? 'bad address' : 'timeout'),
-            ),
-        }),
-      ),
+    cluster.brokers().map(({ grpc }) =>
+      cluster.pushConsumer({
+        endpoints: grpc,
+        group: 'workers',
+        subscriptions: { jobs: '*' },
+        listener: ({ body }) =>
+          Promise.reject(
+            new RejectedMessage(Number(body.toString()) < 4 ? 'bad address' : 'timeout'),
+          ),
+      }),
+    ),
   );
   await waitFor(async () => (await admin.deadLetters.counts()).groups[0]?.total === 10);
   await Promise.all(failing.map((consumer) => consumer.close()));

@@ -302,7 +302,7 @@ describe('broadcasting', () => {
     const members = await Promise.all([member(0, { progressFile }), member(1), member(2)]);
     await sendAll('news', 0, 100);
     await waitFor(() => seen.every((own) => own.length >= 100), 'each member has all messages');
-    await members[0]!.close();
+    await members[0].close();
     const { offsets } = JSON.parse(await readFile(progressFile, 'utf8')) as {
       offsets: Record<string, number>;
     };
@@ -314,7 +314,7 @@ describe('broadcasting', () => {
       expect(own).toHaveLength(110);
       expect(new Set(own).size).toBe(110);
     }
-    await Promise.all([back, members[1]!, members[2]!].map((one) => one.close()));
+    await Promise.all([back, members[1], members[2]].map((one) => one.close()));
   });
 });
 

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { type SimpleConsumer } from '@raftmq/client';
-import { Filler, MIB, startWithDisks } from './full-disk-fixture.js';
+import { type Filler, MIB, startWithDisks } from './full-disk-fixture.js';
 
 const HOUR_MS = 3_600_000;
 

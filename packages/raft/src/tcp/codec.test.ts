@@ -181,7 +181,6 @@ describe.each(messages.map((message, i) => [`${i} ${message.kind}`, message] as 
   },
 );
 
-
 test('a stream is split into messages at any chunk boundaries', () => {
   const stream = Buffer.concat(messages.map(encode));
   for (const pieceBytes of [1, 2, 3, 7, 15, 16, 17, 61, 1000, 4096, stream.length])

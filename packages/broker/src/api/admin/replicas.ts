@@ -84,13 +84,11 @@ async function raftStatus(
     appliedIndex,
     digest,
     voters: addresses.voters,
-    replicas: addresses
-      .forClients()
-      .map(({ nodeId, host, port }) => ({
-        nodeId,
-        grpcAddress: formatHostPort(host, port),
-        raftAddress: addresses.raft(nodeId),
-      })),
+    replicas: addresses.forClients().map(({ nodeId, host, port }) => ({
+      nodeId,
+      grpcAddress: formatHostPort(host, port),
+      raftAddress: addresses.raft(nodeId),
+    })),
     stopState: stopCheck.state,
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
