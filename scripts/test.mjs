@@ -22,7 +22,7 @@ const TIERS = {
   compat: { projects: ['compat'], minutes: 15, maySkip: true },
   // On two cores, a third worker makes the official clients time out. The simulations have no
   // real-time limits, so they run beside the other tests, on the CPU time that those leave idle.
-  ci: { projects: ['unit', 'smoke', 'integration', 'slow', 'compat'], minutes: 35 },
+  ci: { projects: ['unit', 'smoke', 'integration', 'slow', 'compat'], minutes: 40 },
   // Its soak tests and benchmarks each need the whole machine.
   nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
   coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
@@ -45,6 +45,8 @@ async function runTier(name, tier, jestArgs) {
       join(root, 'node_modules', 'jest', 'bin', 'jest.js'),
       ...jestArgs,
       ...tierArgs,
+      // A worker retains memory from earlier files, which slows its garbage collection.
+      '--workerIdleMemoryLimit=400MB',
       ...(setsWorkers ? [] : [`--maxWorkers=${workers}`]),
       ...(jestArgs.length > 0 ? ['--passWithNoTests'] : []),
       ...['--json', `--outputFile=${results}`, '--selectProjects', ...projects],
