@@ -21,8 +21,8 @@ const TIERS = {
   slow: { projects: ['slow', 'sim'], minutes: 15 },
   compat: { projects: ['compat'], minutes: 15, maySkip: true },
   // On two cores, a third worker makes the official clients time out. The simulations have no
-  // real-time limits, so they run beside the other tests, on the CPU time that those leave idle.
-  ci: { projects: ['unit', 'smoke', 'integration', 'slow', 'compat'], minutes: 40 },
+  // real-time limits, so they run beside the other tests, at a low CPU priority.
+  ci: { projects: ['unit', 'smoke', 'integration', 'slow', 'compat'], minutes: 45 },
   // Its soak tests and benchmarks each need the whole machine.
   nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
   coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
