@@ -17,8 +17,16 @@ beforeAll(async () => {
 /** @returns the remark of the response, which is empty after a success */
 const update = async (...lines: string[]): Promise<string> =>
   (await client.call('UPDATE_BROKER_CONFIG', {}, Buffer.from(`${lines.join('\n')}\n`))).remark;
-const shown = async (): Promise<string[]> =>
-  String((await client.ok('GET_BROKER_CONFIG')).body).split('\n');
+const shown = async (at = client): Promise<string[]> =>
+  String((await at.ok('GET_BROKER_CONFIG')).body).split('\n');
+
+test('a change applies in every broker group before it is acknowledged', async () => {
+  const other = cluster.remoting(await cluster.leader('broker-b'));
+  for (const hours of [1, 2, 3, 4]) {
+    expect(await update(`fileReservedTime=${hours}`)).toBe('');
+    expect(await shown(other)).toContain(`fileReservedTime=${hours}`);
+  }
+});
 
 test('one request changes several settings, and may repeat values that already apply', async () => {
   const lines = [
@@ -57,4 +65,10 @@ test('maxMessageSize limits the sends of both protocols', async () => {
     'max 2048',
   );
   await expect(client.send('sized', Buffer.alloc(2_049))).rejects.toThrow('max 2048');
+});
+
+test('the response names a broker group that gets the change later', async () => {
+  await (await cluster.leader('broker-b')).stop();
+  expect(await update('fileReservedTime=6')).toContain('broker group broker-b did not respond');
+  expect(await shown()).toContain('fileReservedTime=6');
 });

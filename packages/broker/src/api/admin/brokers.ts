@@ -55,8 +55,10 @@ export const BROKER_OPERATIONS = operations({
       resource: `Setting:${name}`,
       details: response === null ? {} : { value: value || '(unset)' },
     }),
-    handle: ({ messaging, live }, { name, value }) =>
-      messaging.cluster.put(...live.recordOf(name, value)),
+    handle: async ({ messaging, live, users }, { name, value }) => {
+      await messaging.cluster.put(...live.recordOf(name, value));
+      await users.sync.awaitFollowers();
+    },
   },
   GetDebugInfo: {
     runsOn: 'replica',

@@ -7,6 +7,7 @@ import {
   type requestCode,
   retryTopic,
   type StoredHost,
+  SUCCESS,
   type Values,
   ZLIB_READER,
   type BodyReader,
@@ -134,6 +135,24 @@ export type Methods = { readonly [Name in keyof typeof requestCode]?: Method };
  */
 export function senderOf({ connectionId, request }: Call, producerGroup = ''): string {
   return remotingSender(producerGroup, `${connectionId}#${request.opaque}`);
+}
+
+/** The response to a change that succeeded. Its remark has the warnings. */
+export function changed(warnings: readonly string[]): FrameContent {
+  return warnings.length === 0 ? SUCCESS : { ...SUCCESS, remark: warnings.join('; ') };
+}
+
+/**
+ * Writes metadata records for the whole cluster, and responds when every reachable broker has
+ * applied them. A tool may send such a change to one broker group only.
+ */
+export async function putClusterWide(
+  { messaging: { cluster }, users }: RemotingServices,
+  changes: readonly (readonly [key: string, value: Buffer | null])[],
+): Promise<FrameContent> {
+  for (const change of changes) await cluster.put(...change);
+  const records = changes.flatMap(([key]) => cluster.table.row(key)?.record ?? []);
+  return changed(records.length === 0 ? [] : await users.sync.propagate(records));
 }
 
 /** Marks a forwarded request of a client that reads only zlib. */

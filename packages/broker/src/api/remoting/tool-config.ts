@@ -6,7 +6,7 @@ import { putToolOptions } from '../../leader/metadata/tool-options.js';
 import { type TopicConfig } from '../../messaging.js';
 import { requireNoMembers } from '../common/resource-checks.js';
 import { listedGroups, listedTopics } from '../common/object-permissions.js';
-import { type Call, type Methods, type RemotingServices } from './call.js';
+import { putClusterWide, type Call, type Methods, type RemotingServices } from './call.js';
 import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
 import { requireKnownFields, unsupportedValue } from './request-fields.js';
 import { brokerConfig, putSettings } from './tool-settings.js';
@@ -89,9 +89,10 @@ export function namedTopic({ messaging }: RemotingServices, { fields }: Call): T
 }
 
 async function putMode(
-  { messaging, quotas }: RemotingServices,
+  services: RemotingServices,
   { request, caller }: Call,
 ): Promise<FrameContent> {
+  const { messaging, quotas } = services;
   const body = Values.ofJson(request.body);
   const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
   if (mode !== 'PULL' && mode !== 'POP')
@@ -110,8 +111,7 @@ async function putMode(
   await quotas.admitGroupOnDemand(caller, group);
   if (metadata.group(group) === null) await metadata.createGroup(group);
   await putToolOptions(cluster, 'mode', `${group}/${topic}`, { popShareQueueNum });
-  await cluster.put(...modeRecord(group, topic, mode));
-  return SUCCESS;
+  return putClusterWide(services, [modeRecord(group, topic, mode)]);
 }
 
 function byName<T extends { readonly name: string }>(

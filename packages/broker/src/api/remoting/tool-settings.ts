@@ -6,12 +6,11 @@ import {
   scaledValue,
   settingsIn,
   settingsResponse,
-  SUCCESS,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { LIVE_SETTINGS } from '../../config/live-settings.js';
 import { BROKER_KEYS, rocketMqSettings } from '../../config/rocketmq-keys.js';
-import { type Call, type RemotingServices } from './call.js';
+import { putClusterWide, type Call, type RemotingServices } from './call.js';
 
 function shownSettings({
   settings,
@@ -59,6 +58,5 @@ export async function putSettings(
           : 'it is read only at startup; change it in the broker configuration and do a rolling restart';
     throw new MqError('BAD_REQUEST', `${name} cannot be changed: ${reason}`);
   });
-  for (const record of records) await services.messaging.cluster.put(...record);
-  return SUCCESS;
+  return putClusterWide(services, records);
 }

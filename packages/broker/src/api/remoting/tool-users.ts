@@ -8,12 +8,12 @@ import {
   PASSWORD_MASK,
   POLICY_TYPES,
 } from '@raftmq/auth';
-import { jsonResponse, responseCode, SUCCESS, Values } from '@raftmq/protocol';
+import { jsonResponse, SUCCESS, Values } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { replacing, revoking } from '../../leader/users/acl-edits.js';
 import { type UserUpdate } from '../../leader/users/user-changes.js';
 import { type StoredUser } from '../../leader/users/user-store.js';
-import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { changed, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 
 /** Replaces the password of a request before it is forwarded: the ciphertext, as base64. */
 const PASSWORD_FIELD = 'raftmqPassword';
@@ -129,12 +129,6 @@ function asRocketmqError(error: unknown): unknown {
     ['BAD_REQUEST', 'NOT_FOUND', 'PRECONDITION_FAILED'].includes(error.code) &&
     error !== BLANK_NAME;
   return isInvalid ? new MqError('FORBIDDEN', error.message) : error;
-}
-
-function changed(warnings: readonly string[]): FrameContent {
-  return warnings.length === 0
-    ? SUCCESS
-    : { code: responseCode.SUCCESS, remark: warnings.join('; ') };
 }
 
 function successIfMissing(error: unknown): FrameContent {

@@ -25,8 +25,8 @@ const APPLIED_POLL_MS = 2;
 const READY_POLL_MS = 100;
 
 /**
- * Makes a change of users take effect on all replicas before it is acknowledged, and decides when a
- * starting replica has the current users.
+ * Makes a change of users or settings take effect on all replicas before it is acknowledged, and
+ * decides when a starting replica has the current users.
  */
 export class UserSync {
   readonly #options: UserSyncOptions;
