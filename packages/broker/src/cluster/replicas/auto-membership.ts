@@ -54,9 +54,10 @@ export async function resolveMembership(options: AutoMembershipOptions): Promise
 
 async function resolve(options: AutoMembershipOptions): Promise<BrokerSettings> {
   const { settings } = options;
-  const stored = await recover(options, await readStored(options));
+  const { stored, survivor } = await recover(options, await readStored(options));
   if (stored !== null) return as(settings, stored.nodeId, stored.nodeId !== settings.nodeId);
-  const group = await findGroup(settings);
+  // The survivor restarts after its first election, so it may not respond a second time.
+  const group = survivor ?? (await findGroup(settings));
   if (group === undefined) return settings;
   // A backup only forms a broker group. This one has formed already, and has newer data.
   const { dataDir, cluster, brokerGroup, nodeId: position } = settings;
@@ -105,32 +106,36 @@ async function readStored({ settings, logger }: AutoMembershipOptions): Promise<
   }
 }
 
-/** Applies the setting `survivor`. Returns what the data directory holds afterwards. */
+/**
+ * Applies the setting `survivor`. Returns what the data directory holds afterwards, and the report
+ * of the survivor if this replica has waited for it.
+ */
 async function recover(
   { settings, logger, leadOnce }: AutoMembershipOptions,
   stored: Stored | null,
-): Promise<Stored | null> {
-  if (settings.survivor === '') return stored;
+): Promise<{ stored: Stored | null; survivor?: MembershipReport }> {
+  if (settings.survivor === '') return { stored };
   const [position, term] = settings.survivor.split('@').map(Number) as [number, number];
   if (stored !== null && stored.term > term) {
     logger.warn({ term: stored.term }, 'survivor ignored: this replica is in a later term');
-    return stored;
+    return { stored };
   }
   if (stored !== null && position === settings.nodeId) {
     const alone = { ...RESOLVED, peers: [], join: false, forgetPeers: true };
     await leadOnce({ ...as(settings, stored.nodeId, true), ...alone });
-    return stored;
+    return { stored };
   }
   // Two of the other replicas could otherwise form a second broker group.
   const limiter = new LogRateLimiter(LOG_INTERVAL_MS);
   for (; ; await pause(RETRY_MS)) {
     const group = await findGroup(settings);
     if (group !== undefined && group.term > term && group.leaderId !== null) {
-      if (stored === null || !group.removed.includes(stored.nodeId)) return stored;
+      if (stored === null || !group.removed.includes(stored.nodeId))
+        return { stored, survivor: group };
       const movedTo = `${settings.dataDir}.${stored.nodeId}`;
       logger.warn({ movedTo }, 'the broker group continues without the data of this replica');
       await rename(settings.dataDir, movedTo);
-      return null;
+      return { stored: null, survivor: group };
     }
     if (limiter.pass(performance.now()) !== null)
       logger.warn({ survivor: settings.survivor }, 'waiting for the survivor to become the leader');
