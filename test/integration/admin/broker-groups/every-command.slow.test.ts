@@ -113,11 +113,16 @@ test('every command has a row or an exemption', () => {
 });
 
 test('every route and every dry run has a row', () => {
-  const patterns = Object.entries<AnyRoute>(routes).flatMap(([key, { preview }]) => {
-    const path = `^${key.replace(/:\w+/g, '[^/? ]+')}`;
-    return [`${path}($| |\\?(?!dryRun))`, ...(preview ? [`${path}\\?dryRun`] : [])];
+  const keys = Object.keys(routes).sort();
+  // The router prefers a fixed segment to a parameter, and it sorts last.
+  const tested = ROUTE_ROWS.map(([line]) => {
+    const key = keys.findLast((one) => line.match(`^${one.replace(/:\w+/g, '[^/? ]+')}($|[ ?])`));
+    return line.includes('?dryRun') ? `${key}?dryRun` : key;
   });
-  expect(patterns.filter((one) => !ROUTE_ROWS.some(([line]) => line.match(one)))).toEqual([]);
+  const required = Object.entries<AnyRoute>(routes).flatMap(([key, { preview }]) =>
+    preview ? [key, `${key}?dryRun`] : key,
+  );
+  expect([...new Set(tested)].sort()).toEqual(required.sort());
 });
 
 describe.each(SITUATIONS)('with $title', ({ via, isDown }) => {
