@@ -26,6 +26,8 @@ export {
   readEntryHeader,
   sealEntry,
   type Entry,
+  type EntryHeader,
+  type EntryId,
 } from './core/entry.js';
 export {
   decodeMembership,
@@ -50,10 +52,12 @@ export {
   type RecoveryKind,
 } from './core/types.js';
 export {
+  type DamagedRange,
   type HardStateStore,
   type LogStorage,
   type Proposal,
   type RejectReason,
+  type RepairableLog,
   type RoleStatus,
   type SealContext,
   type StateInbox,

@@ -38,6 +38,48 @@ export interface LogStorage {
   close(): Promise<void>;
 }
 
+/** Consecutive entries whose bytes on disk are damaged, missing or unreadable. */
+export interface DamagedRange {
+  readonly fromIndex: number;
+  readonly throughIndex: number;
+  readonly fromPosition: number;
+  readonly endPosition: number;
+}
+
+/** A log whose damaged entries can be replaced by the copies of other replicas (R39). */
+export interface RepairableLog {
+  /** The known damage, ascending. A read that fails with LOG_CORRUPTED adds to it. */
+  readonly damage: readonly DamagedRange[];
+  /**
+   * The log was opened with damage that may hide terms, positions or a membership. It must not take
+   * part in Raft until it is repaired and opened again.
+   */
+  readonly isIncomplete: boolean;
+  /** Sets the only listener for changes of {@link damage}. It may be called during a read. */
+  watchDamage(changed: () => void): void;
+  /** Returns the first index from `index` on for which `termAt` is certain. */
+  nextKnownIndex(index: number): number;
+  /**
+   * Reads durable entries from the disk and verifies them, starting with the one that contains
+   * `fromPosition`, or with the first. Updates {@link damage} in both directions.
+   * @param bytesMax exceeded only by a single entry
+   * @returns the position at which to continue; the durable end of the log if nothing is left
+   */
+  verify(fromPosition: number, bytesMax: number): Promise<number>;
+  /**
+   * Overwrites damaged entries with consecutive intact copies, and syncs them. Ignores copies from
+   * the first one that does not fit a damaged range.
+   * @returns how many entries were repaired
+   * @throws MqError DISK_FAILED; the process must stop (R25)
+   */
+  repair(entries: readonly Entry[]): Promise<number>;
+  /**
+   * Durably truncates the log from the first index of a damaged range.
+   * @throws MqError DISK_FAILED; the process must stop (R25)
+   */
+  discardFrom(index: number): Promise<void>;
+}
+
 /** Durable storage for term and vote (R01). */
 export interface HardStateStore {
   load(): Promise<HardState>;

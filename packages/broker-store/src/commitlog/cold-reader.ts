@@ -3,9 +3,8 @@ import { areSealedMessages } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import { BLOCK_SIZE_BYTES, BlockChecksums } from './block-checksums.js';
 import { ColdFrames, type LogBytes } from './cold-frames.js';
-import { decodeAt, recordOf } from './disk-reads.js';
+import { entryAt, entryDamaged, readSyncOrEmpty, recordOf } from './disk-reads.js';
 import { EntryDemand } from './entry-demand.js';
-import { logCorrupted } from './scan.js';
 import { type Segment } from './segment.js';
 import { type SegmentList } from './segment-list.js';
 
@@ -41,6 +40,7 @@ export class ColdReader {
   readonly #frames: ColdFrames<Entry>;
   readonly #parts: ColdFrames<LogBytes>;
   readonly #clock: Clock;
+  readonly #damaged: (segment: Segment, index: number) => void;
   /** Block checksums by entry index, in the order of first read. */
   readonly #checksums = new Map<number, BlockChecksums>();
   /** Counted separately, so that the long reads of a busy topic do not affect a rare topic. */
@@ -50,7 +50,14 @@ export class ColdReader {
   /** The monotonic time until which the budget for synchronous reads is used up. */
   #usedUntilMs = -Infinity;
 
-  constructor(segments: SegmentList, bytesMax: number, clock: Clock) {
+  /** @param damaged called before a read fails because of a damaged entry */
+  constructor(
+    segments: SegmentList,
+    bytesMax: number,
+    clock: Clock,
+    damaged: (segment: Segment, index: number) => void,
+  ) {
+    this.#damaged = damaged;
     this.#clock = clock;
     this.#segments = segments;
     this.#frames = new ColdFrames(bytesMax);
@@ -142,13 +149,7 @@ export class ColdReader {
       ? this.#readSynchronously(segment, from, range.end - range.from)
       : await segment.readHeld(from, range.end - range.from);
     if (frame === null || loads !== this.#loads) return null;
-    if (!checksums!.verify(frame, range.from, range.end))
-      throw logCorrupted(
-        segment.path,
-        segment.offsetOf(from),
-        index,
-        'a part of the entry does not match its checksum',
-      );
+    if (!checksums!.verify(frame, range.from, range.end)) return this.#fail(segment, index);
     const part = { position: from, frame };
     if (isSmall) this.#parts.admit(part);
     return slice(part, position, sizeBytes);
@@ -170,7 +171,7 @@ export class ColdReader {
 
   #readSynchronously(segment: Segment, position: number, lengthBytes: number): Buffer {
     const startedMs = this.#clock.monotonicMs();
-    const bytes = segment.file!.readSync(segment.offsetOf(position), lengthBytes);
+    const bytes = readSyncOrEmpty(segment, position, lengthBytes);
     const fromMs = Math.max(this.#usedUntilMs, startedMs - SYNC_READ_BURST_MS / SYNC_READ_SHARE);
     this.#usedUntilMs = fromMs + (this.#clock.monotonicMs() - startedMs) / SYNC_READ_SHARE;
     return bytes;
@@ -186,11 +187,19 @@ export class ColdReader {
     const checksums = allowsPartialReads
       ? new BlockChecksums(bytes.length - ENTRY_HEADER_SIZE_BYTES)
       : null;
-    const entry = decodeAt(segment, index, bytes, 0, position, checksums?.compute.bind(checksums));
+    const entry = entryAt(bytes, 0, index, position, checksums?.compute.bind(checksums));
+    if (entry === null) return this.#fail(segment, index);
     this.#frames.admit(entry);
     if (checksums !== null && this.#checksums.set(index, checksums).size > PARTIAL_READ_ENTRIES_MAX)
       this.#checksums.delete(this.#checksums.keys().next().value!);
     return entry;
+  }
+
+  /** @returns null if retention deleted the damaged entry during the read */
+  #fail(segment: Segment, index: number): null {
+    if (segment.start < this.#segments.oldest.start) return null;
+    this.#damaged(segment, index);
+    throw entryDamaged(segment, index, segment.positionOf(index));
   }
 }
 

@@ -8,10 +8,11 @@
  *   frame-cache.ts  the cache of recent entries
  *   cold-reader.ts  reads from disk, with checksum verification
  *   sidecar.ts      the position index of a finished segment
+ *   log-damage.ts   the entries that are known to be damaged, until a peer's copy replaces them
  *
  * Invariants: indexes and positions have no gaps; every entry read from disk is verified against
- * its checksum; only a tail that is not known to be durable is dropped at startup; a failed fsync
- * is never retried (R25).
+ * its checksum; a tail that may have been acknowledged is dropped only after that is recorded
+ * (R40); a failed fsync is never retried (R25).
  *
  * RaftDriver appends to and reads the log through `LogStorage`. The broker reads records by
  * position.
@@ -29,14 +30,16 @@ import {
   withLabels,
   type ProbedMetric,
 } from '@raftmq/base';
-import { membershipThrough, type Entry, type Membership } from '@raftmq/raft';
+import { membershipThrough, type DamagedRange, type Entry, type Membership, type RepairableLog } from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
 import { ColdReader } from './cold-reader.js';
-import { readRun, storeTimestampOnDisk } from './disk-reads.js';
+import { entryAt, lastFitting, readRun, storeTimestampOnDisk } from './disk-reads.js';
 import { FrameCache } from './frame-cache.js';
+import { LogDamage, rangeOf } from './log-damage.js';
 import { LogWriter, type LogWriterCounters } from './log-writer.js';
+import { readOrZeros } from './media-errors.js';
 import { BlockCache, PositionIndex } from './position-index.js';
-import { resetLog, recoverLog } from './recovery.js';
+import { resetLog, recoverLog, type RecoveredLog } from './recovery.js';
 import {
   RetentionGuard,
   type RetentionReason,
@@ -44,7 +47,8 @@ import {
   type SegmentRange,
 } from './retention.js';
 import { Segment } from './segment.js';
-import { segmentFileName } from './segment-head.js';
+import { type PeerRecovery } from './segment-files.js';
+import { isHeadIntact, SEGMENT_HEAD_SIZE_BYTES, segmentFileName } from './segment-head.js';
 import { SegmentList } from './segment-list.js';
 import { type CommitLogConfig } from './settings.js';
 import { sidecarPath } from './sidecar.js';
@@ -71,8 +75,10 @@ export interface CommitLogOptions {
   readonly mustExist?: boolean;
   /** Called once, when a write or sync failed, also in the background: the process must stop. */
   readonly onFailure?: (error: MqError) => void;
-  /** Called just before the read of a record fails with LOG_CORRUPTED. */
-  readonly onDamage?: (error: MqError) => void;
+  /** If omitted, the log has no other copy, and cannot be opened with damage. */
+  readonly peers?: PeerRecovery | undefined;
+  /** Called when `damage` has changed, possibly during a read. */
+  readonly onDamage?: () => void;
   /** Called after each batch of entries was written, with its size. */
   readonly onWritten?: (sizeBytes: number) => void;
 }
@@ -96,7 +102,7 @@ export interface CommitLogUsage {
  * One instance owns its directory. After a failed write or fsync, every `append` rejects with
  * DISK_FAILED, reads still work, and the process must stop.
  */
-export class CommitLog implements CommitLogReader, LogByPosition {
+export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog {
   /** The size at which a segment is closed. Retention lowers it to suit a small disk. */
   segmentLimitBytes: number;
   readonly #options: CommitLogOptions;
@@ -107,6 +113,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   readonly #cold: ColdReader;
   readonly #writer: LogWriter;
   readonly #guard: RetentionGuard;
+  readonly #damage: LogDamage;
+  #damageChanged = (): void => undefined;
   #writtenThroughIndex: number;
   #epoch = 0;
   #holdsOldFiles = false;
@@ -119,13 +127,13 @@ export class CommitLog implements CommitLogReader, LogByPosition {
    */
   static async open(options: CommitLogOptions): Promise<CommitLog> {
     const blocks = new BlockCache(INDEX_BLOCKS_MAX);
-    const { segments, terms } = await recoverLog({
+    const recovered = await recoverLog({
       ...options,
       blocks,
       strict: options.config.flushDiskType === 'SYNC_FLUSH',
       mustExist: options.mustExist ?? false,
     });
-    return new CommitLog(options, blocks, segments, terms);
+    return new CommitLog(options, blocks, recovered);
   }
 
   /**
@@ -140,17 +148,25 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   private constructor(
     options: CommitLogOptions,
     blocks: BlockCache,
-    segments: Segment[],
-    terms: TermRanges,
+    { segments, terms, holes }: RecoveredLog,
   ) {
-    const { config, clock } = options;
+    const { config, clock, logger } = options;
     this.#options = options;
     this.segmentLimitBytes = config.segmentSizeBytes;
     this.#blocks = blocks;
     this.#segments = new SegmentList(segments);
     this.#terms = terms;
     this.#hot = new FrameCache(config.cacheBytes, this.lastIndex + 1);
-    this.#cold = new ColdReader(this.#segments, config.cacheBytes * COLD_CACHE_FACTOR, clock);
+    this.#damage = new LogDamage(holes, logger, () => {
+      this.#damageChanged();
+      options.onDamage?.();
+    });
+    this.#cold = new ColdReader(
+      this.#segments,
+      config.cacheBytes * COLD_CACHE_FACTOR,
+      clock,
+      (segment, index) => this.#damage.found(segment, index),
+    );
     this.#writtenThroughIndex = this.lastIndex;
     this.#guard = new RetentionGuard(this.lastStoreTimestampMs, clock.monotonicMs());
     this.#writer = new LogWriter({
@@ -227,6 +243,14 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return this.#segments.newest;
   }
 
+  get damage(): readonly DamagedRange[] {
+    return this.#damage.ranges;
+  }
+
+  get isIncomplete(): boolean {
+    return this.#damage.isIncomplete;
+  }
+
   /** Plain counters for metrics. */
   get counters(): Readonly<LogWriterCounters> {
     return this.#writer.counters;
@@ -271,7 +295,13 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       const through = Math.min(throughIndex, this.#hot.firstIndex - 1);
       const segment = this.#segments.ofIndex(index);
       const unused = scratch?.subarray(bytesMax - leftBytes);
-      const readBytes = readRun(segment, index, through, leftBytes, entries, unused);
+      let readBytes: number;
+      try {
+        readBytes = readRun(segment, index, through, leftBytes, entries, unused);
+      } catch (error) {
+        if (isMqError(error) && error.code === 'LOG_CORRUPTED') this.#damage.found(segment, index);
+        throw error;
+      }
       if (readBytes === 0) return entries;
       leftBytes -= readBytes;
       index = entries[entries.length - 1]!.index + 1;
@@ -290,7 +320,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     if (this.#writer.failure !== null) return Promise.reject(this.#writer.failure);
     this.#checkAppend(entries);
     const { membership } = this;
-    if (entries[0]!.index <= this.lastIndex) this.#truncateFrom(entries[0]!.index);
+    const { index, storeTimestampMs } = entries[0]!;
+    if (index <= this.lastIndex) this.#truncateFrom(index, storeTimestampMs);
     for (let i = 0; i < entries.length; i++) this.#hot.push(entries[i]!);
     const written = new Promise<void>((resolve, reject) => this.#enqueue(entries, resolve, reject));
     if (this.membership === membership) return written;
@@ -329,13 +360,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     if (position < this.firstPosition || position + sizeBytes > this.endPosition) return null;
     for (;;) {
       const epoch = this.#epoch;
-      let record: Buffer | null;
-      try {
-        record = await this.#cold.records(position, sizeBytes);
-      } catch (error) {
-        if (isMqError(error) && error.code === 'LOG_CORRUPTED') this.#options.onDamage?.(error);
-        throw error;
-      }
+      const record = await this.#cold.records(position, sizeBytes);
       if (record !== null) return record;
       if (epoch === this.#epoch || position + sizeBytes > this.endPosition) return null;
       const hot = this.cachedRecord(position, sizeBytes);
@@ -358,6 +383,67 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       // During the read, the entry may have been deleted, or truncated and then rewritten.
       if (entry !== null || epoch === this.#epoch) return entry;
     }
+  }
+
+  watchDamage(changed: () => void): void {
+    this.#damageChanged = changed;
+  }
+
+  nextKnownIndex(index: number): number {
+    return this.#damage.nextKnownIndex(index);
+  }
+
+  /** Also writes the head of a segment again if it is damaged. */
+  async verify(fromPosition: number, bytesMax: number): Promise<number> {
+    const from = Math.max(fromPosition, this.firstPosition);
+    const durableEnd = this.durablePosition;
+    if (from >= durableEnd || this.#closing !== null) return Math.max(from, durableEnd);
+    const segment = this.#segments.ofPosition(from);
+    const fromIndex = segment.indexAt(from);
+    const start = segment.positionOf(fromIndex);
+    const sizeBytes = Math.min(bytesMax, durableEnd - start);
+    const throughIndex = lastFitting(segment, fromIndex, Infinity, sizeBytes);
+    const end = segment.endOf(throughIndex);
+    const epoch = this.#epoch;
+    if (fromIndex === segment.firstIndex) await this.#verifyHead(segment);
+    const bytes = await segment.readHeld(start, end - start);
+    // Retention or a truncation may have removed the entries during the read.
+    if (bytes === null || start < this.firstPosition) return end;
+    if (epoch !== this.#epoch) return start;
+    for (let index = fromIndex; index <= throughIndex; index++) {
+      const position = segment.positionOf(index);
+      if (entryAt(bytes, position - start, index, position) === null)
+        this.#damage.found(segment, index);
+      else if (this.damage.length > 0 && !this.isIncomplete)
+        this.#damage.forget(rangeOf(segment, index, index));
+    }
+    return end;
+  }
+
+  async repair(entries: readonly Entry[]): Promise<number> {
+    const first = entries[0];
+    if (first === undefined || first.index < this.firstIndex || this.#closing !== null) return 0;
+    const segment = this.#segments.ofIndex(first.index);
+    const misfit = entries.findIndex(
+      (entry) =>
+        entry.index > segment.lastIndex ||
+        !this.#damage.fits(segment, entry) ||
+        (this.nextKnownIndex(entry.index) === entry.index &&
+          entry.term !== this.termAt(entry.index)),
+    );
+    const fitting = misfit < 0 ? entries : entries.slice(0, misfit);
+    if (fitting.length === 0) return 0;
+    const epoch = this.#epoch;
+    await this.#overwrite(segment, fitting);
+    if (epoch !== this.#epoch) return 0;
+    this.#damage.repaired(segment, fitting);
+    return fitting.length;
+  }
+
+  discardFrom(index: number): Promise<void> {
+    if (this.#writer.failure !== null) return Promise.reject(this.#writer.failure);
+    this.#truncateFrom(index, this.lastStoreTimestampMs);
+    return this.makeDurable();
   }
 
   compactThrough(index: number): Promise<void> {
@@ -424,6 +510,7 @@ export class CommitLog implements CommitLogReader, LogByPosition {
         '1 while old files of the log are kept for messages that wait for their next attempt.',
         () => (this.holdsOldFiles ? 1 : 0),
       ),
+      ...this.#damage.metrics(),
       gauge(
         'raftmq_store_pending_bytes',
         'Bytes that wait to be written.',
@@ -456,6 +543,20 @@ export class CommitLog implements CommitLogReader, LogByPosition {
       await segment.sidecarWork;
       await segment.close();
     }
+  }
+
+  async #verifyHead(segment: Segment): Promise<void> {
+    const head = await segment.withFile((file) => readOrZeros(file, 0, SEGMENT_HEAD_SIZE_BYTES));
+    if (head === null || isHeadIntact(head, segment) || this.#closing !== null) return;
+    await this.#overwrite(segment, []);
+    this.#options.logger.warn({ file: segment.path }, 'damaged head of a commit log segment rebuilt');
+  }
+
+  #overwrite(segment: Segment, entries: readonly Entry[]): Promise<void> {
+    if (this.#writer.failure !== null) return Promise.reject(this.#writer.failure);
+    return new Promise((resolve, reject) =>
+      this.#writer.enqueue({ kind: 'repair', segment, entries, resolve, reject }),
+    );
   }
 
   #checkAppend(entries: readonly Entry[]): void {
@@ -539,12 +640,15 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     return segment;
   }
 
-  /** Log truncation: drops entries from `index` on in memory, and queues the same for the disk. */
-  #truncateFrom(index: number): void {
+  /**
+   * Log truncation: drops entries from `index` on in memory, and queues the same for the disk.
+   * @param laterMs replaces the store timestamp of the previous entry if its header is damaged
+   */
+  #truncateFrom(index: number, laterMs: number): void {
     const keep = this.#segments.ofIndex(index);
     const position = keep.positionOf(index);
     const lastStoreTimestampMs =
-      index === keep.firstIndex ? keep.prevStoreTimestampMs : this.#storeTimestampAt(index - 1);
+      index === keep.firstIndex ? keep.prevStoreTimestampMs : (this.#storeTimestampAt(index - 1) ?? laterMs);
     const dropped = this.#segments.removeAfter(keep);
     keep.positions.truncate(index - keep.firstIndex);
     keep.end = position;
@@ -556,9 +660,11 @@ export class CommitLog implements CommitLogReader, LogByPosition {
     this.#epoch++;
     this.#writtenThroughIndex = Math.min(this.#writtenThroughIndex, index - 1);
     this.#writer.enqueue({ kind: 'truncate', keep, position, dropped });
+    const everything = { throughIndex: Infinity, endPosition: Infinity };
+    this.#damage.forget({ fromIndex: index, fromPosition: position, ...everything });
   }
 
-  #storeTimestampAt(index: number): number {
+  #storeTimestampAt(index: number): number | null {
     const cached = this.#hot.get(index);
     if (cached !== undefined) return cached.storeTimestampMs;
     return storeTimestampOnDisk(this.#segments.ofIndex(index), index);
@@ -574,6 +680,8 @@ export class CommitLog implements CommitLogReader, LogByPosition {
   #forgetOldest(): Segment {
     const oldest = this.#segments.shift();
     this.#terms.dropBefore(oldest.lastIndex);
+    const { lastIndex: throughIndex, end: endPosition } = oldest;
+    this.#damage.forget({ fromIndex: 0, fromPosition: 0, throughIndex, endPosition });
     return oldest;
   }
 

@@ -1,6 +1,6 @@
 import { assert, MqError } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, readEntry, readEntryHeader, type Entry } from '@raftmq/raft';
-import { logCorrupted } from './scan.js';
+import { isMediaError } from './media-errors.js';
 import { type Segment } from './segment.js';
 
 /** One read from disk takes at most this much, unless a single entry is larger. */
@@ -8,10 +8,10 @@ const READ_SIZE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * Synchronously reads entries of one segment into `entries`, from `fromIndex` up to `throughIndex`,
- * while they fit in `bytesMax`. Reads at least one if `entries` is empty.
+ * while they fit in `bytesMax` and are intact. Reads at least one if `entries` is empty.
  * @param scratch may hold the frames of the entries
- * @returns the bytes read; 0 if the next entry does not fit
- * @throws MqError LOG_CORRUPTED
+ * @returns the bytes read; 0 if the next entry does not fit, or is damaged
+ * @throws MqError LOG_CORRUPTED if `entries` is empty and the first entry is damaged
  */
 export function readRun(
   segment: Segment,
@@ -21,56 +21,85 @@ export function readRun(
   entries: Entry[],
   scratch?: Buffer,
 ): number {
-  const through = Math.min(throughIndex, segment.lastIndex);
   const fromPosition = segment.positionOf(fromIndex);
-  const limitBytes = Math.min(bytesMax, READ_SIZE_BYTES_MAX);
-  let sizeBytes = segment.endOf(fromIndex) - fromPosition;
-  if (sizeBytes > bytesMax && entries.length > 0) return 0;
-  for (let index = fromIndex + 1; index <= through; index++) {
-    const grownBytes = segment.endOf(index) - fromPosition;
-    if (grownBytes > limitBytes) break;
-    sizeBytes = grownBytes;
-  }
+  if (segment.endOf(fromIndex) - fromPosition > bytesMax && entries.length > 0) return 0;
+  const through = lastFitting(segment, fromIndex, throughIndex, bytesMax);
+  const sizeBytes = segment.endOf(through) - fromPosition;
   assert(segment.file !== null, 'entries that left memory are in an open file');
-  const bytes = segment.file.readSync(segment.offsetOf(fromPosition), sizeBytes, scratch);
-  let index = fromIndex;
-  for (let at = 0; at < sizeBytes; index++) {
-    const entry = decodeAt(segment, index, bytes, at, fromPosition + at);
+  const bytes = readSyncOrEmpty(segment, fromPosition, sizeBytes, scratch);
+  // An unreadable page may belong to a later entry.
+  if (bytes.length === 0 && through > fromIndex)
+    return readRun(segment, fromIndex, fromIndex, bytesMax, entries, scratch);
+  let at = 0;
+  for (let index = fromIndex; index <= through; index++) {
+    const entry = entryAt(bytes, at, index, fromPosition + at);
+    if (entry === null && entries.length === 0) throw entryDamaged(segment, index, fromPosition);
+    if (entry === null) break;
     entries.push(entry);
     at += entry.frame.length;
   }
-  return sizeBytes;
+  return at;
+}
+
+/** Returns the last index of the run from `fromIndex` that fits in `bytesMax`; at least that one. */
+export function lastFitting(
+  segment: Segment,
+  fromIndex: number,
+  throughIndex: number,
+  bytesMax: number,
+): number {
+  const through = Math.min(throughIndex, segment.lastIndex);
+  const end = segment.positionOf(fromIndex) + Math.min(bytesMax, READ_SIZE_BYTES_MAX);
+  let index = fromIndex;
+  while (index < through && segment.endOf(index + 1) <= end) index++;
+  return index;
+}
+
+/** Reads from an open segment. Returns no bytes if the disk cannot read them. */
+export function readSyncOrEmpty(
+  segment: Segment,
+  position: number,
+  lengthBytes: number,
+  scratch?: Buffer,
+): Buffer {
+  try {
+    return segment.file!.readSync(segment.offsetOf(position), lengthBytes, scratch);
+  } catch (error) {
+    if (isMediaError(error)) return Buffer.alloc(0);
+    throw error;
+  }
 }
 
 /**
- * Decodes and verifies the entry with `index`, which starts at `at` in `bytes`.
- * @throws MqError LOG_CORRUPTED if a checksum, the index or the position is wrong
+ * Decodes and verifies the entry that starts at `at` in `bytes`.
+ * @returns null if a checksum, the index or the position is wrong
  */
-export function decodeAt(
-  segment: Segment,
-  index: number,
+export function entryAt(
   bytes: Buffer,
   at: number,
+  index: number,
   position: number,
   checksumOf?: Parameters<typeof readEntry>[1],
-): Entry {
+): Entry | null {
   const entry = readEntry(at === 0 ? bytes : bytes.subarray(at), checksumOf);
-  if (entry === null || entry.index !== index || entry.position !== position) {
-    const what = 'the entry does not match its checksum or its position';
-    throw logCorrupted(segment.path, segment.offsetOf(position), index, what);
-  }
-  return entry;
+  return entry?.index === index && entry.position === position ? entry : null;
 }
 
-/** Store timestamp of the entry at `index`, from its header on disk. */
-export function storeTimestampOnDisk(segment: Segment, index: number): number {
-  const offset = segment.offsetOf(segment.positionOf(index));
+/** Creates the error for a read of a damaged entry. */
+export function entryDamaged(segment: Segment, index: number, position: number): MqError {
+  return new MqError(
+    'LOG_CORRUPTED',
+    `${segment.path}: entry ${index}, at byte ${segment.offsetOf(position)} of the file, is ` +
+      'unreadable or does not match its checksum. "raftmq doctor" shows the state of its repair.',
+  );
+}
+
+/** Store timestamp of the entry at `index`, from its header on disk; null if that is damaged. */
+export function storeTimestampOnDisk(segment: Segment, index: number): number | null {
   assert(segment.file !== null, 'entries that left memory are in an open file');
-  const header = readEntryHeader(segment.file.readSync(offset, ENTRY_HEADER_SIZE_BYTES));
-  if (header === null || header.index !== index) {
-    throw logCorrupted(segment.path, offset, index, 'the entry header is damaged');
-  }
-  return header.storeTimestampMs;
+  const bytes = readSyncOrEmpty(segment, segment.positionOf(index), ENTRY_HEADER_SIZE_BYTES);
+  const header = readEntryHeader(bytes);
+  return header?.index === index ? header.storeTimestampMs : null;
 }
 
 /**

@@ -6,17 +6,21 @@ import {
   type CancelTimer,
   type Clock,
   type Disk,
+  type DiskFile,
   type Logger,
 } from '@raftmq/base';
+import { type EntryId } from '@raftmq/raft';
 import {
   pushFrames,
   type TruncateOperation,
   type Operation,
+  type RepairOperation,
   type SyncOperation,
   type WriteOperation,
 } from './log-operations.js';
 import { storeSidecar } from './sealed-index.js';
 import { createSegmentFile, writeMark } from './segment-file.js';
+import { encodeSegmentHeader } from './segment-head.js';
 import { type Segment } from './segment.js';
 import { type CommitLogConfig } from './settings.js';
 import { sidecarPath } from './sidecar.js';
@@ -68,6 +72,7 @@ export interface LogWriterCounters {
  *                -> mark old segment as followed, fdatasync -> entries
  *   truncate     for each dropped segment, newest first: mark, fdatasync, unlink, directory fsync;
  *                then truncate -> fdatasync
+ *   repair       entries, in place -> fdatasync
  *
  * After the first failed write or fsync, no file is touched again and all operations are rejected
  * (R25).
@@ -122,7 +127,7 @@ export class LogWriter {
     return Math.min(this.#durableEnd, this.#truncateFrom);
   }
 
-  enqueue(operation: WriteOperation | TruncateOperation | SyncOperation): void {
+  enqueue(operation: WriteOperation | TruncateOperation | SyncOperation | RepairOperation): void {
     assert(this.#failure === null && !this.#closed, 'a failed or closed log takes no operations');
     if (operation.kind === 'write') this.counters.pendingBytes += operation.sizeBytes;
     else if (operation.kind === 'truncate')
@@ -165,6 +170,7 @@ export class LogWriter {
         if (next.kind === 'write') await this.#write(next);
         else if (next.kind === 'truncate') await this.#exclusively(() => this.#truncate(next));
         else if (next.kind === 'sync') await this.#syncAll(next);
+        else if (next.kind === 'repair') await this.#repair(next);
         else if (this.#durableEnd === this.#writtenEnd) await this.#markDurable();
       }
       this.#armTimer();
@@ -195,7 +201,8 @@ export class LogWriter {
         this.#operations.shift();
       }
       assert(first.position === this.#writtenEnd, 'a batch continues where the one before ended');
-      await this.#put(segment, frames, first.position, sizeBytes);
+      const { entries, end } = batch[batch.length - 1]!;
+      await this.#put(segment, frames, first.position, sizeBytes, entries[end - 1]!);
     } catch (error) {
       this.#fail(error, 'writing to', batch);
       return;
@@ -217,6 +224,7 @@ export class LogWriter {
     frames: readonly Buffer[],
     position: number,
     sizeBytes: number,
+    { index, term }: EntryId,
   ): Promise<void> {
     const { file } = segment;
     assert(file !== null, 'the active segment has an open file');
@@ -231,7 +239,7 @@ export class LogWriter {
     const startedMs = clock.monotonicMs();
     const mayBlock = this.#lastBatchMs < SLOW_BATCH_MS;
     // Start with the mark: a blocking write would wait for the file lock of a write in the pool.
-    const mark = { durableEnd: this.#durableEnd, batchEnd: end, strict: true, followed: false };
+    const mark = { durableEnd: this.#durableEnd, batchEnd: end, strict: true, followed: false, batchLast: { index, term } };
     await Promise.all([
       writeMark(segment, mark, mayBlock),
       file.write(frames, offset, mayBlock && sizeBytes <= BLOCKING_WRITE_BYTES_MAX),
@@ -274,6 +282,27 @@ export class LogWriter {
       await this.#exclusively(() => (next === undefined ? this.#makeDurable() : this.#roll(next)));
     } catch (error) {
       this.#fail(error, 'syncing');
+      reject(this.#failure!);
+      return;
+    }
+    resolve();
+  }
+
+  async #repair({ segment, entries, resolve, reject }: RepairOperation): Promise<void> {
+    const frames = entries.map(({ frame }) => frame);
+    const write = async (file: DiskFile): Promise<void> => {
+      if (entries.length > 0) await file.write(frames, segment.offsetOf(entries[0]!.position));
+      else {
+        await file.write([encodeSegmentHeader(segment)], 0);
+        await writeMark(segment, segment.mark);
+      }
+      await file.sync();
+    };
+    try {
+      // Retention may have deleted the segment.
+      await this.#exclusively(async () => void (await segment.withFile(write)));
+    } catch (error) {
+      this.#fail(error, 'repairing');
       reject(this.#failure!);
       return;
     }
@@ -422,7 +451,7 @@ export class LogWriter {
     for (const operation of batch) operation.reject?.(failure);
     for (let next = this.#operations.shift(); next !== undefined; next = this.#operations.shift()) {
       if (next.kind === 'write') next.reject?.(failure);
-      else if (next.kind === 'sync') next.reject(failure);
+      else if (next.kind === 'sync' || next.kind === 'repair') next.reject(failure);
     }
     if (!first) return;
     this.#options.logger.fatal(

@@ -1,7 +1,10 @@
 import { errorText, isMqError, MqError, type Disk, type DiskFile } from '@raftmq/base';
+import { type Entry, type EntryId } from '@raftmq/raft';
 import { type LogBase } from '../ports.js';
+import { skipHole, type Hole } from './holes.js';
+import { readOrZeros } from './media-errors.js';
 import { BlockCache, PositionIndex } from './position-index.js';
-import { hasEntryFrom, logCorrupted, scanEntries, type ScanEnd } from './scan.js';
+import { findEntryHeader, logCorrupted, scanEntries } from './scan.js';
 import { sealedBlocks, storeSidecar } from './sealed-index.js';
 import { createSegmentFile, writeMark } from './segment-file.js';
 import {
@@ -13,8 +16,10 @@ import {
 import {
   encodeSegmentHeader,
   fileOffsetOf,
+  FIRST_ORIGIN,
   SEGMENT_HEAD_SIZE_BYTES,
   segmentFileName,
+  type DurableMark,
   type SegmentOrigin,
 } from './segment-head.js';
 import { Segment } from './segment.js';
@@ -27,9 +32,21 @@ import { TermRanges } from './term-ranges.js';
 export interface RecoveredLog {
   readonly segments: Segment[];
   readonly terms: TermRanges;
+  /** Damaged entries that other replicas must supply, ascending. */
+  readonly holes: readonly Hole[];
+}
+
+/** The state of one crash recovery. */
+interface Recovery extends RecoveryOptions {
+  readonly terms: TermRanges;
+  readonly holes: Hole[];
+  /** The first damage that a crash cannot explain. It is the result for a log without peers. */
+  damage: MqError | null;
 }
 
 const COPY_SIZE_BYTES = 4 * 1024 * 1024;
+/** The position index has 32 bits for a position within its segment. */
+const SEGMENT_SIZE_BYTES_MAX = 2 ** 32 - 1;
 
 /**
  * Crash recovery: opens the log in the directory, or creates a new log.
@@ -39,6 +56,9 @@ const COPY_SIZE_BYTES = 4 * 1024 * 1024;
  * failed fdatasync, the page cache may hold bytes that are not on disk and that no later fdatasync
  * would write. The header, the mark and all entries after the durable position are therefore
  * rewritten.
+ *
+ * Other damage is an error, unless the log has copies on other replicas. Damaged entries before an
+ * intact one are then returned as holes, and damage that reaches the end of the log is truncated.
  * @throws MqError LOG_CORRUPTED naming file, byte and index; VERSION_UNSUPPORTED
  */
 export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {
@@ -55,25 +75,23 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
           'replicate the log from its group.',
       );
     }
-    return {
-      segments: [await createLog(options)],
-      terms: seededTerms({ firstIndex: 1, prevTerm: 0 }),
-    };
+    return { segments: [await createLog(options)], terms: seededTerms(FIRST_ORIGIN), holes: [] };
   }
   const terms = seededTerms(found[0]!.origin);
+  const recovery: Recovery = { ...options, terms, holes: [], damage: null };
   const segments: Segment[] = [];
   try {
     for (let i = 0; i + 1 < found.length; i++) {
-      segments.push(await openFinished(options, found[i]!, found[i + 1]!.origin, terms));
+      segments.push(await openFinished(recovery, found[i]!, found[i + 1]!.origin));
     }
-    segments.push(await openLast(options, found[found.length - 1]!, terms));
+    segments.push(await openLast(recovery, found[found.length - 1]!));
     await disk.syncDirectory(directory);
     await markPreviousFollowed(segments, options.strict);
   } catch (error) {
     for (const { file } of found) await file.close().catch(() => undefined);
     throw error;
   }
-  return { segments, terms };
+  return { segments, terms, holes: recovery.holes };
 }
 
 function seededTerms(origin: {
@@ -86,15 +104,8 @@ function seededTerms(origin: {
 }
 
 async function createLog({ disk, directory, blocks, strict }: RecoveryOptions): Promise<Segment> {
-  const origin = {
-    start: 0,
-    firstIndex: 1,
-    prevTerm: 0,
-    prevStoreTimestampMs: 0,
-    prevMembership: null,
-  };
   const path = `${directory}/${segmentFileName(0)}`;
-  const segment = new Segment(path, origin, new PositionIndex(blocks));
+  const segment = new Segment(path, FIRST_ORIGIN, new PositionIndex(blocks));
   await createSegmentFile(disk, directory, segment, strict);
   return segment;
 }
@@ -125,13 +136,16 @@ export async function resetLog(
   await segment.file!.close();
 }
 
-/** Opens a segment that has a successor. It is complete, so its size and its sidecar suffice. */
+/**
+ * Opens a segment that has a successor. If it is complete, its size and its sidecar suffice.
+ * Otherwise it extends to the successor, also over segment files that are missing.
+ */
 async function openFinished(
-  options: RecoveryOptions,
+  recovery: Recovery,
   found: FoundSegment,
   next: SegmentOrigin,
-  terms: TermRanges,
 ): Promise<Segment> {
+  const { terms } = recovery;
   const { path, file, origin } = found;
   const end = origin.start + file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES;
   if (end !== next.start) {
@@ -139,23 +153,27 @@ async function openFinished(
       end < next.start
         ? 'a segment file is missing after this one, or this file is truncated'
         : 'the file overlaps the next one';
-    throw logCorrupted(
+    const error = logCorrupted(
       path,
       file.sizeBytes(),
       next.firstIndex - 1,
       `the next segment starts at position ${next.start}, this one ends at ${end}: ${what}`,
     );
+    if (end > next.start || next.start - origin.start > SEGMENT_SIZE_BYTES_MAX) throw error;
+    recovery.damage ??= error;
   }
-  const sidecar = await readSidecarFile(options.disk, sidecarPath(path));
+  const sidecar = await readSidecarFile(recovery.disk, sidecarPath(path));
   const known =
     sidecar !== null &&
+    end === next.start &&
     sidecar.start === origin.start &&
     sidecar.end === end &&
     sidecar.firstIndex === origin.firstIndex &&
     sidecar.firstIndex + sidecar.entryCount === next.firstIndex;
   const segment = known
-    ? segmentFromSidecar(options, found, sidecar, terms)
-    : await rebuildFinished(options, found, end, terms);
+    ? segmentFromSidecar(recovery, found, sidecar, terms)
+    : await rebuildFinished(recovery, found, next);
+  segment.mark = found.marks[0] ?? { ...segment.mark, durableEnd: next.start, followed: true };
   segment.membership = next.prevMembership;
   const lastTerm = terms.termOfRange(terms.rangeAt(segment.lastIndex));
   if (segment.lastIndex + 1 !== next.firstIndex || lastTerm !== next.prevTerm) {
@@ -186,7 +204,7 @@ function segmentFromSidecar(
   sidecar: Sidecar,
   terms: TermRanges,
 ): Segment {
-  const { path, file, origin, mark } = found;
+  const { path, file, origin } = found;
   const source = sealedBlocks(
     options.disk,
     sidecarPath(path),
@@ -204,125 +222,191 @@ function segmentFromSidecar(
   segment.end = sidecar.end;
   segment.lastStoreTimestampMs = sidecar.lastStoreTimestampMs;
   segment.file = file;
-  segment.mark = mark;
   for (const { firstIndex, term } of sidecar.terms) terms.append(firstIndex, term);
   return segment;
 }
 
 /** Scans a finished segment whose sidecar is missing or corrupted, and rebuilds the sidecar. */
 async function rebuildFinished(
-  options: RecoveryOptions,
+  recovery: Recovery,
   found: FoundSegment,
-  end: number,
-  terms: TermRanges,
+  next: SegmentOrigin,
 ): Promise<Segment> {
-  const { segment, scanned } = await scanSegment(options, found, terms);
-  if (scanned.end !== end) {
-    throw logCorrupted(
-      found.path,
-      fileOffsetOf(segment.start, scanned.end),
-      scanned.nextIndex,
-      'an entry in a finished segment is damaged',
-    );
+  const { disk, directory, terms, holes, logger } = recovery;
+  const holeCount = holes.length;
+  const scan = new SegmentScan(recovery, found);
+  const { segment } = scan;
+  for (await scan.continue(); segment.end < next.start; await scan.continue()) {
+    const error = scan.damaged('an entry in a finished segment is damaged');
+    if (!(await scan.skipHole(next.start, next))) throw error;
   }
-  options.logger.info(
+  if (holes.length > holeCount) {
+    // The segment may be about to grow over a missing one, which its sidecar does not describe.
+    await removeSidecar(recovery, found.path);
+    return segment;
+  }
+  logger.info(
     { file: found.path, entries: segment.positions.count },
     'commit log index file rebuilt',
   );
-  await storeSidecar(options.disk, options.directory, segment, terms, options.logger);
+  await storeSidecar(disk, directory, segment, terms, logger);
   return segment;
 }
 
-async function scanSegment(
-  options: RecoveryOptions,
-  found: FoundSegment,
-  terms: TermRanges,
-): Promise<{ segment: Segment; scanned: ScanEnd }> {
-  const segment = new Segment(found.path, found.origin, new PositionIndex(options.blocks));
-  segment.file = found.file;
-  segment.mark = found.mark;
-  try {
-    const scanned = await scanEntries(found.file, found.origin, (entry) => {
+/** Reads the entries of a segment file into a new segment. */
+class SegmentScan {
+  readonly segment: Segment;
+  /** The file, with zeros for the pages that the disk cannot read. */
+  readonly file: Pick<DiskFile, 'read' | 'sizeBytes'>;
+  readonly #recovery: Recovery;
+
+  constructor(recovery: Recovery, { path, file, origin }: FoundSegment) {
+    this.#recovery = recovery;
+    this.segment = new Segment(path, origin, new PositionIndex(recovery.blocks));
+    this.segment.file = file;
+    const unreadable = (error: unknown): void =>
+      void this.damaged(`a read failed with ${errorText(error)}`);
+    this.file = {
+      sizeBytes: () => file.sizeBytes(),
+      read: (offset, lengthBytes, scratch) =>
+        readOrZeros(file, offset, lengthBytes, scratch, unreadable),
+    };
+  }
+
+  /** Adds entries to the segment until the file ends or an entry is damaged. */
+  async continue(): Promise<void> {
+    const { segment } = this;
+    const { terms } = this.#recovery;
+    const prevTerm = terms.termOfRange(terms.count - 1);
+    const from = { start: segment.end, firstIndex: segment.lastIndex + 1, prevTerm };
+    const visit = (entry: Entry): void => {
       segment.append(entry);
       terms.append(entry.index, entry.term);
-    });
-    return { segment, scanned };
-  } catch (error) {
-    if (!isMqError(error)) throw error;
-    throw new MqError(error.code, `${found.path}: ${errorText(error)}`, { cause: error });
+    };
+    try {
+      await scanEntries(this.file, from, visit, segment.start);
+    } catch (error) {
+      if (!isMqError(error)) throw error;
+      throw new MqError(error.code, `${segment.path}: ${errorText(error)}`, { cause: error });
+    }
+  }
+
+  /** Records damage at the current end of the segment. Returns the first damage of the log. */
+  damaged(what: string): MqError {
+    const { path, start, end, lastIndex } = this.segment;
+    this.#recovery.damage ??= logCorrupted(path, fileOffsetOf(start, end), lastIndex + 1, what);
+    return this.#recovery.damage;
+  }
+
+  /** See {@link skipHole}. Returns whether the scan can continue. */
+  async skipHole(durableEnd: number, next: SegmentOrigin | null): Promise<boolean> {
+    const { terms, holes, peers } = this.#recovery;
+    if (peers === undefined) return false;
+    const hole = await skipHole(this.file, this.segment, terms, durableEnd, next);
+    if (hole !== null) holes.push(hole);
+    return hole !== null;
   }
 }
 
-async function openLast(
-  options: RecoveryOptions,
-  found: FoundSegment,
-  terms: TermRanges,
-): Promise<Segment> {
-  const { disk, directory, logger } = options;
-  const { path, file } = found;
-  const mark = found.mark;
-  if (await disk.exists(sidecarPath(path))) {
-    await disk.unlink(sidecarPath(path));
-    await disk.syncDirectory(directory);
+async function removeSidecar({ disk, directory }: RecoveryOptions, path: string): Promise<void> {
+  if (!(await disk.exists(sidecarPath(path)))) return;
+  await disk.unlink(sidecarPath(path));
+  await disk.syncDirectory(directory);
+}
+
+async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segment> {
+  const { path, file, origin, marks } = found;
+  const { peers, holes, logger, strict } = recovery;
+  await removeSidecar(recovery, path);
+  const scan = new SegmentScan(recovery, found);
+  const { segment } = scan;
+  const fileEnd = origin.start + Math.max(0, file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES);
+  if (marks.length === 0)
+    recovery.damage ??= logCorrupted(path, 4096, origin.firstIndex, 'both durable marks are damaged');
+  const mark = marks[0] ?? { ...segment.mark, durableEnd: fileEnd, batchEnd: fileEnd };
+  segment.mark = mark;
+  const durableEnd = await scanLast(scan, mark, fileEnd);
+  if (mark.followed) scan.damaged(`the next segment file ${segmentFileName(segment.end)} is missing`);
+  const hasPeers = peers?.hasPeers(segment.membership) === true;
+  if (recovery.damage !== null && !hasPeers) throw recovery.damage;
+  if (holes.length > 0) {
+    const { fromIndex: index } = holes[0]!;
+    logger.error({ index, ranges: holes.length }, 'damaged log entries found at startup');
   }
-  const { segment, scanned } = await scanSegment(options, found, terms);
-  const damagedAt = fileOffsetOf(segment.start, scanned.end);
-  if (scanned.end < mark.durableEnd) {
-    const what = scanned.atFileEnd ? 'the file ends before' : 'an entry is damaged below';
-    throw logCorrupted(
-      path,
-      damagedAt,
-      scanned.nextIndex,
-      `${what} position ${mark.durableEnd}, which was durable`,
-    );
-  }
-  if (mark.followed) {
-    throw logCorrupted(
-      path,
-      damagedAt,
-      scanned.nextIndex,
-      `the next segment file ${segmentFileName(segment.end)} is missing`,
-    );
-  }
-  if (!scanned.atFileEnd) {
-    if (
-      mark.strict &&
-      scanned.end < mark.batchEnd &&
-      (await hasEntryFrom(file, segment.start, mark.batchEnd))
-    ) {
-      throw logCorrupted(
-        path,
-        damagedAt,
-        scanned.nextIndex,
-        'an entry is damaged, and later entries prove that it was durable',
-      );
-    }
+
+  const end = segment.offsetOf(segment.end);
+  const lost = lostTail(segment.end, fileEnd, durableEnd, marks);
+  if (lost !== 'nothing' && hasPeers) await peers.tailLost(lost);
+  if (lost !== 'nothing' || segment.end < fileEnd) {
+    const cutBytes = fileEnd - segment.end;
     logger.warn(
-      {
-        file: path,
-        fileOffset: damagedAt,
-        cutBytes: file.sizeBytes() - damagedAt,
-        nextIndex: scanned.nextIndex,
-      },
-      'torn tail of the commit log truncated; it was never acknowledged as durable',
+      { file: path, fileOffset: end, cutBytes, nextIndex: segment.lastIndex + 1 },
+      lost === 'nothing'
+        ? 'torn tail of the commit log truncated; it was never acknowledged'
+        : 'end of the commit log is torn or damaged; truncated',
     );
   }
-  if (!scanned.atFileEnd) await file.truncate(damagedAt);
+  if (segment.end < fileEnd) await file.truncate(end);
   await file.write([encodeSegmentHeader(segment)], 0);
-  await rewrite(file, fileOffsetOf(segment.start, mark.durableEnd), damagedAt);
+  await rewrite(file, fileOffsetOf(segment.start, mark.durableEnd), end);
   await file.sync();
-  await writeMark(segment, {
-    durableEnd: segment.end,
-    batchEnd: segment.end,
-    strict: options.strict,
-    followed: false,
-  });
+  const settled = { durableEnd: segment.end, batchEnd: segment.end, strict, followed: false };
+  await writeMark(segment, settled);
   await file.sync();
   return segment;
+}
+
+/**
+ * Scans the last segment, and skips the holes in its durable part.
+ * @returns a position up to which the segment is known to have been durable
+ */
+async function scanLast(scan: SegmentScan, mark: DurableMark, fileEnd: number): Promise<number> {
+  const { segment } = scan;
+  let { durableEnd } = mark;
+  for (;;) {
+    await scan.continue();
+    if (segment.end < durableEnd) {
+      const what = segment.end === fileEnd ? 'the file ends before' : 'an entry is damaged below';
+      scan.damaged(`${what} position ${durableEnd}, which was durable`);
+    } else if (
+      // With an fsync for each batch, damage before an entry of a later batch is not a torn write.
+      mark.strict &&
+      segment.end < mark.batchEnd &&
+      (await findEntryHeader(scan.file, segment.start, mark.batchEnd)) !== null
+    ) {
+      durableEnd = mark.batchEnd;
+      scan.damaged('an entry is damaged, and later entries prove that it was durable');
+    } else return durableEnd;
+    if (!(await scan.skipHole(durableEnd, null))) return durableEnd;
+  }
+}
+
+/**
+ * Decides which acknowledged entries a log may have lost, if its valid entries end at `end`. A torn
+ * write cannot be told from a batch that was synced and acknowledged, and then damaged (R40).
+ * @returns the last entry that can be lost; null if that is unknown
+ */
+function lostTail(
+  end: number,
+  fileEnd: number,
+  durableEnd: number,
+  marks: readonly DurableMark[],
+): EntryId | null | 'nothing' {
+  const [mark] = marks;
+  if (mark === undefined || mark.followed || end < durableEnd) return null;
+  // A strict batch is acknowledged only when its mark is durable. That mark is the newest, unless
+  // one is damaged.
+  const boundsAcknowledged = mark.strict && marks.length === 2;
+  if (end < mark.batchEnd) return boundsAcknowledged ? (mark.batchLast ?? null) : null;
+  return end === fileEnd || boundsAcknowledged ? 'nothing' : null;
 }
 
 /** Rewrites a range to make its pages dirty, so that the next fsync must write them. */
-async function rewrite(file: DiskFile, fromOffset: number, endOffset: number): Promise<void> {
+async function rewrite(
+  file: DiskFile,
+  fromOffset: number,
+  endOffset: number,
+): Promise<void> {
   for (let at = fromOffset; at < endOffset; at += COPY_SIZE_BYTES) {
     await file.write([await file.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at))], at);
   }

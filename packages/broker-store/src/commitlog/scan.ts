@@ -1,10 +1,12 @@
 import { MqError, type DiskFile } from '@raftmq/base';
-import { ENTRY_HEADER_SIZE_BYTES, readEntry, readEntryHeader, type Entry } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, readEntry, readEntryHeader, type Entry, type EntryHeader } from '@raftmq/raft';
 import { fileOffsetOf, SEGMENT_HEAD_SIZE_BYTES, type SegmentOrigin } from './segment-head.js';
 
 const CHUNK_SIZE_BYTES = 4 * 1024 * 1024;
 /** The magic number that starts every entry: 0x524d5145, big-endian. */
 const ENTRY_MAGIC_BYTES = Buffer.from('RMQE', 'latin1');
+
+type ScanStart = Pick<SegmentOrigin, 'start' | 'firstIndex' | 'prevTerm'>;
 
 /** Where a scan ended. */
 export interface ScanEnd {
@@ -19,16 +21,18 @@ export interface ScanEnd {
  * Reads a segment's entries in order and verifies their checksums. Stops at the first entry that is
  * corrupted, incomplete or out of sequence.
  * @param visit called for each valid entry; its frame is valid only during the call
+ * @param segmentStart the start of the segment, if `origin` is a later point in it
  * @throws MqError VERSION_UNSUPPORTED if a newer version wrote an entry
  */
 export async function scanEntries(
   file: Pick<DiskFile, 'read'>,
-  origin: SegmentOrigin,
+  origin: ScanStart,
   visit: (entry: Entry) => void,
+  segmentStart = origin.start,
 ): Promise<ScanEnd> {
   let chunk: Buffer | undefined;
-  const read = async (position: number, lengthBytes: number): Promise<Buffer> =>
-    (chunk = await file.read(position, lengthBytes, chunk));
+  const read = async (offset: number, lengthBytes: number): Promise<Buffer> =>
+    (chunk = await file.read(offset + origin.start - segmentStart, lengthBytes, chunk));
   const steps = scanInSteps({ read }, origin, visit);
   for (;;) {
     const step = await steps.next();
@@ -39,7 +43,7 @@ export async function scanEntries(
 /** Like {@link scanEntries}, but yields between reads of a few MiB, and the frames stay valid. */
 export async function* scanInSteps(
   file: Pick<DiskFile, 'read'>,
-  origin: SegmentOrigin,
+  origin: ScanStart,
   visit: (entry: Entry) => void,
 ): AsyncGenerator<void, ScanEnd, void> {
   let position = origin.start;
@@ -80,35 +84,31 @@ export async function* scanInSteps(
 }
 
 /**
- * Whether an entry starts at or after `fromPosition`, as shown by a valid header that contains its
- * own position. With an fsync per batch, damage before such an entry cannot be a torn write.
+ * Finds the first entry header at or after `fromPosition` that is valid, contains its own position,
+ * and passes `accepts`.
+ * @throws MqError VERSION_UNSUPPORTED if a newer version wrote a header
  */
-export async function hasEntryFrom(
-  file: DiskFile,
+export async function findEntryHeader(
+  file: Pick<DiskFile, 'read' | 'sizeBytes'>,
   start: number,
   fromPosition: number,
-): Promise<boolean> {
+  accepts: (header: EntryHeader) => boolean = () => true,
+): Promise<EntryHeader | null> {
   const sizeBytes = file.sizeBytes();
   let offset = Math.max(SEGMENT_HEAD_SIZE_BYTES, fileOffsetOf(start, fromPosition));
   while (offset + ENTRY_HEADER_SIZE_BYTES <= sizeBytes) {
     const chunk = await file.read(offset, CHUNK_SIZE_BYTES);
     let at = chunk.indexOf(ENTRY_MAGIC_BYTES);
     while (at >= 0 && at + ENTRY_HEADER_SIZE_BYTES <= chunk.length) {
-      if (isEntryAt(chunk, at, start + offset + at - SEGMENT_HEAD_SIZE_BYTES)) return true;
+      const header = readEntryHeader(chunk, at);
+      const position = start + offset + at - SEGMENT_HEAD_SIZE_BYTES;
+      if (header?.position === position && accepts(header)) return header;
       at = chunk.indexOf(ENTRY_MAGIC_BYTES, at + 1);
     }
-    if (chunk.length < CHUNK_SIZE_BYTES) return false;
+    if (chunk.length < CHUNK_SIZE_BYTES) return null;
     offset += chunk.length - (ENTRY_HEADER_SIZE_BYTES - 1);
   }
-  return false;
-}
-
-function isEntryAt(chunk: Buffer, at: number, position: number): boolean {
-  try {
-    return readEntryHeader(chunk, at)?.position === position;
-  } catch {
-    return true; // A header with a valid checksum, written by a newer version.
-  }
+  return null;
 }
 
 /** Creates the error for a corrupted log, with the file, the byte offset, the entry and the fix. */

@@ -42,7 +42,7 @@ export function writeMark(
   mayBlock = false,
 ): Promise<void> {
   const sequence = segment.mark.sequence + 1;
-  segment.mark = { sequence, ...mark };
+  segment.mark = { ...mark, sequence };
   const bytes = Buffer.allocUnsafe(MARK_SIZE_BYTES);
   encodeMark(bytes, segment.mark);
   return segment.file!.write([bytes], markOffset(sequence), mayBlock);

@@ -1,15 +1,32 @@
 import { MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
+import { membershipAfter, readEntryHeader, ENTRY_HEADER_SIZE_BYTES, type EntryId, type Membership } from '@raftmq/raft';
 import { type BlockCache } from './position-index.js';
-import { logCorrupted } from './scan.js';
+import { readOrZeros } from './media-errors.js';
+import { logCorrupted, scanEntries } from './scan.js';
 import {
   decodeSegmentHeader,
-  newestMark,
+  encodeSegmentHeader,
+  FIRST_ORIGIN,
   SEGMENT_HEAD_SIZE_BYTES,
   type DurableMark,
   type SegmentOrigin,
+  validMarks,
 } from './segment-head.js';
 
+/** What lets a replica open a log that lacks entries. */
+export interface PeerRecovery {
+  /** Whether other replicas hold copies of a log with this membership. */
+  readonly hasPeers: (membership: Membership | null) => boolean;
+  /**
+   * Called and awaited before entries are truncated that this replica may have acknowledged (R40).
+   * @param last the last entry that it can have lost; null if that is unknown
+   */
+  readonly tailLost: (last: EntryId | null) => Promise<void>;
+}
+
 export interface RecoveryOptions {
+  /** If omitted, the log has no other copy, and damage that a crash cannot explain is an error. */
+  readonly peers?: PeerRecovery | undefined;
   readonly disk: Disk;
   readonly directory: string;
   readonly logger: Logger;
@@ -20,12 +37,13 @@ export interface RecoveryOptions {
   readonly mustExist: boolean;
 }
 
-/** A segment file with its decoded header and durable mark. */
+/** A segment file with its decoded head. */
 export interface FoundSegment {
   readonly path: string;
   readonly file: DiskFile;
   readonly origin: SegmentOrigin;
-  readonly mark: DurableMark;
+  /** The valid durable marks, the newest first. */
+  readonly marks: readonly DurableMark[];
 }
 
 /**
@@ -74,7 +92,10 @@ export async function listSegmentFiles({
   return segments;
 }
 
-/** Opens all segment files and reads their headers. Deletes a last segment that is incomplete. */
+/**
+ * Opens all segment files and reads their heads. Deletes a last segment that is incomplete, and
+ * rebuilds a damaged header from the previous segment.
+ */
 export async function openSegments(
   options: RecoveryOptions,
   names: readonly string[],
@@ -85,9 +106,9 @@ export async function openSegments(
     for (const [i, name] of names.entries()) {
       const path = `${directory}/${name}`;
       const file = await disk.open(path, { create: false });
-      const head = await file.read(0, SEGMENT_HEAD_SIZE_BYTES);
+      const head = await readOrZeros(file, 0, SEGMENT_HEAD_SIZE_BYTES);
       const origin = decodeSegmentHeader(head);
-      const mark = newestMark(head);
+      const marks = validMarks(head);
       if (origin === 'newer') {
         await file.close();
         throw new MqError(
@@ -95,24 +116,28 @@ export async function openSegments(
           `${path} was written by a newer version of RaftMQ; start that version`,
         );
       }
-      if (origin !== null && mark !== null && origin.start === Number(name)) {
-        found.push({ path, file, origin, mark });
-        continue;
-      }
-      const sizeBytes = file.sizeBytes();
-      await file.close();
+      const isOwn = origin?.start === Number(name);
       if (
+        (!isOwn || marks.length === 0) &&
         i === names.length - 1 &&
-        sizeBytes <= SEGMENT_HEAD_SIZE_BYTES &&
+        file.sizeBytes() <= SEGMENT_HEAD_SIZE_BYTES &&
         mayBeUnfinished(name, found.at(-1))
       ) {
         // A crash between creating the file and syncing its header. It cannot contain entries.
+        await file.close();
         await disk.unlink(path);
         await disk.syncDirectory(directory);
         options.logger.info({ file: path }, 'unfinished new commit log segment removed');
         continue;
       }
-      throw headDamaged(path, name, origin, mark);
+      try {
+        const own = isOwn ? origin : await rebuildHeader(options, file, Number(name), found.at(-1));
+        if (own === null) throw headerDamaged(path, origin);
+        found.push({ path, file, origin: own, marks });
+      } catch (error) {
+        await file.close();
+        throw error;
+      }
     }
   } catch (error) {
     for (const { file } of found) await file.close().catch(() => undefined);
@@ -125,28 +150,42 @@ export async function openSegments(
 function mayBeUnfinished(name: string, before: FoundSegment | undefined): boolean {
   if (before === undefined) return Number(name) === 0;
   const end = before.origin.start + before.file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES;
-  return !before.mark.followed && Number(name) === end;
+  return before.marks[0]?.followed === false && Number(name) === end;
 }
 
-function headDamaged(
-  path: string,
-  name: string,
-  origin: SegmentOrigin | null,
-  mark: DurableMark | null,
-): MqError {
-  if (origin === null) return logCorrupted(path, 0, 0, 'the segment header is damaged');
-  if (origin.start !== Number(name)) {
-    return logCorrupted(
-      path,
-      8,
-      origin.firstIndex,
-      `the header has start position ${origin.start}, which differs from the file name`,
-    );
-  }
-  return logCorrupted(
-    path,
-    mark === null ? 4096 : 0,
-    origin.firstIndex,
-    'both durable marks are damaged',
+/**
+ * Writes the header of the segment at `start` again.
+ * @returns null if the log before it does not determine the header
+ */
+async function rebuildHeader(
+  { logger }: RecoveryOptions,
+  file: DiskFile,
+  start: number,
+  before: FoundSegment | undefined,
+): Promise<SegmentOrigin | null> {
+  let origin = before?.origin ?? FIRST_ORIGIN;
+  if (before !== undefined)
+    await scanEntries(before.file, origin, (entry) => {
+      origin = {
+        start: entry.position + entry.frame.length,
+        firstIndex: entry.index + 1,
+        prevTerm: entry.term,
+        prevStoreTimestampMs: entry.storeTimestampMs,
+        prevMembership: membershipAfter(origin.prevMembership, entry),
+      };
+    });
+  const first = readEntryHeader(
+    await readOrZeros(file, SEGMENT_HEAD_SIZE_BYTES, ENTRY_HEADER_SIZE_BYTES),
   );
+  if (origin.start !== start || (first?.position ?? start) !== start) return null;
+  await file.write([encodeSegmentHeader(origin)], 0);
+  await file.sync();
+  logger.warn({ file: file.path }, 'damaged header of a commit log segment rebuilt');
+  return origin;
+}
+
+function headerDamaged(path: string, origin: SegmentOrigin | null): MqError {
+  if (origin === null) return logCorrupted(path, 0, 0, 'the segment header is damaged');
+  const what = `the header has start position ${origin.start}, which differs from the file name`;
+  return logCorrupted(path, 8, origin.firstIndex, what);
 }

@@ -3,6 +3,7 @@ import {
   decodeMembership,
   encodeMembership,
   MEMBERSHIP_SIZE_BYTES_MAX,
+  type EntryId,
   type Membership,
 } from '@raftmq/raft';
 
@@ -25,11 +26,14 @@ import {
  *
  *   pages 1 and 2: one durable mark each, written alternately; the higher valid sequence wins
  *        0    4 magic 0x524d5144 ("RMQD")
- *        4    4 flags: 1 strict, 2 followed
+ *        4    4 flags: 1 strict, 2 followed, 4 the fields after the checksum exist
  *        8    8 sequence, from 1
  *       16    8 durableEnd: every byte of the log below this position is durable
  *       24    8 batchEnd: end of the batch that was written together with this mark
  *       32    4 CRC-32 of the 32 bytes above
+ *       36    8 index of the last entry of the batch
+ *       44    8 term of that entry
+ *       52    4 CRC-32 of the 52 bytes above
  *
  * A mark becomes durable with the fdatasync of its batch, so `durableEnd` describes the state
  * before that batch. Each mark has its own page, so that a torn write cannot damage anything else.
@@ -42,9 +46,10 @@ const WITH_MEMBERSHIP_VERSION = 2;
 const HEADER_SIZE_BYTES = 44;
 const MEMBERSHIP_OFFSET = 60;
 const MARK_MAGIC = 0x524d5144;
-export const MARK_SIZE_BYTES = 36;
+export const MARK_SIZE_BYTES = 56;
 const FLAG_STRICT = 1;
 const FLAG_FOLLOWED = 2;
+const FLAG_BATCH_LAST = 4;
 const PAGE_SIZE_BYTES = 4096;
 
 /** Where a segment starts, and the state of the log before it. */
@@ -58,6 +63,15 @@ export interface SegmentOrigin {
   readonly prevMembership: Membership | null;
 }
 
+/** The origin of a new log. */
+export const FIRST_ORIGIN: SegmentOrigin = {
+  start: 0,
+  firstIndex: 1,
+  prevTerm: 0,
+  prevStoreTimestampMs: 0,
+  prevMembership: null,
+};
+
 /** What was known to be durable when the mark was written. */
 export interface DurableMark {
   readonly sequence: number;
@@ -67,6 +81,8 @@ export interface DurableMark {
   readonly strict: boolean;
   /** A next segment was created, so its absence means that a file is missing. */
   readonly followed: boolean;
+  /** The entry that ends at `batchEnd`, if the mark was written with a SYNC_FLUSH batch. */
+  readonly batchLast?: EntryId | undefined;
 }
 
 /** `00000000000000000000` for the first segment. */
@@ -137,21 +153,29 @@ export function markOffset(sequence: number): number {
   return PAGE_SIZE_BYTES * (1 + (sequence % 2));
 }
 
-/** Writes a mark into `target` (at least 36 bytes). */
+/** Writes a mark into `target`, which has {@link MARK_SIZE_BYTES}. */
 export function encodeMark(target: Buffer, mark: DurableMark): void {
+  const { strict, followed, batchLast } = mark;
+  const flags = (strict ? FLAG_STRICT : 0) | (followed ? FLAG_FOLLOWED : 0);
   target.writeUInt32BE(MARK_MAGIC, 0);
-  target.writeUInt32BE((mark.strict ? FLAG_STRICT : 0) | (mark.followed ? FLAG_FOLLOWED : 0), 4);
+  target.writeUInt32BE(flags | (batchLast === undefined ? 0 : FLAG_BATCH_LAST), 4);
   writeInt64(target, mark.sequence, 8);
   writeInt64(target, mark.durableEnd, 16);
   writeInt64(target, mark.batchEnd, 24);
   target.writeUInt32BE(crc32OfRange(target, 0, 32), 32);
+  writeInt64(target, batchLast?.index ?? 0, 36);
+  writeInt64(target, batchLast?.term ?? 0, 44);
+  target.writeUInt32BE(crc32OfRange(target, 0, 52), 52);
 }
 
 function decodeMark(page: Buffer): DurableMark | null {
   if (page.length < MARK_SIZE_BYTES || page.readUInt32BE(0) !== MARK_MAGIC) return null;
   if (page.readUInt32BE(32) !== crc32(page.subarray(0, 32))) return null;
   const flags = page.readUInt32BE(4);
+  const hasBatchLast = (flags & FLAG_BATCH_LAST) !== 0;
+  if (hasBatchLast && page.readUInt32BE(52) !== crc32(page.subarray(0, 52))) return null;
   return {
+    batchLast: hasBatchLast ? { index: readInt64(page, 36), term: readInt64(page, 44) } : undefined,
     sequence: readInt64(page, 8),
     durableEnd: readInt64(page, 16),
     batchEnd: readInt64(page, 24),
@@ -160,10 +184,16 @@ function decodeMark(page: Buffer): DurableMark | null {
   };
 }
 
-/** Returns the valid mark with the higher sequence in `head`; null if both marks are damaged. */
-export function newestMark(head: Buffer): DurableMark | null {
-  const even = decodeMark(head.subarray(PAGE_SIZE_BYTES, PAGE_SIZE_BYTES + MARK_SIZE_BYTES));
-  const odd = decodeMark(head.subarray(2 * PAGE_SIZE_BYTES, 2 * PAGE_SIZE_BYTES + MARK_SIZE_BYTES));
-  if (even === null || odd === null) return even ?? odd;
-  return even.sequence > odd.sequence ? even : odd;
+/** Returns the valid marks in `head`, the newest first. */
+export function validMarks(head: Buffer): DurableMark[] {
+  return [PAGE_SIZE_BYTES, 2 * PAGE_SIZE_BYTES]
+    .flatMap((at) => decodeMark(head.subarray(at, at + MARK_SIZE_BYTES)) ?? [])
+    .sort((a, b) => b.sequence - a.sequence);
+}
+
+/** Whether `head` has the header of `origin`, and a valid mark. */
+export function isHeadIntact(head: Buffer, origin: SegmentOrigin): boolean {
+  const header = decodeSegmentHeader(head);
+  const isOwn = header !== null && header !== 'newer' && header.start === origin.start;
+  return isOwn && validMarks(head).length > 0;
 }

@@ -1,5 +1,6 @@
 import { type DiskFile } from '@raftmq/base';
-import { membershipAfter, type Entry, type Membership } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, membershipAfter, type Entry, type Membership } from '@raftmq/raft';
+import { readOrZeros } from './media-errors.js';
 import { type PositionIndex } from './position-index.js';
 import { fileOffsetOf, type DurableMark, type SegmentOrigin } from './segment-head.js';
 
@@ -91,12 +92,27 @@ export class Segment implements SegmentOrigin {
     this.membership = membershipAfter(this.membership, entry);
   }
 
-  /** Reads from the file, and keeps it open even if the segment is closed during the read. */
-  async readHeld(position: number, lengthBytes: number): Promise<Buffer | null> {
+  /** Adds `count` damaged entries that end at `end`. Only the first gets its real position. */
+  skip(count: number, end: number): void {
+    for (let i = 0; i < count; i++)
+      this.positions.append(this.sizeBytes + i * ENTRY_HEADER_SIZE_BYTES);
+    this.end = end;
+  }
+
+  /** Reads from the file, with zeros for unreadable pages; otherwise like {@link withFile}. */
+  readHeld(position: number, lengthBytes: number): Promise<Buffer | null> {
+    return this.withFile((file) => readOrZeros(file, this.offsetOf(position), lengthBytes));
+  }
+
+  /**
+   * Keeps the file open during `work`, even if the segment is closed meanwhile.
+   * @returns null if the segment is closed already
+   */
+  async withFile<T>(work: (file: DiskFile) => Promise<T>): Promise<T | null> {
     if (this.#isClosed || this.file === null) return null;
     this.#readers++;
     try {
-      return await this.file.read(this.offsetOf(position), lengthBytes);
+      return await work(this.file);
     } finally {
       this.#readers--;
       if (this.#isClosed && this.#readers === 0) await this.#close();

@@ -1,4 +1,5 @@
 import { crc32, readInt64, writeInt64, type Disk } from '@raftmq/base';
+import { readOrZeros } from './media-errors.js';
 import { type BlockSource, BLOCK_ENTRIES } from './position-index.js';
 import { type Segment } from './segment.js';
 import { type TermRanges } from './term-ranges.js';
@@ -108,7 +109,7 @@ export async function readSidecarFile(disk: Disk, path: string): Promise<Sidecar
   if (!(await disk.exists(path))) return null;
   const file = await disk.open(path, { create: false });
   try {
-    const header = await file.read(0, HEADER_SIZE_BYTES);
+    const header = await readOrZeros(file, 0, HEADER_SIZE_BYTES);
     if (header.length < HEADER_SIZE_BYTES || header.readUInt32BE(0) !== SIDECAR_MAGIC) return null;
     if (header.readUInt32BE(52) !== crc32(header.subarray(0, 52))) return null;
     if (header.readUInt32BE(4) !== SIDECAR_VERSION) return null;
@@ -117,7 +118,7 @@ export async function readSidecarFile(disk: Disk, path: string): Promise<Sidecar
     const blockCount = Math.ceil(entryCount / BLOCK_ENTRIES);
     const tablesSize = termCount * TERM_SIZE_BYTES + blockCount * BLOCK_ROW_SIZE_BYTES;
     if (file.sizeBytes() !== HEADER_SIZE_BYTES + tablesSize + entryCount * 4) return null;
-    const tables = await file.read(HEADER_SIZE_BYTES, tablesSize);
+    const tables = await readOrZeros(file, HEADER_SIZE_BYTES, tablesSize);
     if (tables.length !== tablesSize || crc32(tables) !== header.readUInt32BE(48)) return null;
     return decodeTables(header, tables, entryCount, termCount, blockCount);
   } finally {

@@ -90,7 +90,8 @@ export class InstallInbox implements StateInbox {
     if (received === null) return CommitLog.open(options);
     if (!this.#logBegins) {
       const log = await CommitLog.open(options);
-      if (reaches(log, received)) return log;
+      // The terms of an incomplete log are uncertain. The snapshot waits for the next start.
+      if (log.isIncomplete || reaches(log, received)) return log;
       await log.close();
       await this.#markLogReset();
     }
@@ -106,7 +107,7 @@ export class InstallInbox implements StateInbox {
    */
   async install(log: CommitLog, state: PortableState): Promise<void> {
     const received = this.#received;
-    if (received === null) return;
+    if (received === null || log.isIncomplete) return;
     const { logger } = this.#options;
     const { appliedIndex, at } = received;
     const savedIndex = await state.savedIndex();

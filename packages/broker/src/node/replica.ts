@@ -144,10 +144,6 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     mustExist,
     onFailure: onFatal,
     onWritten: options.onLogWritten,
-    // As leader, this replica would withhold messages that its peers have intact.
-    onDamage: (error): void => {
-      if (!peerRegistry.isAlone) options.onLogDamage(error);
-    },
   });
   lifecycle.opened('commit log', async () => {
     await log.close();

@@ -32,6 +32,9 @@ export interface Entry {
   readonly frame: Buffer;
 }
 
+/** Identifies an entry, and with it all entries before it (log matching). */
+export type EntryId = Pick<Entry, 'index' | 'term'>;
+
 export const ENTRY_HEADER_SIZE_BYTES = 56;
 const ENTRY_MAGIC = 0x524d5145;
 const ENTRY_FORMAT_VERSION = 1;
