@@ -54,7 +54,12 @@ function logOf({ isSealed = true, isOpen = true } = {}) {
     offsetOf: (position) => position,
     readHeld: (at, size) => Promise.resolve(readSync(at, size)),
   };
-  const reader = new ColdReader(new SegmentList([segment as Segment]), 2 ** 20, stoppedClock);
+  const reader = new ColdReader(
+    new SegmentList([segment as Segment]),
+    2 ** 20,
+    stoppedClock,
+    () => {},
+  );
   const read = async (i: number, count = 1): Promise<void> => {
     const [at, size] = [positionOf(i), count * sizeBytes];
     const bytes = reader.cached(at, size) ?? (await reader.records(at, size));

@@ -30,7 +30,13 @@ import {
   withLabels,
   type ProbedMetric,
 } from '@raftmq/base';
-import { membershipThrough, type DamagedRange, type Entry, type Membership, type RepairableLog } from '@raftmq/raft';
+import {
+  membershipThrough,
+  type DamagedRange,
+  type Entry,
+  type Membership,
+  type RepairableLog,
+} from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
 import { ColdReader } from './cold-reader.js';
 import { entryAt, lastFitting, readRun, storeTimestampOnDisk } from './disk-reads.js';
@@ -549,7 +555,10 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     const head = await segment.withFile((file) => readOrZeros(file, 0, SEGMENT_HEAD_SIZE_BYTES));
     if (head === null || isHeadIntact(head, segment) || this.#closing !== null) return;
     await this.#overwrite(segment, []);
-    this.#options.logger.warn({ file: segment.path }, 'damaged head of a commit log segment rebuilt');
+    this.#options.logger.warn(
+      { file: segment.path },
+      'damaged head of a commit log segment rebuilt',
+    );
   }
 
   #overwrite(segment: Segment, entries: readonly Entry[]): Promise<void> {
@@ -648,7 +657,9 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     const keep = this.#segments.ofIndex(index);
     const position = keep.positionOf(index);
     const lastStoreTimestampMs =
-      index === keep.firstIndex ? keep.prevStoreTimestampMs : (this.#storeTimestampAt(index - 1) ?? laterMs);
+      index === keep.firstIndex
+        ? keep.prevStoreTimestampMs
+        : (this.#storeTimestampAt(index - 1) ?? laterMs);
     const dropped = this.#segments.removeAfter(keep);
     keep.positions.truncate(index - keep.firstIndex);
     keep.end = position;

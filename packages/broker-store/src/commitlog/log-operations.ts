@@ -45,14 +45,15 @@ export interface SyncOperation {
 export interface RepairOperation {
   readonly kind: 'repair';
   readonly segment: Segment;
-  /** Consecutive entries; none to write the header and a mark instead. */
+  /** Consecutive entries; none to write the header and the marks instead. */
   readonly entries: readonly Entry[];
   readonly resolve: () => void;
   readonly reject: (error: MqError) => void;
 }
 
 /** An operation of the writer. Operations run in the order they were queued. */
-export type Operation = WriteOperation | TruncateOperation | MarkOperation | SyncOperation | RepairOperation;
+export type Operation =
+  WriteOperation | TruncateOperation | MarkOperation | SyncOperation | RepairOperation;
 
 /** Appends the frames of an operation to `frames`. */
 export function pushFrames(frames: Buffer[], operation: WriteOperation): void {

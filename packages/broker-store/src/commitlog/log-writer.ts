@@ -65,7 +65,7 @@ export interface LogWriterCounters {
  * The only writer of an open log's segment files. Operations run sequentially, in queue order.
  * Appends that arrive while the disk is busy share one write and one fdatasync (group commit).
  *
- *   SYNC_FLUSH   mark + entries -> fdatasync -> resolve (one batch in flight at a time)
+ *   SYNC_FLUSH   entries -> mark -> fdatasync -> resolve (one batch in flight at a time)
  *   ASYNC_FLUSH  entries -> resolve; in the background, every flushIntervalMs or flushBytes:
  *                mark -> fdatasync
  *   roll         old segment durable -> create, header, fdatasync, directory fsync
@@ -238,12 +238,10 @@ export class LogWriter {
     const { clock } = this.#options;
     const startedMs = clock.monotonicMs();
     const mayBlock = this.#lastBatchMs < SLOW_BATCH_MS;
-    // Start with the mark: a blocking write would wait for the file lock of a write in the pool.
-    const mark = { durableEnd: this.#durableEnd, batchEnd: end, strict: true, followed: false, batchLast: { index, term } };
-    await Promise.all([
-      writeMark(segment, mark, mayBlock),
-      file.write(frames, offset, mayBlock && sizeBytes <= BLOCKING_WRITE_BYTES_MAX),
-    ]);
+    await file.write(frames, offset, mayBlock && sizeBytes <= BLOCKING_WRITE_BYTES_MAX);
+    // The mark comes second, so that a killed process leaves none for an incomplete batch (R40).
+    const mark = { durableEnd: this.#durableEnd, batchEnd: end, strict: true, followed: false };
+    await writeMark(segment, { ...mark, batchLast: { index, term } }, mayBlock);
     this.#writtenEnd = end;
     await this.#sync(segment);
     this.#durableEnd = end;
@@ -294,6 +292,8 @@ export class LogWriter {
       if (entries.length > 0) await file.write(frames, segment.offsetOf(entries[0]!.position));
       else {
         await file.write([encodeSegmentHeader(segment)], 0);
+        // Each write goes to the other page.
+        await writeMark(segment, segment.mark);
         await writeMark(segment, segment.mark);
       }
       await file.sync();

@@ -322,11 +322,17 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   const { segment } = scan;
   const fileEnd = origin.start + Math.max(0, file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES);
   if (marks.length === 0)
-    recovery.damage ??= logCorrupted(path, 4096, origin.firstIndex, 'both durable marks are damaged');
+    recovery.damage ??= logCorrupted(
+      path,
+      4096,
+      origin.firstIndex,
+      'both durable marks are damaged',
+    );
   const mark = marks[0] ?? { ...segment.mark, durableEnd: fileEnd, batchEnd: fileEnd };
   segment.mark = mark;
   const durableEnd = await scanLast(scan, mark, fileEnd);
-  if (mark.followed) scan.damaged(`the next segment file ${segmentFileName(segment.end)} is missing`);
+  if (mark.followed)
+    scan.damaged(`the next segment file ${segmentFileName(segment.end)} is missing`);
   const hasPeers = peers?.hasPeers(segment.membership) === true;
   if (recovery.damage !== null && !hasPeers) throw recovery.damage;
   if (holes.length > 0) {
@@ -348,7 +354,7 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   }
   if (segment.end < fileEnd) await file.truncate(end);
   await file.write([encodeSegmentHeader(segment)], 0);
-  await rewrite(file, fileOffsetOf(segment.start, mark.durableEnd), end);
+  await rewrite(file, segment.offsetOf(durableEnd), end);
   await file.sync();
   const settled = { durableEnd: segment.end, batchEnd: segment.end, strict, followed: false };
   await writeMark(segment, settled);
@@ -402,11 +408,7 @@ function lostTail(
 }
 
 /** Rewrites a range to make its pages dirty, so that the next fsync must write them. */
-async function rewrite(
-  file: DiskFile,
-  fromOffset: number,
-  endOffset: number,
-): Promise<void> {
+async function rewrite(file: DiskFile, fromOffset: number, endOffset: number): Promise<void> {
   for (let at = fromOffset; at < endOffset; at += COPY_SIZE_BYTES) {
     await file.write([await file.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at))], at);
   }

@@ -1,5 +1,11 @@
 import { MqError, type DiskFile } from '@raftmq/base';
-import { ENTRY_HEADER_SIZE_BYTES, readEntry, readEntryHeader, type Entry, type EntryHeader } from '@raftmq/raft';
+import {
+  ENTRY_HEADER_SIZE_BYTES,
+  readEntry,
+  readEntryHeader,
+  type Entry,
+  type EntryHeader,
+} from '@raftmq/raft';
 import { fileOffsetOf, SEGMENT_HEAD_SIZE_BYTES, type SegmentOrigin } from './segment-head.js';
 
 const CHUNK_SIZE_BYTES = 4 * 1024 * 1024;

@@ -21,13 +21,12 @@ export async function createSegmentFile(
   const file = await disk.open(segment.path, { create: true });
   segment.file = file;
   if (file.sizeBytes() > 0) await file.truncate(0);
-  await file.write([encodeSegmentHeader(segment), Buffer.alloc(2 * 4096)], 0);
-  await writeMark(segment, {
-    durableEnd: segment.start,
-    batchEnd: segment.start,
-    strict,
-    followed: false,
-  });
+  const mark = { durableEnd: segment.start, batchEnd: segment.start, strict, followed: false };
+  // Both pages get a mark, so that a page without one shows damage.
+  const marks = Buffer.alloc(2 * 4096);
+  encodeMark(marks, { ...mark, sequence: 0 });
+  await file.write([encodeSegmentHeader(segment), marks], 0);
+  await writeMark(segment, mark);
   await file.sync();
   await disk.syncDirectory(directory);
 }

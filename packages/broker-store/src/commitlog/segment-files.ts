@@ -1,5 +1,11 @@
 import { MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
-import { membershipAfter, readEntryHeader, ENTRY_HEADER_SIZE_BYTES, type EntryId, type Membership } from '@raftmq/raft';
+import {
+  membershipAfter,
+  readEntryHeader,
+  ENTRY_HEADER_SIZE_BYTES,
+  type EntryId,
+  type Membership,
+} from '@raftmq/raft';
 import { type BlockCache } from './position-index.js';
 import { readOrZeros } from './media-errors.js';
 import { logCorrupted, scanEntries } from './scan.js';

@@ -27,7 +27,7 @@ import {
  *   pages 1 and 2: one durable mark each, written alternately; the higher valid sequence wins
  *        0    4 magic 0x524d5144 ("RMQD")
  *        4    4 flags: 1 strict, 2 followed, 4 the fields after the checksum exist
- *        8    8 sequence, from 1
+ *        8    8 sequence
  *       16    8 durableEnd: every byte of the log below this position is durable
  *       24    8 batchEnd: end of the batch that was written together with this mark
  *       32    4 CRC-32 of the 32 bytes above
@@ -191,9 +191,9 @@ export function validMarks(head: Buffer): DurableMark[] {
     .sort((a, b) => b.sequence - a.sequence);
 }
 
-/** Whether `head` has the header of `origin`, and a valid mark. */
+/** Whether `head` has the header of `origin`, and two valid marks. */
 export function isHeadIntact(head: Buffer, origin: SegmentOrigin): boolean {
   const header = decodeSegmentHeader(head);
   const isOwn = header !== null && header !== 'newer' && header.start === origin.start;
-  return isOwn && validMarks(head).length > 0;
+  return isOwn && validMarks(head).length === 2;
 }

@@ -1,5 +1,10 @@
 import { type DiskFile } from '@raftmq/base';
-import { ENTRY_HEADER_SIZE_BYTES, membershipAfter, type Entry, type Membership } from '@raftmq/raft';
+import {
+  ENTRY_HEADER_SIZE_BYTES,
+  membershipAfter,
+  type Entry,
+  type Membership,
+} from '@raftmq/raft';
 import { readOrZeros } from './media-errors.js';
 import { type PositionIndex } from './position-index.js';
 import { fileOffsetOf, type DurableMark, type SegmentOrigin } from './segment-head.js';

@@ -1,3 +1,4 @@
+import { isMqError } from '@raftmq/base';
 import { type StateReader, type StateSource } from '@raftmq/raft';
 import {
   type CommitLogReader,
@@ -47,7 +48,9 @@ export class SavedStateSource implements StateSource {
       const { appliedIndex } = snapshot;
       const { base, lastIndex } = this.#log;
       if (base.index <= appliedIndex && appliedIndex <= lastIndex) {
-        const head = encodeHead({ appliedIndex, at: this.#entryAt(appliedIndex), base });
+        const at = this.#entryAt(appliedIndex);
+        if (at === null) return snapshot.close().then(() => null);
+        const head = encodeHead({ appliedIndex, at, base });
         const reader = new SavedStateReader(snapshot, head, base.index, () =>
           this.#open.delete(reader),
         );
@@ -61,11 +64,17 @@ export class SavedStateSource implements StateSource {
     }
   }
 
-  #entryAt(index: number): InstalledAt {
+  /** @returns null while the entry is damaged */
+  #entryAt(index: number): InstalledAt | null {
     const { base, firstIndex } = this.#log;
     if (index < firstIndex) return base;
-    const { term, storeTimestampMs } = this.#log.read(index, index, 1)[0]!;
-    return { term, storeTimestampMs };
+    try {
+      const { term, storeTimestampMs } = this.#log.read(index, index, 1)[0]!;
+      return { term, storeTimestampMs };
+    } catch (error) {
+      if (isMqError(error) && error.code === 'LOG_CORRUPTED') return null;
+      throw error;
+    }
   }
 }
 

@@ -52,6 +52,8 @@ export class LogFixture {
   readonly directory = join(mkdtempSync(join(tmpdir(), 'raftmq-log-')), 'commitlog');
   readonly clock = new ManualClock();
   readonly failures: MqError[] = [];
+  /** Set it to open the log as that of a replica with peers. */
+  peers: CommitLogOptions['peers'];
 
   open(
     flags: Readonly<Record<string, string>> = {},
@@ -68,6 +70,7 @@ export class LogFixture {
       config: loadConfig(commitLogSettings, { flags: { segmentSizeBytes: '65536', ...flags } }),
       logger: silentLogger,
       clock: this.clock,
+      peers: this.peers,
       onFailure: (error) => this.failures.push(error),
     };
   }

@@ -13,6 +13,8 @@ export class RecordingDisk implements Disk {
   /** Error code of the failures. */
   failCode = 'EIO';
   onReadSync: () => void = () => undefined;
+  /** A read that includes this byte of any file fails with EIO; -1 for none. */
+  unreadableOffset = -1;
   #gate: Promise<void> | null = null;
   #openGate: () => void = () => undefined;
 
@@ -67,14 +69,23 @@ export class RecordingDisk implements Disk {
     }
   }
 
+  #checkReadable(position: number, lengthBytes: number): void {
+    if (this.unreadableOffset < position || this.unreadableOffset >= position + lengthBytes) return;
+    throw Object.assign(new Error('EIO: injected, read'), { code: 'EIO' });
+  }
+
   #wrap(file: DiskFile): DiskFile {
     const { path } = file;
     return {
       path,
       sizeBytes: () => file.sizeBytes(),
-      read: (position, lengthBytes, scratch) => file.read(position, lengthBytes, scratch),
+      read: async (position, lengthBytes, scratch) => {
+        this.#checkReadable(position, lengthBytes);
+        return file.read(position, lengthBytes, scratch);
+      },
       readSync: (position, lengthBytes, scratch) => {
         this.onReadSync();
+        this.#checkReadable(position, lengthBytes);
         return file.readSync(position, lengthBytes, scratch);
       },
       close: () => file.close(),

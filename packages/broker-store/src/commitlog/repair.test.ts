@@ -1,0 +1,272 @@
+import * as fs from 'node:fs';
+import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { entryEnd, type Entry, type EntryId } from '@raftmq/raft';
+import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
+import { type CommitLog } from './commit-log.js';
+import { SEGMENT_HEAD_SIZE_BYTES as HEAD } from './segment-head.js';
+import { frames, LogFixture, readAll } from './testing/log-fixture.js';
+import { RecordingDisk } from './testing/recording-disk.js';
+
+let fixture: LogFixture;
+/** The argument of each call of `tailLost`. */
+let lostTails: (EntryId | null)[];
+beforeEach(() => {
+  fixture = new LogFixture();
+  lostTails = [];
+  fixture.peers = { hasPeers: () => true, tailLost: async (last) => void lostTails.push(last) };
+});
+afterEach(() => fixture.remove());
+
+/** Three segments of five entries. The term changes after the 7th and after the 12th. */
+const ENTRIES = [7, 5, 3].reduce<Entry[]>((before, count, i) => {
+  const plan = { count, payloadBytes: 12_000, term: i + 1 };
+  return [...before, ...(i === 0 ? makeEntries(plan) : makeEntriesBehind(before.at(-1)!, plan))];
+}, []);
+const entry = (index: number): Entry => ENTRIES[index - 1]!;
+const startOf = (index: number): number => entry(index - ((index - 1) % 5)).position;
+const pathOf = (index: number): string => fixture.segment(startOf(index));
+const offsetOf = (index: number): number => HEAD + entry(index).position - startOf(index);
+const indexes = ({ damage }: CommitLog): string =>
+  damage.map(({ fromIndex, throughIndex }) => `${fromIndex}-${throughIndex}`).join();
+
+async function writeAll(): Promise<void> {
+  const log = await fixture.open();
+  await log.append(ENTRIES);
+  await log.close();
+}
+
+function zero(path: string, fromOffset: number, endOffset = fromOffset + 1): void {
+  fs.writeFileSync(path, fs.readFileSync(path).fill(0, fromOffset, endOffset), { flag: 'r+' });
+}
+const damagePayload = (index: number): void => zero(pathOf(index), offsetOf(index) + 100);
+
+async function scrub(log: CommitLog): Promise<void> {
+  for (let at = 0; at < log.durablePosition;) at = await log.verify(at, 30_000);
+}
+
+/** Supplies every damaged entry, and checks the log that the next start finds. */
+async function expectRepair(log: CommitLog, throughIndex = ENTRIES.length): Promise<void> {
+  for (const range of log.damage) {
+    for (let index = range.fromIndex; index <= range.throughIndex;) {
+      const count = await log.repair(ENTRIES.slice(index - 1, range.throughIndex));
+      expect(count).toBeGreaterThan(0);
+      index += count;
+    }
+  }
+  expect(log.damage).toEqual([]);
+  await log.close();
+  const reopened = await fixture.open();
+  expect(reopened.isIncomplete).toBe(false);
+  expect(frames(readAll(reopened))).toEqual(frames(ENTRIES.slice(0, throughIndex)));
+  await reopened.close();
+}
+
+describe('damage in an open log', () => {
+  beforeEach(writeAll);
+
+  it.each<[string, (log: CommitLog) => unknown]>([
+    ['a read of entries', (log) => log.read(3, 5, Infinity)],
+    ['a read of a record', (log) => log.readRecord(entry(3).position + 56, 200)],
+    ['a lookup by position', (log) => log.entryAt(entry(3).position + 60)],
+  ])('is recorded by %s, and repaired in place', async (_, read) => {
+    const log = await fixture.open();
+    damagePayload(3);
+    await expect(async () => read(log)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
+    expect([indexes(log), log.isIncomplete]).toEqual(['3-3', false]);
+    await expectRepair(log);
+  });
+
+  it('ends a read after the intact entries before it', async () => {
+    const log = await fixture.open();
+    damagePayload(3);
+    expect(frames(log.read(1, 5, Infinity))).toEqual(frames(ENTRIES.slice(0, 2)));
+    await log.close();
+  });
+
+  it('is found by verify, which joins neighbors across segments', async () => {
+    const log = await fixture.open();
+    for (const index of [2, 5, 6, 15]) damagePayload(index);
+    await scrub(log);
+    expect(indexes(log)).toBe('2-2,5-6,15-15');
+    await expectRepair(log);
+  });
+
+  it('includes a page that the disk cannot read, until a later read succeeds', async () => {
+    const disk = new RecordingDisk();
+    const log = await fixture.open({}, disk);
+    disk.unreadableOffset = offsetOf(3) + 6_000;
+    expect(frames(log.read(1, 5, Infinity))).toEqual(frames(ENTRIES.slice(0, 2)));
+    await scrub(log);
+    expect(indexes(log)).toBe('3-3,8-8,13-13');
+    disk.unreadableOffset = -1;
+    await scrub(log);
+    expect(log.damage).toEqual([]);
+    await log.close();
+  });
+
+  it('is not overwritten by an entry of another term or size, or where the log is intact', async () => {
+    const log = await fixture.open();
+    damagePayload(3);
+    await scrub(log);
+    const before = fs.readFileSync(pathOf(3));
+    expect(
+      await log.repair(makeEntriesBehind(entry(2), { count: 1, payloadBytes: 12_000, term: 2 })),
+    ).toBe(0);
+    expect(await log.repair(makeEntriesBehind(entry(2), { count: 1, payloadBytes: 12_001 }))).toBe(
+      0,
+    );
+    expect(
+      await log.repair(makeEntriesBehind(entry(3), { count: 1, payloadBytes: 12_000, seed: 2 })),
+    ).toBe(0);
+    expect(fs.readFileSync(pathOf(3)).equals(before)).toBe(true);
+    await log.close();
+  });
+
+  it('is forgotten when its entries are deleted or replaced', async () => {
+    const log = await fixture.open();
+    for (const index of [2, 8, 14]) damagePayload(index);
+    zero(pathOf(12), offsetOf(12));
+    await scrub(log);
+    await log.compactThrough(5);
+    await log.append(makeEntriesBehind(entry(12), { count: 1, term: 4 }));
+    expect(indexes(log)).toBe('8-8,12-12');
+    await log.close();
+  });
+
+  it('in the head of a segment is repaired by verify', async () => {
+    const log = await fixture.open();
+    await log.compactThrough(5);
+    for (const index of [6, 11]) zero(pathOf(index), 0, HEAD);
+    await scrub(log);
+    await log.close();
+    fixture.peers = undefined;
+    const reopened = await fixture.open();
+    expect(frames(readAll(reopened))).toEqual(frames(ENTRIES.slice(5)));
+    await reopened.close();
+  });
+});
+
+describe('damage at startup', () => {
+  beforeEach(writeAll);
+
+  it.each<[string, () => void, string, nextKnownIndex: number]>([
+    ['a payload', () => damagePayload(12), '12-12', 12],
+    ['the last payload', () => damagePayload(15), '15-15', 15],
+    ['a header', () => zero(pathOf(12), offsetOf(12)), '12-12', 13],
+    ['headers of two terms', () => zero(pathOf(11), offsetOf(11), offsetOf(13) + 9), '11-13', 14],
+    ['a truncated segment', () => fs.truncateSync(pathOf(8), offsetOf(7) + 99), '7-10', 10],
+    ['a missing segment', () => fs.rmSync(pathOf(8)), '6-10', 10],
+  ])('to %s is a hole, which peers can fill', async (_, damage, expected, nextKnownIndex) => {
+    damage();
+    const log = await fixture.open();
+    expect([indexes(log), log.isIncomplete, log.lastIndex]).toEqual([expected, true, 15]);
+    const { fromIndex } = log.damage[0]!;
+    expect(log.nextKnownIndex(fromIndex)).toBe(nextKnownIndex);
+    expect(log.termAt(fromIndex)).toBe(entry(nextKnownIndex).term);
+    await expectRepair(log);
+    expect(lostTails).toEqual([]);
+  });
+
+  it('shrinks when only a part of a hole is repaired', async () => {
+    zero(pathOf(11), offsetOf(11), offsetOf(13) + 9);
+    const log = await fixture.open();
+    expect(await log.repair([entry(12)])).toBe(1);
+    await log.close();
+    const reopened = await fixture.open();
+    expect(indexes(reopened)).toBe('11-11,13-13');
+    await expectRepair(reopened);
+  });
+
+  it('can be discarded with all later entries', async () => {
+    fs.rmSync(pathOf(8));
+    const log = await fixture.open();
+    await log.discardFrom(6);
+    await expectRepair(log, 5);
+  });
+
+  it.each<[string, () => void, lastIndex: number]>([
+    ['the last header', () => zero(pathOf(15), offsetOf(15)), 14],
+    ['a truncated last segment', () => fs.truncateSync(pathOf(13), offsetOf(13)), 12],
+    ['an empty last segment', () => fs.truncateSync(pathOf(13), 0), 10],
+    ['a missing last segment', () => fs.rmSync(pathOf(13)), 10],
+    ['both marks', () => zero(pathOf(15), 4096, HEAD), 15],
+  ])('to %s is reported as a loss of unknown extent', async (_, damage, lastIndex) => {
+    damage();
+    await expectRepair(await fixture.open(), lastIndex);
+    expect(lostTails).toEqual([null]);
+  });
+
+  it('is an error, and changes no entry, if the membership has no other replica', async () => {
+    fixture.peers = { ...fixture.peers!, hasPeers: () => false };
+    zero(pathOf(15), offsetOf(15));
+    const before = fs.readFileSync(pathOf(15));
+    await expect(fixture.open()).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
+    expect(fs.readFileSync(pathOf(15)).equals(before)).toBe(true);
+  });
+
+  it('to a segment header is repaired from the previous segment, without peers', async () => {
+    fixture.peers = undefined;
+    for (const index of [1, 6, 11]) zero(pathOf(index), 0, 4096);
+    await expectRepair(await fixture.open());
+  });
+});
+
+describe('the last batch before a crash', () => {
+  /** @returns the segment before and after the batch of entries 3 and 4 was synced */
+  async function crash(): Promise<[before: Buffer, after: Buffer]> {
+    const log = await fixture.open();
+    await log.append(ENTRIES.slice(0, 2));
+    const before = fs.readFileSync(pathOf(1));
+    await log.append(ENTRIES.slice(2, 4));
+    const after = fs.readFileSync(pathOf(1));
+    await log.close();
+    return [before, after];
+  }
+
+  it.each<[string, (bytes: Buffer) => Buffer]>([
+    ['damaged', (bytes) => bytes.fill(0, offsetOf(3) + 100, offsetOf(3) + 101)],
+    ['missing', (bytes) => bytes.subarray(0, offsetOf(3))],
+  ])('may have been acknowledged if it is %s and its mark exists', async (_, damage) => {
+    const bytes = damage((await crash())[1]);
+    fs.writeFileSync(pathOf(1), bytes);
+    const { tailLost } = fixture.peers!;
+    fixture.peers = {
+      hasPeers: () => true,
+      tailLost: (last) => {
+        expect(fs.readFileSync(pathOf(1)).equals(bytes)).toBe(true);
+        return tailLost(last);
+      },
+    };
+    await expectRepair(await fixture.open(), 2);
+    expect(lostTails).toEqual([{ index: 4, term: 1 }]);
+  });
+
+  it('was never acknowledged if its mark was not written', async () => {
+    const [before, after] = await crash();
+    const torn = after.subarray(HEAD, HEAD + entryEnd(entry(3)) - 1);
+    fs.writeFileSync(pathOf(1), Buffer.concat([before.subarray(0, HEAD), torn]));
+    await expectRepair(await fixture.open(), 2);
+    expect(lostTails).toEqual([]);
+  });
+
+  it('may have been acknowledged if a mark is damaged too', async () => {
+    const [, after] = await crash();
+    for (const page of [1, 2]) {
+      fs.writeFileSync(pathOf(1), after);
+      zero(pathOf(1), page * 4096);
+      damagePayload(3);
+      await expectRepair(await fixture.open(), 2);
+    }
+    expect(lostTails).toEqual([null, null]);
+  });
+
+  it('is not truncated because a read fails, if the log has no other copy', async () => {
+    const [, after] = await crash();
+    fs.writeFileSync(pathOf(1), after);
+    fixture.peers = undefined;
+    const disk = new RecordingDisk();
+    disk.unreadableOffset = offsetOf(4) + 6_000;
+    await expect(fixture.open({}, disk)).rejects.toThrow('a read failed with EIO');
+    await expectRepair(await fixture.open(), 4);
+  });
+});
