@@ -70,6 +70,7 @@ export {
 } from './ports.js';
 export { GroupClock } from './driver/group-clock.js';
 export { type LeaderChange, type LeaderChangeStore } from './driver/leader-history.js';
+export { type RepairStatus } from './driver/log-repair.js';
 export { RaftDriver } from './driver/raft-driver.js';
 export { type RaftStatus } from './driver/raft-driver-options.js';
 export { isPairRole, raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';

@@ -1,4 +1,4 @@
-import { type Entry } from './core/entry.js';
+import { type Entry, type EntryId } from './core/entry.js';
 import { type Member, type Membership } from './core/membership.js';
 import { type HardState, type NodeId, type PeerMessage, type Role } from './core/types.js';
 
@@ -23,8 +23,9 @@ export interface LogStorage {
   firstIndexOfTermAt(index: number): number;
   /**
    * Reads at least one entry, and more while they fit in `bytesMax`, and verifies their checksums.
-   * The caller may keep the array and the Buffers but must not modify them.
-   * @throws MqError LOG_CORRUPTED naming file, position and index
+   * Stops before a damaged entry. The caller may keep the array and the Buffers but must not modify
+   * them.
+   * @throws MqError LOG_CORRUPTED, naming file, position and index, if the first entry is damaged
    */
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[];
   /**
@@ -226,6 +227,8 @@ export interface Proposal {
 /** Persists whether this replica may have lost the end of its log (R23). */
 export interface LogVerificationStore {
   readonly logUnverified: boolean;
+  /** With an unverified log: the last entry that can be missing, if that is known (R40). */
+  readonly lastLostEntry?: EntryId | null;
   /**
    * Records that a leader caught this replica up, or that it was elected. Resolves when durable.
    * Callers need not wait: losing this write only repeats the recovery.

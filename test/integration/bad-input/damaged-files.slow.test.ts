@@ -4,13 +4,7 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { createPrng, errorText, isMqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
-import {
-  createCluster,
-  isAlive,
-  startCluster,
-  temporaryDirectory,
-  type Cluster,
-} from '../../harness/index.js';
+import { createCluster, temporaryDirectory, type Cluster } from '../../harness/index.js';
 import { FILE_DAMAGES } from './mutations.js';
 
 /*
@@ -115,42 +109,4 @@ test.each<[string, RegExp, 'survived' | 'survived or refused']>([
     }
   }
   expect(wrong).toEqual([]);
-});
-
-const SMALL_LOG = { segmentSizeBytes: SEGMENT, cacheBytes: '64KiB', electionTimeoutMs: '10s' };
-
-function damageOldestSegment({ dataDir }: { readonly dataDir: string }): void {
-  const path = join(dataDir, 'commitlog', '0'.repeat(20));
-  writeFileSync(path, FILE_DAMAGES.flipped(readFileSync(path), 20_000), { flag: 'r+' });
-}
-
-test('a leader that finds damage in an old segment exits, and another replica has the message', async () => {
-  const cluster = await startCluster({ dev: true, autoRestart: false, settings: SMALL_LOG });
-  await fill(cluster);
-  const leader = await cluster.leader();
-  const { pid } = leader;
-  damageOldestSegment(leader);
-  let attempt = 0;
-  await waitFor(
-    async () =>
-      (await drain(cluster, `readers-${attempt++}`).catch(() => [])).join() === ALL.join(),
-    'all messages arrive',
-  );
-  expect((await cluster.leader()).id).not.toBe(leader.id);
-  await waitFor(() => !isAlive(pid), 'the damaged replica exits');
-});
-
-test('a leader that finds damage while it rebuilds a replica exits only after the rebuild', async () => {
-  const cluster = await startCluster({ dev: true, settings: SMALL_LOG });
-  await fill(cluster);
-  const leader = await cluster.leader();
-  const { pid } = leader;
-  damageOldestSegment(leader);
-  const rebuilt = await cluster.follower();
-  await rebuilt.whileDown(() => rmSync(rebuilt.dataDir, { recursive: true }));
-  await waitFor(() => !isAlive(pid), 'the damaged replica exits');
-  const group = await cluster.raftStatus();
-  const replica = group.replicas.find(({ id }) => id === rebuilt.id)!;
-  expect([replica.up, replica.recovery]).toEqual([true, undefined]);
-  expect(group.leader).not.toBe(leader.id);
 });

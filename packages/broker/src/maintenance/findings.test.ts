@@ -26,6 +26,10 @@ const healthy: Vitals = {
   inconsistentGroup: null,
 };
 const unready = [{ reason: 'disk-full', detail: '' }] as const;
+const repairing = (silentPeers: number[] | null, isBlocking = false): Vitals['raft'] => {
+  const damage = [{ fromIndex: 3, throughIndex: 4, fromPosition: 100, endPosition: 300 }];
+  return { ...leading(), repair: { damage, isBlocking, silentPeers } };
+};
 
 test.each<[string, Partial<Vitals>]>([
   ['', {}],
@@ -44,6 +48,9 @@ test.each<[string, Partial<Vitals>]>([
   ['follower-behind', { raft: leading({ matchIndex: 399 }) }],
   ['routes-omitted!', { omittedTopics: 1 }],
   ['topic-limit', { topicLimit: 'reached' }],
+  ['log-damaged', { raft: repairing(null) }],
+  ['log-damaged', { raft: repairing([2], true), unready: [{ reason: 'no-leader', detail: '' }] }],
+  ['log-lost!', { raft: repairing([]) }],
   ['log-held', { holdsOldFiles: true }],
   ['transactions-parked', { parkedTransactions: 1 }],
 ])('finds "%s" (! = failing)', (expected, vitals) => {

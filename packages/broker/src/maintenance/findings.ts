@@ -1,5 +1,5 @@
 import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type RaftStatus } from '@raftmq/raft';
+import { type RaftStatus, type RepairStatus } from '@raftmq/raft';
 import { diskFindings, diskRemedy, type DiskVitals } from './disk-findings.js';
 import { type UnreadyReason } from './readiness.js';
 
@@ -7,7 +7,7 @@ import { type UnreadyReason } from './readiness.js';
 export interface Vitals {
   readonly unready: readonly UnreadyReason[];
   readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'> &
-    Partial<Pick<RaftStatus, 'id' | 'slaveId' | 'slaveMode' | 'peersConnected'>>;
+    Partial<Pick<RaftStatus, 'id' | 'slaveId' | 'slaveMode' | 'peersConnected' | 'repair'>>;
   /** Why the replica does not take its part in a master-slave pair. */
   readonly pairObstacle?: string | null;
   /** Where the data of this old master was set aside. */
@@ -53,6 +53,10 @@ const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
 
 /** What is wrong, and what to do about it. */
 export function* findings(vitals: Vitals): Iterable<HealthFinding> {
+  const { repair = null } = vitals.raft;
+  if (repair !== null) yield ofDamagedLog(repair);
+  // The replica has no leader and catches up with none until its log is repaired.
+  if (repair?.isBlocking === true) return yield* ofMachine(vitals);
   yield* ofPair(vitals);
   const { id, slaveId = null } = vitals.raft;
   const hasPairFinding = slaveId === id || (vitals.pairObstacle ?? null) !== null;
@@ -80,6 +84,32 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
       true,
     );
   if (vitals.topicLimit !== null) yield finding('topic-limit', {}, vitals.topicLimit, FEWER_TOPICS);
+}
+
+function ofDamagedLog({ damage, isBlocking, silentPeers }: RepairStatus): HealthFinding {
+  const count = damage.reduce((sum, range) => sum + range.throughIndex - range.fromIndex + 1, 0);
+  const values = { count, fromIndex: damage[0]?.fromIndex ?? 0 };
+  const entries =
+    count === 1
+      ? `log entry ${values.fromIndex} is`
+      : `${count} log entries from index ${values.fromIndex} on are`;
+  const effect = isBlocking ? '; the replica takes no part in its broker group meanwhile' : '';
+  if (silentPeers?.length === 0)
+    return finding(
+      'log-lost',
+      values,
+      `${entries} damaged, and no replica has an intact copy${effect}`,
+      'see "Recover when no intact copy is left" in the guide to disk faults',
+      true,
+    );
+  return finding(
+    'log-damaged',
+    values,
+    `${entries} damaged and not repaired yet${effect}`,
+    silentPeers === null
+      ? WAIT
+      : `start or reconnect replica ${silentPeers.join(', ')}, which may have an intact copy`,
+  );
 }
 
 function isLeaderless({ unready }: Vitals): boolean {

@@ -13,6 +13,8 @@ import { gauge, type ProbedMetric } from '@raftmq/base';
 export interface ReadinessSource {
   readonly role: () => RoleStatus;
   readonly recovery: () => RecoveryKind;
+  /** Whether the replica takes no part in Raft until its log is repaired. Default: false. */
+  readonly waitsForRepair?: () => boolean;
   /** Also true for a slave, which never votes. */
   readonly isVoter: () => boolean;
   /** Whether `brokerRole` is that of a master or slave. Default: false. */
@@ -146,6 +148,8 @@ export class Readiness {
 
   /** A rolling restart must not continue until this replica's vote counts again. */
   #recovering(led: boolean): string | null {
+    if (this.#source.waitsForRepair?.() === true)
+      return 'the log is damaged: this replica fetches intact copies from the other replicas';
     const recovery = this.#source.recovery();
     if (recovery === 'none') return null;
     if (recovery === 'lost-disk')

@@ -15,7 +15,6 @@ import {
   type Clock,
   type DiskUsage,
   type Logger,
-  type MqError,
   v8Heap,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
@@ -110,7 +109,6 @@ export class Broker {
   #isServing = false;
   #draining = false;
   #isRejoining = false;
-  #isLogDamaged = false;
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
@@ -317,7 +315,6 @@ export class Broker {
       peers: this.#peers,
       clock: this.#groupClock,
       onFatal: this.#options.onFatal,
-      onLogDamage: (error) => void this.#exitForDamage(error).catch(this.#options.onFatal),
       onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
       changed: () => {
         if (this.#isServing) this.#services.leaderWatch.check();
@@ -584,26 +581,6 @@ export class Broker {
     this.#messaging.stop();
     endTelemetry(this.#services.registry.grpc);
     await this.#lifecycle.close(this.#settings.shutdownTimeoutMs);
-  }
-
-  /**
-   * Exits as soon as the broker group keeps its quorum without this replica. An immediate exit would
-   * stop a group that is rebuilding a replica, and a rebuild is the usual reader of old entries.
-   */
-  async #exitForDamage(error: MqError): Promise<void> {
-    if (this.#isLogDamaged) return;
-    this.#isLogDamaged = true;
-    if (this.#isServing) {
-      this.#logger.error(
-        { error: error.message },
-        'log is damaged; exiting as soon as the broker group keeps its quorum without this replica',
-      );
-      this.#replica.driver.logDamaged(error);
-      await this.#servers.stopCheck.waitUntilDispensable();
-      if (this.#draining) return;
-      await this.#transferLeadership();
-    }
-    this.#options.onFatal(error);
   }
 
   /** Gives leadership to the best follower, for as long as the settings allow. */

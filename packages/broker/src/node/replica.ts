@@ -38,6 +38,7 @@ import {
   BootManifest,
   type GroupClock,
   FileHardStateStore,
+  namedMembers,
   PeerRegistry,
   RaftDriver,
   TcpTransport,
@@ -73,12 +74,10 @@ export interface ReplicaOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly onFatal: (error: unknown) => void;
-  /** A read met a damaged log entry, which other replicas may have intact. May be repeated. */
-  readonly onLogDamage: (error: MqError) => void;
   readonly onLogWritten: (sizeBytes: number) => void;
   /** Role, term, leader, members or topics changed. */
   readonly changed: () => void;
-  /** A snapshot has arrived: close everything and reopen the data directory (R14). */
+  /** Close everything and reopen the data directory: for a snapshot (R14), or a repair (R39). */
   readonly installed: () => void;
   /** This replica's slave was promoted: discard the data and join again (R35). */
   readonly superseded: () => void;
@@ -144,6 +143,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     mustExist,
     onFailure: onFatal,
     onWritten: options.onLogWritten,
+    peers: {
+      hasPeers: (membership) =>
+        mustExist && !settings.forgetPeers && (namedMembers(membership) ?? given.peers).length > 1,
+      tailLost: (last) => manifest.markLogUnverified(last),
+    },
   });
   lifecycle.opened('commit log', async () => {
     await log.close();
@@ -251,6 +255,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     replicaState: peerRegistry,
     logVerification: manifest,
     installSnapshot: { source: stateSource, inbox, received: options.installed },
+    logRepair: {
+      log,
+      markLogUnverified: () => manifest.markLogUnverified(null),
+      reopen: options.installed,
+    },
     transport,
     stateMachine: state,
     clock,
@@ -258,7 +267,6 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     random: createPrng(randomBytes(6).readUIntBE(0, 6)),
     logger,
     onFatal,
-    onLogDamage: options.onLogDamage,
   });
   lifecycle.opened('raft', () => driver.stop());
   return {

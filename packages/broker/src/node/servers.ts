@@ -281,6 +281,7 @@ export class Servers {
     return new Readiness({
       role: () => messaging.role,
       recovery: () => driver.status().recovery,
+      waitsForRepair: () => driver.status().repair?.isBlocking === true,
       isVoter: () => addresses.serves(settings.nodeId),
       isPaired: () => isPairRole(settings.brokerRole),
       pairObstacle: this.#parts.pairObstacle,

@@ -35,6 +35,8 @@ export const FINDING_PARAMETERS = {
   'slave-missing': [],
   'pair-blocked': ['reason'],
   'superseded-data': ['directory'],
+  'log-damaged': ['count', 'fromIndex'],
+  'log-lost': ['count', 'fromIndex'],
   'log-held': [],
   'transactions-parked': ['count'],
   'subscriptions-differ': ['group'],

@@ -169,6 +169,15 @@ export function onFollowerConnected(replica: Replica, leader: LeaderState, peer:
   replicateTo(replica, leader, progress);
 }
 
+/** Continues to replicate to the followers that waited for a damaged entry. */
+export function onLogRepaired(replica: Replica, leader: LeaderState): void {
+  for (const progress of leader.progress) {
+    if (progress.unreadableIndex === 0) continue;
+    progress.unreadableIndex = 0;
+    replicateTo(replica, leader, progress);
+  }
+}
+
 /**
  * Advances the commit index to the highest index that a majority has stored. Only entries of this
  * term are committed by counting replicas; earlier entries commit with them (R06).

@@ -19,7 +19,7 @@
  * RaftDriver calls `step` and executes the returned effects.
  */
 
-import { assert, type MqError } from '@raftmq/base';
+import { assert } from '@raftmq/base';
 import { onVoteResponse } from './candidate.js';
 import { refusalOf, type ChangeRefusal } from './changes.js';
 import { type RaftCoreConfig } from './config.js';
@@ -39,6 +39,7 @@ import {
   onChange,
   onFollowerConnected,
   onFollowerLost,
+  onLogRepaired,
   onOwnSync,
   onPropose,
   onRead,
@@ -161,11 +162,6 @@ export class RaftCore {
   /** Why the change is rejected now; null if 'change-members' in the next step would start it. */
   refusalOf(change: MemberChange): ChangeRefusal | null {
     return refusalOf(this.#replica, this.#replica.leader, change);
-  }
-
-  /** See `Replica.logDamage`. */
-  get logDamage(): MqError | null {
-    return this.#replica.logDamage;
   }
 
   /** See `Replica.slave`. */
@@ -327,6 +323,9 @@ export class RaftCore {
       case 'peer-connected':
         if (leader === null) return;
         return onFollowerConnected(replica, leader, input.peer);
+      case 'log-repaired':
+        if (leader !== null) onLogRepaired(replica, leader);
+        return;
       case 'replica-state':
         return onReplicaState(replica, input.participates);
       case 'read':

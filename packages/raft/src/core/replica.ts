@@ -1,6 +1,6 @@
-import { assert, type MqError, type Prng } from '@raftmq/base';
+import { assert, type Prng } from '@raftmq/base';
 import { checkRaftCoreConfig, type RaftCoreConfig } from './config.js';
-import { type Entry } from './entry.js';
+import { type Entry, type EntryId } from './entry.js';
 import { type LeaderState } from './leader-state.js';
 import { LogView, type LogSource } from './log-view.js';
 import {
@@ -39,6 +39,8 @@ export interface RaftCoreOptions {
   readonly participates?: boolean;
   /** True if acknowledged entries may be missing but the vote is intact (R23). Default: false. */
   readonly logUnverified?: boolean;
+  /** With an unverified log: the last entry that can be missing, if that is known (R40). */
+  readonly lastLostEntry?: EntryId | null;
   /** See the input 'hold'. Default: false. */
   readonly isHeld?: boolean;
 }
@@ -70,8 +72,8 @@ export class Replica {
   #previousSlave: Member | null = null;
   /** See the input 'hold'. */
   isHeld: boolean;
-  /** The first LOG_CORRUPTED error from reading entries for a follower. */
-  logDamage: MqError | null = null;
+  /** See `RaftCoreOptions.lastLostEntry`. */
+  readonly lastLostEntry: EntryId | null;
   role: Role = 'follower';
   term: number;
   votedFor: NodeId | null;
@@ -116,6 +118,7 @@ export class Replica {
     this.log = new LogView(options.log);
     this.#random = options.random;
     this.isHeld = options.isHeld ?? false;
+    this.lastLostEntry = options.lastLostEntry ?? null;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();
     if (options.participates === false) this.startRecovery(true);

@@ -139,7 +139,7 @@ function probe(replica: Replica, leader: LeaderState, progress: Progress): void 
   }
 }
 
-/** Returns no entries if they are damaged: the follower must get them from another leader. */
+/** Returns no entries if they are damaged: the follower waits for their repair (R39). */
 function readFrom(replica: Replica, progress: Progress): readonly Entry[] {
   if (progress.nextIndex === progress.unreadableIndex) return NO_ENTRIES;
   try {
@@ -147,7 +147,6 @@ function readFrom(replica: Replica, progress: Progress): readonly Entry[] {
   } catch (error) {
     if (!isMqError(error) || error.code !== 'LOG_CORRUPTED') throw error;
     progress.unreadableIndex = progress.nextIndex;
-    replica.logDamage ??= error;
     return NO_ENTRIES;
   }
 }

@@ -170,8 +170,46 @@ export interface StateBlock extends Routed {
 /** Snapshot transfer messages. Drivers exchange them without involving the core. */
 export type StateMessage = StateRequest | StateBlock;
 
+/**
+ * Requests copies of damaged entries, from any replica in any role (R39). The anchor is the last of
+ * them, or a later entry whose term is known. It identifies the log to which they must belong.
+ */
+export interface RepairRequest extends Routed {
+  readonly kind: 'repair-request';
+  /** Chosen by the requester, and echoed. */
+  readonly id: number;
+  readonly fromIndex: number;
+  readonly throughIndex: number;
+  readonly anchorIndex: number;
+  readonly anchorTerm: number;
+  /** Bytes of the first entry already received. */
+  readonly offset: number;
+  /** Maximum bytes to return, because heartbeats queue behind them (R17). */
+  readonly sizeBytesMax: number;
+}
+
+/** The response to a {@link RepairRequest}. */
+export interface RepairResponse extends Routed {
+  readonly kind: 'repair-response';
+  readonly id: number;
+  /**
+   *   entries  `body` has whole entries, or the next part of one that is too large
+   *   damaged  this replica's copy is damaged too
+   *   deleted  retention has deleted the entry
+   *   absent   this log has no entry of the anchor's term from `fromIndex` through the anchor
+   *   unknown  like `absent`, but this replica may have lost such an entry
+   */
+  readonly outcome: 'entries' | 'damaged' | 'deleted' | 'absent' | 'unknown';
+  /** Without entries: the first later index that this replica may have; 0 if there is none. */
+  readonly nextIndex: number;
+  readonly body: Buffer;
+}
+
+/** Log repair messages. Drivers exchange them without involving the core, and ignore their term. */
+export type RepairMessage = RepairRequest | RepairResponse;
+
 /** Any message between replicas. */
-export type PeerMessage = Message | StateMessage;
+export type PeerMessage = Message | StateMessage | RepairMessage;
 
 /** Whether the master of a pair confirms a send only after its slave has stored it. */
 export type SlaveMode = 'sync' | 'async';
@@ -211,6 +249,8 @@ export type Input =
   | { readonly kind: 'peer-connected'; readonly peer: NodeId }
   /** Whether the peers allow this replica to vote and count (R22). False starts a recovery. */
   | { readonly kind: 'replica-state'; readonly participates: boolean }
+  /** Damaged entries of the log were repaired, so a leader can send them now (R39). */
+  | { readonly kind: 'log-repaired' }
   /** A linearizable read. The result appears in `Effects.reads` with the same `id` (R10). */
   | { readonly kind: 'read'; readonly id: number }
   /** A membership change; ignored if `RaftCore.refusalOf` rejects it (R13). */

@@ -155,3 +155,24 @@ describe('in contact with a leader (R09)', () => {
     expect(responseIn(ask(voter, { term: 4 }, 5000))?.granted).toBe(false);
   });
 });
+
+describe('a replica that may have lost entries through 5 of term 3 (R40)', () => {
+  test.each([
+    [4, 3, true],
+    [5, 3, false],
+    [4, 4, false],
+  ])('flags its vote for a last entry %d of term %d: %p', (lastIndex, lastTerm, logUnverified) => {
+    const voter = new RaftCore({
+      id: 1,
+      voters: [1, 2, 3],
+      config: raftCoreConfig(),
+      random: createPrng(1),
+      log: new MemoryLog(entriesOfTerms([1, 3, 3])),
+      hardState: { term: 4, votedFor: null },
+      logUnverified: true,
+      lastLostEntry: { index: 5, term: 3 },
+    });
+    const response = responseIn(ask(voter, { lastIndex, lastTerm }));
+    expect(response).toMatchObject({ granted: true, logUnverified });
+  });
+});

@@ -9,7 +9,7 @@ import { type VoteRequest } from './types.js';
  * - A pre-vote is not persisted and may be granted to several candidates (R07).
  * - A replica that lost its disk knows neither its vote nor its log, so it never votes (R22).
  * - A replica with an unverified log flags its vote, which then counts only in a unanimous election
- *   (R23).
+ *   (R23), unless the candidate's log covers everything that the replica can have lost (R40).
  * - A vote is granted once per term, to a log at least as up to date as the local log (R05), and is
  *   sent only after fsync (R01).
  */
@@ -40,11 +40,23 @@ export function onVoteRequest(replica: Replica, request: VoteRequest): void {
   respond(replica, request, replica.term, true);
 }
 
+function isLogUpToDate({ log }: Replica, request: VoteRequest): boolean {
+  return covers(request, log.lastIndex, log.lastTerm);
+}
+
 /** The election restriction (Raft paper, 5.4.1): the higher last term wins, then the longer log. */
-function isLogUpToDate(replica: Replica, request: VoteRequest): boolean {
-  const { lastTerm, lastIndex } = replica.log;
+function covers(request: VoteRequest, lastIndex: number, lastTerm: number): boolean {
   if (request.lastTerm !== lastTerm) return request.lastTerm > lastTerm;
   return request.lastIndex >= lastIndex;
+}
+
+/** Whether the candidate may lack an entry that this replica acknowledged and then lost. */
+function mayLackLostEntry(
+  { logUnverified, lastLostEntry }: Replica,
+  request: VoteRequest,
+): boolean {
+  if (!logUnverified || lastLostEntry === null) return logUnverified;
+  return !covers(request, lastLostEntry.index, lastLostEntry.term);
 }
 
 function reject(replica: Replica, request: VoteRequest): void {
@@ -59,7 +71,7 @@ function respond(replica: Replica, request: VoteRequest, term: number, granted: 
     term,
     pre: request.pre,
     granted,
-    logUnverified: replica.logUnverified,
+    logUnverified: mayLackLostEntry(replica, request),
     wallMs: replica.knowsTime ? Math.floor(replica.wallMs) : 0,
   } as const;
   if (granted && !request.pre) replica.sendAfterSync(response);

@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { isMqError, type Clock } from '@raftmq/base';
 import { entryEnd, type Entry } from '../core/entry.js';
 import { type LogStorage, type StateMachine } from '../ports.js';
 import { type RaftProbe } from './probe.js';
@@ -11,6 +11,8 @@ export interface ApplierOptions {
   readonly log: LogStorage;
   readonly stateMachine: StateMachine;
   readonly waiting: WaitingEntries;
+  /** Whether the log has damage that is being repaired. */
+  readonly isRepairing: () => boolean;
   readonly probe: RaftProbe;
   readonly clock: Clock;
   readonly applySliceBytes: number;
@@ -22,6 +24,7 @@ export class Applier {
   readonly #options: ApplierOptions;
   #appliedIndex: number;
   #appliedEndPosition = 0;
+  #waitsForRepair = false;
 
   constructor(options: ApplierOptions) {
     this.#options = options;
@@ -47,21 +50,20 @@ export class Applier {
   }
 
   /**
-   * Applies entries up to `throughIndex`, or fewer if the slice is full.
+   * Applies entries up to `throughIndex`, or fewer if the slice is full. Stops before a damaged
+   * entry, until {@link repaired} is called.
    * @returns whether no further slice is needed
-   * @throws MqError LOG_CORRUPTED from the log, or any error of the state machine; both are fatal
+   * @throws any error of the state machine, and LOG_CORRUPTED that no repair covers; both are fatal
    */
   run(throughIndex: number): boolean {
-    if (this.#appliedIndex >= throughIndex || this.stateMissing) return true;
-    const { log, stateMachine, clock, applySliceBytes, applySliceMs } = this.#options;
+    if (this.#appliedIndex >= throughIndex || this.stateMissing || this.#waitsForRepair)
+      return true;
+    const { stateMachine, clock, applySliceBytes, applySliceMs } = this.#options;
     const endsAtMs = clock.monotonicMs() + applySliceMs;
     let leftBytes = applySliceBytes;
     while (this.#appliedIndex < throughIndex && leftBytes > 0) {
-      const entries = log.read(
-        this.#appliedIndex + 1,
-        throughIndex,
-        Math.min(READ_BYTES_MAX, leftBytes),
-      );
+      const entries = this.#read(throughIndex, Math.min(READ_BYTES_MAX, leftBytes));
+      if (entries.length === 0) break;
       for (const entry of entries) {
         this.#apply(entry);
         leftBytes -= entry.frame.length;
@@ -70,6 +72,22 @@ export class Applier {
     }
     stateMachine.applied();
     return this.#appliedIndex >= throughIndex;
+  }
+
+  /** The damaged entry that {@link run} stopped at may be readable now. */
+  repaired(): void {
+    this.#waitsForRepair = false;
+  }
+
+  #read(throughIndex: number, bytesMax: number): readonly Entry[] {
+    const { log, isRepairing } = this.#options;
+    try {
+      return log.read(this.#appliedIndex + 1, throughIndex, bytesMax);
+    } catch (error) {
+      this.#waitsForRepair = isMqError(error) && error.code === 'LOG_CORRUPTED' && isRepairing();
+      if (this.#waitsForRepair) return [];
+      throw error;
+    }
   }
 
   #apply(entry: Entry): void {

@@ -1,4 +1,4 @@
-import { type Clock, type Logger, type MqError, type Prng } from '@raftmq/base';
+import { type Clock, type Logger, type Prng } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
 import { type PeerStatus } from '../core/raft-core.js';
@@ -14,6 +14,7 @@ import {
 } from '../ports.js';
 import { type GroupClock } from './group-clock.js';
 import { type InstallSnapshotParts } from './install-snapshot.js';
+import { type LogRepairParts, type RepairStatus } from './log-repair.js';
 import { type Scheduler } from './scheduler.js';
 import { type RaftDriverConfig } from './settings.js';
 import { type LeaderChangeStore } from './leader-history.js';
@@ -49,6 +50,8 @@ export interface RaftDriverOptions {
    * If omitted, snapshots are disabled, and a replica that falls behind compaction stays so (R14).
    */
   readonly installSnapshot?: InstallSnapshotParts;
+  /** If omitted, damaged entries are neither repaired nor served to other replicas (R39). */
+  readonly logRepair?: LogRepairParts;
   readonly transport: Transport;
   readonly stateMachine: StateMachine;
   readonly clock: Clock;
@@ -61,11 +64,6 @@ export interface RaftDriverOptions {
    * then sends nothing more to peers or proposers.
    */
   readonly onFatal: (error: unknown) => void;
-  /**
-   * Called once, when the log has a damaged entry; see `RaftDriver.logDamaged`. May be called within
-   * a step. If omitted, the damage is fatal.
-   */
-  readonly onLogDamage?: (error: MqError) => void;
   /** Default: the Node.js event loop. */
   readonly scheduler?: Scheduler;
 }
@@ -91,6 +89,8 @@ export interface RaftStatus extends RoleStatus {
   readonly installedBytes: number | null;
   /** Why the snapshot install is blocked, and the fix; null if it is not blocked. */
   readonly installObstacle: string | null;
+  /** Null if the log has no known damage (R39). */
+  readonly repair: RepairStatus | null;
   readonly queuedProposals: number;
   readonly queuedBytes: number;
   /** Sealed entries without an outcome. */

@@ -326,55 +326,6 @@ describe('RaftDriver: the disk', () => {
     expect(lostProposal.outcome).toBe('open');
   });
 
-  it('with a damaged entry that a follower needs, transfers leadership and keeps voting', async () => {
-    const group = new Group(3);
-    const damaged = await group.startAndElect();
-    const [intact, lagging] = group.members.filter((one) => one !== damaged) as [Member, Member];
-    const laggingId = lagging.driver.status().id;
-    group.cut.add(laggingId);
-    for (let i = 0; i < 4; i++) {
-      damaged.driver.propose(new TestProposal());
-      await group.pass(50);
-    }
-    damaged.log.damagedIndex = 3;
-    group.cut.clear();
-    await group.until(() => lagging.machine.appliedIndex > 5);
-    expect(group.leader()).toBe(intact);
-    expect(damaged.damages).toMatchObject([{ code: 'LOG_CORRUPTED' }]);
-    expect(damaged.fatals).toEqual([]);
-    expect(damaged.log.failedReads).toBe(1);
-
-    group.cut.add(laggingId);
-    const proposal = new TestProposal();
-    intact.driver.propose(proposal);
-    await group.until(() => proposal.outcome === 'committed');
-
-    void intact.driver.transferLeadership(damaged.driver.status().id);
-    await group.until(() => damaged.driver.role.term > intact.log.termAt(5) + 1);
-    await group.pass(12_000);
-    expect(group.leader()).toBe(intact);
-  });
-
-  it('does not suspend proposals for a transfer to the follower that the damage blocks', async () => {
-    const group = new Group(3);
-    const damaged = await group.startAndElect();
-    const [intactId, laggingId] = [0, 1, 2].filter((id) => group.members[id] !== damaged);
-    group.cut.add(laggingId!);
-    for (let i = 0; i < 4; i++) {
-      damaged.driver.propose(new TestProposal());
-      await group.pass(50);
-    }
-    damaged.log.damagedIndex = 3;
-    group.cut.clear();
-    group.cut.add(intactId!);
-    await group.pass(3000);
-    expect(damaged.damages).toHaveLength(1);
-    const { lastIndex } = damaged.log;
-    damaged.driver.propose(new TestProposal());
-    await group.settle();
-    expect(damaged.log.lastIndex).toBe(lastIndex + 1);
-  });
-
   it('does not lead from a log that ends before what is applied', async () => {
     const group = new Group(1, {}, { term: 1, votedFor: 0 }, [5]);
     const [{ driver, fatals, machine }] = group.members as [Member];

@@ -6,7 +6,8 @@
  *   applier.ts           applies committed entries
  *   read-requests.ts     batches linearizable reads (ReadIndex)
  *   install-snapshot.ts  InstallSnapshot, for a replica that the log cannot catch up
- *   resignation.ts       a replica without state or with a damaged log transfers leadership
+ *   resignation.ts       a replica without state transfers leadership
+ *   log-repair.ts        replaces damaged entries by the copies of other replicas
  *   early-acks.ts        asynchronous replication
  *   slave-acks.ts        a synchronous master's wait for its slave
  *   group-clock.ts       group time, which is immune to wall clock jumps
@@ -43,6 +44,7 @@ import { DiskWork } from './disk-work.js';
 import { EarlyAcks } from './early-acks.js';
 import { InstallSnapshot } from './install-snapshot.js';
 import { type LeaderChange, LeaderHistory } from './leader-history.js';
+import { LogRepair } from './log-repair.js';
 import { MemberWatch } from './member-watch.js';
 import { countRejected, countRole, createRaftProbe, type RaftProbe } from './probe.js';
 import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
@@ -101,6 +103,7 @@ export class RaftDriver {
   readonly #recovery: Recovery;
   readonly #members: MemberWatch;
   readonly #installSnapshot: InstallSnapshot | null;
+  readonly #repair: LogRepair | null;
   readonly #resignation: Resignation;
   readonly #inputs = new RingQueue<Input>();
 
@@ -109,7 +112,6 @@ export class RaftDriver {
   #role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   /** A replica in a term after a promotion has been heard; see {@link #fence}. */
   #isFenced = false;
-  #isLogDamaged = false;
   #stepping = false;
   #committedThrough = 0;
   #turnEndScheduled = false;
@@ -143,6 +145,7 @@ export class RaftDriver {
       log,
       stateMachine,
       waiting,
+      isRepairing: () => (this.#repair?.status ?? null) !== null,
       probe,
       clock,
       applySliceBytes,
@@ -160,6 +163,7 @@ export class RaftDriver {
     });
     this.#members = new MemberWatch(options);
     this.#installSnapshot = this.#openInstallSnapshot();
+    this.#repair = this.#openLogRepair();
     this.#resignation = new Resignation(minElectionTimeoutMs, options.logger);
     if (this.#installSnapshot !== null && this.#applier.stateMissing)
       this.#resignation.reason = 'no usable state';
@@ -200,6 +204,7 @@ export class RaftDriver {
       isHeld: this.#options.isHeld ?? false,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
+      lastLostEntry: logVerification?.lastLostEntry ?? null,
     });
     this.#options.time?.advanceTo(log.lastStoreTimestampMs);
     this.#startedAtMs = this.#lastTurnAtMs = this.#clock.monotonicMs();
@@ -210,7 +215,10 @@ export class RaftDriver {
       await this.#transport.start({
         term: () => this.#core!.term,
         received: (message) => this.#received(message),
-        peerConnected: (peer) => this.#input({ kind: 'peer-connected', peer }),
+        peerConnected: (peer) => {
+          this.#input({ kind: 'peer-connected', peer });
+          this.#repair?.wake();
+        },
         peerLost: (peer) => this.#input({ kind: 'peer-lost', peer }),
         replicaState: (participates) => this.#input({ kind: 'replica-state', participates }),
       });
@@ -218,6 +226,7 @@ export class RaftDriver {
       await this.stop();
       throw error;
     }
+    this.#repair?.start();
     this.#tick();
   }
 
@@ -235,6 +244,7 @@ export class RaftDriver {
     countRejected(this.probe, 'unknown', this.#waiting.expire(Infinity));
     this.#reads.rejectAll();
     this.#slaveAcks.stop();
+    this.#repair?.stop();
     this.#transfer.fail('this replica is stopping');
     await this.#installSnapshot?.stop();
     await this.#transport.stop();
@@ -329,7 +339,7 @@ export class RaftDriver {
   promote(dryRun = false): PromotionRefusal | null {
     const { stateMissing, appliedIndex } = this.#applier;
     const isInstalling = (this.#installSnapshot?.receivedBytes ?? null) !== null;
-    if (!this.#running() || stateMissing || isInstalling || appliedIndex > this.#log.lastIndex)
+    if (!this.#takesPart() || stateMissing || isInstalling || appliedIndex > this.#log.lastIndex)
       return 'incomplete';
     const refusal = this.#core!.promotionRefusal;
     if (refusal === null && !dryRun) this.#input({ kind: 'promote' });
@@ -339,18 +349,6 @@ export class RaftDriver {
   /** Keeps this replica from leading, while its slave may have been promoted; false ends that. */
   hold(isHeld: boolean): void {
     this.#input({ kind: 'hold', isHeld: isHeld || this.#isFenced });
-  }
-
-  /**
-   * Reports a damaged entry in the log. From now on this replica transfers leadership whenever it
-   * leads, but it still votes and stores entries, so the group keeps its quorum.
-   */
-  logDamaged(error: MqError): void {
-    if (this.#isLogDamaged) return;
-    this.#isLogDamaged = true;
-    this.#resignation.reason = 'damaged log';
-    if (this.#options.onLogDamage === undefined) this.#fail(error);
-    else this.#options.onLogDamage(error);
   }
 
   /** Whether {@link Proposal.storedByLeader} is called. */
@@ -403,6 +401,7 @@ export class RaftDriver {
       appliedIndex: this.#applier.appliedIndex,
       installedBytes: this.#installSnapshot?.receivedBytes ?? null,
       installObstacle: this.#installSnapshot?.obstacle ?? null,
+      repair: this.#repair?.status ?? null,
       queuedProposals: this.#queue.size,
       queuedBytes: this.#queue.bytes,
       waitingEntries: this.#waiting.size,
@@ -428,7 +427,7 @@ export class RaftDriver {
   }
 
   #refusal(): RejectReason | null {
-    if (!this.#running()) return 'stopped';
+    if (!this.#takesPart()) return 'stopped';
     if (!this.#role.writable) return 'not-leader';
     if (this.#queue.size < this.#config.maxPendingWithoutQuorum) return null;
     return this.#core!.leaseValid(this.#clock.monotonicMs()) ? null : 'no-quorum';
@@ -438,7 +437,9 @@ export class RaftDriver {
     this.probe.messagesReceived++;
     if (this.#isFenced || this.#isFromPromoted(message)) return this.#fence(message);
     if (message.kind === 'state-request' || message.kind === 'state-block') {
-      if (this.#running()) this.#installSnapshot?.received(message);
+      if (this.#takesPart()) this.#installSnapshot?.received(message);
+    } else if (message.kind === 'repair-request' || message.kind === 'repair-response') {
+      this.#guarded(() => this.#repair?.received(message));
     } else this.#input({ kind: 'message', message });
   }
 
@@ -480,9 +481,31 @@ export class RaftDriver {
     });
   }
 
+  #openLogRepair(): LogRepair | null {
+    const { clock, logger, transport, config, logRepair: parts } = this.#options;
+    if (parts === undefined) return null;
+    const { minElectionTimeoutMs, minInflightBytes } = raftCoreConfig(config.core);
+    return new LogRepair({
+      parts,
+      core: () => this.#core!,
+      lastLostEntry: this.#options.logVerification?.lastLostEntry ?? null,
+      appliedIndex: () => this.#applier.appliedIndex,
+      transport,
+      clock,
+      logger,
+      timeoutMs: minElectionTimeoutMs,
+      partBytes: minInflightBytes,
+      repaired: () => {
+        this.#applier.repaired();
+        this.#input({ kind: 'log-repaired' });
+      },
+      failed: (error) => this.#fail(error),
+    });
+  }
+
   /** The entry point to the core. Inputs that arise during a step are queued and run after it. */
   #input(input: Input, nowMs = this.#clock.monotonicMs()): void {
-    if (!this.#running()) return;
+    if (!this.#takesPart()) return;
     if (this.#stepping) return this.#inputs.push(input);
     this.#stepping = true;
     try {
@@ -502,6 +525,11 @@ export class RaftDriver {
 
   #running(): boolean {
     return this.#state === 'running';
+  }
+
+  /** Whether the core runs. While it must not, the replica only repairs its log and those of peers. */
+  #takesPart(): boolean {
+    return this.#running() && this.#repair?.isBlocking !== true;
   }
 
   /** The lease may have expired while the event loop was blocked, so tick the core first (R31). */
@@ -535,7 +563,6 @@ export class RaftDriver {
     this.#slaveAcks.stepped(core, nowMs);
     this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
-    if (core.logDamage !== null) this.logDamaged(core.logDamage);
   }
 
   /**
@@ -606,7 +633,7 @@ export class RaftDriver {
   }
 
   #scheduleTurnEnd(): void {
-    if (this.#turnEndScheduled || !this.#running()) return;
+    if (this.#turnEndScheduled || !this.#takesPart()) return;
     if (this.#queue.size === 0 && !this.#reads.gathering) return;
     this.#turnEndScheduled = true;
     this.#scheduler.defer(this.#turnEnd);
@@ -617,6 +644,7 @@ export class RaftDriver {
     const nowMs = this.#clock.monotonicMs();
     const readId = this.#reads.startRound(nowMs);
     if (readId !== null) this.#input({ kind: 'read', id: readId }, nowMs);
+    if (!this.#takesPart()) return;
     this.#guarded(() => {
       this.#noticeStall(nowMs);
       while (this.#running() && this.#maySeal(nowMs)) this.#seal(nowMs);
@@ -700,7 +728,7 @@ export class RaftDriver {
    * kept, because a spurious tick costs less than resetting the timer on every step.
    */
   #armTick(nowMs: number): void {
-    if (!this.#running()) return;
+    if (!this.#takesPart()) return;
     const waits =
       this.#waiting.size > 0 ||
       this.#queue.size > 0 ||
@@ -751,6 +779,7 @@ export class RaftDriver {
     this.#state = 'dead';
     this.#cancelTick();
     this.#disk.halt();
+    this.#repair?.stop();
     this.#inputs.clear();
     this.#options.onFatal(error);
   }

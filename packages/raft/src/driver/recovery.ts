@@ -80,9 +80,9 @@ export class Recovery {
     this.#options.probe.electionsByAll++;
     this.#options.logger.error(
       { lastIndex: core.lastIndex },
-      'possible data loss: too many replicas had a power loss or disk error before their ' +
-        'last flush. The most up-to-date remaining log was elected; recently acknowledged ' +
-        'messages may be lost',
+      'possible data loss: too many replicas lost the end of their log in a power loss or ' +
+        'through a disk fault. The most up-to-date remaining log was elected; acknowledged ' +
+        'messages are lost only if no replica had them any more',
     );
   }
 

@@ -1,4 +1,4 @@
-import { RingQueue } from '@raftmq/base';
+import { isMqError, RingQueue } from '@raftmq/base';
 import { slaveOf } from '../core/membership.js';
 import { type RaftCore } from '../core/raft-core.js';
 import { type NodeId, type SlaveMode } from '../core/types.js';
@@ -111,7 +111,13 @@ export class SlaveAcks {
     if (nextIndex < log.firstIndex) return false;
     if (nowMs - this.#lagSampledAtMs >= LAG_SAMPLE_MS) {
       this.#lagSampledAtMs = nowMs;
-      this.#lagBytes = log.endPosition - log.read(nextIndex, nextIndex, 1)[0]!.position;
+      try {
+        this.#lagBytes = log.endPosition - log.read(nextIndex, nextIndex, 1)[0]!.position;
+      } catch (error) {
+        // The slave cannot get past a damaged entry.
+        if (!isMqError(error) || error.code !== 'LOG_CORRUPTED') throw error;
+        this.#lagBytes = Infinity;
+      }
     }
     return this.#lagBytes <= this.#config.maxSlaveLagBytes;
   }

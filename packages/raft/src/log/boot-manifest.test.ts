@@ -154,3 +154,19 @@ it('keeps the lag of the clock through runs that do not change it', async () => 
   expect(third.lagMs).toBe(430);
   await third.close();
 });
+
+describe('a truncated tail', () => {
+  const last = { index: 5, term: 3 };
+
+  it('leaves the log unverified after a clean restart, but its extent unknown', async () => {
+    const manifest = await open({ unsynced: false });
+    await manifest.markLogUnverified(last);
+    expect([manifest.logUnverified, manifest.lastLostEntry]).toEqual([true, last]);
+    manifest.flushed();
+    await manifest.close();
+    const next = await open({ unsynced: false });
+    await next.markLogUnverified({ index: 4, term: 3 });
+    expect([next.logUnverified, next.lastLostEntry]).toEqual([true, null]);
+    await next.close();
+  });
+});

@@ -1,4 +1,5 @@
 import { assert, errorText, type Disk, type Logger } from '@raftmq/base';
+import { type EntryId } from '../core/entry.js';
 import { type LogVerificationStore } from '../ports.js';
 import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
 
@@ -83,6 +84,7 @@ export class BootManifest implements LogVerificationStore {
   #lastRun: LastRun = 'none';
   #unsynced = false;
   #logUnverified = false;
+  #lastLostEntry: EntryId | null = null;
   #lagMs = 0;
   #isFlushed = false;
   #hasFailed = false;
@@ -115,6 +117,23 @@ export class BootManifest implements LogVerificationStore {
   /** Whether acknowledged entries may be missing from the end of the log. */
   get logUnverified(): boolean {
     return this.#logUnverified;
+  }
+
+  /** Not saved, so it is known only in the run that truncated the log. */
+  get lastLostEntry(): EntryId | null {
+    return this.#lastLostEntry;
+  }
+
+  /**
+   * Records that entries are about to be truncated which may have been acknowledged (R40). Resolves
+   * when that is durable.
+   * @param last the last of them; null if it is unknown
+   */
+  async markLogUnverified(last: EntryId | null): Promise<void> {
+    this.#lastLostEntry = this.#logUnverified ? null : last;
+    this.#logUnverified = !this.#options.trustLog;
+    await this.#save(false);
+    this.#report(true);
   }
 
   markLogVerified(): Promise<void> {
@@ -185,7 +204,7 @@ export class BootManifest implements LogVerificationStore {
   #report(suspect: boolean): void {
     const { logger } = this.#options;
     const fields = { lastRun: this.#lastRun };
-    if (!suspect) return logger.info(fields, 'log contains all acknowledged entries');
+    if (!suspect) return logger.info(fields, 'the last run lost no acknowledged write');
     if (!this.#logUnverified) {
       return logger.error(
         fields,
@@ -196,8 +215,8 @@ export class BootManifest implements LogVerificationStore {
     logger.warn(
       fields,
       'log unverified: acknowledged entries may be missing at the end of the log. This ' +
-        'replica recovers when a leader has caught it up or, if too many replicas lost power ' +
-        'to elect a leader, when all replicas of the group are up',
+        'replica recovers when a leader has caught it up or, if the others cannot elect a ' +
+        'leader, when all replicas of the group are up',
     );
   }
 

@@ -127,7 +127,11 @@ export class Acceptor {
     const respond = (known: boolean, hasLog: boolean): void => {
       const fields = { refused: refused ?? '', incarnation, session, version, known, hasLog };
       connection.send(
-        encodeResponse({ ...fields, permanent: rosterRefusal?.permanent ?? false }),
+        encodeResponse({
+          ...fields,
+          permanent: rosterRefusal?.permanent ?? false,
+          servesRepairs: true,
+        }),
         [],
       );
     };

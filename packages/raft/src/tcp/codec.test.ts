@@ -54,7 +54,20 @@ const stateRequest = {
   offset: 65_536,
   sizeBytesMax: 131_072,
 } as const;
+const routed = { from: 1, to: 0, term: 9, id: BIG };
 const messages: readonly PeerMessage[] = [
+  {
+    kind: 'repair-request',
+    ...routed,
+    fromIndex: 5,
+    throughIndex: 7,
+    anchorIndex: 8,
+    anchorTerm: 2,
+    offset: 65_536,
+    sizeBytesMax: 131_072,
+  },
+  { kind: 'repair-response', ...routed, outcome: 'entries', nextIndex: 0, body: Buffer.from('e') },
+  { kind: 'repair-response', ...routed, outcome: 'damaged', nextIndex: 6, body: Buffer.alloc(0) },
   {
     kind: 'vote-request',
     from: 0,

@@ -6,6 +6,8 @@ import {
   type AppendRequest,
   type AppendResponse,
   type PeerMessage,
+  type RepairRequest,
+  type RepairResponse,
   type StateBlock,
   type StateRequest,
   type TimeoutNow,
@@ -41,6 +43,8 @@ const controlSizeBytes = {
   admission: ROUTED_SIZE_BYTES + 16,
   'state-request': ROUTED_SIZE_BYTES + 20,
   'state-block': ROUTED_SIZE_BYTES + 21,
+  'repair-request': ROUTED_SIZE_BYTES + 48,
+  'repair-response': ROUTED_SIZE_BYTES + 17,
 } as const satisfies Record<PeerMessage['kind'], number>;
 
 /** Flag bits of vote messages and append responses. */
@@ -53,11 +57,19 @@ const LOG_UNVERIFIED = 4;
 /** Flag bit of append requests. */
 const NEEDS_INSTALL = 1;
 const BLOCK_OUTCOMES = ['more', 'end', 'unknown'] as const satisfies StateBlock['outcome'][];
+const REPAIR_OUTCOMES = [
+  'entries',
+  'damaged',
+  'deleted',
+  'absent',
+  'unknown',
+] as const satisfies RepairResponse['outcome'][];
 
 const KINDS_WITH_BODY: ReadonlySet<number> = new Set([
   frameKind['append-request'],
   frameKind['append-part'],
   frameKind['state-block'],
+  frameKind['repair-response'],
 ]);
 
 /** Bytes of a message on the wire, its body included. Exact. */
@@ -101,6 +113,13 @@ export function encodeHead(message: PeerMessage): Buffer {
     case 'state-block':
       writeStateBlock(head, message, at);
       break;
+    case 'repair-request':
+      writeRepairRequest(head, message, at);
+      break;
+    case 'repair-response':
+      head[at] = REPAIR_OUTCOMES.indexOf(message.outcome);
+      writeInt64(head, message.nextIndex, writeInt64(head, message.id, at + 1));
+      break;
   }
   return sealFrame(head);
 }
@@ -133,6 +152,10 @@ export function decodeMessage(kind: number, control: Buffer, body: Buffer): Peer
       return readStateRequest(reader);
     case frameKind['state-block']:
       return readStateBlock(reader, body);
+    case frameKind['repair-request']:
+      return readRepairRequest(reader);
+    case frameKind['repair-response']:
+      return readRepairResponse(reader, body);
     case frameKind.hello:
       throw new MqError('BAD_REQUEST', 'a second hello on one connection');
     default:
@@ -146,9 +169,8 @@ export function decodeMessage(kind: number, control: Buffer, body: Buffer): Peer
 /** Returns the body of a message: entry frames, or snapshot data. */
 export function bodyOf(message: PeerMessage): readonly BodyPart[] {
   if (message.kind === 'append-request' || message.kind === 'append-part') return message.entries;
-  return message.kind === 'state-block' && message.body.length > 0
-    ? [{ frame: message.body }]
-    : NONE;
+  const hasBytes = message.kind === 'state-block' || message.kind === 'repair-response';
+  return hasBytes && message.body.length > 0 ? [{ frame: message.body }] : NONE;
 }
 
 function bodySizeBytes(message: PeerMessage): number {
@@ -200,6 +222,13 @@ function writeStateBlock(head: Buffer, message: StateBlock, at: number): void {
   at = head.writeUInt32BE(message.block, writeInt64(head, message.transfer, at));
   head[at++] = BLOCK_OUTCOMES.indexOf(message.outcome);
   head.writeUInt32BE(message.offset, head.writeUInt32BE(message.blockSizeBytes, at));
+}
+
+function writeRepairRequest(head: Buffer, message: RepairRequest, at: number): void {
+  const { id, fromIndex, throughIndex, anchorIndex, anchorTerm } = message;
+  for (const value of [id, fromIndex, throughIndex, anchorIndex, anchorTerm])
+    at = writeInt64(head, value, at);
+  head.writeUInt32BE(message.sizeBytesMax, head.writeUInt32BE(message.offset, at));
 }
 
 function readVoteRequest(reader: ControlReader): VoteRequest {
@@ -420,4 +449,33 @@ function readStateBlock(reader: ControlReader, body: Buffer): StateBlock {
   if (!isPiece) throw malformed('a snapshot piece outside the bounds of its block');
   const place = { transfer, block, outcome, blockSizeBytes, offset };
   return { kind: 'state-block', from, to, term, ...place, body };
+}
+
+function readRepairRequest(reader: ControlReader): RepairRequest {
+  const request: RepairRequest = {
+    kind: 'repair-request',
+    from: reader.uint32(),
+    to: reader.uint32(),
+    term: reader.number(),
+    id: reader.number(),
+    fromIndex: reader.number(),
+    throughIndex: reader.number(),
+    anchorIndex: reader.number(),
+    anchorTerm: reader.number(),
+    offset: reader.uint32(),
+    sizeBytesMax: reader.uint32(),
+  };
+  const { fromIndex, throughIndex, anchorIndex } = request;
+  if (fromIndex < 1 || throughIndex < fromIndex || anchorIndex < throughIndex)
+    throw malformed('a repair request with an invalid range');
+  return request;
+}
+
+/** The requester verifies the checksums of the entries. */
+function readRepairResponse(reader: ControlReader, body: Buffer): RepairResponse {
+  const routed = { from: reader.uint32(), to: reader.uint32(), term: reader.number() };
+  const outcome = REPAIR_OUTCOMES[reader.byte()];
+  if (outcome === undefined) throw malformed('a repair response has an unknown outcome');
+  const [id, nextIndex] = [reader.number(), reader.number()];
+  return { kind: 'repair-response', ...routed, id, outcome, nextIndex, body };
 }

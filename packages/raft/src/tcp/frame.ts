@@ -38,6 +38,8 @@ export const frameKind = {
   'state-request': 22,
   'state-block': 23,
   'append-part': 24,
+  'repair-request': 25,
+  'repair-response': 26,
 } as const;
 
 /** Bytes sent unchanged after a head: an entry frame, or snapshot data. */

@@ -95,6 +95,8 @@ export interface HelloResponse {
   readonly known: boolean;
   /** Whether the responder has log entries. */
   readonly hasLog: boolean;
+  /** Whether the responder knows repair requests. One that does not would close the connection. */
+  readonly servesRepairs: boolean;
 }
 
 /** The identity of this replica. */
@@ -195,6 +197,7 @@ export function commonVersion(hello: Hello, self: Identity): number {
 const KNOWN = 1;
 const HAS_LOG = 2;
 const FOR_GOOD = 4;
+const SERVES_REPAIRS = 8;
 
 /** Encodes the response to a hello. */
 export function encodeResponse(response: HelloResponse): Buffer {
@@ -204,7 +207,8 @@ export function encodeResponse(response: HelloResponse): Buffer {
   frame[at++] =
     (response.known ? KNOWN : 0) |
     (response.hasLog ? HAS_LOG : 0) |
-    (response.permanent ? FOR_GOOD : 0);
+    (response.permanent ? FOR_GOOD : 0) |
+    (response.servesRepairs ? SERVES_REPAIRS : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
@@ -219,9 +223,19 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
   const known = (flags & KNOWN) !== 0;
   const hasLog = (flags & HAS_LOG) !== 0;
   const permanent = (flags & FOR_GOOD) !== 0;
+  const servesRepairs = (flags & SERVES_REPAIRS) !== 0;
   const refused = reader.text();
   const incarnation = reader.text();
-  return { refused, permanent, incarnation, session: reader.text(), version, known, hasLog };
+  return {
+    refused,
+    permanent,
+    incarnation,
+    session: reader.text(),
+    version,
+    known,
+    hasLog,
+    servesRepairs,
+  };
 }
 
 /** Encodes the notice, for an open connection, that this replica was admitted or has moved. */

@@ -101,6 +101,14 @@ const PROBLEMS: Texts = {
     'Replica {{nodeId}} lacks {{lagEntries}} entries.',
     '副本 {{nodeId}} 落后 {{lagEntries}} 个日志条目。',
   ],
+  'log-damaged': [
+    'Damaged log entries that are not repaired yet: {{count}}, from index {{fromIndex}} on.',
+    '从索引 {{fromIndex}} 起有 {{count}} 个日志条目已损坏，尚未修复。',
+  ],
+  'log-lost': [
+    'Damaged log entries of which no replica has an intact copy: {{count}}, from index {{fromIndex}} on.',
+    '从索引 {{fromIndex}} 起有 {{count}} 个日志条目已损坏，且所有副本都没有完好的数据。',
+  ],
   'log-held': [
     'Old log files are kept for messages that wait for a retry.',
     '有消息在等待重试，旧日志文件因此无法删除。',
@@ -236,6 +244,14 @@ const REMEDIES: Texts = {
   'follower-behind': [
     'If the lag grows, check its disk and its network.',
     '如果差距持续增大，请检查其磁盘和网络。',
+  ],
+  'log-damaged': [
+    'Make sure that all replicas run, and stop none of them meanwhile.',
+    '请确保所有副本都在运行，期间不要停止任何副本。',
+  ],
+  'log-lost': [
+    'Follow “Recover when no intact copy is left” in the guide to disk faults.',
+    '请按照磁盘故障指南中“Recover when no intact copy is left”一节操作。',
   ],
   'log-held': [
     'Start or delete the consumer group that the broker’s log names.',

@@ -1,14 +1,16 @@
 import { createPrng, MqError, silentLogger, type Clock } from '@raftmq/base';
 import { MemoryLog } from '../../core/testing/memory-log.js';
-import { type Entry } from '../../core/entry.js';
+import { entryEnd, type Entry } from '../../core/entry.js';
 import { type Membership } from '../../core/membership.js';
 import { type HardState, type NodeId, type PeerMessage } from '../../core/types.js';
 import {
+  type DamagedRange,
   type HardStateStore,
   type LogStorage,
   type LogVerificationStore,
   type Proposal,
   type RejectReason,
+  type RepairableLog,
   type RoleStatus,
   type SealContext,
   type StateMachine,
@@ -50,14 +52,18 @@ class HeldDisk {
 }
 
 /** A log in memory whose appends become durable when its disk says so. */
-class HeldLog implements LogStorage {
+class HeldLog implements LogStorage, RepairableLog {
   readonly logVerification = new MemoryLog();
   readonly disk: HeldDisk;
   /** Refuses appends without effect, as a log does that failed in the background. */
   refuses = false;
-  /** A read that includes this entry fails; 0 for none. */
+  /** A read of this entry fails; 0 for none. */
   damagedIndex = 0;
-  failedReads = 0;
+  damage: readonly DamagedRange[] = [];
+  isIncomplete = false;
+  /** The first index that was discarded; 0 for none. */
+  discardedFrom = 0;
+  #damageChanged = (): void => undefined;
 
   constructor(disk: HeldDisk) {
     this.disk = disk;
@@ -93,9 +99,40 @@ class HeldLog implements LogStorage {
 
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[] {
     const entries = this.logVerification.read(fromIndex, throughIndex, bytesMax);
-    if (entries.every(({ index }) => index !== this.damagedIndex)) return entries;
-    this.failedReads++;
-    throw new MqError('LOG_CORRUPTED', `entry ${this.damagedIndex} is damaged`);
+    const entry = entries[0]!;
+    if (fromIndex > this.damagedIndex) return entries;
+    if (fromIndex < this.damagedIndex) return entries.slice(0, this.damagedIndex - fromIndex);
+    if (this.damage.length === 0) {
+      const place = { fromPosition: entry.position, endPosition: entryEnd(entry) };
+      this.damage = [{ fromIndex, throughIndex: fromIndex, ...place }];
+      this.#damageChanged();
+    }
+    throw new MqError('LOG_CORRUPTED', `entry ${fromIndex} is damaged`);
+  }
+
+  watchDamage(changed: () => void): void {
+    this.#damageChanged = changed;
+  }
+
+  nextKnownIndex(index: number): number {
+    return index;
+  }
+
+  async verify(fromPosition: number): Promise<number> {
+    return fromPosition;
+  }
+
+  async repair([entry]: readonly Entry[]): Promise<number> {
+    if (!entry!.frame.equals(this.logVerification.entries[this.damagedIndex - 1]!.frame))
+      throw new Error(`entry ${this.damagedIndex} is overwritten by another entry`);
+    this.damagedIndex = 0;
+    this.damage = [];
+    this.#damageChanged();
+    return 1;
+  }
+
+  async discardFrom(index: number): Promise<void> {
+    this.discardedFrom = index;
   }
 
   append(entries: readonly Entry[]): Promise<void> {
@@ -169,7 +206,8 @@ export interface Member {
   readonly machine: TestMachine;
   readonly sent: PeerMessage[];
   readonly fatals: unknown[];
-  readonly damages: MqError[];
+  /** What the log repair has requested: `unverified` and `reopen`, in order. */
+  readonly requests: string[];
   /** Timers that it has set so far. */
   readonly timers: number;
 }
@@ -329,7 +367,7 @@ export class Group {
     machine.appliedIndex = applied;
     const sent: PeerMessage[] = [];
     const fatals: unknown[] = [];
-    const damages: MqError[] = [];
+    const requests: string[] = [];
     const hardState: HardStateStore = { load: async () => saved, save: () => votes.job() };
     const transport: Transport = {
       start: async (receiver) => void this.#receivers.set(id, receiver),
@@ -367,7 +405,11 @@ export class Group {
       random: createPrng(id + 1),
       logger: silentLogger,
       onFatal: (error) => fatals.push(error),
-      onLogDamage: (error) => damages.push(error),
+      logRepair: {
+        log,
+        markLogUnverified: async () => void requests.push('unverified'),
+        reopen: () => requests.push('reopen'),
+      },
       scheduler: { defer: (run) => void this.#deferred.push(run) },
     });
     return {
@@ -377,7 +419,7 @@ export class Group {
       machine,
       sent,
       fatals,
-      damages,
+      requests,
       get timers() {
         return timers;
       },

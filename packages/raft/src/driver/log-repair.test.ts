@@ -1,0 +1,116 @@
+import { describe, expect, it } from '@jest/globals';
+import { entriesOfTerms } from '../core/testing/cluster.js';
+import { Group, TestProposal, type Member } from './testing/group.js';
+
+const idOf = ({ driver }: Member): number => driver.status().id;
+
+function damage({ log }: Member, index: number): void {
+  log.damagedIndex = index;
+  expect(() => log.read(index, index, 1)).toThrow('is damaged');
+}
+
+/** A group with five entries, of which the last member has only the first. */
+async function withLaggingMember(sizeBytes = 10): Promise<[Group, Member, Member, Member]> {
+  const group = new Group(3);
+  const leader = await group.startAndElect();
+  const [intact, lagging] = group.members.filter((one) => one !== leader) as [Member, Member];
+  await group.pass(100);
+  group.cut.add(idOf(lagging));
+  for (let i = 0; i < 4; i++) {
+    leader.driver.propose(new TestProposal(sizeBytes));
+    await group.pass(100);
+  }
+  return [group, leader, intact, lagging];
+}
+
+describe('a running replica', () => {
+  it.each([10, 300_000])('repairs an entry of %i bytes that a follower needs', async (bytes) => {
+    const [group, leader, intact, lagging] = await withLaggingMember(bytes);
+    leader.log.damagedIndex = 3;
+    group.cut.clear();
+    await group.until(() => lagging.machine.appliedIndex === 5);
+    expect(group.leader()).toBe(leader);
+    expect(leader.driver.status().repair).toBeNull();
+    const bodies = intact.sent.flatMap((one) => (one.kind === 'repair-response' ? one.body : []));
+    expect(bodies).toHaveLength(Math.ceil(bytes / 65_536));
+  });
+
+  it('names the replica that it waits for, and continues when that one returns', async () => {
+    const [group, leader, intact, lagging] = await withLaggingMember();
+    leader.log.damagedIndex = 3;
+    group.cut.clear();
+    group.cut.add(idOf(intact));
+    await group.pass(3_000);
+    const silentPeers = [idOf(intact)];
+    expect(leader.driver.status().repair).toMatchObject({ isBlocking: false, silentPeers });
+    expect(lagging.machine.appliedIndex).toBe(2);
+    group.cut.clear();
+    await group.until(() => lagging.machine.appliedIndex === 5);
+  });
+
+  it('keeps a committed entry that is damaged everywhere, and keeps leading', async () => {
+    const [group, leader, intact] = await withLaggingMember();
+    for (const member of [leader, intact]) member.log.damagedIndex = 3;
+    group.cut.clear();
+    await group.pass(20_000);
+    expect(leader.driver.status().repair).toMatchObject({ silentPeers: [] });
+    const proposal = new TestProposal();
+    leader.driver.propose(proposal);
+    await group.until(() => proposal.outcome === 'committed');
+    expect(group.members.flatMap(({ requests, fatals }) => [...requests, ...fatals])).toEqual([]);
+  });
+
+  it('applies a damaged entry after its repair', async () => {
+    const group = new Group(3, {}, { term: 1, votedFor: null });
+    for (const { log } of group.members) log.logVerification.append(entriesOfTerms([1, 1, 1]));
+    const [damaged] = group.members as [Member];
+    damaged.log.damagedIndex = 2;
+    await group.startAndElect();
+    await group.until(() => damaged.machine.appliedIndex === 4);
+    expect(damaged.fatals).toEqual([]);
+  });
+});
+
+describe('a replica with an incomplete log', () => {
+  /** Starts members with logs of these terms. The last entry of the first member is a hole. */
+  async function start(logs: number[][], unverifiedId = -1): Promise<[Group, Member]> {
+    const stores = logs.map((_, id) => ({
+      logUnverified: id === unverifiedId,
+      markLogVerified: async () => undefined,
+    }));
+    const group = new Group(3, {}, { term: 2, votedFor: null }, [], stores);
+    logs.forEach((terms, id) =>
+      group.members[id]!.log.logVerification.append(entriesOfTerms(terms)),
+    );
+    const [member] = group.members as [Member];
+    damage(member, logs[0]!.length);
+    member.log.isIncomplete = true;
+    await group.start();
+    return [group, member];
+  }
+
+  it('only repairs, without a leader, and then asks to be reopened', async () => {
+    const [group, member] = await start([[1, 1], [1], [1, 1]]);
+    group.cut.add(2);
+    await group.pass(5_000);
+    expect(member.requests).toEqual([]);
+    group.cut.clear();
+    group.cut.add(1);
+    await group.until(() => member.requests.length > 0);
+    expect([member.requests, member.log.damage]).toEqual([['reopen'], []]);
+    expect(new Set(member.sent.map(({ kind }) => kind))).toEqual(new Set(['repair-request']));
+  });
+
+  it('discards an entry that a majority lacks, although one has another at its index', async () => {
+    const [group, member] = await start([[1, 1], [1], [1, 2]]);
+    await group.until(() => member.requests.includes('reopen'));
+    expect([member.requests, member.log.discardedFrom]).toEqual([['unverified', 'reopen'], 2]);
+  });
+
+  it('does not count a replica that may have lost the entry', async () => {
+    const [group, member] = await start([[1, 1], [1], [1]], 2);
+    await group.pass(20_000);
+    expect(member.requests).toEqual([]);
+    expect(member.driver.status().repair).toMatchObject({ isBlocking: true, silentPeers: [] });
+  });
+});

@@ -1,0 +1,363 @@
+/*
+ * Repair of damaged log entries from the other replicas (R39,
+ * `docs/internals/adr/0063-log-repair.md`). Source: Alagappan et al., "Protocol-Aware Recovery for
+ * Consensus-Based Storage", FAST 2018.
+ *
+ * Invariants:
+ * - An entry is overwritten only by a copy from the same log. Log matching proves that, so the copy
+ *   may come from any replica, and no leader is needed.
+ * - Damaged entries are discarded only if a majority of the voters proves that they are not needed.
+ *   Otherwise they stay in the log, and stay reported.
+ */
+
+import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import {
+  ENTRY_HEADER_SIZE_BYTES,
+  readEntry,
+  readEntryHeader,
+  type Entry,
+  type EntryId,
+} from '../core/entry.js';
+import { majority } from '../core/quorum.js';
+import { type RaftCore } from '../core/raft-core.js';
+import {
+  type NodeId,
+  type RepairMessage,
+  type RepairRequest,
+  type RepairResponse,
+} from '../core/types.js';
+import {
+  type DamagedRange,
+  type LogStorage,
+  type RepairableLog,
+  type Transport,
+} from '../ports.js';
+import { damageAt, RepairSource } from './repair-source.js';
+
+/** The pause after a round that left damage doubles up to this many timeouts. */
+const PAUSE_TIMEOUTS_MAX = 8;
+
+/** The dependencies for repairing the log, and for serving the repairs of other replicas. */
+export interface LogRepairParts {
+  readonly log: LogStorage & RepairableLog;
+  /** Durably records that the log is about to lose entries that it may have acknowledged (R23). */
+  readonly markLogUnverified: () => Promise<void>;
+  /** Called at most once. The callee must stop this driver and reopen the data directory. */
+  readonly reopen: () => void;
+}
+
+export interface LogRepairOptions {
+  readonly parts: LogRepairParts;
+  readonly core: () => Pick<
+    RaftCore,
+    'id' | 'term' | 'members' | 'voters' | 'recovery' | 'commitIndex' | 'slave'
+  >;
+  /** See `LogVerificationStore.lastLostEntry`. */
+  readonly lastLostEntry: EntryId | null;
+  readonly appliedIndex: () => number;
+  readonly transport: Pick<Transport, 'send' | 'isConnected'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** How long to wait for a response. */
+  readonly timeoutMs: number;
+  /** The size of one response. */
+  readonly partBytes: number;
+  /** Entries that were damaged can be read again. */
+  readonly repaired: () => void;
+  readonly failed: (error: unknown) => void;
+}
+
+/** The state of the repair of a damaged log. */
+export interface RepairStatus {
+  readonly damage: readonly DamagedRange[];
+  /** The replica takes no part in Raft until the damage is repaired. */
+  readonly isBlocking: boolean;
+  /**
+   * The members that did not respond in the last round that left damage. Empty if all responded, so
+   * that no intact copy exists. Null until such a round has ended.
+   */
+  readonly silentPeers: readonly NodeId[] | null;
+}
+
+/** What the replicas that responded know about one entry. */
+type Responses = Map<NodeId, RepairResponse>;
+
+/** Fetches copies of the damaged entries in rounds, one request at a time, until none is left. */
+export class LogRepair {
+  readonly #options: LogRepairOptions;
+  readonly #log: LogStorage & RepairableLog;
+  readonly #source: RepairSource;
+  /** Ends the request in flight. */
+  #responded: ((response: RepairResponse | null) => void) | null = null;
+  #requestId = 0;
+  #cancelPause: CancelTimer = () => undefined;
+  #pauseTimeouts = 1;
+  #isRunning = false;
+  /** The damage or the connections changed during the current round. */
+  #runsAgain = false;
+  /** The end of the log is being changed without the core, so the log must be reopened. */
+  #changesTail = false;
+  #isStopped = false;
+  #silentPeers: readonly NodeId[] | null = null;
+  /** Those of the current round, which are not asked again in it. */
+  #silent = new Set<NodeId>();
+
+  constructor(options: LogRepairOptions) {
+    this.#options = options;
+    this.#log = options.parts.log;
+    this.#source = new RepairSource(this.#log);
+  }
+
+  /** Whether the core must not run, because the log is not what it would assume. */
+  get isBlocking(): boolean {
+    return this.#log.isIncomplete || this.#changesTail;
+  }
+
+  /** Null if the log has no known damage. */
+  get status(): RepairStatus | null {
+    const { damage } = this.#log;
+    if (damage.length === 0 && !this.isBlocking) return null;
+    return { damage, isBlocking: this.isBlocking, silentPeers: this.#silentPeers };
+  }
+
+  /** Call when the core exists. */
+  start(): void {
+    this.#log.watchDamage(() => this.wake());
+    this.wake();
+  }
+
+  /** Starts a round soon if there is damage. Call when a peer has connected. */
+  wake(): void {
+    if (this.#isRunning) this.#runsAgain = true;
+    // The round also tells the driver about damage that has ended in another way.
+    else if (this.#hasWork || this.#silentPeers !== null) this.#schedule(0);
+  }
+
+  received(message: RepairMessage): void {
+    if (message.kind === 'repair-response') {
+      if (message.id === this.#requestId) this.#responded?.(message);
+      return;
+    }
+    const { id, term, recovery } = this.#options.core();
+    const result = this.#source.serve(message, recovery === 'none' && !this.#changesTail);
+    const routed = { from: id, to: message.from, term };
+    this.#options.transport.send({ kind: 'repair-response', ...routed, id: message.id, ...result });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelPause();
+    this.#responded?.(null);
+  }
+
+  get #hasWork(): boolean {
+    return this.#log.damage.length > 0 || this.#tailSource !== null;
+  }
+
+  /**
+   * The slave, while this master may have lost entries that the slave has. A master has no leader
+   * that would send them again.
+   */
+  get #tailSource(): NodeId | null {
+    const { id, slave, recovery } = this.#options.core();
+    const lostIndex = this.#options.lastLostEntry?.index ?? 0;
+    const hasLost = recovery === 'log-unverified' && lostIndex > this.#log.lastIndex;
+    return hasLost && slave !== null && slave.id !== id ? slave.id : null;
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#isStopped) return;
+    this.#cancelPause();
+    this.#cancelPause = this.#options.clock.setTimer(delayMs, () => {
+      this.#isRunning = true;
+      this.#runsAgain = false;
+      this.#round().catch(this.#options.failed);
+    });
+  }
+
+  async #round(): Promise<void> {
+    const { parts, logger, timeoutMs } = this.#options;
+    const log = this.#log;
+    this.#silent = new Set();
+    if (!log.isIncomplete) await this.#restoreTail();
+    if (this.#changesTail) return this.#isStopped ? undefined : parts.reopen();
+    let repairedCount = 0;
+    for (const range of log.damage) {
+      // A failed read may have been temporary.
+      if (!log.isIncomplete) await log.verify(range.fromPosition, 1);
+      const count = await this.#repairRange(range, repairedCount === 0 || !log.isIncomplete);
+      if (this.#isStopped) return;
+      if (this.#changesTail) return parts.reopen();
+      if (count > 0) logger.warn({ ...range, count }, 'damaged log entries repaired from a peer');
+      repairedCount += count;
+    }
+    // Reopening shows what the repaired entries hid, and what damage is left.
+    if (log.isIncomplete && (repairedCount > 0 || log.damage.length === 0)) return parts.reopen();
+    this.#isRunning = false;
+    this.#options.repaired();
+    if (!this.#hasWork) {
+      this.#silentPeers = null;
+      this.#pauseTimeouts = 1;
+      return;
+    }
+    if (this.#runsAgain) return this.#schedule(0);
+    if (log.damage.length > 0) this.#reportUnrepaired([...this.#silent]);
+    this.#schedule(this.#pauseTimeouts * timeoutMs);
+    this.#pauseTimeouts = Math.min(2 * this.#pauseTimeouts, PAUSE_TIMEOUTS_MAX);
+  }
+
+  #reportUnrepaired(silentPeers: readonly NodeId[]): void {
+    const isNew = silentPeers.join() !== this.#silentPeers?.join();
+    this.#silentPeers = silentPeers;
+    if (!isNew) return;
+    const { fromIndex } = this.#log.damage[0]!;
+    this.#options.logger.error(
+      { fromIndex, silentPeers },
+      silentPeers.length > 0
+        ? 'damaged log entries are waiting for a replica with an intact copy'
+        : 'no replica has an intact copy of damaged log entries',
+    );
+  }
+
+  /** Appends the entries of the lost last batch that the slave has (R40). */
+  async #restoreTail(): Promise<void> {
+    const log = this.#log;
+    for (let slave = this.#tailSource; slave !== null; slave = this.#tailSource) {
+      const { index, term } = this.#options.lastLostEntry!;
+      const fromIndex = log.lastIndex + 1;
+      const anchor = { anchorIndex: index, anchorTerm: term };
+      const entries = await this.#fetch(slave, { fromIndex, throughIndex: index, ...anchor });
+      if (!Array.isArray(entries) || this.#isStopped || this.#tailSource === null) return;
+      if (entries[0]!.position !== log.endPosition) return;
+      this.#changesTail = true;
+      await log.append(entries);
+      this.#options.logger.warn(
+        { fromIndex, count: entries.length },
+        'end of the log restored from the slave',
+      );
+    }
+  }
+
+  /**
+   * @param mayDiscard false if repairs have changed an incomplete log since it was opened
+   * @returns how many entries were repaired
+   */
+  async #repairRange(range: DamagedRange, mayDiscard: boolean): Promise<number> {
+    let repairedCount = 0;
+    for (let index = range.fromIndex; index <= range.throughIndex && !this.#isStopped;) {
+      const responses: Responses = new Map();
+      const count = await this.#repairFrom(index, responses);
+      if (count > 0) {
+        repairedCount += count;
+        index += count;
+      } else if (mayDiscard && index === range.fromIndex && this.#isUnneeded(index, responses)) {
+        await this.#discardFrom(index);
+        break;
+      } else {
+        const hints = [...responses.values()].map(({ nextIndex }) => nextIndex);
+        index = Math.min(...hints.filter((hint) => hint > index));
+      }
+    }
+    return repairedCount;
+  }
+
+  /**
+   * Asks one peer after another for the damaged entries from `index` on.
+   * @param responses receives the responses without entries
+   * @returns how many entries were repaired
+   */
+  async #repairFrom(index: number, responses: Responses): Promise<number> {
+    const log = this.#log;
+    const { id, members } = this.#options.core();
+    for (const { id: peer } of members) {
+      const range = damageAt(log, index);
+      if (range === undefined || this.#isStopped) return 0;
+      if (peer === id || this.#silent.has(peer)) continue;
+      // A placeholder has the term of its anchor.
+      const anchorTerm = log.termAt(index);
+      let { throughIndex } = range;
+      while (log.termAt(throughIndex) > anchorTerm)
+        throughIndex = log.firstIndexOfTermAt(throughIndex) - 1;
+      const anchorIndex = log.nextKnownIndex(throughIndex);
+      const wanted = { fromIndex: index, throughIndex, anchorIndex, anchorTerm };
+      const result = await this.#fetch(peer, wanted);
+      if (result === null) this.#silent.add(peer);
+      else if (!Array.isArray(result)) responses.set(peer, result);
+      else if (!this.#isStopped) {
+        const count = await log.repair(result);
+        if (count > 0) return count;
+      }
+    }
+    return 0;
+  }
+
+  /** @returns null if the peer does not respond, or its entries are invalid */
+  async #fetch(
+    peer: NodeId,
+    wanted: Pick<RepairRequest, 'fromIndex' | 'throughIndex' | 'anchorIndex' | 'anchorTerm'>,
+  ): Promise<Entry[] | RepairResponse | null> {
+    const parts: Buffer[] = [];
+    let offset = 0;
+    let sizeBytes = 0;
+    do {
+      const response = await this.#ask(peer, { ...wanted, offset });
+      if (response?.outcome !== 'entries') return response;
+      if (response.body.length === 0) return null;
+      // The transport may reuse the memory of the body.
+      parts.push(Buffer.from(response.body));
+      offset += response.body.length;
+      sizeBytes ||= readEntryHeader(Buffer.concat(parts))?.sizeBytes ?? 0;
+    } while (offset < (sizeBytes || ENTRY_HEADER_SIZE_BYTES));
+    const bytes = Buffer.concat(parts);
+    const entries: Entry[] = [];
+    for (let at = 0; at < bytes.length; at += entries.at(-1)!.frame.length) {
+      const entry = readEntry(bytes.subarray(at));
+      if (entry?.index !== wanted.fromIndex + entries.length) return null;
+      entries.push(entry);
+    }
+    return entries;
+  }
+
+  #ask(
+    to: NodeId,
+    fields: Omit<RepairRequest, 'kind' | 'from' | 'to' | 'term' | 'id' | 'sizeBytesMax'>,
+  ): Promise<RepairResponse | null> {
+    const { core, transport, clock, timeoutMs, partBytes: sizeBytesMax } = this.#options;
+    if (this.#isStopped || !transport.isConnected(to)) return Promise.resolve(null);
+    const { id: from, term } = core();
+    const id = ++this.#requestId;
+    return new Promise((resolve) => {
+      const cancel = clock.setTimer(timeoutMs, () => this.#responded?.(null));
+      this.#responded = (response) => {
+        this.#responded = null;
+        cancel();
+        resolve(response);
+      };
+      transport.send({ kind: 'repair-request', from, to, term, id, ...fields, sizeBytesMax });
+    });
+  }
+
+  /**
+   * Whether the entries from `index` on can be replaced by ordinary replication: a majority lacks
+   * them, so they are not committed, or has deleted them, so a snapshot covers them. A log that is
+   * in use keeps deleted entries that it has applied: they only wait for its own retention.
+   */
+  #isUnneeded(index: number, responses: Responses): boolean {
+    const { voters, commitIndex } = this.#options.core();
+    if (this.#isStopped || damageAt(this.#log, index)?.fromIndex !== index) return false;
+    const isApplied = index <= this.#options.appliedIndex();
+    const lacking = voters.filter((voter) => {
+      const outcome = responses.get(voter)?.outcome;
+      if (outcome === 'deleted') return this.#log.isIncomplete || !isApplied;
+      return outcome === 'absent' && !isApplied && index > commitIndex;
+    });
+    return voters.length > 0 && lacking.length >= majority(voters.length);
+  }
+
+  async #discardFrom(index: number): Promise<void> {
+    this.#changesTail = true;
+    this.#options.logger.warn({ index }, 'discarding damaged log entries that are not needed');
+    await this.#options.parts.markLogUnverified();
+    if (!this.#isStopped) await this.#log.discardFrom(index);
+  }
+}
