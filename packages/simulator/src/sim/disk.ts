@@ -328,11 +328,13 @@ class SimFile implements DiskFile {
   }
 
   async read(position: number, lengthBytes: number): Promise<Buffer> {
-    return this.#inode.read(position, lengthBytes);
+    return this.readSync(position, lengthBytes);
   }
 
   readSync(position: number, lengthBytes: number): Buffer {
-    return this.#inode.read(position, lengthBytes);
+    if (this.#inode.isReadable(position, lengthBytes))
+      return this.#inode.read(position, lengthBytes);
+    throw Object.assign(new Error(`EIO: i/o error, read ${this.path}`), { code: 'EIO' });
   }
 
   truncate(sizeBytes: number): Promise<void> {

@@ -61,12 +61,19 @@ export class SimInode {
   /** The numbers of the pages that a failed sync left only in the cache. */
   readonly #forgotten = new Set<number>();
 
+  /** The numbers of the pages whose reads fail until they are written again. */
+  readonly #unreadable = new Set<number>();
+
   /** As the process sees it. */
   get sizeBytes(): number {
     return this.#cache.sizeBytes;
   }
 
   write(data: Buffer, position: number): void {
+    for (let at = position; this.#unreadable.size > 0 && at < position + data.length;) {
+      this.#unreadable.delete(pageOf(at));
+      at = pageEnd(at);
+    }
     this.#cache.write(data, position);
     this.#changes.push(this.#withWholePages({ kind: 'write', position, data }));
   }
@@ -74,6 +81,31 @@ export class SimInode {
   truncate(sizeBytes: number): void {
     this.#cache.resize(sizeBytes);
     this.#changes.push({ kind: 'truncate', sizeBytes });
+  }
+
+  /** Changes stored bytes as a faulty disk does, without a write. The size stays. */
+  corrupt(data: Buffer, position: number): void {
+    for (const bytes of [this.#cache, this.#persisted])
+      data.copy(bytes.view(position, data.length));
+  }
+
+  /** Shortens the file as a faulty file system does. */
+  cutOff(sizeBytes: number): void {
+    for (const bytes of [this.#cache, this.#persisted])
+      bytes.resize(Math.min(sizeBytes, bytes.sizeBytes));
+  }
+
+  /** Loses the page at `position`. Reads of it fail until a write replaces its sector. */
+  makeUnreadable(position: number): void {
+    this.corrupt(Buffer.alloc(PAGE_BYTES), pageOf(position) * PAGE_BYTES);
+    this.#unreadable.add(pageOf(position));
+  }
+
+  isReadable(position: number, lengthBytes: number): boolean {
+    const end = Math.min(position + lengthBytes, this.sizeBytes);
+    for (const page of this.#unreadable)
+      if (page * PAGE_BYTES < end && page >= pageOf(position) && position < end) return false;
+    return true;
   }
 
   /** A copy. */

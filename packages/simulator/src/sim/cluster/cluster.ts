@@ -18,7 +18,7 @@ import { SimNetwork } from '../network.js';
 import { SimNode } from './node.js';
 import { Operator } from './operator.js';
 import { type Mutation } from './mutations.js';
-import { nodeIds, type Scenario } from './scenario.js';
+import { damagesLogs, nodeIds, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
 
 /** Creates a workload. `acked` reports that an entry of a node's log was acknowledged. */
@@ -170,12 +170,35 @@ export class Cluster<A extends Application = Application> {
   heal(): void {
     this.nemesis.heal();
     this.load.stop();
+    if (this.scenario.flushDiskType === 'SYNC_FLUSH' && !damagesLogs(this.scenario))
+      this.#trustLogsIfNeeded();
+  }
+
+  /**
+   * Follows the guide for a group that waits for all replicas after a torn write, while one has
+   * lost its disk (R22, R40). Without damage, the torn entries were never acknowledged.
+   */
+  #trustLogsIfNeeded(): void {
+    this.world.schedule(10 * this.scenario.core.minElectionTimeoutMs!, null, 'operator', () => {
+      this.#trustLogsIfNeeded();
+      const voters = this.nodes.filter(({ id }) =>
+        this.nodes.some(({ driver }) =>
+          driver?.status().members.some((member) => member.id === id && member.voter),
+        ),
+      );
+      if (this.#leader() !== null || voters.every((node) => node.driver && node.takesPart)) return;
+      for (const node of voters) {
+        if (node.driver?.status().recovery !== 'log-unverified') continue;
+        node.trustsLog = true;
+        node.kill();
+      }
+    });
   }
 
   /** Finishes the workload, waits for the replicas to converge, and runs the final checks. */
   async converge(): Promise<void> {
     const { world, scenario } = this;
-    const deadlineMs = world.nowMs + scenario.livenessMs;
+    let deadlineMs = world.nowMs + scenario.livenessMs;
     const within = (done: () => boolean): Promise<void> =>
       world.run(() => world.nowMs >= deadlineMs || done());
     await within(() => this.#leader() !== null);
@@ -186,10 +209,28 @@ export class Cluster<A extends Application = Application> {
     if (!this.#settled()) this.#notConverged('the replicas did not converge');
     this.#sameDigests();
     await this.load.verdict();
+    if (damagesLogs(scenario)) {
+      await this.#expectRepairs();
+      deadlineMs = world.nowMs + scenario.livenessMs;
+    }
     this.#restartOne();
     await within(() => this.#leader() !== null && this.#settled());
     if (!this.#settled()) this.#notConverged('a restarted replica did not catch up');
     this.#sameDigests();
+  }
+
+  /** The scrub must find the remaining damage, and every log must get its original bytes back. */
+  async #expectRepairs(): Promise<void> {
+    const { world, scenario, nodes, nemesis } = this;
+    // No repair is due for what retention has deleted on the other nodes.
+    const firstIndex = Math.max(...nodes.map(({ log }) => log!.firstIndex));
+    const isDamaged = (node: SimNode): boolean => !nemesis.damage.isIntact(node, firstIndex);
+    for (let waitedMs = 0; nodes.some(isDamaged); waitedMs += scenario.core.minElectionTimeoutMs!) {
+      if (waitedMs > scenario.livenessMs)
+        world.violate('logs-repaired', `the log of n${nodes.find(isDamaged)!.id} stays damaged`);
+      const untilMs = world.nowMs + scenario.core.minElectionTimeoutMs!;
+      await world.run(() => world.nowMs >= untilMs);
+    }
   }
 
   /** Restarts one process from its disk. */
@@ -211,7 +252,7 @@ export class Cluster<A extends Application = Application> {
         `n${node.id} ${role.role}${role.writable ? '*' : ''} term=${status.term} leader=${status.leaderId ?? '-'} ` +
         `log=${status.firstIndex}..${status.lastIndex} durable=${status.durableIndex} commit=${status.commitIndex} ` +
         `applied=${status.appliedIndex} digest=${node.application?.digest() ?? '-'} queued=${status.queuedProposals} ` +
-        `waiting=${status.waitingEntries}${paused ? ' paused' : ''}`
+        `waiting=${status.waitingEntries} recovery=${status.recovery} damage=${status.repair?.damage.map(({ fromIndex }) => fromIndex).join() ?? '-'}${paused ? ' paused' : ''}`
       );
     });
   }

@@ -8,6 +8,7 @@ const core = (name: string): string => `raft/src/core/${name}.ts`;
 const log = (name: string): string => `broker-store/src/commitlog/${name}.ts`;
 const DRIVER = 'raft/src/driver/raft-driver.ts';
 const EARLY = 'raft/src/driver/early-acks.ts';
+const REPAIR = 'raft/src/driver/log-repair.ts';
 const VOTES = 'raft/src/log/file-hard-state-store.ts';
 const SLOTS = 'raft/src/log/two-slot-file.ts';
 
@@ -80,7 +81,7 @@ export const sourceMutations = {
   ]),
   'log-always-restarted': mutation('a snapshot install always discards the log', [
     'broker-store/src/install/install-inbox.ts',
-    'if (reaches(log, received))',
+    'if (log.isIncomplete || reaches(log, received))',
     'if (false)',
   ]),
   'half-is-enough': mutation('a majority is half of the replicas, rounded down', [
@@ -211,9 +212,38 @@ export const sourceMutations = {
   ]),
   'damage-skipped': mutation(
     'a corrupt entry in the middle of the log is treated as a torn write',
-    [log('recovery'), 'scanned.end < mark.durableEnd', 'false'],
-    [log('recovery'), 'scanned.end < mark.batchEnd', 'false'],
+    [log('recovery'), 'if (peers === void 0) return false;', 'return false;'],
   ),
+  'torn-tail-trusted': mutation('a replica that truncates its last batch votes as before', [
+    log('recovery'),
+    'await peers.tailLost(lost);',
+    ';',
+  ]),
+  'lost-entry-ignored': mutation('such a replica trusts a candidate that lacks the batch', [
+    core('vote'),
+    'return !covers(request, lastLostEntry.index, lastLostEntry.term);',
+    'return false;',
+  ]),
+  'incomplete-log-used': mutation('a replica takes part before it has repaired its log', [
+    REPAIR,
+    'return this.#log.isIncomplete || this.#changesTail;',
+    'return this.#changesTail;',
+  ]),
+  'damage-forgotten': mutation('damage that a running replica finds is not repaired', [
+    REPAIR,
+    'this.#log.watchDamage(() => this.wake());',
+    '',
+  ]),
+  'discarded-unproven': mutation('damaged entries are discarded when no peer responds', [
+    REPAIR,
+    'lacking.length >= majority(voters.length)',
+    'true',
+  ]),
+  'uncommitted-damage-kept': mutation('a damaged entry that no other replica has blocks its log', [
+    REPAIR,
+    'lacking.length >= majority(voters.length)',
+    'false',
+  ]),
   'retention-by-wall-clock': mutation(
     "retention measures segment age with the machine's wall clock",
     [

@@ -21,8 +21,9 @@ export interface WatchedNode {
   readonly durable: DurableView;
   /** Its process has followed a leader. */
   readonly hasFollowed: boolean;
-  /** Whether the entry at `index` may have been lost in a power loss with ASYNC_FLUSH. */
+  /** Whether the entry at `index` may be damaged, or lost in a power loss with ASYNC_FLUSH. */
   mayHaveLost(index: number): boolean;
+  mayBeDamaged(index: number): boolean;
   /** Whether the entry at `index` was compacted, so that the saved state covers it. */
   isPast(index: number): boolean;
   /** Entries `fromIndex` .. `throughIndex` of the log as the process sees it. */
@@ -378,7 +379,7 @@ class EffectsAfterSync implements Invariant {
     const verified = this.#verified.get(node.id) ?? 0;
     if (matchIndex <= verified) return;
     for (const entry of node.read(verified + 1, matchIndex)) {
-      if (node.durable.holds(entry)) continue;
+      if (node.durable.holds(entry) || node.mayBeDamaged(entry.index)) continue;
       this.#world.violate(
         this.name,
         `n${node.id} acknowledges entries through ${matchIndex}, but entry ${entry.index} is not durable`,

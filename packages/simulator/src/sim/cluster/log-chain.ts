@@ -1,5 +1,5 @@
 import { assert, crc32 } from '@raftmq/base';
-import { ENTRY_HEADER_SIZE_BYTES, type Entry, type LogStorage } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 
 /**
  * A chained checksum per log index: two logs with the same checksum at an index are equal up to
@@ -32,15 +32,10 @@ export class LogChain {
   }
 
   /** Rebuilds the chain from a recovered log. `baseChecksum` is the one before its first entry. */
-  rebuild(log: LogStorage, baseChecksum: number): void {
-    this.#baseIndex = log.firstIndex - 1;
+  rebuild(baseIndex: number, baseChecksum: number, entries: readonly Entry[]): void {
+    this.#baseIndex = baseIndex;
     this.#checksums.length = 0;
     this.#checksums.push(baseChecksum);
-    for (let index = log.firstIndex; index <= log.lastIndex;) {
-      for (const entry of log.read(index, log.lastIndex, 1024 * 1024)) {
-        this.append(entry);
-        index = entry.index + 1;
-      }
-    }
+    for (const entry of entries) this.append(entry);
   }
 }

@@ -1,7 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { type DiskError } from '../disk.js';
 import { type SimNetwork, type LinkMode } from '../network.js';
-import { planBitRot } from './bit-rot.js';
+import { LogDamage } from './log-damage.js';
 import { type SimNode } from './node.js';
 import { type FaultKind, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
@@ -22,6 +22,7 @@ const CRITICAL_SYNC_PATHS: readonly RegExp[] = [
 
 /** Injects the scenario's faults. Faults last a random time, and may overlap on any nodes. */
 export class Nemesis {
+  readonly damage: LogDamage;
   readonly #world: World;
   readonly #random: Prng;
   readonly #scenario: Scenario;
@@ -42,6 +43,7 @@ export class Nemesis {
     this.#scenario = scenario;
     this.#nodes = nodes;
     this.#network = network;
+    this.damage = new LogDamage(world, random.fork('log damage'), nodes);
   }
 
   /** Whether faults are still being injected. */
@@ -182,9 +184,20 @@ export class Nemesis {
         return;
       case 'power-loss-behind':
         return this.#loseBehind(lengthMs, (node) => node.powerLoss());
-      case 'bit-rot':
-        if (victim.serving) this.#later(lengthMs, planBitRot(victim, this.#random));
+      case 'log-damage':
+        for (const node of this.#nodes.filter(() => this.#random.withProbability(0.5))) {
+          // Retention deletes the segment from which a damaged header would be rebuilt.
+          this.damage.anywhere(node, this.#scenario.compactEveryMs === Infinity);
+          this.#later(lengthMs, () => node.boot());
+        }
         return;
+      case 'damaged-last-entry':
+        return this.#loseBehind(lengthMs, (node) => {
+          node.kill();
+          this.damage.lastEntry(node);
+        });
+      case 'damaged-uncommitted-entry':
+        return this.#damageUncommitted(lengthMs);
       case 'old-copy':
         return this.#restoreOldCopy(lengthMs);
       case 'clean-restart':
@@ -243,6 +256,21 @@ export class Nemesis {
       case 'narrow-link':
         return this.#narrow(victim, this.#random.pick(this.#nodes), lengthMs);
     }
+  }
+
+  /** A leader writes entries that no follower receives. One is damaged before it restarts. */
+  #damageUncommitted(lengthMs: number): void {
+    const leader = this.#leader();
+    const isHealthy = (node: SimNode): boolean =>
+      node.driver?.status().recovery === 'none' && this.damage.isIntact(node);
+    if (leader === null || !this.#nodes.every(isHealthy)) return;
+    const unitMs = this.#scenario.core.minElectionTimeoutMs!;
+    this.#partition([leader], unitMs + lengthMs);
+    this.#later(unitMs / 2, () => {
+      if (!this.#nodes.every(isHealthy) || !this.damage.soleCopy(leader)) return;
+      leader.kill();
+      leader.boot();
+    });
   }
 
   /** Affects one node at a time: if a majority lost data, no guarantee would hold. */

@@ -1,9 +1,10 @@
-import { errorText, isMqError, silentLogger, type Clock, type Disk, type Prng } from '@raftmq/base';
+import { errorText, silentLogger, type Clock, type Disk, type Prng } from '@raftmq/base';
 import { type CommitLog, InstallInbox, SavedStateSource } from '@raftmq/broker-store';
 import {
   BootManifest,
   GroupClock,
   FileHardStateStore,
+  namedMembers,
   type PeerRegistry,
   RaftDriver,
   type Entry,
@@ -26,13 +27,16 @@ import {
   type Mutation,
 } from './mutations.js';
 import { PowerLossTracker } from './power-loss-tracker.js';
-import { type Scenario } from './scenario.js';
+import { damagesLogs, type Scenario } from './scenario.js';
 import { NodeConfig } from './node-config.js';
 import { WatchedLog } from './watched-log.js';
 import { WatchedMachine } from './watched-machine.js';
 import { type World } from '../world.js';
 
 const IDLE: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
+
+/** How much of its log a node verifies at a time, in scenarios that damage logs. */
+const SCRUB_BYTES = 16 * 1024;
 
 /** What all nodes of a run share. */
 interface NodeContext {
@@ -90,12 +94,25 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** As of the end of the last process. */
   #hadState = true;
   hasFollowed = false;
+  /** How often a process has opened the log and truncated what it had to. */
+  starts = 0;
+  /** Like the broker setting `trustLogAfterPowerLoss`, for the next start. */
+  trustsLog = false;
+  /**
+   * In scenarios that damage logs: every entry that this node has appended, by index and term. The
+   * checks read these, so that only the code under test finds the damage.
+   */
+  readonly #appended: Map<string, Entry> | null;
+  /** The entries of the log, in such scenarios. */
+  #held: Entry[] = [];
+  #damagedThroughIndex = 0;
 
   constructor(id: NodeId, shared: NodeContext, host: ApplicationHost<A>, random: Prng) {
     const { world, scenario } = shared;
     this.id = id;
     this.nodeConfig = new NodeConfig(id, scenario, shared.mutation);
     this.#shared = shared;
+    this.#appended = damagesLogs(scenario) ? new Map() : null;
     this.#host = host;
     this.#random = random;
     this.#diskErrors = random.fork('disk errors');
@@ -185,7 +202,20 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   mayHaveLost(index: number): boolean {
-    return this.#power.mayHaveLost(index);
+    return this.#power.mayHaveLost(index) || this.mayBeDamaged(index);
+  }
+
+  mayBeDamaged(index: number): boolean {
+    return index <= this.#damagedThroughIndex;
+  }
+
+  damagedThrough(index: number): void {
+    this.#damagedThroughIndex = Math.max(this.#damagedThroughIndex, index);
+  }
+
+  /** The entries that the log should have. Only for scenarios that damage logs. */
+  heldEntries(): readonly Entry[] {
+    return this.#held.filter(({ index }) => !this.isPast(index));
   }
 
   get #acknowledgesUnsynced(): boolean {
@@ -200,6 +230,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   read(fromIndex: number, throughIndex: number): readonly Entry[] {
     const log = this.#log!;
     const entries: Entry[] = [];
+    if (this.#appended !== null) {
+      for (let index = Math.max(fromIndex, log.firstIndex); index <= throughIndex; index++)
+        entries.push(this.#appended.get(`${index}/${log.termAt(index)}`)!);
+      return entries;
+    }
     for (let index = Math.max(fromIndex, log.firstIndex); index <= throughIndex;) {
       entries.push(...log.read(index, throughIndex, 1024 * 1024));
       index = entries[entries.length - 1]!.index + 1;
@@ -218,24 +253,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return this.#shared.invariants();
   }
 
-  /**
-   * Starts a process, unless one is running. Startup takes some virtual time.
-   * @param repair for a corrupted log: called after the process refuses to start, before the next
-   *   attempt
-   */
-  boot(repair?: () => void): void {
+  /** Starts a process, unless one is running. Startup takes some virtual time. */
+  boot(): void {
     if (this.#simProcess !== null || this.nodeConfig.isEmpty) return;
     const simProcess: SimProcess = { node: this.id, alive: true, pausedUntilMs: 0 };
     this.#simProcess = simProcess;
     this.#stopping = false;
     this.#shared.world.note(this.id, 'boot');
     this.#start(simProcess).catch((error: unknown) => {
-      if (!simProcess.alive) return;
-      if (repair === undefined || !isMqError(error) || error.code !== 'LOG_CORRUPTED')
-        return this.#failed('restart', error);
-      this.#die('refuses to start with a corrupted log', true);
-      repair();
-      this.boot();
+      if (simProcess.alive) this.#failed('restart', error);
     });
   }
 
@@ -380,7 +406,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const clock = mutation === 'time-jumps' ? machineClock : groupClock;
     this.#clocks = [clock, machineClock];
     this.hasFollowed = false;
-    const manifest = this.#acknowledgesUnsynced ? await this.#openManifest(disk) : null;
+    const manifest = await this.#openManifest(disk);
     const installDirectory = `${this.#directory}/install`;
     const inbox = await InstallInbox.open({ disk, directory: installDirectory, logger });
     const log = await inbox.openLog({
@@ -398,6 +424,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       logger,
       clock,
       onFailure: (error) => this.#failed('no-crash', error),
+      peers: {
+        hasPeers: (membership) =>
+          !this.nodeConfig.forgetPeers &&
+          (namedMembers(membership) ?? this.nodeConfig.voters).length > 1,
+        tailLost: (last) => manifest.markLogUnverified(last),
+      },
     });
     const hardState = new FileHardStateStore({
       disk,
@@ -413,12 +445,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
           onFailure: (error) => this.#failed('no-crash', error),
         })
       : null;
-    for (const invariant of this.invariants) invariant.opened?.(this, log);
-    this.chain.rebuild(log, this.#shared.committed.checksumAt(log.firstIndex - 1));
-    this.#power.seen();
-    for (const invariant of this.invariants) invariant.booted?.(this);
-    this.#log = log;
+    this.#opened(log);
     this.#manifest = manifest;
+    this.trustsLog = false;
     this.#peerRegistry = peerRegistry;
     const application = await this.#host.open({
       simProcess,
@@ -453,10 +482,20 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       ...(peerRegistry === null
         ? {}
         : { replicaState: this.nodeConfig.replicaState(peerRegistry) }),
-      ...(manifest === null || mutation === 'power-loss-ignored'
-        ? {}
-        : { logVerification: manifest }),
-      installSnapshot: { source: this.#source, inbox, received: () => this.#restartProcess() },
+      ...(mutation === 'power-loss-ignored' ? {} : { logVerification: manifest }),
+      installSnapshot: {
+        source: this.#source,
+        inbox,
+        received: () => {
+          this.#installs++;
+          this.#restartProcess();
+        },
+      },
+      logRepair: {
+        log,
+        markLogUnverified: () => manifest.markLogUnverified(null),
+        reopen: () => this.#restartProcess(),
+      },
       onSuperseded: () => this.#shared.onSuperseded?.(this),
       transport: network.transport(simProcess),
       stateMachine: machine,
@@ -470,11 +509,39 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     application.attach(driver);
     await driver.start();
     application.started();
+    if (this.#appended !== null) this.#scrub(simProcess, log, 0);
   }
 
-  /** Restarts the process cleanly to install the snapshot in its inbox. */
+  #opened(log: CommitLog): void {
+    const { world, committed } = this.#shared;
+    if (log.isIncomplete && this.#appended === null)
+      world.violate('no-false-damage', `n${this.id} finds damage in its log after a mere crash`);
+    // The checks keep what they know of the last process until the log is repaired.
+    if (!log.isIncomplete) for (const invariant of this.invariants) invariant.opened?.(this, log);
+    this.#log = log;
+    this.starts++;
+    if (log.isIncomplete) return world.note(this.id, 'repairs its log before it takes part');
+    const entries = this.read(log.firstIndex, log.lastIndex);
+    if (this.#appended !== null) this.#held = [...entries];
+    this.chain.rebuild(log.firstIndex - 1, committed.checksumAt(log.firstIndex - 1), entries);
+    this.#power.seen();
+    for (const invariant of this.invariants) invariant.booted?.(this);
+  }
+
+  /** Verifies the log again and again, as the broker's scrub does. */
+  #scrub(simProcess: SimProcess, log: CommitLog, fromPosition: number): void {
+    const { world, scenario } = this.#shared;
+    world.schedule(scenario.core.minElectionTimeoutMs! / 2, simProcess, 'scrub', () => {
+      if (this.#stopping) return;
+      log.verify(fromPosition, SCRUB_BYTES).then(
+        (next) => this.#scrub(simProcess, log, next < log.durablePosition ? next : 0),
+        (error: unknown) => this.#failed('no-crash', error),
+      );
+    });
+  }
+
+  /** Restarts the process cleanly, to install a snapshot or to open a repaired log. */
   #restartProcess(): void {
-    this.#installs++;
     this.#isRestarting = true;
     this.stopCleanly();
   }
@@ -485,14 +552,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #openManifest(disk: Disk): Promise<BootManifest> {
+    const trustLog = this.trustsLog;
     return BootManifest.open({
       disk,
       directory: `${this.#directory}/raft`,
       logger: silentLogger,
       isKnown: this.chain.lastIndex > 0,
       bootId: this.#power.bootId,
-      unsynced: true,
-      trustLog: false,
+      unsynced: this.#acknowledgesUnsynced,
+      trustLog,
       mark: (path, text) => this.disk.writeAtOnce(path, text),
     });
   }
@@ -526,7 +594,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     }
     const invariants = this.#shared.invariants();
     for (const invariant of invariants) invariant.appending?.(this, entries);
+    if (this.#appended !== null)
+      this.#held = [...this.#held.filter(({ index }) => index < first.index), ...entries];
     for (const entry of entries) {
+      this.#appended?.set(`${entry.index}/${entry.term}`, entry);
       const checksum = this.chain.append(entry);
       for (const invariant of invariants) invariant.appended?.(this, entry, checksum);
     }

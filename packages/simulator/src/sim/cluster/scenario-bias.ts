@@ -32,9 +32,23 @@ const BIASES: readonly Bias[] = [
   }),
 ];
 
+function damaged(scenario: Scenario, others: Scenario['faults']): Partial<Scenario> {
+  const { nodeCount, burstMax } = scenario;
+  return { faults: ['log-damage', 'log-damage', 'log-damage', ...others], nodeCount, burstMax };
+}
+
 /** Faults that no other seeds have, keyed by `seed % 50`. */
 const RARE_BIASES: Readonly<Record<number, Bias>> = {
-  15: () => ({ faults: ['bit-rot'], segmentSizeBytes: 200_000 }),
+  // Damaged logs on all nodes, together with the other faults.
+  5: (scenario) => damaged(scenario, ['kill', 'clean-restart', 'partition', 'transfer']),
+  15: (scenario) => damaged(scenario, ['power-loss', 'power-loss-all', 'disk-stall']),
+  25: (_, unitMs) => ({
+    faults: ['damaged-last-entry'],
+    faultEveryMs: unitMs * 4,
+    faultLengthMaxMs: unitMs * 4,
+    thinkMs: unitMs * 0.2,
+  }),
+  45: (_, unitMs) => ({ faults: ['damaged-uncommitted-entry'], thinkMs: unitMs * 0.05 }),
   // Time-based retention while clocks jump.
   35: ({ recordBytesMax }, unitMs) => ({
     faults: ['wall-jump', 'clock-glitch', 'transfer'],

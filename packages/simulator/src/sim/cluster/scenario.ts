@@ -35,9 +35,10 @@ const clockFaultKinds = ['clock-glitch', 'clock-drift'] as const;
 const linkFaultKinds = ['narrow-link'] as const;
 /** Drawn when the leader must stay: it can tolerate one stalled follower. */
 const stableLeaderFaultKinds = ['stall-follower'] as const;
+/** Only in biased scenarios; see log-damage.ts. */
+const damageFaultKinds = ['log-damage', 'damaged-last-entry', 'damaged-uncommitted-entry'] as const;
 export type FaultKind =
-  // Only in biased scenarios.
-  | 'bit-rot'
+  | (typeof damageFaultKinds)[number]
   | (typeof faultKinds)[number]
   | (typeof diskFaultKinds)[number]
   | (typeof failedSyncKinds)[number]
@@ -104,6 +105,11 @@ export interface Scenario {
   readonly wallSkewMaxMs: number;
   /** The possible sizes of a wall clock jump. */
   readonly wallJumpsMs: readonly number[];
+}
+
+/** Whether the scenario damages log files. */
+export function damagesLogs({ faults }: Scenario): boolean {
+  return damageFaultKinds.some((kind) => faults.includes(kind));
 }
 
 /** Ids of all nodes, ascending. */

@@ -1,0 +1,213 @@
+/*
+ * The storage fault model for log files: flipped bits, zeroed, misdirected and unreadable pages, and
+ * truncated and missing segments, on any number of nodes, running or not.
+ *
+ * Invariant of the faults: every entry that they touch keeps an intact copy on another node. The
+ * group must then lose nothing, and repair every log (R39, R40).
+ */
+import { crc32, readInt64, type Prng } from '@raftmq/base';
+import { entryEnd, type Entry } from '@raftmq/raft';
+import { type SimInode } from '../sim-inode.js';
+import { type World } from '../world.js';
+import { type SimNode } from './node.js';
+
+const PAGE_BYTES = 4096;
+const HEAD_BYTES = 3 * PAGE_BYTES;
+const MARK_CHECKSUM_AT = 32;
+
+interface SegmentFile {
+  readonly path: string;
+  readonly inode: SimInode;
+  /** The position of its first entry. */
+  readonly start: number;
+}
+
+/** A fault that has been drawn, and the bytes of its file that it would destroy. */
+interface Fault {
+  readonly name: string;
+  readonly fromOffset: number;
+  readonly endOffset: number;
+  readonly inject: () => void;
+}
+
+/** Damages the logs of a group. */
+export class LogDamage {
+  readonly #world: World;
+  readonly #random: Prng;
+  readonly #nodes: readonly SimNode[];
+  /** Entries that are intact on disk, but that a restart would truncate with a damaged batch. */
+  readonly #atRisk = new Map<SimNode, { readonly starts: number; readonly fromIndex: number }>();
+
+  constructor(world: World, random: Prng, nodes: readonly SimNode[]) {
+    this.#world = world;
+    this.#random = random;
+    this.#nodes = nodes;
+  }
+
+  /** Damages a random part of the node's log, unless that would destroy the last copy of an entry. */
+  anywhere(node: SimNode, mayDamageHead: boolean): void {
+    const files = segmentsOf(node);
+    const entries = node.heldEntries();
+    if (entries.length === 0 || files.length === 0) return;
+    if (mayDamageHead && this.#random.withProbability(0.15)) return this.#head(node, files);
+    // Recent entries are the ones that elections and replication depend on.
+    const recent = this.#random.withProbability(0.5) ? entries.slice(-8) : entries;
+    this.#damage(node, this.#random.pick(recent), false);
+  }
+
+  /** Flips a bit in the last entry of a node that has just crashed. */
+  lastEntry(node: SimNode): void {
+    const entry = node.heldEntries().at(-1);
+    if (entry !== undefined) this.#damage(node, entry, true);
+  }
+
+  /**
+   * Flips a bit in an entry that only this node has, and that a later batch has marked as durable.
+   * @returns whether the node has such an entry
+   */
+  soleCopy(node: SimNode): boolean {
+    const others = this.#nodes.filter((other) => other !== node);
+    const file = segmentsOf(node).at(-1)!;
+    const entry = node
+      .heldEntries()
+      .find((one) => others.every(({ chain }) => chain.at(one.index) !== node.chain.at(one.index)));
+    if (entry === undefined || entry.position < file.start) return false;
+    if (entryEnd(entry) > (marksOf(file)[0] ?? 0)) return false;
+    this.#inject(node, this.#flip(file, entry), entry.index);
+    return true;
+  }
+
+  /** Whether the node's disk has every entry of its log, from `fromIndex` on. */
+  isIntact(node: SimNode, fromIndex = 0): boolean {
+    const written = node.heldEntries().filter(({ index }) => index >= fromIndex);
+    return written.every((entry) => !node.mayBeDamaged(entry.index) || node.durable.holds(entry));
+  }
+
+  #damage(node: SimNode, entry: Entry, isFlip: boolean): void {
+    const files = segmentsOf(node);
+    const file = files.findLast(({ start }) => start <= entry.position);
+    if (file === undefined || !this.#holds(node, entry) || !files.every(hasIntactHead)) return;
+    const fault = isFlip ? this.#flip(file, entry) : this.#draw(node, files, file, entry);
+    const from = file.start + Math.max(0, fault.fromOffset - HEAD_BYTES);
+    let end = file.start + fault.endOffset - HEAD_BYTES;
+    // Recovery cannot tell damage in the last batch from a torn write, and truncates the log there.
+    const last = files.at(-1)!;
+    const reachesTail = file === last && end >= marksOf(last)[0]!;
+    if (reachesTail) end = Infinity;
+    const lost = node.heldEntries().filter((one) => entryEnd(one) > from && one.position < end);
+    const hasCopy = (one: Entry): boolean =>
+      this.#nodes.some((other) => other !== node && other.takesPart && this.#holds(other, one));
+    if (!lost.every(hasCopy)) return;
+    const fromIndex = lost[0]?.index ?? entry.index;
+    if (reachesTail) {
+      const before = this.#atRisk.get(node);
+      const earlier = before?.starts === node.starts ? before.fromIndex : Infinity;
+      this.#atRisk.set(node, { starts: node.starts, fromIndex: Math.min(earlier, fromIndex) });
+    }
+    this.#inject(node, fault, lost.at(-1)?.index ?? entry.index);
+  }
+
+  #draw(node: SimNode, files: readonly SegmentFile[], file: SegmentFile, entry: Entry): Fault {
+    const random = this.#random;
+    const { path, inode } = file;
+    const at = this.#offsetIn(file, entry);
+    const pageAt = at - (at % PAGE_BYTES);
+    const page = (name: string, inject: () => void): Fault => ({
+      name: `${name} page at ${pageAt} of ${path}`,
+      fromOffset: pageAt,
+      endOffset: Math.min(pageAt + PAGE_BYTES, inode.sizeBytes),
+      inject,
+    });
+    const rest = (name: string, fromOffset: number, inject: () => void): Fault => ({
+      name: `${path} ${name}`,
+      fromOffset,
+      endOffset: inode.sizeBytes,
+      inject: () => {
+        node.kill();
+        inject();
+      },
+    });
+    switch (
+      random.pick(['flip', 'flip', 'flip', 'zero', 'misdirect', 'error', 'cut', 'remove'] as const)
+    ) {
+      case 'flip':
+        return this.#flip(file, entry);
+      case 'zero':
+        return page('zeroed', () => inode.corrupt(Buffer.alloc(PAGE_BYTES), pageAt));
+      case 'misdirect': {
+        const source = random.pick(files).inode;
+        const sourceAt = PAGE_BYTES * random.integer(0, Math.floor(source.sizeBytes / PAGE_BYTES));
+        return page('misdirected', () => inode.corrupt(source.read(sourceAt, PAGE_BYTES), pageAt));
+      }
+      case 'error':
+        return page('unreadable', () => inode.makeUnreadable(pageAt));
+      case 'cut':
+        return rest(`truncated to ${at} bytes`, at, () => inode.cutOff(at));
+      case 'remove':
+        // Nothing but the first segment says where the log begins.
+        if (file === files[0]) return this.#flip(file, entry);
+        return rest('removed', 0, () => {
+          node.disk.directory.unlink(path);
+          node.disk.directory.syncAll();
+        });
+    }
+  }
+
+  #flip(file: SegmentFile, entry: Entry): Fault {
+    const at = this.#offsetIn(file, entry);
+    const flipped = Buffer.of(file.inode.read(at, 1)[0]! ^ (1 << this.#random.integer(0, 7)));
+    const inject = (): void => file.inode.corrupt(flipped, at);
+    const name = `flipped bit in entry ${entry.index}, at ${at} of ${file.path}`;
+    return { name, fromOffset: at, endOffset: at + 1, inject };
+  }
+
+  #offsetIn({ start }: SegmentFile, { position, frame }: Entry): number {
+    return HEAD_BYTES + position - start + this.#random.integer(0, frame.length - 1);
+  }
+
+  /** Zeroes the header or a mark of a segment. The rest of the log must be intact to rebuild it. */
+  #head(node: SimNode, files: readonly SegmentFile[]): void {
+    if (!files.every(hasIntactHead) || !this.isIntact(node) || node.log?.isIncomplete !== false)
+      return;
+    const { path, inode } = this.#random.pick(files);
+    const at = PAGE_BYTES * this.#random.integer(0, 2);
+    this.#world.note(node.id, `damage: zeroed page at ${at} of ${path}`);
+    inode.corrupt(Buffer.alloc(PAGE_BYTES), at);
+  }
+
+  #inject(node: SimNode, { name, inject }: Fault, throughIndex: number): void {
+    this.#world.note(node.id, `damage: ${name}`);
+    node.damagedThrough(throughIndex);
+    inject();
+  }
+
+  #holds(node: SimNode, entry: Entry): boolean {
+    const risk = this.#atRisk.get(node);
+    if (risk?.starts === node.starts && entry.index >= risk.fromIndex) return false;
+    return node.durable.holds(entry);
+  }
+}
+
+function segmentsOf(node: SimNode): SegmentFile[] {
+  return [...node.disk.directory.files()]
+    .filter(([path]) => /commitlog\/\d+$/.test(path))
+    .map(([path, inode]) => ({ path, inode, start: Number(path.slice(-20)) }))
+    .sort((a, b) => a.start - b.start);
+}
+
+/** Returns the durable end of each valid mark, the lowest first. */
+function marksOf({ inode }: SegmentFile): number[] {
+  return [1, 2]
+    .map((page) => inode.read(page * PAGE_BYTES, MARK_CHECKSUM_AT + 4))
+    .filter(
+      (mark) =>
+        mark.length > MARK_CHECKSUM_AT &&
+        mark.readUInt32BE(MARK_CHECKSUM_AT) === crc32(mark.subarray(0, MARK_CHECKSUM_AT)),
+    )
+    .map((mark) => readInt64(mark, 16))
+    .sort((a, b) => a - b);
+}
+
+function hasIntactHead(file: SegmentFile): boolean {
+  return file.inode.read(0, 4).toString('latin1') === 'RMQS' && marksOf(file).length === 2;
+}
