@@ -117,6 +117,10 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/lite-topics.ts',
     summary: 'memory and send latency with many lite topics',
   },
+  'log-repair': {
+    source: 'bench/log-repair.ts',
+    summary: 'bytes transferred to repair one damaged entry in a log of 1 GiB',
+  },
   'noisy-tenant': {
     source: 'bench/noisy-tenant.ts',
     summary: 'send latency beside a tenant that floods at ten times its quota',

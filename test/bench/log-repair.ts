@@ -1,0 +1,69 @@
+/*
+ * Measures how much the repair of one damaged log entry transfers, and exits with code 1 unless
+ * that is below 1% of the log. The figure is all loopback traffic during the repair, so it is an
+ * upper bound. Needs Linux, and three times the size of the log on disk.
+ *
+ *   npm run bench -- log-repair [--mib 1024]
+ */
+import { randomBytes } from 'node:crypto';
+import { closeSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { startCluster } from '../harness/index.js';
+import { say } from '../say.js';
+
+const MIB = 1024 * 1024;
+const SHARE_MAX = 0.01;
+const TOPIC = 'log-repair';
+/** A byte of the first segment that is within the first batch of messages. */
+const DAMAGED_OFFSET = 100_000;
+
+const { values } = parseArgs({ options: { mib: { type: 'string', default: '1024' } } });
+
+function loopbackBytes(): number {
+  return Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync('/proc/net/dev', 'utf8'))![1]);
+}
+
+function flipBit(path: string): void {
+  const [file, byte] = [openSync(path, 'r+'), Buffer.alloc(1)];
+  readSync(file, byte, 0, 1, DAMAGED_OFFSET);
+  writeSync(file, Buffer.of(byte[0]! ^ 1), 0, 1, DAMAGED_OFFSET);
+  closeSync(file);
+}
+
+async function main(): Promise<boolean> {
+  const cluster = await startCluster({ replicas: 3, processes: true });
+  try {
+    await cluster.createTopic(TOPIC);
+    const leader = await cluster.leader();
+    const producer = await cluster.producer({ endpoints: leader.grpc });
+    const batch = Array.from({ length: 64 }, () => ({ topic: TOPIC, body: randomBytes(16_384) }));
+    for (let mib = 1; mib <= Number(values.mib); mib++) {
+      await producer.sendBatch(batch);
+      if (mib % 128 === 0) say(`sent ${mib} MiB`);
+    }
+    await cluster.converged();
+    const logBytes = await leader.metric('raftmq_store_log_bytes');
+    const subscriptions = { [TOPIC]: '*' };
+    const consumer = await cluster.simpleConsumer({ group: TOPIC, subscriptions, awaitMs: 0 });
+
+    flipBit(join(leader.dataDir, 'commitlog', '0'.repeat(20)));
+    const bytesBefore = loopbackBytes();
+    await consumer.receive(16, 10_000).catch(() => undefined);
+    const repairedBytes = await cluster.eventually('the entry is repaired', async () => {
+      const bytes = await leader.metric('raftmq_store_log_repaired_bytes_total');
+      return bytes > 0 && bytes;
+    });
+    const transferredBytes = loopbackBytes() - bytesBefore;
+    const share = transferredBytes / logBytes;
+    say(
+      `log ${Math.round(logBytes / MIB)} MiB, entry ${repairedBytes} bytes, ` +
+        `transferred at most ${transferredBytes} bytes: ${(100 * share).toFixed(2)}% of the log`,
+    );
+    return share < SHARE_MAX;
+  } finally {
+    await cluster.stop();
+  }
+}
+
+void main().then((passed) => process.exit(passed ? 0 : 1));
