@@ -28,7 +28,7 @@ const sections = [
     `install rocketmq-scripts compose kubernetes console load-balancers
      production security users tls audit quotas apply
      monitoring scaling master-slave upgrade
-     backup disaster-recovery mirror migration troubleshooting debug-bundle`,
+     backup disk-faults disaster-recovery mirror migration troubleshooting debug-bundle`,
     true,
   ),
   section(
