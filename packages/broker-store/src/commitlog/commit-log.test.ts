@@ -82,7 +82,7 @@ describe('CommitLog', () => {
     const appends = entries.map((entry) => log.append([entry]));
     disk.releaseSyncs();
     await Promise.all(appends);
-    const batch = ['mark 0', 'write 0', 'sync 0'];
+    const batch = ['write 0', 'mark 0', 'sync 0'];
     expect(disk.notes).toEqual([...batch, ...batch]);
     expect(log.counters).toMatchObject({ batches: 2, syncs: 2, pendingBytes: 0 });
     expect(log.counters.appendedBytes).toBe(log.endPosition);
@@ -128,8 +128,8 @@ describe('CommitLog', () => {
       'syncdir commitlog',
       'mark 0',
       'sync 0',
-      'mark 60056',
       'write 60056',
+      'mark 60056',
       'sync 60056',
     ]);
     await log.append([...third, ...fourth]);

@@ -26,8 +26,8 @@ describe('truncating the tail', () => {
       'sync 0',
       'truncate 0',
       'sync 0',
-      'mark 0',
       'write 0',
+      'mark 0',
       'sync 0',
     ]);
     await log.close();
@@ -58,8 +58,8 @@ describe('truncating the tail', () => {
       'syncdir commitlog',
       'truncate 0',
       'sync 0',
-      'mark 0',
       'write 0',
+      'mark 0',
       'sync 0',
     ]);
     expect(frames(readAll(again)).slice(0, 2)).toEqual(frames(old.slice(0, 2)));
@@ -209,9 +209,9 @@ describe('writes on the event loop', () => {
     const log = await fixture.open({ segmentSizeBytes: '1048576' }, disk);
     const small = makeEntries({ count: 3 });
     const [large] = makeEntriesBehind(small[2]!, { count: 1, payloadBytes: 70_000 });
-    expect(await blockingWritesOf(log, small[0]!, 20)).toEqual(['mark', 'write']);
+    expect(await blockingWritesOf(log, small[0]!, 20)).toEqual(['write', 'mark']);
     expect(await blockingWritesOf(log, small[1]!)).toEqual([]);
-    expect(await blockingWritesOf(log, small[2]!)).toEqual(['mark', 'write']);
+    expect(await blockingWritesOf(log, small[2]!)).toEqual(['write', 'mark']);
     expect(await blockingWritesOf(log, large!)).toEqual(['mark']);
     await log.close();
     const again = await fixture.open();

@@ -157,7 +157,7 @@ describe('damage that no crash explains', () => {
         expect(frames(outcome as Entry[])).toEqual(frames(entries));
       }
     }
-    expect(refusals).toBeGreaterThanOrEqual(6 * 96 + 44);
+    expect(refusals).toBe(6 * 96);
   });
 
   it('names file, byte and index', async () => {
@@ -286,15 +286,16 @@ describe('files of the directory', () => {
     },
   );
 
-  it('may be a first segment that was never finished, but not a damaged one with entries', async () => {
+  it('may be a first segment that was never finished, or one with entries whose header is damaged', async () => {
     fs.mkdirSync(fixture.directory);
     fs.writeFileSync(fixture.segment(0), Buffer.alloc(50));
     expect(await openedEntries()).toEqual([]);
-    await written(makeEntries({ count: 1 }));
+    const entries = makeEntries({ count: 1 });
+    await written(entries);
     const bytes = fs.readFileSync(fixture.segment(0));
     bytes[3]! ^= 1;
     fs.writeFileSync(fixture.segment(0), bytes);
-    await expect(fixture.open()).rejects.toMatchObject(refused('the segment header is damaged'));
+    expect(frames(await openedEntries())).toEqual(frames(entries));
   });
 
   it('must exist when the replica has had a log', async () => {

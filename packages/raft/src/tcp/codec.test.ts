@@ -57,18 +57,6 @@ const stateRequest = {
 const routed = { from: 1, to: 0, term: 9, id: BIG };
 const messages: readonly PeerMessage[] = [
   {
-    kind: 'repair-request',
-    ...routed,
-    fromIndex: 5,
-    throughIndex: 7,
-    anchorIndex: 8,
-    anchorTerm: 2,
-    offset: 65_536,
-    sizeBytesMax: 131_072,
-  },
-  { kind: 'repair-response', ...routed, outcome: 'entries', nextIndex: 0, body: Buffer.from('e') },
-  { kind: 'repair-response', ...routed, outcome: 'damaged', nextIndex: 6, body: Buffer.alloc(0) },
-  {
     kind: 'vote-request',
     from: 0,
     to: 1,
@@ -155,6 +143,18 @@ const messages: readonly PeerMessage[] = [
   { ...block, outcome: 'end', offset: 0, blockSizeBytes: 0, body: Buffer.alloc(0) },
   { ...block, outcome: 'unknown', offset: 0, blockSizeBytes: 0, body: Buffer.alloc(0) },
   { kind: 'admission', from: 0, to: 1, term: 9, recovery: 4_000_000_000, index: 77 },
+  {
+    kind: 'repair-request',
+    ...routed,
+    fromIndex: 5,
+    throughIndex: 7,
+    anchorIndex: 8,
+    anchorTerm: 2,
+    offset: 65_536,
+    sizeBytesMax: 131_072,
+  },
+  { kind: 'repair-response', ...routed, outcome: 'entries', nextIndex: 0, body: Buffer.from('e') },
+  { kind: 'repair-response', ...routed, outcome: 'damaged', nextIndex: 6, body: Buffer.alloc(0) },
 ];
 
 /** A message as it goes over the wire. */
