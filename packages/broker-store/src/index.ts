@@ -63,7 +63,10 @@ export {
   type StateSnapshot,
   type StateStore,
   type TermSink,
+  type Verifiable,
+  type VerifiedSlice,
 } from './ports.js';
+export { ScrubFile, type ScrubPass, type ScrubProgress } from './scrub-file.js';
 export { KvStateStore } from './state-store/kv-state-store.js';
 export { MessageIndex } from './messageindex/message-index.js';
 export {

@@ -64,6 +64,25 @@ export interface CommitLogReader extends LogStorage {
   makeDurable(): Promise<void>;
 }
 
+/** Stored data that the scrub can read from the disk and verify, a slice at a time. */
+export interface Verifiable {
+  /**
+   * Verifies about `bytesMax` or less. Damage has the same effect as for any other reader.
+   * @param cursor '' for the first slice, then `next` of the previous one. It stays valid while the
+   *   data changes, and across restarts.
+   * @throws if the slice cannot be read and the store cannot continue after it
+   */
+  verify(cursor: string, bytesMax: number): Promise<VerifiedSlice>;
+}
+
+export interface VerifiedSlice {
+  /** The cursor of the next slice; null after the last one. */
+  readonly next: string | null;
+  readonly sizeBytes: number;
+  /** The number of damaged places in the slice. */
+  readonly damaged: number;
+}
+
 /** Access to the log by position, for readers that start from an index. */
 export interface LogByPosition {
   readonly firstPosition: number;

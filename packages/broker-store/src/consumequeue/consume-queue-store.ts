@@ -22,7 +22,13 @@ import {
   withLabels,
   type ProbedMetric,
 } from '@raftmq/base';
-import { type ConsumeQueueStore, type QueueSlice } from '../ports.js';
+import {
+  type ConsumeQueueStore,
+  type QueueSlice,
+  type Verifiable,
+  type VerifiedSlice,
+} from '../ports.js';
+import { QUEUE_ENTRY_SIZE_BYTES } from './entry-layout.js';
 import { QueueJournal, type QueueRecord } from './queue-journal.js';
 import { Queue, type QueueFiles } from './queue.js';
 import { ReadAhead } from './read-ahead.js';
@@ -68,7 +74,7 @@ const EMPTY_SLICE: QueueSlice = {
 };
 
 /** {@link ConsumeQueueStore} in files, see `docs/internals/formats/consume-queue.md`. */
-export class FileConsumeQueueStore implements ConsumeQueueStore {
+export class FileConsumeQueueStore implements ConsumeQueueStore, Verifiable {
   /** Plain counters for metrics. */
   readonly counters = { queueWrites: 0, journalRewrites: 0 };
   readonly #files: OpenFiles;
@@ -229,6 +235,45 @@ export class FileConsumeQueueStore implements ConsumeQueueStore {
 
   mayLackFirstFile(topic: string, queueId: number): boolean {
     return this.#topics.get(topic)?.get(queueId)?.mayLackFirstFile ?? false;
+  }
+
+  /** The size of the retained entries in the queue files. */
+  filesSizeBytes(): number {
+    let count = 0;
+    for (const queue of this.#allQueues()) count += queue.fileEntries;
+    return count * QUEUE_ENTRY_SIZE_BYTES;
+  }
+
+  /**
+   * Verifies the queue files, in the order of topics and queue IDs. The journal is read only at
+   * startup, and every process rewrites it from memory.
+   * @param cursor `topic/queueId/offset`
+   */
+  async verify(cursor: string, bytesMax: number): Promise<VerifiedSlice> {
+    const [topic = '', queueId = '0', offset = '0'] = cursor.split('/');
+    const queue = this.#firstWithFiles(topic, Number(queueId));
+    if (queue === null) return { next: null, sizeBytes: 0, damaged: 0 };
+    const isSame = queue.topic === topic && queue.queueId === Number(queueId);
+    const countMax = Math.ceil(bytesMax / QUEUE_ENTRY_SIZE_BYTES);
+    const read = await queue.verify(isSame ? Number(offset) : 0, countMax);
+    const isDone = read === null || read.endOffset >= queue.minOffset + queue.fileEntries;
+    const place = isDone ? `${queue.queueId + 1}/0` : `${queue.queueId}/${read.endOffset}`;
+    const sizeBytes = (read?.count ?? 0) * QUEUE_ENTRY_SIZE_BYTES;
+    return { next: `${queue.topic}/${place}`, sizeBytes, damaged: 0 };
+  }
+
+  /** The first queue from this one on, by topic and queue ID, that reads entries from files. */
+  #firstWithFiles(fromTopic: string, fromQueueId: number): Queue | null {
+    let first: Queue | null = null;
+    for (const [topic, queues] of this.#topics) {
+      if (topic < fromTopic || (first !== null && topic > first.topic)) continue;
+      for (const queue of queues.values()) {
+        if (queue.fileEntries === 0 || (topic === fromTopic && queue.queueId < fromQueueId))
+          continue;
+        if (first?.topic !== topic || queue.queueId < first.queueId) first = queue;
+      }
+    }
+    return first;
   }
 
   /** The size of the journal, once this process has written it: a gauge. */

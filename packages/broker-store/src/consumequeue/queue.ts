@@ -129,6 +129,45 @@ export class Queue {
     return found;
   }
 
+  /** The number of retained entries that are read from the files. */
+  get fileEntries(): number {
+    return Math.max(0, this.#tailFrom - this.minOffset);
+  }
+
+  /**
+   * Reads and verifies up to `countMax` entries of one file, from `fromOffset` on.
+   * @returns their number, and the offset after them; null if the files have no such entries
+   * @throws as {@link read}
+   */
+  async verify(
+    fromOffset: number,
+    countMax: number,
+  ): Promise<{ count: number; endOffset: number } | null> {
+    const offset = Math.max(fromOffset, this.minOffset);
+    if (offset >= this.#tailFrom || !this.hasFiles) return null;
+    const start = this.#starts[this.#fileIndexOf(offset)]!;
+    await this.#prefetch(start, HEADER + (offset - start) * ENTRY, countMax * ENTRY);
+    // Retention, or the deletion of the topic, may have removed the entries meanwhile.
+    if (offset < this.minOffset || offset >= this.#tailFrom || !this.#starts.includes(start))
+      return { count: 0, endOffset: offset };
+    this.#files.readAhead.forget(this);
+    const count = this.#entries(offset, countMax).length / ENTRY;
+    return { count, endOffset: offset + count };
+  }
+
+  /** Loads a range into the page cache, so that reading it does not block the event loop. */
+  async #prefetch(start: number, at: number, lengthBytes: number): Promise<void> {
+    const path = this.#path(start);
+    try {
+      const file = await this.#files.disk.open(path, { create: false });
+      const sizeBytes = Math.max(0, Math.min(lengthBytes, file.sizeBytes() - at));
+      await file.read(at, sizeBytes).finally(() => file.close());
+    } catch {
+      // The read that follows reports the failure. An open handle would hide a missing file.
+      await this.#files.forget(path);
+    }
+  }
+
   /** Returns up to `countMax` entries from `offset`, as far as they are stored contiguously. */
   #entries(offset: number, countMax: number): Buffer {
     if (offset >= this.#tailFrom) return this.#tailBetween(offset, offset + countMax);

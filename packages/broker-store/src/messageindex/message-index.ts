@@ -13,7 +13,7 @@
 
 import { type StoredView } from '@raftmq/protocol';
 import { counter, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
-import { type TermSink } from '../ports.js';
+import { type TermSink, type Verifiable, type VerifiedSlice } from '../ports.js';
 import { PairBuffer } from './pair-buffer.js';
 import { RunDamaged, RunFile, type PairQuery } from './run-file.js';
 import { parseRunFileName } from './run-layout.js';
@@ -60,7 +60,7 @@ const defaults: MessageIndexLimits = {
  * into one. If the disk is too slow, a buffer is dropped and its gap is reindexed in the
  * background.
  */
-export class MessageIndex implements TermSink {
+export class MessageIndex implements TermSink, Verifiable {
   readonly #store: RunStore;
   readonly #collector: TermCollector;
   readonly #limits: MessageIndexLimits;
@@ -122,6 +122,16 @@ export class MessageIndex implements TermSink {
     return this.#store.gaps.sizeBytes;
   }
 
+  /** Whether a file was damaged, and the index is not complete again. */
+  get isRepairing(): boolean {
+    return this.counters.runsDamaged > 0 && this.missingBytes > 0;
+  }
+
+  /** The size of the pairs in the run files. */
+  get filesSizeBytes(): number {
+    return this.#store.sizeBytes;
+  }
+
   /** Number of run files. */
   get runCount(): number {
     return this.#store.runCount;
@@ -175,6 +185,11 @@ export class MessageIndex implements TermSink {
         store.discard(error.run, error.message);
       }
     }
+  }
+
+  /** A damaged file is deleted, and its range of the log is indexed again. */
+  verify(cursor: string, bytesMax: number): Promise<VerifiedSlice> {
+    return this.#store.verify(cursor, bytesMax);
   }
 
   /** Retention: deletes the files that end at or before `position`. */

@@ -159,6 +159,28 @@ export class RunFile {
   }
 
   /**
+   * Reads the header, the fence and up to `count` blocks from the disk, and verifies them. The run
+   * need not be loaded.
+   * @returns the size of the blocks in bytes
+   * @throws RunDamaged
+   */
+  async verify(block: number, count: number): Promise<number> {
+    const slash = this.path.lastIndexOf('/');
+    const [directory, name] = [this.path.slice(0, slash), this.path.slice(slash + 1)];
+    if (!(await this.#disk.exists(this.path))) throw new RunDamaged(this, 'the file is missing');
+    const copy = await RunFile.open(this.#disk, directory, name);
+    if (copy === null) throw new RunDamaged(this, 'the header or the size is wrong');
+    try {
+      await copy.load();
+      return block < blockCountOf(this.pairCount)
+        ? (await copy.readBlocks(block, count)).length
+        : 0;
+    } finally {
+      await copy.unload();
+    }
+  }
+
+  /**
    * Returns the last block whose first pair is below (hash, `relative`), or else the first block.
    */
   async #lastBlockBelow(query: PairQuery, relative: number): Promise<number> {

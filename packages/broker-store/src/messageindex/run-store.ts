@@ -1,12 +1,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { assert, errorText, runYielding, type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type Entry, type LogStorage } from '@raftmq/raft';
-import { type LogByPosition, type TermSink } from '../ports.js';
+import { type LogByPosition, type TermSink, type VerifiedSlice } from '../ports.js';
 import { Gaps } from './gaps.js';
 import { mergeCandidates, mergeRuns } from './merge.js';
 import { PairBuffer } from './pair-buffer.js';
 import { RunCache } from './run-cache.js';
 import { RunDamaged, RunFile, type PairQuery } from './run-file.js';
+import { BLOCK_SIZE_BYTES, blockCountOf, PAIR_SIZE_BYTES } from './run-layout.js';
 import { RunWriter } from './run-writer.js';
 import { TermCollector } from './term-collector.js';
 
@@ -97,6 +98,11 @@ export class RunStore {
     return this.#runs.length;
   }
 
+  /** The size of the pairs in the runs. */
+  get sizeBytes(): number {
+    return this.#runs.reduce((total, run) => total + run.pairCount * PAIR_SIZE_BYTES, 0);
+  }
+
   /** Queues a full buffer for writing, and takes ownership of it. */
   push(buffer: PairBuffer, end: number): void {
     this.counters.pairs += buffer.count;
@@ -136,6 +142,32 @@ export class RunStore {
       if (this.#pendingDeletion.length > 0) this.kick();
     }
     return found;
+  }
+
+  /**
+   * Verifies a part of one run, and discards the run if it is damaged.
+   * @param cursor a log position between runs, or `from/end/block` in a run
+   */
+  async verify(cursor: string, bytesMax: number): Promise<VerifiedSlice> {
+    const [from = 0, end, nextBlock = 0] = cursor.split('/').map(Number);
+    const run = this.#runs.find((one) => one.end > from);
+    if (run === undefined) return { next: null, sizeBytes: 0, damaged: 0 };
+    // A merge may have replaced the run of the cursor.
+    const block = run.from === from && run.end === end ? nextBlock : 0;
+    const count = Math.ceil(bytesMax / BLOCK_SIZE_BYTES);
+    const isLast = block + count >= blockCountOf(run.pairCount);
+    const next = isLast ? `${run.end}` : `${run.from}/${run.end}/${block + count}`;
+    run.readers++;
+    try {
+      return { next, sizeBytes: await run.verify(block, count), damaged: 0 };
+    } catch (error) {
+      if (!(error instanceof RunDamaged)) throw error;
+      this.discard(run, error.message);
+      return { next: `${run.end}`, sizeBytes: 0, damaged: 1 };
+    } finally {
+      run.readers--;
+      if (this.#pendingDeletion.length > 0) this.kick();
+    }
   }
 
   /** Removes a corrupted file and schedules its range for reindexing. */

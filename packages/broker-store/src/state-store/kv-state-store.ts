@@ -20,6 +20,8 @@ import {
   type RowChanges,
   type StateSnapshot,
   type StateStore,
+  type Verifiable,
+  type VerifiedSlice,
 } from '../ports.js';
 import { Journal } from './journal.js';
 import { keyAfter, KvStateSnapshot } from './kv-state-snapshot.js';
@@ -36,6 +38,8 @@ const COLD_PREFIX = 'c/';
  * much memory.
  */
 const BATCH_ROWS = 512;
+/** These rows take about as much CPU time as a slice of the log. */
+const VERIFY_ROWS = 256;
 const FIRST_KEY: Buffer = Buffer.alloc(0);
 const AFTER_ALL_KEYS = Buffer.from([0xff]);
 
@@ -49,7 +53,7 @@ const AFTER_ALL_KEYS = Buffer.from([0xff]);
  *   r/<table>/<name…>: a row, as the state machine wrote it
  *   c/<table>/<name…>: a cold row
  */
-export class KvStateStore implements StateStore, PortableState {
+export class KvStateStore implements StateStore, PortableState, Verifiable {
   readonly #kv: KvEngine;
   readonly #journal: Journal;
   /** The journal replay in progress. Until it settles, the rows are partly old and partly new. */
@@ -149,6 +153,18 @@ export class KvStateStore implements StateStore, PortableState {
       key: key.toString('latin1', COLD_PREFIX.length),
       value,
     }));
+  }
+
+  /** The engine verifies the blocks that it reads. Each slice has its own iterator. */
+  async verify(cursor: string, bytesMax: number): Promise<VerifiedSlice> {
+    const from = Buffer.from(cursor, 'hex');
+    const pairs = await this.#kv.range(from, AFTER_ALL_KEYS, VERIFY_ROWS, bytesMax);
+    const last = pairs.at(-1);
+    return {
+      next: last === undefined ? null : keyAfter(last.key).toString('hex'),
+      sizeBytes: pairs.reduce((total, { key, value }) => total + key.length + value.length, 0),
+      damaged: 0,
+    };
   }
 
   flush(): Promise<void> {
