@@ -15,6 +15,7 @@ tests:
       - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_scrub_overdue{instance="a-0"}', values: 1x800 }
       - {
           series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}',
           values: 20000+1000x800,
@@ -42,7 +43,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 24 }]
+        exp_samples: [{ value: 25 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -60,6 +61,7 @@ tests:
       - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 3x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_scrub_overdue{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}', values: 12x800 }
       - {
           series: 'raftmq_delivery_dead_letters_total{broker_group="a",instance="a-0"}',

@@ -173,6 +173,12 @@ export {
   type ReplicasApi,
 } from './admin/replicas-api.js';
 export {
+  type ReplicaScrub,
+  type ScrubDamage,
+  type ScrubOptions,
+  type ScrubReport,
+} from './admin/scrub.js';
+export {
   type AuditApi,
   type AuditEvent,
   type AuditPage,

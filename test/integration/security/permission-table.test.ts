@@ -128,6 +128,8 @@ const ADMIN_ROWS: Record<string, Row> = {
   TransferLeadership: '',
   ChangeReplicas: '',
   PromoteSlave: '',
+  StartScrub: '',
+  GetScrubStatus: 'R+',
   FinalizeUpgrade: '',
   PrepareMove: '',
   JoinCluster: '',

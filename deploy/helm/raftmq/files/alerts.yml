@@ -63,6 +63,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} keeps old log files for messages that wait for their next attempt'
           description: Its log names a consumer group that has some. Start its consumers, or delete the group.
+      - alert: RaftmqScrubOverdue
+        expr: raftmq_scrub_overdue == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has not verified its stored data for a long time'
+          description: Damage may go unnoticed. Run `raftmq raft scrub`; if that fails, read its log.
       - alert: RaftmqReplicaFallsBehind
         expr: max by (instance) (raftmq_raft_follower_lag_entries) > 10000 and deriv(max by (instance) (raftmq_raft_follower_lag_entries)[10m:1m]) > 0
         for: 10m

@@ -17,6 +17,8 @@ export const LIVE_SETTINGS = NAMES.filter((name) => brokerSettings[name].live);
 export class LiveSettings {
   /** Changed in place. */
   readonly current: BrokerSettings;
+  /** Called after a value in `current` has changed. It runs during apply, and must not throw. */
+  onChanged = (): void => undefined;
   readonly #started: BrokerSettings;
   readonly #logger: Logger & { level?: string };
   readonly #overridden = new Set<string>();
@@ -90,6 +92,7 @@ export class LiveSettings {
     Object.assign(this.current, { [name]: value });
     if (name === 'logLevel' && this.#logger.level !== undefined)
       this.#logger.level = this.current.logLevel;
+    this.onChanged();
   }
 
   #parse(name: string, text: string): BrokerSettings[Name] {

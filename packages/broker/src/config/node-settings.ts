@@ -313,6 +313,20 @@ export const nodeSettings = {
       advanced: true,
       doc: 'Interval between disk usage checks. It is shorter while little space is free.',
     }),
+    maxScrubBytesPerSecond: bytes({
+      default: 768 * 1024,
+      min: 0,
+      max: 1024 ** 3,
+      live: true,
+      doc: 'The most that a replica reads per second to find and repair damage in the background. It verifies all its data once a day, or as often as this rate allows. 0 = only on "raftmq raft scrub".',
+    }),
+    scrubIntervalMs: ms({
+      default: 86_400_000,
+      min: 1,
+      max: 365 * 86_400_000,
+      advanced: true,
+      doc: 'Interval between the starts of two background scrubs. The reads of each are spread over this time.',
+    }),
     absentReplicaMs: ms({
       default: 3_600_000,
       min: 0,

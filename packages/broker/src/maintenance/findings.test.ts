@@ -22,6 +22,7 @@ const healthy: Vitals = {
   omittedTopics: 0,
   topicLimit: null,
   holdsOldFiles: false,
+  overdueScrubAgeMs: null,
   parkedTransactions: 0,
   inconsistentGroup: null,
 };
@@ -52,6 +53,7 @@ test.each<[string, Partial<Vitals>]>([
   ['log-damaged', { raft: repairing([2], true), unready: [{ reason: 'no-leader', detail: '' }] }],
   ['log-lost!', { raft: repairing([]) }],
   ['log-held', { holdsOldFiles: true }],
+  ['scrub-overdue', { overdueScrubAgeMs: 4 * 86_400_000 }],
   ['transactions-parked', { parkedTransactions: 1 }],
 ])('finds "%s" (! = failing)', (expected, vitals) => {
   const found = [...findings({ ...healthy, ...vitals })];

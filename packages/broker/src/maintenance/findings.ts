@@ -1,3 +1,4 @@
+import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type RaftStatus, type RepairStatus } from '@raftmq/raft';
 import { diskFindings, diskRemedy, type DiskVitals } from './disk-findings.js';
@@ -30,6 +31,8 @@ export interface Vitals {
   /** Describes the limit on topics if it has stopped automatic creation. */
   readonly topicLimit: string | null;
   readonly holdsOldFiles: boolean;
+  /** The time since the last complete scrub, if the next one is overdue. */
+  readonly overdueScrubAgeMs: number | null;
   readonly parkedTransactions: number;
   /** A consumer group whose members subscribe differently. */
   readonly inconsistentGroup: string | null;
@@ -192,6 +195,15 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
       'give it more memory, or reduce the send rate',
       true,
     );
+  if (vitals.overdueScrubAgeMs !== null) {
+    const age = formatDuration(vitals.overdueScrubAgeMs);
+    yield finding(
+      'scrub-overdue',
+      { age },
+      `its stored data has not been verified completely for ${age}`,
+      'run "raftmq raft scrub"; if that fails, read its log',
+    );
+  }
   yield* ofTls(vitals);
   const differenceSeconds = Math.round(Math.abs(clockDifferenceMs) / 1000);
   if (Math.abs(clockDifferenceMs) > CLOCK_DIFFERENCE_MAX_MS)

@@ -18,7 +18,7 @@ import {
   v8Heap,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
-import { markSuperseded, sharedBackupIndex } from '@raftmq/broker-store';
+import { markSuperseded, ScrubFile, sharedBackupIndex } from '@raftmq/broker-store';
 import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
@@ -37,6 +37,8 @@ import { LogFreshness } from '../maintenance/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { type UnreadyReason } from '../maintenance/readiness.js';
 import { isRetentionDue, RetentionLoop } from '../maintenance/retention-loop.js';
+import { Scrub } from '../maintenance/scrub.js';
+import { scrubTargets } from '../maintenance/scrub-targets.js';
 import { findWaiting } from '../maintenance/waiting-messages.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
@@ -267,6 +269,7 @@ export class Broker {
     const { metadataSync, users } = this.#openMetadata();
     const pairChanges = this.#openPair();
     const balancer = this.#newBalancer();
+    const scrub = await this.#openScrub();
     this.#servers = new Servers({
       ...this.#common,
       pairChanges,
@@ -286,6 +289,7 @@ export class Broker {
       retention,
       diskRetention,
       memory,
+      scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
       draining: () => this.#draining,
       unregistered: () => this.#registration?.unregistered ?? [],
@@ -295,6 +299,8 @@ export class Broker {
     await this.#servers.open();
     await this.#replica.driver.start();
     this.#startLoops(retention);
+    this.#live.onChanged = (): void => scrub.reschedule();
+    scrub.reschedule();
     balancer?.start();
     this.#lifecycle.opened('leader balancing', () => balancer?.close());
     disk.onChecked = (): void => {
@@ -506,6 +512,19 @@ export class Broker {
       onFatal: this.#options.onFatal,
     });
     return { retention, diskRetention };
+  }
+
+  async #openScrub(): Promise<Scrub> {
+    const logger = this.#logger;
+    const scrub = await Scrub.open({
+      targets: scrubTargets(this.#replica),
+      file: new ScrubFile({ disk: nodeDisk, directory: this.#settings.dataDir, logger }),
+      settings: this.#settings,
+      clock: this.#groupClock,
+      logger,
+    });
+    this.#lifecycle.opened('scrub', () => scrub.close());
+    return scrub;
   }
 
   #newBalancer(): LeaderBalancer | null {

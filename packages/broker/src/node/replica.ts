@@ -92,6 +92,7 @@ export interface Replica {
   readonly log: CommitLog;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
+  readonly stateStore: KvStateStore;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
   /** Serves snapshots to other replicas. */
@@ -275,6 +276,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     log,
     consumeQueues,
     messageIndex,
+    stateStore,
     state,
     checkpoints,
     stateSource,

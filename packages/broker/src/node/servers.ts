@@ -51,6 +51,7 @@ import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
 import { type RetentionLoop } from '../maintenance/retention-loop.js';
+import { type Scrub } from '../maintenance/scrub.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
 import { refusalFindings, userFindings } from '../maintenance/access-findings.js';
@@ -111,6 +112,7 @@ interface ServedParts {
   readonly retention: RetentionLoop;
   readonly diskRetention: DiskRetention;
   readonly memory: MemoryWatermark;
+  readonly scrub: Scrub;
   readonly anyMetricsPort: boolean;
   readonly draining: () => boolean;
   /** NameServers that do not know this replica. */
@@ -325,6 +327,7 @@ export class Servers {
       parts.disk,
       parts.diskRetention,
       parts.memory,
+      parts.scrub,
       parts.tls,
       parts.authorizer,
       parts.users.store,
@@ -388,6 +391,7 @@ export class Servers {
       }),
       pairChanges: parts.pairChanges,
       stopCheck: this.stopCheck,
+      scrub: parts.scrub,
       backups: new BackupReader({ ...replica, clock }),
       findings: async () => [
         ...findings(await this.#vitals()),
@@ -401,7 +405,7 @@ export class Servers {
 
   async #vitals(): Promise<Vitals> {
     const { services, groupClock, settings, clock, replica, messaging, disk, memory } = this.#parts;
-    const { tls, diskRetention, groupDisks } = this.#parts;
+    const { tls, diskRetention, groupDisks, scrub } = this.#parts;
     return {
       inconsistentGroup: await runYielding(services.subscriptions.findInconsistentGroup(), () =>
         setImmediate(),
@@ -427,6 +431,7 @@ export class Servers {
       omittedTopics: this.#parts.omittedTopics(),
       topicLimit: messaging.metadata.topicLimit.reached,
       holdsOldFiles: replica.log.holdsOldFiles,
+      overdueScrubAgeMs: scrub.isOverdue ? scrub.ageMs : null,
       parkedTransactions: messaging.transactions.parkedCount,
     };
   }

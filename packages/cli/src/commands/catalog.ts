@@ -378,6 +378,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./raft.js')).raftPromoteCommand,
     },
     {
+      name: 'raft scrub',
+      summary: 'Verify the stored data of the replicas now, and repair damage',
+      example: 'raftmq raft scrub broker-a',
+      load: async () => (await import('./raft-scrub.js')).raftScrubCommand,
+    },
+    {
       name: 'raft may-stop',
       summary: 'Check that a broker group keeps its quorum if a replica stops',
       example: 'raftmq raft may-stop broker-a 2 --wait 5m',

@@ -10,6 +10,7 @@ import {
 } from './admin-calls.js';
 import { type ReplicaUse } from './model.js';
 import { leaderFirst } from './replica-view.js';
+import { scrub, type ScrubOptions, type ScrubReport } from './scrub.js';
 
 /** Options of a Raft membership change. Several replicas are changed sequentially. */
 export interface ReplicaChangeOptions {
@@ -162,6 +163,18 @@ export class ReplicasApi {
       CHANGE_TIMEOUT_MS,
     );
     return stopObstacle === '' ? null : stopObstacle;
+  }
+
+  /**
+   * Makes the replicas read and verify all their stored data now, and waits for the result. They
+   * repair the damage that they find. A pass continues if the caller exits or the replica restarts,
+   * and another call joins it. A replica that is down or has no scrub gets the state `failed`.
+   * @throws MqError `BAD_REQUEST` if the broker group or replica is unknown, or the rate is too low;
+   * `HA_NOT_AVAILABLE` if the given broker group is down; `UNAUTHORIZED` without the permissions to
+   * read and update the cluster
+   */
+  scrub(options: ScrubOptions = {}): Promise<ScrubReport> {
+    return scrub(this.#calls, options);
   }
 
   /**

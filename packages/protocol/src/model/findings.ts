@@ -38,6 +38,7 @@ export const FINDING_PARAMETERS = {
   'log-damaged': ['count', 'fromIndex'],
   'log-lost': ['count', 'fromIndex'],
   'log-held': [],
+  'scrub-overdue': ['age'],
   'transactions-parked': ['count'],
   'subscriptions-differ': ['group'],
   'client-refused': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],

@@ -40,6 +40,8 @@ export declare namespace adminProto {
     /** Transfers the leadership to another replica. */ TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
     /** Starts a membership change if necessary, and returns its progress. Repeat it until it is done. */ ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
     /** Makes the called slave the master of its pair. Refused while the master is alive. */ PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
+    /** Starts a pass of the scrub at this replica. If a requested pass is in progress, only its rate changes. */ StartScrub: { kind: 'unary'; request: StartScrubRequest; response: ScrubStatus };
+    /** The progress of the scrub at this replica. */ GetScrubStatus: { kind: 'unary'; request: GetScrubStatusRequest; response: ScrubStatus };
     /** Raises the format version of the broker group, irreversibly. Refused unless all its replicas are running and support the version. */ FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
     /** Finds messages by message ID or offset message ID. */ GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
     /** Finds the messages of a topic by key. */ QueryMessages: { kind: 'unary'; request: QueryMessagesRequest; response: MessagesResponse };
@@ -337,6 +339,7 @@ export declare namespace adminProto {
     /** Passwords that no secret decrypts. */ readonly unreadable: number;
     /** Passwords that only the second secret decrypts. */ readonly needSecondSecret: number;
   }
+  interface GetScrubStatusRequest { }
   interface GetStatsRequest {
     /** Accepts a lag that was computed this long ago; at most 35,000. */ readonly maxAgeMs: number;
   }
@@ -871,6 +874,23 @@ export declare namespace adminProto {
     /** The messages that this call examined, and those in the range that follow. */ readonly scanned: number;
     readonly remaining: number;
   }
+  interface ScrubDamage {
+    /** "commitlog", "state", "queues" or "index". */ readonly target: string;
+    /** The number of damaged places; at least 1. */ readonly count: number;
+  }
+  interface ScrubPass {
+    /** In Unix milliseconds. */ readonly startedAtMs: number;
+    /** Whether StartScrub started it. */ readonly requested: boolean;
+    readonly verifiedBytes: number;
+    /** An estimate, made at the start of the pass. */ readonly totalBytes: number;
+    /** The damage that the pass found. */ readonly damage: readonly ScrubDamage[];
+  }
+  interface ScrubStatus {
+    readonly result: AdminResult | null;
+    /** The pass in progress, if there is one. */ readonly current: ScrubPass | null;
+    /** The pass that ended last, if there is one. */ readonly last: ScrubPass | null;
+    /** The known damage that is not repaired, whichever read found it. */ readonly unrepaired: readonly ScrubDamage[];
+  }
   interface SearchMessagesRequest {
     /** A message ID, an offset message ID or a key. */ readonly text: string;
     /** Only there; empty = anywhere. */ readonly topic: string;
@@ -891,6 +911,9 @@ export declare namespace adminProto {
     /** default; start: flag, environment or file; cluster: PutSetting. */ readonly source: string;
     /** PutSetting takes it. */ readonly live: boolean;
     /** A tuning setting, which may change or be removed in any release. */ readonly advanced: boolean;
+  }
+  interface StartScrubRequest {
+    /** The most that the pass reads; at least 65,536. */ readonly bytesPerSecond: number;
   }
   interface SubscriptionChoice {
     /** False if these members do not subscribe to the topic. */ readonly subscribed: boolean;

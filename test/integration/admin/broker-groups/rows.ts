@@ -122,6 +122,8 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['raft status', both('broker-# .* leader'), /broker-b .* down/],
   ['raft elections', both('broker-# .* start'), 'partial'],
   ['raft may-stop broker-b 0', /may stop/, 'fails'],
+  ['raft scrub', both('broker-# +0 .* intact'), 'partial'],
+  ['raft scrub broker-b 0', /broker-b +0 .* intact/, 'fails'],
   ['config list --all', both('brokerGroup +\\w+ +(broker-#/0|all) +broker-#'), 'partial'],
   ['user list', /alice/, 'same'],
   ['user describe alice', /Topic:revoked/, 'same'],

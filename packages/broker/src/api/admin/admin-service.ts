@@ -37,6 +37,7 @@ import { MESSAGE_OPERATIONS } from './messages.js';
 import { QUOTA_OPERATIONS } from './quotas.js';
 import { RECORD_OPERATIONS } from './records.js';
 import { REPLICA_OPERATIONS } from './replicas.js';
+import { SCRUB_OPERATIONS } from './scrub.js';
 import { TOPIC_OPERATIONS } from './topics.js';
 import { TRANSACTION_OPERATIONS } from './transactions.js';
 import { USER_OPERATIONS } from './users.js';
@@ -56,6 +57,7 @@ const OPERATIONS: AdminOperations = {
   ...AUDIT_OPERATIONS,
   ...BROKER_OPERATIONS,
   ...REPLICA_OPERATIONS,
+  ...SCRUB_OPERATIONS,
   ...BROKER_GROUP_OPERATIONS,
   ...BACKUP_OPERATIONS,
 };

@@ -16,6 +16,7 @@ import { type MessagingService } from '../../leader/messaging-service.js';
 import { type DelayedMessages } from '../../leader/query/delayed-messages.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
+import { type Scrub } from '../../maintenance/scrub.js';
 import { type StopCheck } from '../../maintenance/stop-check.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
@@ -50,6 +51,7 @@ export interface AdminServices extends ApiServices {
   readonly replicaChanges: ReplicaChanges;
   readonly pairChanges: PairChanges;
   readonly stopCheck: StopCheck;
+  readonly scrub: Scrub;
   readonly backups: BackupReader;
   readonly findings: () => Promise<Iterable<HealthFinding>>;
   readonly facts: () => adminProto.NodeFacts;

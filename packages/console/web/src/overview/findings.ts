@@ -113,6 +113,10 @@ const PROBLEMS: Texts = {
     'Old log files are kept for messages that wait for a retry.',
     '有消息在等待重试，旧日志文件因此无法删除。',
   ],
+  'scrub-overdue': [
+    'The stored data has not been verified completely for {{age}}.',
+    '存储的数据已有 {{age}} 未完成完整校验。',
+  ],
   'transactions-parked': [
     'Parked transactions that wait for a decision: {{count}}.',
     '有 {{count}} 个挂起的事务等待处理。',
@@ -256,6 +260,10 @@ const REMEDIES: Texts = {
   'log-held': [
     'Start or delete the consumer group that the broker’s log names.',
     '请启动或删除 Broker 日志中指出的消费者分组。',
+  ],
+  'scrub-overdue': [
+    'Run "raftmq raft scrub". If that fails, read the broker’s log.',
+    '请运行 "raftmq raft scrub"；如果失败，请查看 Broker 日志。',
   ],
   'transactions-parked': [
     'Commit them, roll them back, or resume their checks.',

@@ -1,0 +1,81 @@
+import {
+  type CommitLog,
+  type FileConsumeQueueStore,
+  type MessageIndex,
+  type Verifiable,
+  type VerifiedSlice,
+} from '@raftmq/broker-store';
+import { type ScrubTarget } from './scrub.js';
+
+type ScrubbedLog = Pick<CommitLog, 'verify' | 'damage' | 'firstPosition' | 'durablePosition'>;
+
+interface Stores {
+  readonly log: ScrubbedLog;
+  readonly stateStore: Verifiable;
+  readonly consumeQueues: FileConsumeQueueStore;
+  readonly messageIndex: MessageIndex;
+}
+
+/** The log is verified in ranges of this size, each from its start to its end. */
+const RANGE_BYTES = 64 * 1024 * 1024;
+
+/**
+ * What a pass verifies, in order, by the name of its directory. The log is first, because the
+ * others are rebuilt from it.
+ */
+export function scrubTargets(stores: Stores): ScrubTarget[] {
+  const { log, stateStore, consumeQueues, messageIndex } = stores;
+  return [
+    {
+      name: 'commitlog',
+      sizeBytes: () => Math.max(0, log.durablePosition - log.firstPosition),
+      verify: (cursor, bytesMax) => verifyLog(log, cursor, bytesMax),
+      unrepaired: () => log.damage.length,
+    },
+    {
+      name: 'state',
+      sizeBytes: () => 0,
+      verify: (cursor, bytesMax) => stateStore.verify(cursor, bytesMax),
+    },
+    {
+      name: 'queues',
+      sizeBytes: () => consumeQueues.filesSizeBytes(),
+      verify: (cursor, bytesMax) => consumeQueues.verify(cursor, bytesMax),
+    },
+    {
+      name: 'index',
+      sizeBytes: () => messageIndex.filesSizeBytes,
+      verify: (cursor, bytesMax) => messageIndex.verify(cursor, bytesMax),
+      unrepaired: () => Number(messageIndex.isRepairing),
+    },
+  ];
+}
+
+/**
+ * Verifies the newest range of the log first. In the other direction, a slow pass would stay just
+ * ahead of retention, and verify only entries that are about to be deleted.
+ * @param cursor a position
+ */
+export async function verifyLog(
+  log: ScrubbedLog,
+  cursor: string,
+  bytesMax: number,
+): Promise<VerifiedSlice> {
+  const { firstPosition, durablePosition } = log;
+  if (durablePosition <= firstPosition) return { next: null, sizeBytes: 0, damaged: 0 };
+  const position = Math.min(cursor === '' ? Infinity : Number(cursor), durablePosition - 1);
+  const rangeStart = position - (position % RANGE_BYTES);
+  const rangeEnd = Math.min(rangeStart + RANGE_BYTES, durablePosition);
+  if (rangeEnd <= firstPosition) return { next: null, sizeBytes: 0, damaged: 0 };
+  const from = Math.max(cursor === '' ? rangeStart : position, firstPosition);
+  const known = log.damage.map(({ fromPosition }) => fromPosition);
+  const end = Math.min(rangeEnd, await log.verify(from, Math.min(bytesMax, rangeEnd - from)));
+  // Damage that is already known counts only in the slice in which it starts.
+  const damaged = log.damage
+    .filter(({ fromPosition, endPosition }) => fromPosition < end && endPosition > from)
+    .filter(({ fromPosition }) => fromPosition >= from || !known.includes(fromPosition)).length;
+  const sizeBytes = Math.max(0, end - from);
+  if (end < rangeEnd) return { next: String(end), sizeBytes, damaged };
+  const next = rangeStart > firstPosition ? String(rangeStart - RANGE_BYTES) : null;
+  return { next, sizeBytes, damaged };
+}
