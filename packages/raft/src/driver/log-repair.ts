@@ -13,11 +13,12 @@
 import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
   ENTRY_HEADER_SIZE_BYTES,
+  entryType,
   readEntry,
   readEntryHeader,
   type Entry,
-  type EntryId,
 } from '../core/entry.js';
+import { isPromotedSince } from '../core/pair.js';
 import { majority } from '../core/quorum.js';
 import { type RaftCore } from '../core/raft-core.js';
 import {
@@ -52,8 +53,6 @@ export interface LogRepairOptions {
     RaftCore,
     'id' | 'term' | 'members' | 'voters' | 'recovery' | 'commitIndex' | 'slave'
   >;
-  /** See `LogVerificationStore.lastLostEntry`. */
-  readonly lastLostEntry: EntryId | null;
   readonly appliedIndex: () => number;
   readonly transport: Pick<Transport, 'send' | 'isConnected'>;
   readonly clock: Clock;
@@ -95,8 +94,8 @@ export class LogRepair {
   #isRunning = false;
   /** The damage or the connections changed during the current round. */
   #runsAgain = false;
-  /** The end of the log is being changed without the core, so the log must be reopened. */
-  #changesTail = false;
+  /** The log is being changed in a way that the core does not know of. */
+  #mustReopen = false;
   #isStopped = false;
   #silentPeers: readonly NodeId[] | null = null;
   /** Those of the current round, which are not asked again in it. */
@@ -110,7 +109,7 @@ export class LogRepair {
 
   /** Whether the core must not run, because the log is not what it would assume. */
   get isBlocking(): boolean {
-    return this.#log.isIncomplete || this.#changesTail;
+    return this.#log.isIncomplete || this.#mustReopen;
   }
 
   /** Null if the log has no known damage. */
@@ -139,7 +138,7 @@ export class LogRepair {
       return;
     }
     const { id, term, recovery } = this.#options.core();
-    const result = this.#source.serve(message, recovery === 'none' && !this.#changesTail);
+    const result = this.#source.serve(message, recovery === 'none' && !this.#mustReopen);
     const routed = { from: id, to: message.from, term };
     this.#options.transport.send({ kind: 'repair-response', ...routed, id: message.id, ...result });
   }
@@ -154,15 +153,15 @@ export class LogRepair {
     return this.#log.damage.length > 0 || this.#tailSource !== null;
   }
 
-  /**
-   * The slave, while this master may have lost entries that the slave has. A master has no leader
-   * that would send them again.
-   */
+  /** The slave, if this replica is a master. Its log is a prefix of this log as it was (R33). */
+  get #slave(): NodeId | null {
+    const { id, slave } = this.#options.core();
+    return slave === null || slave.id === id ? null : slave.id;
+  }
+
+  /** The slave, while this master may have lost entries. No leader would send them again. */
   get #tailSource(): NodeId | null {
-    const { id, slave, recovery } = this.#options.core();
-    const lostIndex = this.#options.lastLostEntry?.index ?? 0;
-    const hasLost = recovery === 'log-unverified' && lostIndex > this.#log.lastIndex;
-    return hasLost && slave !== null && slave.id !== id ? slave.id : null;
+    return this.#options.core().recovery === 'log-unverified' ? this.#slave : null;
   }
 
   #schedule(delayMs: number): void {
@@ -180,15 +179,19 @@ export class LogRepair {
     const log = this.#log;
     this.#silent = new Set();
     if (!log.isIncomplete) await this.#restoreTail();
-    if (this.#changesTail) return this.#isStopped ? undefined : parts.reopen();
+    if (this.#mustReopen) return this.#isStopped ? undefined : parts.reopen();
     let repairedCount = 0;
     for (const range of log.damage) {
       // A failed read may have been temporary.
       if (!log.isIncomplete) await log.verify(range.fromPosition, 1);
-      const count = await this.#repairRange(range, repairedCount === 0 || !log.isIncomplete);
+      let count = await this.#repairRange(range, repairedCount === 0 || !log.isIncomplete);
+      if (count + repairedCount === 0 && log.isIncomplete && !this.#mustReopen) {
+        count = await this.#repairFromSlave(range);
+        this.#mustReopen = count > 0;
+      }
       if (this.#isStopped) return;
-      if (this.#changesTail) return parts.reopen();
       if (count > 0) logger.warn({ ...range, count }, 'damaged log entries repaired from a peer');
+      if (this.#mustReopen) return parts.reopen();
       repairedCount += count;
     }
     // Reopening shows what the repaired entries hid, and what damage is left.
@@ -219,23 +222,54 @@ export class LogRepair {
     );
   }
 
-  /** Appends the entries of the lost last batch that the slave has (R40). */
+  /** Appends the entries that the slave has after the end of this log (R40). */
   async #restoreTail(): Promise<void> {
     const log = this.#log;
-    for (let slave = this.#tailSource; slave !== null; slave = this.#tailSource) {
-      const { index, term } = this.#options.lastLostEntry!;
+    while (this.#tailSource !== null) {
       const fromIndex = log.lastIndex + 1;
-      const anchor = { anchorIndex: index, anchorTerm: term };
-      const entries = await this.#fetch(slave, { fromIndex, throughIndex: index, ...anchor });
-      if (!Array.isArray(entries) || this.#isStopped || this.#tailSource === null) return;
+      const { term } = this.#options.core();
+      const entries = await this.#fetchFromSlave(fromIndex, Number.MAX_SAFE_INTEGER, term);
+      if (entries === null || this.#isStopped || this.#tailSource === null) return;
       if (entries[0]!.position !== log.endPosition) return;
-      this.#changesTail = true;
+      this.#mustReopen = true;
       await log.append(entries);
       this.#options.logger.warn(
         { fromIndex, count: entries.length },
         'end of the log restored from the slave',
       );
     }
+  }
+
+  /** Fetches entries without an anchor: this master wrote them, in any term up to `termMax`. */
+  async #fetchFromSlave(
+    fromIndex: number,
+    throughIndex: number,
+    termMax: number,
+  ): Promise<Entry[] | null> {
+    const termMin = this.#log.termAt(fromIndex - 1);
+    if (isPromotedSince(termMin, termMax)) return null;
+    for (let anchorTerm = termMax; anchorTerm >= termMin && this.#slave !== null; anchorTerm--) {
+      const wanted = { fromIndex, throughIndex, anchorIndex: throughIndex, anchorTerm };
+      const result = await this.#fetch(this.#slave, wanted);
+      if (result === null || Array.isArray(result)) return result;
+    }
+    return null;
+  }
+
+  /**
+   * Repairs a hole from a slave that lacks the anchor. The copies end at a membership entry,
+   * because the group may not be a pair after it.
+   * @returns how many entries were repaired
+   */
+  async #repairFromSlave({ fromIndex, throughIndex }: DamagedRange): Promise<number> {
+    const entries = await this.#fetchFromSlave(
+      fromIndex,
+      throughIndex,
+      this.#log.termAt(fromIndex),
+    );
+    if (entries === null || this.#isStopped) return 0;
+    const end = entries.findIndex(({ type }) => type === entryType.membership) + 1;
+    return this.#log.repair(end > 0 ? entries.slice(0, end) : entries);
   }
 
   /**
@@ -355,7 +389,7 @@ export class LogRepair {
   }
 
   async #discardFrom(index: number): Promise<void> {
-    this.#changesTail = true;
+    this.#mustReopen = true;
     this.#options.logger.warn({ index }, 'discarding damaged log entries that are not needed');
     await this.#options.parts.markLogUnverified();
     if (!this.#isStopped) await this.#log.discardFrom(index);

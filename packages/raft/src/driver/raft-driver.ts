@@ -488,7 +488,6 @@ export class RaftDriver {
     return new LogRepair({
       parts,
       core: () => this.#core!,
-      lastLostEntry: this.#options.logVerification?.lastLostEntry ?? null,
       appliedIndex: () => this.#applier.appliedIndex,
       transport,
       clock,

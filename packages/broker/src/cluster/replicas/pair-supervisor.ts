@@ -170,7 +170,7 @@ export class PairSupervisor {
     if (slaveId === null) return null;
     if (slaveLastIndex !== null)
       return slaveLastIndex > lastIndex
-        ? `this master lost the end of its log, and its slave has those entries: ${promote}`
+        ? `this master lost the end of its log, and its slave has those entries: ${recovery === 'log-unverified' ? 'it is copying them. If this lasts, ' : ''}${promote}`
         : null;
     if (recovery === 'log-unverified')
       return 'this master may have lost the end of its log: start its slave, or accept the loss by starting once with trustLogAfterPowerLoss';
