@@ -210,27 +210,13 @@ export class Cluster<A extends Application = Application> {
     this.#sameDigests();
     await this.load.verdict();
     if (damagesLogs(scenario)) {
-      await this.#expectRepairs();
+      await this.nemesis.damage.expectRepairs(scenario);
       deadlineMs = world.nowMs + scenario.livenessMs;
     }
     this.#restartOne();
     await within(() => this.#leader() !== null && this.#settled());
     if (!this.#settled()) this.#notConverged('a restarted replica did not catch up');
     this.#sameDigests();
-  }
-
-  /** The scrub must find the remaining damage, and every log must get its original bytes back. */
-  async #expectRepairs(): Promise<void> {
-    const { world, scenario, nodes, nemesis } = this;
-    // No repair is due for what retention has deleted on the other nodes.
-    const firstIndex = Math.max(...nodes.map(({ log }) => log!.firstIndex));
-    const isDamaged = (node: SimNode): boolean => !nemesis.damage.isIntact(node, firstIndex);
-    for (let waitedMs = 0; nodes.some(isDamaged); waitedMs += scenario.core.minElectionTimeoutMs!) {
-      if (waitedMs > scenario.livenessMs)
-        world.violate('logs-repaired', `the log of n${nodes.find(isDamaged)!.id} stays damaged`);
-      const untilMs = world.nowMs + scenario.core.minElectionTimeoutMs!;
-      await world.run(() => world.nowMs >= untilMs);
-    }
   }
 
   /** Restarts one process from its disk. */

@@ -18,6 +18,7 @@ const inWorkload =
 const mutation = inWorkload('raft');
 const inBroker = inWorkload('broker');
 const inReplicas = inWorkload('replicas');
+const inDisks = inWorkload('disks');
 const inPairs = inWorkload('pairs');
 const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
@@ -190,7 +191,7 @@ export const sourceMutations = {
     'await file.sync();',
     '',
   ]),
-  'length-trusted': mutation('an entry is validated by its length, not by its checksum', [
+  'length-trusted': inDisks('an entry is validated by its length, not by its checksum', [
     core('entry'),
     '!== header.payloadCrc',
     '=== null',
@@ -210,40 +211,45 @@ export const sourceMutations = {
     'await this.#removeFiles(...;',
     '',
   ]),
-  'damage-skipped': mutation(
-    'a corrupt entry in the middle of the log is treated as a torn write',
-    [log('recovery'), 'if (peers === void 0) return false;', 'return false;'],
-  ),
-  'torn-tail-trusted': mutation('a replica that truncates its last batch votes as before', [
+  'damage-skipped': inDisks('a corrupt entry in the middle of the log is treated as a torn write', [
+    log('recovery'),
+    'if (peers === void 0) return false;',
+    'return false;',
+  ]),
+  'torn-tail-trusted': inDisks('a replica that truncates its last batch votes as before', [
     log('recovery'),
     'await peers.tailLost(lost);',
     ';',
   ]),
-  'lost-entry-ignored': mutation('such a replica trusts a candidate that lacks the batch', [
+  'lost-entry-ignored': inDisks('such a replica trusts a candidate that lacks the batch', [
     core('vote'),
     'return !covers(request, lastLostEntry.index, lastLostEntry.term);',
     'return false;',
   ]),
-  'incomplete-log-used': mutation('a replica takes part before it has repaired its log', [
+  'incomplete-log-used': inDisks('a replica takes part before it has repaired its log', [
     REPAIR,
     'return this.#log.isIncomplete || this.#changesTail;',
     'return this.#changesTail;',
   ]),
-  'damage-forgotten': mutation('damage that a running replica finds is not repaired', [
+  'damage-forgotten': inDisks('damage that a running replica finds is not repaired', [
     REPAIR,
     'this.#log.watchDamage(() => this.wake());',
     '',
   ]),
-  'discarded-unproven': mutation('damaged entries are discarded when no peer responds', [
+  'discarded-unproven': inDisks('damaged entries are discarded when no peer responds', [
     REPAIR,
     'lacking.length >= majority(voters.length)',
     'true',
   ]),
-  'uncommitted-damage-kept': mutation('a damaged entry that no other replica has blocks its log', [
+  'uncommitted-damage-kept': inDisks('a damaged entry that no other replica has blocks its log', [
     REPAIR,
     'lacking.length >= majority(voters.length)',
     'false',
   ]),
+  'master-tail-not-restored': inDisks(
+    'a master does not copy the entries that it lost from its slave',
+    [REPAIR, 'await this.#restoreTail();', ';'],
+  ),
   'retention-by-wall-clock': mutation(
     "retention measures segment age with the machine's wall clock",
     [

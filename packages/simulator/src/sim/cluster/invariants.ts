@@ -63,6 +63,8 @@ export interface Invariant {
 
 /** One history of committed entries, as first seen on any node. */
 export class CommittedHistory {
+  /** In scenarios that damage logs: every entry that any node has appended, by index and term. */
+  readonly appended = new Map<string, Entry>();
   readonly #checksums: number[] = [0];
   readonly #digests: string[] = [''];
   readonly #seenInTerm: number[] = [0];

@@ -10,6 +10,7 @@ import { entryEnd, type Entry } from '@raftmq/raft';
 import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
 import { type SimNode } from './node.js';
+import { type Scenario } from './scenario.js';
 
 const PAGE_BYTES = 4096;
 const HEAD_BYTES = 3 * PAGE_BYTES;
@@ -83,6 +84,21 @@ export class LogDamage {
     return written.every((entry) => !node.mayBeDamaged(entry.index) || node.durable.holds(entry));
   }
 
+  /** The scrub must find the remaining damage, and every log must get its original bytes back. */
+  async expectRepairs({ core, livenessMs }: Scenario): Promise<void> {
+    const world = this.#world;
+    // No repair is due for what retention has deleted on the other nodes.
+    const firstIndex = Math.max(...this.#nodes.map(({ log }) => log?.firstIndex ?? 0));
+    const damaged = (): SimNode | undefined =>
+      this.#nodes.find((node) => !this.isIntact(node, firstIndex));
+    for (const deadlineMs = world.nowMs + livenessMs; damaged() !== undefined;) {
+      if (world.nowMs > deadlineMs)
+        world.violate('logs-repaired', `the log of n${damaged()!.id} stays damaged`);
+      const untilMs = world.nowMs + core.minElectionTimeoutMs!;
+      await world.run(() => world.nowMs >= untilMs);
+    }
+  }
+
   #damage(node: SimNode, entry: Entry, isFlip: boolean): void {
     const files = segmentsOf(node);
     const file = files.findLast(({ start }) => start <= entry.position);
@@ -97,7 +113,7 @@ export class LogDamage {
     const lost = node.heldEntries().filter((one) => entryEnd(one) > from && one.position < end);
     const hasCopy = (one: Entry): boolean =>
       this.#nodes.some((other) => other !== node && other.takesPart && this.#holds(other, one));
-    if (!lost.every(hasCopy)) return;
+    if (!lost.every(hasCopy) || !knowsPeersWithout(node, lost)) return;
     const fromIndex = lost[0]?.index ?? entry.index;
     if (reachesTail) {
       const before = this.#atRisk.get(node);
@@ -186,6 +202,14 @@ export class LogDamage {
     if (risk?.starts === node.starts && entry.index >= risk.fromIndex) return false;
     return node.durable.holds(entry);
   }
+}
+
+/** A node without configured peers finds them in its last membership entry. */
+function knowsPeersWithout({ nodeConfig, log }: SimNode, lost: readonly Entry[]): boolean {
+  if (nodeConfig.voters.length > 1) return true;
+  if (log === null || log.isIncomplete || log.membership === null) return false;
+  const { members, index } = log.membership;
+  return members.length > 1 && lost.every((entry) => entry.index !== index);
 }
 
 function segmentsOf(node: SimNode): SegmentFile[] {

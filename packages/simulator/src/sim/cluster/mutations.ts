@@ -153,6 +153,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'longest-log-wins': 14,
   'lost-disk-votes': 46,
   'mark-ahead': 4,
+  'master-tail-not-restored': 7,
   'members-before-noop': 15,
   'names-taken-again': 1,
   'new-owner-too-early': 2,

@@ -7,6 +7,7 @@ import {
   namedMembers,
   type PeerRegistry,
   RaftDriver,
+  slaveOf,
   type Entry,
   type Membership,
   type NodeId,
@@ -99,8 +100,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** Like the broker setting `trustLogAfterPowerLoss`, for the next start. */
   trustsLog = false;
   /**
-   * In scenarios that damage logs: every entry that this node has appended, by index and term. The
-   * checks read these, so that only the code under test finds the damage.
+   * In scenarios that damage logs: see `CommittedHistory.appended`. The checks
+   * read these entries, so that only the code under test finds the damage.
    */
   readonly #appended: Map<string, Entry> | null;
   /** The entries of the log, in such scenarios. */
@@ -112,7 +113,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.id = id;
     this.nodeConfig = new NodeConfig(id, scenario, shared.mutation);
     this.#shared = shared;
-    this.#appended = damagesLogs(scenario) ? new Map() : null;
+    this.#appended = damagesLogs(scenario) ? shared.committed.appended : null;
     this.#host = host;
     this.#random = random;
     this.#diskErrors = random.fork('disk errors');
@@ -496,6 +497,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         markLogUnverified: () => manifest.markLogUnverified(null),
         reopen: () => this.#restartProcess(),
       },
+      // As in the broker, a master that may have lost entries waits for its slave.
+      isHeld:
+        damagesLogs(scenario) &&
+        manifest.logUnverified &&
+        slaveOf(log.membership?.members) !== null,
       onSuperseded: () => this.#shared.onSuperseded?.(this),
       transport: network.transport(simProcess),
       stateMachine: machine,

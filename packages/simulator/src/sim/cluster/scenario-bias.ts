@@ -1,4 +1,5 @@
-import { type Scenario } from './scenario.js';
+import { type Prng } from '@raftmq/base';
+import { type FaultKind, type Scenario } from './scenario.js';
 
 /** Makes a rare interleaving likely. `unitMs` is the minimum election timeout. */
 type Bias = (scenario: Scenario, unitMs: number) => Partial<Scenario>;
@@ -32,23 +33,8 @@ const BIASES: readonly Bias[] = [
   }),
 ];
 
-function damaged(scenario: Scenario, others: Scenario['faults']): Partial<Scenario> {
-  const { nodeCount, burstMax } = scenario;
-  return { faults: ['log-damage', 'log-damage', 'log-damage', ...others], nodeCount, burstMax };
-}
-
 /** Faults that no other seeds have, keyed by `seed % 50`. */
 const RARE_BIASES: Readonly<Record<number, Bias>> = {
-  // Damaged logs on all nodes, together with the other faults.
-  5: (scenario) => damaged(scenario, ['kill', 'clean-restart', 'partition', 'transfer']),
-  15: (scenario) => damaged(scenario, ['power-loss', 'power-loss-all', 'disk-stall']),
-  25: (_, unitMs) => ({
-    faults: ['damaged-last-entry'],
-    faultEveryMs: unitMs * 4,
-    faultLengthMaxMs: unitMs * 4,
-    thinkMs: unitMs * 0.2,
-  }),
-  45: (_, unitMs) => ({ faults: ['damaged-uncommitted-entry'], thinkMs: unitMs * 0.05 }),
   // Time-based retention while clocks jump.
   35: ({ recordBytesMax }, unitMs) => ({
     faults: ['wall-jump', 'clock-glitch', 'transfer'],
@@ -64,11 +50,14 @@ const RARE_BIASES: Readonly<Record<number, Bias>> = {
  * the seeds in `RARE_BIASES` and to those whose last digit is 1; others are unchanged.
  */
 export function withBias(scenario: Scenario): Scenario {
-  const { seed, core, leaderStays, changesReplicas } = scenario;
+  const { seed, leaderStays, changesReplicas } = scenario;
   const bias =
     seed % 10 === 1 ? BIASES[Math.floor(seed / 10) % BIASES.length] : RARE_BIASES[seed % 50];
-  if (bias === undefined || leaderStays || changesReplicas) return scenario;
-  const unitMs = core.minElectionTimeoutMs!;
+  return bias === undefined || leaderStays || changesReplicas ? scenario : biased(scenario, bias);
+}
+
+function biased(scenario: Scenario, bias: Bias): Scenario {
+  const unitMs = scenario.core.minElectionTimeoutMs!;
   return {
     ...scenario,
     nodeCount: 3,
@@ -79,5 +68,34 @@ export function withBias(scenario: Scenario): Scenario {
     newLeaderFaultProbability: 0,
     burstMax: 1,
     ...bias(scenario, unitMs),
+  };
+}
+
+const TAIL_BIASES: readonly Bias[] = [
+  (_, unitMs) => ({
+    faults: ['damaged-last-entry'],
+    faultEveryMs: unitMs * 4,
+    faultLengthMaxMs: unitMs * 4,
+    thinkMs: unitMs * 0.2,
+  }),
+  (_, unitMs) => ({ faults: ['damaged-uncommitted-entry'], thinkMs: unitMs * 0.05 }),
+];
+
+/** Damages the end of a log right after a crash, with no other fault. */
+export function withDamagedTail(scenario: Scenario, random: Prng): Scenario {
+  return biased({ ...scenario, leaderStays: false }, random.pick(TAIL_BIASES));
+}
+
+/** Adds damage on all nodes to the faults, except to those that could take the last intact copy. */
+export function withLogDamage(scenario: Scenario): Scenario {
+  const losing: readonly FaultKind[] = ['old-copy', 'lose-state', 'power-loss-behind'];
+  const others = scenario.faults.filter((kind) => !losing.includes(kind));
+  const damage = Array<FaultKind>(Math.max(1, others.length)).fill('log-damage');
+  return {
+    ...scenario,
+    leaderStays: false,
+    flushDiskType: 'SYNC_FLUSH',
+    faults: [...others, ...damage],
+    faultEveryMs: scenario.core.minElectionTimeoutMs!,
   };
 }

@@ -35,7 +35,7 @@ const clockFaultKinds = ['clock-glitch', 'clock-drift'] as const;
 const linkFaultKinds = ['narrow-link'] as const;
 /** Drawn when the leader must stay: it can tolerate one stalled follower. */
 const stableLeaderFaultKinds = ['stall-follower'] as const;
-/** Only in biased scenarios; see log-damage.ts. */
+/** Only in the `disks` workload; see log-damage.ts. */
 const damageFaultKinds = ['log-damage', 'damaged-last-entry', 'damaged-uncommitted-entry'] as const;
 export type FaultKind =
   | (typeof damageFaultKinds)[number]

@@ -12,7 +12,7 @@ import { CommittedHistory } from '../cluster/invariants.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { Nemesis } from '../cluster/nemesis.js';
 import { SimNode } from '../cluster/node.js';
-import { nodeIds, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
+import { damagesLogs, nodeIds, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
 import { SimNetwork } from '../network.js';
 import {
   HashHost,
@@ -121,6 +121,7 @@ export class Pair {
     this.#sends = false;
     await runUntil('the replicas did not converge', () => this.#hasConverged());
     this.#invariants.checkHolds(this.#master()!);
+    if (damagesLogs(this.scenario)) await this.nemesis.damage.expectRepairs(this.scenario);
     await world.run(() => true);
   }
 
@@ -128,8 +129,8 @@ export class Pair {
   table(): string[] {
     return this.#nodes.map(({ id, driver }) => {
       if (driver === null) return `n${id} down`;
-      const { role, term, lastIndex, appliedIndex, recovery, members } = driver.status();
-      return `n${id} ${role} term=${term} last=${lastIndex} applied=${appliedIndex} recovery=${recovery} ${JSON.stringify(members)}`;
+      const { role, term, lastIndex, appliedIndex, recovery, members, repair } = driver.status();
+      return `n${id} ${role} term=${term} last=${lastIndex} applied=${appliedIndex} recovery=${recovery} damage=${repair?.damage.map(({ fromIndex }) => fromIndex).join() ?? '-'} ${JSON.stringify(members)}`;
     });
   }
 
@@ -188,17 +189,28 @@ export class Pair {
     const random = this.#random;
     const master = this.#master();
     if (master !== undefined) this.#completeMembers(master.driver!);
+    for (const node of this.#nodes) this.#release(node);
     const slave = this.#nodes.find(({ id, driver }) => driver?.status().slaveId === id);
     if (slave === undefined || slave.simProcess!.pausedUntilMs > this.#world.nowMs) return;
     // An interrupted promotion is repeated, unless it left no trace and the master has returned.
     if (slave === this.#promoting && slave.role.leaderId !== null) this.#promoting = null;
     if (slave === this.#promoting) return this.#promote(slave);
-    if (!this.nemesis.running) return;
+    // A promotion or a new disk could take the last intact copy of an entry.
+    if (!this.nemesis.running || damagesLogs(this.scenario)) return;
     if (random.withProbability(0.5)) this.#promote(slave);
     if (master?.driver?.status().slaveId !== slave.id || this.#promoting !== null) return;
     if (random.withProbability(0.1)) this.#failMaster(master, slave);
     // A group of two voters would not survive the loss of a disk.
     else if (random.withProbability(0.04) && this.#world.nowMs < this.#growsAtMs) this.#wipe(slave);
+  }
+
+  /** Lets a held replica lead, unless it is a master that lacks entries of its slave. */
+  #release({ id, driver, simProcess }: PairNode): void {
+    if (driver === null || !damagesLogs(this.scenario)) return;
+    const { slaveId, lastIndex } = driver.status();
+    const slave = slaveId === null || slaveId === id ? driver : this.#nodes[slaveId]!.driver;
+    if (slave !== null && slave.status().lastIndex <= lastIndex)
+      this.#world.schedule(0, simProcess, 'release', () => driver.hold(false));
   }
 
   /** Ends the master, and sometimes restarts the slave, which then serves its whole log. */

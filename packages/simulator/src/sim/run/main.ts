@@ -12,7 +12,14 @@ import { mutatedProgram } from './mutated-program.js';
 import { failureReport } from './report.js';
 import { type RunResult, type WorkloadName } from './run-seed.js';
 
-const WORKLOADS: readonly WorkloadName[] = ['raft', 'broker', 'groups', 'replicas', 'pairs'];
+const WORKLOADS: readonly WorkloadName[] = [
+  'raft',
+  'broker',
+  'groups',
+  'replicas',
+  'pairs',
+  'disks',
+];
 
 const COMMAND = {
   ...PROGRAMS.sim,
@@ -22,7 +29,7 @@ const COMMAND = {
       doc:
         'raft (replication only), broker (messaging and clients on top of it), groups (two ' +
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
-        'reads), or all',
+        'reads), disks (damaged and slow disks), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

@@ -10,7 +10,7 @@ import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
-import { withBias } from '../cluster/scenario-bias.js';
+import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
 import { type LoadCounts } from '../cluster/load.js';
 import { type Mutation } from '../cluster/mutations.js';
@@ -25,9 +25,10 @@ import { type Violation, World } from '../world.js';
  * What the simulated machines run. `raft`: replication with a checksum as state machine. `broker`:
  * the broker with its clients. `groups`: two broker groups of one cluster. `replicas`: membership
  * changes, with the broker for every fourth seed. `pairs`: a master-slave pair; every fourth seed
- * instead runs the broker with remoting consumers that read from followers.
+ * instead runs the broker with remoting consumers that read from followers. `disks`: storage faults
+ * in every seed, under the `raft`, `broker` and `pairs` workloads.
  */
-export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas' | 'pairs';
+export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas' | 'pairs' | 'disks';
 
 export interface RunOptions {
   readonly seed: number;
@@ -104,9 +105,14 @@ const runners: Readonly<
   groups: runGroups,
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
   pairs: (options, world) => (options.seed % 4 === 3 ? runBroker : runPair)(options, world),
+  disks: (options, world) => {
+    const kind = options.seed % 8;
+    return (kind === 6 ? runBroker : kind === 7 ? runPair : runRaft)(options, world);
+  },
 };
 
 function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
+  if (workload === 'disks') return withLogDamage(scenario);
   return workload === 'replicas' ? withReplicaChanges(scenario) : scenario;
 }
 
@@ -118,9 +124,16 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   return hasRemoting ? withRemoting(scenario, random.fork('remoting scenario')) : scenario;
 }
 
+function raftScenario(options: RunOptions, random: Prng): Scenario {
+  const { seed, workload } = options;
+  const drawn = drawScenario(seed, random.fork('scenario'));
+  if (workload !== 'disks') return withBias(adapted(options, drawn));
+  return seed % 8 === 4 ? withDamagedTail(drawn, random.fork('tail')) : withLogDamage(drawn);
+}
+
 function runRaft(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = withBias(adapted(options, drawScenario(options.seed, random.fork('scenario'))));
+  const scenario = raftScenario(options, random);
   const mutation = options.mutation ?? null;
   const cluster = new Cluster(
     world,
@@ -134,7 +147,7 @@ function runRaft(options: RunOptions, world: World): Promise<RunResult> {
 
 function runPair(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = withPair(drawScenario(options.seed, random.fork('scenario')));
+  const scenario = adapted(options, withPair(drawScenario(options.seed, random.fork('scenario'))));
   const pair = new Pair(world, scenario, random, options.mutation ?? null);
   return run(options, world, [pair], pair);
 }
