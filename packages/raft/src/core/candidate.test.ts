@@ -45,6 +45,10 @@ function respond(from: number, changes: Partial<VoteResponse>): Effects {
   return core.step({ kind: 'message', message: { ...response, ...changes } }, nowMs, 0);
 }
 
+function saved(): void {
+  core.step({ kind: 'saved' }, nowMs, 0);
+}
+
 /** Two willing peers of four make a majority with itself. */
 function becomeCandidate(): Effects {
   tickUntil('pre-candidate');
@@ -97,6 +101,7 @@ describe('pre-candidate', () => {
     const refusedAtMs = nowMs;
     expect(respond(2, { term: 6, granted: false }).hardState).toEqual({ term: 6, votedFor: null });
     expect([core.role, core.term]).toEqual(['follower', 6]);
+    saved();
     tickUntil('pre-candidate');
     expect(nowMs - refusedAtMs).toBeGreaterThanOrEqual(50);
     expect(nowMs - refusedAtMs).toBeLessThanOrEqual(100);
@@ -104,7 +109,10 @@ describe('pre-candidate', () => {
 });
 
 describe('candidate', () => {
-  beforeEach(() => void becomeCandidate());
+  beforeEach(() => {
+    becomeCandidate();
+    saved();
+  });
 
   test('late pre-votes do not count as votes', () => {
     respond(4, {});
@@ -161,6 +169,73 @@ describe('candidate', () => {
   });
 });
 
+describe('with slow disks (R38)', () => {
+  function askPreVote(from: number): Effects {
+    const request = { kind: 'vote-request', from, to: 1, pre: true, transfer: false } as const;
+    const message = { ...request, term: core.term + 1, lastIndex: 1, lastTerm: 1 };
+    return core.step({ kind: 'message', message }, nowMs, 0);
+  }
+
+  test('the timeout starts when the vote is durable, and allows the voters as long', () => {
+    becomeCandidate();
+    expect(core.deadlineMs).toBe(Infinity);
+    nowMs += 2_000;
+    core.step({ kind: 'tick' }, nowMs, 0);
+    expect(core.role).toBe('candidate');
+    saved();
+    expect(core.deadlineMs - nowMs).toBeGreaterThanOrEqual(2_150);
+    expect(core.deadlineMs - nowMs).toBeLessThanOrEqual(2_450);
+  });
+
+  test('a pre-vote gets no response until the vote is durable', () => {
+    becomeCandidate();
+    expect(askPreVote(2).sendNow).toEqual([]);
+    saved();
+    expect(askPreVote(2).sendNow).toMatchObject([{ granted: true }]);
+  });
+
+  test('votes that arrive after the timeout still elect the candidate', () => {
+    becomeCandidate();
+    saved();
+    respond(2, { pre: false });
+    tickUntil('pre-candidate');
+    respond(3, { pre: false });
+    expect([core.role, core.term]).toEqual(['leader', 2]);
+  });
+
+  test('late votes do not elect a replica that may no longer lead', () => {
+    becomeCandidate();
+    saved();
+    core.step({ kind: 'replica-state', participates: false }, nowMs, 0);
+    for (const from of [2, 3, 4]) respond(from, { pre: false });
+    expect(core.role).toBe('follower');
+  });
+
+  test.each([
+    [0, 'follower'],
+    [2, 'pre-candidate'],
+  ])('a pre-candidate that grants the pre-vote of replica %d is a %s', (from, role) => {
+    tickUntil('pre-candidate');
+    expect(askPreVote(from).sendNow).toMatchObject([{ granted: true }]);
+    expect(core.role).toBe(role);
+  });
+
+  test('failed elections widen the range of the timeout, up to four times', () => {
+    core.step({ kind: 'tick' }, nowMs, 0);
+    const timeoutsMs = Array.from({ length: 40 }, () => {
+      nowMs = Math.max(core.deadlineMs, 3_000);
+      core.step({ kind: 'tick' }, nowMs, 0);
+      for (const from of [2, 3]) respond(from, { term: core.term + 1 });
+      saved();
+      return core.deadlineMs - nowMs;
+    });
+    expect(timeoutsMs[0]).toBeLessThanOrEqual(2_000);
+    expect(timeoutsMs[1]).toBeLessThanOrEqual(3_000);
+    expect(Math.max(...timeoutsMs)).toBeGreaterThan(4_000);
+    expect(Math.max(...timeoutsMs)).toBeLessThanOrEqual(5_000);
+  });
+});
+
 test('the first timeouts are short, and become normal after a while without success', () => {
   const asked: number[] = [];
   for (nowMs = 0; nowMs <= 20_000; nowMs++) {
@@ -190,6 +265,7 @@ test('a broken connection to the leader: within 50 ms, again every 50 to 100 ms,
     sentBytes: 0,
   } as const;
   core.step({ kind: 'message', message: { ...message, ...heartbeat } }, 5000, 0);
+  core.step({ kind: 'saved' }, 5000, 0);
   core.step({ kind: 'peer-lost', peer: 3 }, 5000, 0);
   const asked: number[] = [];
   for (nowMs = 5000; nowMs <= 12_000; nowMs++) {

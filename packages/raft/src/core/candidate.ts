@@ -10,8 +10,7 @@ import { type Message, type NodeId, type VoteResponse } from './types.js';
 export function preCampaign(replica: Replica): void {
   replica.setRole('pre-candidate', null);
   replica.resetElectionTimer();
-  replica.votes.clear();
-  recordVote(replica, replica.id, ownVote(replica));
+  recordVote(replica, true, replica.id, ownVote(replica));
   if (replica.role !== 'pre-candidate') return;
   for (const peer of replica.voters) {
     if (peer === replica.id) continue;
@@ -29,8 +28,7 @@ export function campaign(replica: Replica, transfer: boolean): void {
   replica.setRole('candidate', null);
   replica.vote(replica.id);
   replica.resetElectionTimer(true);
-  replica.votes.clear();
-  recordVote(replica, replica.id, ownVote(replica));
+  recordVote(replica, false, replica.id, ownVote(replica));
   if (replica.role !== 'candidate') return;
   for (const peer of replica.voters) {
     if (peer === replica.id) continue;
@@ -39,16 +37,17 @@ export function campaign(replica: Replica, transfer: boolean): void {
 }
 
 /**
- * Handles a vote response of this term, or a granted pre-vote for the next term. Ignores late
- * responses from the other phase.
+ * Handles a vote response of this term, or a granted pre-vote for the next term. A vote still
+ * counts after the election has timed out, until the term has a leader or ends (R38).
  */
 export function onVoteResponse(replica: Replica, response: VoteResponse): void {
-  const isCampaigning = replica.role === 'pre-candidate' || replica.role === 'candidate';
-  if (!isCampaigning || response.pre !== (replica.role === 'pre-candidate')) return;
-  if (response.pre && response.granted && response.term !== replica.term + 1) return;
-  if (replica.votes.has(response.from) || !replica.voters.includes(response.from)) return;
+  const { pre, from } = response;
+  const votes = pre ? replica.preVotes : replica.votes;
+  if (votes.size === 0 || !replica.mayCampaign) return;
+  if (pre && response.granted && response.term !== replica.term + 1) return;
+  if (votes.has(from) || !replica.voters.includes(from)) return;
   const yes = response.logUnverified ? 'log-unverified-yes' : 'yes';
-  recordVote(replica, response.from, response.granted ? yes : 'no');
+  recordVote(replica, pre, from, response.granted ? yes : 'no');
 }
 
 function ownVote(replica: Replica): Vote {
@@ -56,13 +55,16 @@ function ownVote(replica: Replica): Vote {
 }
 
 /** Records a vote and changes role if the vote decides the election. */
-function recordVote(replica: Replica, from: NodeId, vote: Vote): void {
-  replica.votes.set(from, vote);
-  const result = voteResult(replica.votes.values(), replica.voters.length);
+function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): void {
+  const votes = pre ? replica.preVotes : replica.votes;
+  votes.set(from, vote);
+  const result = voteResult(votes.values(), replica.voters.length);
   if (result === 'pending') return;
+  votes.clear();
   // Losing does not reset the randomized election deadline.
-  if (result === 'lost') replica.setRole('follower', null);
-  else if (replica.role === 'pre-candidate') campaign(replica, false);
+  if (result === 'lost') {
+    if (pre || replica.role === 'candidate') replica.setRole('follower', null);
+  } else if (pre) campaign(replica, false);
   else becomeLeader(replica, result === 'won-by-all');
 }
 

@@ -14,14 +14,18 @@ import {
 /** Starts a pre-vote if the election timeout has expired. Applies to every role but leader. */
 export function tickFollower(replica: Replica): void {
   if (replica.nowMs < replica.electionDeadlineMs) return;
-  if (replica.mayCampaign) preCampaign(replica);
+  if (replica.mayCampaign && !replica.isSaving) preCampaign(replica);
   // A slave starts no election, but must notice that its master is silent.
   else if (replica.isSlave && replica.leaderId !== null) replica.setRole('follower', null);
 }
 
-/** When {@link tickFollower} next has work; Infinity for a learner or after a lost disk. */
+/**
+ * When {@link tickFollower} next has work; Infinity for a learner, after a lost disk, and while
+ * term and vote are being saved.
+ */
 export function followerDeadlineMs(replica: Replica): number {
-  const isWaiting = replica.mayCampaign || (replica.isSlave && replica.leaderId !== null);
+  const isWaiting =
+    (replica.mayCampaign && !replica.isSaving) || (replica.isSlave && replica.leaderId !== null);
   return isWaiting ? replica.electionDeadlineMs : Infinity;
 }
 

@@ -3,6 +3,7 @@ import { type RaftCoreConfig } from './config.js';
 import { type Member } from './membership.js';
 import { Progress } from './progress.js';
 import { ReadIndex } from './read-index.js';
+import { StoreLag } from './store-lag.js';
 import { type NodeId } from './types.js';
 
 /** The volatile state of a leader. */
@@ -10,6 +11,8 @@ export class LeaderState {
   /** One element per peer, in the order of the replica's `peers`. */
   progress: readonly Progress[] = [];
   readonly reads: ReadIndex;
+  /** Of the leader's own disk (R28). */
+  readonly storeLag: StoreLag;
   /** Index of the first entry of this term. Lower indexes are never committed by counting (R06). */
   readonly noopIndex: number;
   /**
@@ -49,6 +52,7 @@ export class LeaderState {
   ) {
     this.#config = config;
     this.reads = new ReadIndex(config.maxPendingReads);
+    this.storeLag = new StoreLag(config);
     this.noopIndex = noopIndex;
     this.electedByAll = electedByAll;
     this.heartbeatDueMs = nowMs + config.heartbeatIntervalMs;
@@ -89,6 +93,18 @@ export class LeaderState {
   appended(endPosition: number): void {
     this.#uncommittedEnds.push(endPosition);
     this.#end = endPosition;
+  }
+
+  /** Starts timing a new entry for each replica that has stored its last timed entry (R28). */
+  timeStores(index: number, nowMs: number): void {
+    this.storeLag.appended(index, nowMs);
+    for (const { storeLag } of this.progress) storeLag.appended(index, nowMs);
+  }
+
+  /** Records when the timed entries up to `index` were committed. */
+  timeCommits(index: number, nowMs: number): void {
+    this.storeLag.committed(index, nowMs);
+    for (const { storeLag } of this.progress) storeLag.committed(index, nowMs);
   }
 
   committed(index: number): void {

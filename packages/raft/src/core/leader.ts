@@ -110,6 +110,7 @@ export function onAppendResponse(
   progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {
     assert(response.matchIndex <= replica.log.lastIndex, 'only sent entries are acknowledged');
+    progress.storeLag.stored(response.matchIndex, replica.nowMs);
     if (progress.accepted(response.matchIndex, replica.log.firstIndex))
       advanceCommitIndex(replica, leader);
   } else if (!progress.isStaleRejection(response.matchIndex)) {
@@ -124,6 +125,7 @@ export function onAppendResponse(
 
 /** Handles the leader's own fsync. Only now does its copy count toward the quorum (R18). */
 export function onOwnSync(replica: Replica, leader: LeaderState): void {
+  leader.storeLag.stored(replica.durableIndex, replica.nowMs);
   advanceCommitIndex(replica, leader);
   if (replica.slave !== null)
     for (const progress of leader.progress) replicateTo(replica, leader, progress);
@@ -199,6 +201,7 @@ function advanceCommitIndex(replica: Replica, leader: LeaderState): void {
   );
   replica.commitThrough(index);
   leader.committed(index);
+  leader.timeCommits(index, replica.nowMs);
   chooseSpares(replica, leader);
 }
 

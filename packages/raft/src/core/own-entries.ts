@@ -29,5 +29,6 @@ export function sealOwn({ log, term, wallMs }: Replica, frame: Buffer, type: Ent
 export function appendOwn(replica: Replica, leader: LeaderState, entry: Entry): void {
   replica.append(entry);
   leader.appended(entryEnd(entry));
+  leader.timeStores(entry.index, replica.nowMs);
   replicateNew(replica, leader, entry);
 }

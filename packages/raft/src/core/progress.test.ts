@@ -2,6 +2,8 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { Progress } from './progress.js';
 
 const limits = {
+  minElectionTimeoutMs: 1_000,
+  maxReplicationDelayMs: 0,
   maxInflightAppends: 3,
   maxInflightBytes: 100,
   minInflightBytes: 1000,

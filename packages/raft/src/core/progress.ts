@@ -1,6 +1,7 @@
 import { assert } from '@raftmq/base';
 import { type Entry } from './entry.js';
 import { LinkWindow } from './link-window.js';
+import { StoreLag, type StoreLagLimits } from './store-lag.js';
 import { type NodeId } from './types.js';
 
 /**
@@ -13,7 +14,7 @@ import { type NodeId } from './types.js';
 export type ProgressState = 'probe' | 'replicate' | 'needs-install';
 
 /** The limits of one follower's in-flight window. */
-export interface WindowLimits {
+export interface WindowLimits extends StoreLagLimits {
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
   readonly minInflightBytes: number;
@@ -67,6 +68,7 @@ export class Progress {
   unreadableIndex = 0;
   /** Limits the bytes in transit to the follower. */
   readonly link: LinkWindow;
+  readonly storeLag: StoreLag;
   /** The entry at `nextIndex` while it is being sent in parts; otherwise null. */
   splitEntry: SplitEntry | null = null;
   /** Whether the last commit did not need this follower; see `deferral.ts`. */
@@ -100,6 +102,7 @@ export class Progress {
     const { minInflightBytes: minBytes, maxInflightBytes, leaseMs } = limits;
     const maxBytes = Math.max(minBytes, maxInflightBytes);
     this.link = new LinkWindow({ minBytes, maxBytes, targetMs: leaseMs * LINK_SHARE });
+    this.storeLag = new StoreLag(limits);
     this.#throughIndexes = new Float64Array(limits.maxInflightAppends);
     this.#sizes = new Float64Array(limits.maxInflightAppends);
   }
@@ -235,6 +238,7 @@ export class Progress {
    */
   reconnected(lastIndex: number): void {
     this.link.reset();
+    this.storeLag.reset();
     this.#matchIndex = 0;
     this.#nextIndex = lastIndex + 1;
     this.#enter('probe');

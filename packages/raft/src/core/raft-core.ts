@@ -8,6 +8,7 @@
  *   follower.ts                  consistency check and log truncation on conflict
  *   read-index.ts                linearizable reads (ReadIndex)
  *   transfer.ts                  leadership transfer (TimeoutNow)
+ *   store-lag.ts                 finds the replicas whose disks are far slower than the majority
  *   changes.ts, membership.ts    single-server membership change, learners
  *   pair.ts                      master-slave pairs: promotion of the slave
  *   recovery.ts                  readmission of a replica that lost data
@@ -76,6 +77,8 @@ export interface PeerStatus {
   /** Send time of the latest request that got a response, on the leader's monotonic clock. */
   readonly contactMs: number;
   readonly recovery: RecoveryKind;
+  /** For an election timeout or longer, it has stored entries far later than the majority (R28). */
+  readonly isSlow: boolean;
 }
 
 /**
@@ -86,7 +89,8 @@ export interface PeerStatus {
  * - run one step at a time, and start its {@link Effects} before the next step. `log` must show the
  *   appends by then, but their fsync and all sends may still be in flight;
  * - make writes durable in step order, with term and vote no later than that step's appends;
- * - pass the input 'synced' after each fsync of appends;
+ * - pass the input 'synced' after each fsync of appends, and 'saved' after each save of term and
+ *   vote;
  * - pass a tick when {@link deadlineMs} is reached, and reread the deadline after each step. Extra
  *   ticks are harmless; a late tick delays elections and heartbeats.
  *
@@ -275,7 +279,7 @@ export class RaftCore {
 
   /** One element per peer on the leader; empty in other roles. */
   get progress(): readonly PeerStatus[] {
-    const { leader } = this.#replica;
+    const { leader, nowMs, config } = this.#replica;
     if (leader === null) return [];
     return leader.progress.map((peer) => ({
       id: peer.id,
@@ -287,7 +291,17 @@ export class RaftCore {
       linkWindowBytes: peer.link.limitBytes,
       contactMs: peer.contactMs,
       recovery: recoveryKind(peer.recovery, !peer.countsTowardQuorum),
+      isSlow: peer.storeLag.lagMs(nowMs) >= config.minElectionTimeoutMs,
     }));
+  }
+
+  /**
+   * For how long this leader has stored entries far later than its followers committed them without
+   * it (R28); 0 if it keeps up, and in other roles.
+   */
+  get storeLagMs(): number {
+    const { leader, nowMs } = this.#replica;
+    return leader?.storeLag.lagMs(nowMs) ?? 0;
   }
 
   /**
@@ -316,6 +330,8 @@ export class RaftCore {
         return onPropose(replica, leader, input.entry);
       case 'synced':
         return this.#synced(input.throughIndex, input.term);
+      case 'saved':
+        return replica.saved();
       case 'peer-lost':
         return leader === null
           ? onLeaderLost(replica, input.peer)

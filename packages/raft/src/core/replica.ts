@@ -14,6 +14,9 @@ import { type PartialEntry } from './partial-entry.js';
 import { type Vote } from './quorum.js';
 import { type Effects, type HardState, type Message, type NodeId, type Role } from './types.js';
 
+/** Limits how far failed elections and a slow save extend an election timeout, as a factor. */
+const BACKOFF_MAX = 4;
+
 /** The initial state and dependencies of a replica. */
 export interface RaftCoreOptions {
   readonly id: NodeId;
@@ -93,12 +96,23 @@ export class Replica {
   lostDisk = false;
   /** The entry that the leader is sending in parts. */
   partial: PartialEntry | null = null;
-  /** The votes of the current election or pre-vote, including this replica's own. */
+  /** The responses to the pre-vote in progress, including this replica's own; otherwise empty. */
+  readonly preVotes = new Map<NodeId, Vote>();
+  /**
+   * The votes of this replica's election in this term, including its own; empty if that election is
+   * decided or was never started. It stays open after its timeout, for voters with slow disks (R38).
+   */
   readonly votes = new Map<NodeId, Vote>();
 
   nowMs = -Infinity;
   wallMs = 0;
   electionDeadlineMs = -Infinity;
+  #electionTimerSetMs = -Infinity;
+  /** The steps whose term and vote are not durable yet, and since when there have been any. */
+  #unsavedSteps = 0;
+  #savingSinceMs = 0;
+  /** The terms in which this replica has voted since it last knew a leader. */
+  #elections = 0;
   /**
    * Time of the last message from this term's leader. Vote requests are ignored for an election
    * timeout afterward (leader stickiness, R09).
@@ -185,6 +199,8 @@ export class Replica {
       'a leader knows that it leads',
     );
     this.effects.committedThrough = this.commitIndex;
+    if (this.effects.hardState !== null && this.#unsavedSteps++ === 0)
+      this.#savingSinceMs = this.nowMs;
     return this.effects;
   }
 
@@ -215,6 +231,14 @@ export class Replica {
    */
   get mayCampaign(): boolean {
     return this.isVoter && !this.lostDisk && !this.isHeld;
+  }
+
+  /**
+   * Whether term or vote are waiting for the disk. The election timer is then paused, and pre-votes
+   * get no response: another election would only queue behind this save (R38).
+   */
+  get isSaving(): boolean {
+    return this.#unsavedSteps > 0;
   }
 
   /**
@@ -294,16 +318,29 @@ export class Replica {
     this.effects.hardState = { term: this.term, votedFor: this.votedFor };
   }
 
+  /** Handles the input 'saved'. After the last save, the election timer continues (R38). */
+  saved(): void {
+    assert(this.isSaving, 'only a started save ends');
+    if (--this.#unsavedSteps > 0) return;
+    const pausedMs = this.nowMs - Math.max(this.#savingSinceMs, this.#electionTimerSetMs);
+    this.electionDeadlineMs += pausedMs;
+    // The vote requests have just left, and the voters probably need as long for their saves.
+    if (this.role === 'candidate')
+      this.electionDeadlineMs += Math.min(pausedMs, BACKOFF_MAX * this.config.maxElectionTimeoutMs);
+  }
+
   /** Moves to a higher term and clears the vote. */
   enterTerm(term: number): void {
     assert(term > this.term, 'terms only grow');
     this.term = term;
     this.votedFor = null;
+    this.votes.clear();
     this.persist();
   }
 
   vote(candidate: NodeId): void {
     assert(this.votedFor === null || this.votedFor === candidate, 'one vote in a term');
+    if (this.votedFor === null) this.#elections++;
     this.votedFor = candidate;
     this.persist();
   }
@@ -319,7 +356,7 @@ export class Replica {
     this.setRole('follower', leaderId);
     if (before === 'pre-candidate') {
       // The pre-vote used an outdated term and was rejected for that reason, so retry soon.
-      this.electionDeadlineMs = this.nowMs + this.#drawRetryMs();
+      this.#setElectionTimer(this.#drawRetryMs());
     } else if (before !== 'follower') {
       this.resetElectionTimer();
     }
@@ -350,7 +387,6 @@ export class Replica {
     assert(this.leaderId === null || this.leaderId === leaderId, 'a term has one leader only');
     if (this.role !== 'follower' || this.leaderId !== leaderId) this.setRole('follower', leaderId);
     this.leaderContactMs = this.nowMs;
-    this.#fastElection = 'none';
     this.resetElectionTimer();
   }
 
@@ -362,7 +398,7 @@ export class Replica {
     this.setRole('follower', null);
     this.#fastElection = 'peer-lost';
     this.#fastElectionUntilMs = this.nowMs + this.config.preVoteRetryWindowMs;
-    this.electionDeadlineMs = this.nowMs + this.#random.integer(0, this.config.maxPeerLostJitterMs);
+    this.#setElectionTimer(this.#random.integer(0, this.config.maxPeerLostJitterMs));
   }
 
   setRole(role: Role, leaderId: NodeId | null): void {
@@ -370,29 +406,44 @@ export class Replica {
     this.partial = null;
     this.role = role;
     this.leaderId = leaderId;
-    this.knowsTime ||= leaderId !== null;
-    if (role === 'follower' || role === 'leader') this.votes.clear();
-    if (role === 'leader') this.#fastElection = 'none';
+    this.preVotes.clear();
+    if (leaderId === null) return;
+    this.knowsTime = true;
+    this.votes.clear();
+    this.#elections = 0;
+    this.#fastElection = 'none';
   }
 
   /**
    * Picks the next randomized election timeout, from a short range during a fast election.
    * @param electionInFlight a vote was just requested or granted, so leave that election time to
-   *   finish
+   *   finish. The range doubles with each election that found no leader (R38).
    */
   resetElectionTimer(electionInFlight = false): void {
-    this.electionDeadlineMs = this.nowMs + this.#drawTimeoutMs(electionInFlight);
+    this.#setElectionTimer(this.#drawTimeoutMs(electionInFlight));
+  }
+
+  #setElectionTimer(timeoutMs: number): void {
+    this.#electionTimerSetMs = this.nowMs;
+    this.electionDeadlineMs = this.nowMs + timeoutMs;
   }
 
   #drawTimeoutMs(electionInFlight: boolean): number {
     const config = this.config;
+    const failed = electionInFlight ? Math.max(0, this.#elections - 1) : 0;
     if (this.#fastElection === 'none' || this.nowMs >= this.#fastElectionUntilMs) {
-      return this.#random.integer(config.minElectionTimeoutMs, config.maxElectionTimeoutMs);
+      return this.#draw(config.minElectionTimeoutMs, config.maxElectionTimeoutMs, failed);
     }
     if (this.#fastElection === 'peer-lost' && !electionInFlight) {
       return this.#drawRetryMs();
     }
-    return this.#random.integer(config.minFirstElectionTimeoutMs, config.maxFirstElectionTimeoutMs);
+    return this.#draw(config.minFirstElectionTimeoutMs, config.maxFirstElectionTimeoutMs, failed);
+  }
+
+  #draw(minMs: number, maxMs: number, failedElections: number): number {
+    if (failedElections === 0) return this.#random.integer(minMs, maxMs);
+    const backoff = Math.min(2 ** failedElections, BACKOFF_MAX);
+    return this.#random.integer(minMs, minMs + (maxMs - minMs) * backoff);
   }
 
   #drawRetryMs(): number {
@@ -402,7 +453,7 @@ export class Replica {
   #beginFirst(): void {
     this.#fastElection = 'start';
     this.#fastElectionUntilMs = this.nowMs + this.config.startWindowMs;
-    this.electionDeadlineMs = this.nowMs;
+    this.#setElectionTimer(0);
     if (this.peers.length > 0) this.resetElectionTimer();
   }
 }

@@ -41,7 +41,10 @@ export function abortTransfer(leader: LeaderState): void {
   leader.transferSent = false;
 }
 
-/** Returns the requested voter or, for null, the most up-to-date voter heard within the lease. */
+/**
+ * Returns the requested voter or, for null, the most up-to-date voter heard within the lease. A
+ * voter with a slow disk is the last choice (R28).
+ */
 function chooseTarget(
   replica: Replica,
   leader: LeaderState,
@@ -57,7 +60,12 @@ function chooseTarget(
     if (progress.contactMs + replica.config.leaseMs <= replica.nowMs) continue;
     if (progress.state === 'needs-install') continue;
     if (progress.nextIndex === progress.unreadableIndex) continue;
-    if (best === null || progress.matchIndex > best.matchIndex) best = progress;
+    if (best === null || isBetter(progress, best, replica.nowMs)) best = progress;
   }
   return best;
+}
+
+function isBetter(progress: Progress, other: Progress, nowMs: number): boolean {
+  const moreLagMs = progress.storeLag.lagMs(nowMs) - other.storeLag.lagMs(nowMs);
+  return moreLagMs === 0 ? progress.matchIndex > other.matchIndex : moreLagMs < 0;
 }

@@ -242,6 +242,11 @@ export type Input =
    */
   | { readonly kind: 'synced'; readonly throughIndex: number; readonly term: number }
   /**
+   * The oldest step that saved term and vote is durable, and its messages are sent. Passed once for
+   * each step with `Effects.hardState` (R38).
+   */
+  | { readonly kind: 'saved' }
+  /**
    * The connection to a peer broke. If the peer is the leader, a pre-vote starts almost at once.
    */
   | { readonly kind: 'peer-lost'; readonly peer: NodeId }

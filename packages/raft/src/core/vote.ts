@@ -7,6 +7,9 @@ import { type VoteRequest } from './types.js';
  *
  * - A replica with a live leader rejects a pre-vote and ignores a vote request (R09).
  * - A pre-vote is not persisted and may be granted to several candidates (R07).
+ * - A pre-vote gets no response while term and vote are being saved. A grant would start a second
+ *   election, and a rejection would make the sender save a term that has no candidate yet (R38).
+ * - Of two pre-candidates that would grant each other's request, only one continues (R38).
  * - A replica that lost its disk knows neither its vote nor its log, so it never votes (R22).
  * - A replica with an unverified log flags its vote, which then counts only in a unanimous election
  *   (R23), unless the candidate's log covers everything that the replica can have lost (R40).
@@ -14,6 +17,7 @@ import { type VoteRequest } from './types.js';
  *   sent only after fsync (R01).
  */
 export function onVoteRequest(replica: Replica, request: VoteRequest): void {
+  if (request.pre && replica.isSaving) return;
   if (request.term < replica.term || replica.lostDisk) return reject(replica, request);
   if (request.pre) {
     if (
@@ -22,6 +26,11 @@ export function onVoteRequest(replica: Replica, request: VoteRequest): void {
       !isLogUpToDate(replica, request)
     ) {
       return reject(replica, request);
+    }
+    if (replica.role === 'pre-candidate' && request.from < replica.id) {
+      replica.setRole('follower', null);
+      // An early retry would count the late grants of the abandoned pre-vote.
+      replica.resetElectionTimer(true);
     }
     respond(replica, request, request.term, true);
     return;

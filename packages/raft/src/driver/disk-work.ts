@@ -17,6 +17,8 @@ export interface DiskWorkOptions {
    * core's term at their step.
    */
   readonly synced: (throughIndex: number, term: number) => void;
+  /** Reports that one step's term and vote, and all earlier writes, are durable. */
+  readonly saved: () => void;
   /** An append finished, though earlier writes may not have. The next batch can be sealed. */
   readonly appendEnded: () => void;
   /** A write or fsync failed; nothing more may be sent (R25). */
@@ -27,7 +29,10 @@ export interface DiskWorkOptions {
 export class DiskWork {
   readonly #options: DiskWorkOptions;
   readonly #barrier = new SyncBarrier((step) => this.#release(step));
-  #hardStateSaves: Promise<void> = Promise.resolve();
+  #isSaving = false;
+  /** The newest term and vote that wait for the save in flight, and all steps that wait with them. */
+  #nextState: HardState | null = null;
+  readonly #nextSteps: HeldStep[] = [];
   #appendsInFlight = 0;
   #writesInFlight = 0;
   #halted = false;
@@ -54,6 +59,7 @@ export class DiskWork {
     const step: HeldStep = {
       pending: writes,
       messages: sendAfterSync,
+      saves: hardState !== null,
       appendedThrough: appends.length === 0 ? 0 : appends[appends.length - 1]!.index,
       term,
     };
@@ -73,16 +79,28 @@ export class DiskWork {
     if (this.#writesInFlight > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
   }
 
+  /**
+   * Saves run sequentially, so that an older record never overwrites a newer one. Of the waiting
+   * records only the newest is saved: it has a later term, or the same term and the vote (R38).
+   */
   #save(hardState: HardState, step: HeldStep): void {
-    this.#options.probe.hardStateSaves++;
     this.#writesInFlight++;
-    // Save sequentially: an older record must never overwrite a newer record.
-    this.#hardStateSaves = this.#hardStateSaves
-      .then(() => this.#options.hardState.save(hardState))
-      .then(
-        () => this.#wrote(step),
-        (error: unknown) => this.#writeFailed(error),
+    this.#nextState = hardState;
+    this.#nextSteps.push(step);
+    if (!this.#isSaving) void this.#saveWaiting();
+  }
+
+  async #saveWaiting(): Promise<void> {
+    this.#isSaving = true;
+    while (this.#nextSteps.length > 0) {
+      const steps = this.#nextSteps.splice(0);
+      this.#options.probe.hardStateSaves++;
+      await this.#options.hardState.save(this.#nextState!).then(
+        () => steps.forEach((step) => this.#wrote(step)),
+        (error: unknown) => steps.forEach(() => this.#writeFailed(error)),
       );
+    }
+    this.#isSaving = false;
   }
 
   #append(entries: readonly Entry[], step: HeldStep): void {
@@ -131,6 +149,7 @@ export class DiskWork {
   #release(step: HeldStep): void {
     if (this.#halted) return;
     if (step.messages.length > 0) this.#options.send(step.messages, step.term);
+    if (step.saves) this.#options.saved();
     if (step.appendedThrough > 0) this.#options.synced(step.appendedThrough, step.term);
   }
 

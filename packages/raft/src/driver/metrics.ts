@@ -133,6 +133,11 @@ export function raftMetrics(driver: RaftDriver, brokerGroup: string): ProbedMetr
       () => probe.leaderChanges,
     ),
     counter(
+      'raftmq_raft_slow_disk_transfers_total',
+      'Leadership transfers that this replica started because its disk hung or was far slower than those of its followers.',
+      () => probe.slowDiskTransfers,
+    ),
+    counter(
       'raftmq_raft_stalls_total',
       'Times the event loop was blocked for longer than 0.9 s, or 0.9 times electionTimeoutMs if that is shorter.',
       () => probe.stalls,

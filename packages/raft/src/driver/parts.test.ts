@@ -32,6 +32,7 @@ describe('SyncBarrier', () => {
   const step = (pending: number, term: number): HeldStep => ({
     pending,
     messages: [],
+    saves: false,
     appendedThrough: 0,
     term,
   });

@@ -32,6 +32,8 @@ export interface RaftProbe {
   /** Elections won that needed every replica's vote; entries may have been lost (R23). */
   electionsByAll: number;
   leadershipLost: number;
+  /** Leadership transfers that this replica started because of its slow disk (R28). */
+  slowDiskTransfers: number;
   /** Changes of the known leader. */
   leaderChanges: number;
   /** Records acknowledged before a majority had them, and how many of those were then truncated. */
@@ -73,6 +75,7 @@ export function createRaftProbe(): RaftProbe {
     electionsWon: 0,
     electionsByAll: 0,
     leadershipLost: 0,
+    slowDiskTransfers: 0,
     leaderChanges: 0,
     earlyRecords: 0,
     earlyRecordsLost: 0,

@@ -51,7 +51,7 @@ import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
 import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.js';
 import { ReadRequests } from './read-requests.js';
 import { Recovery } from './recovery.js';
-import { Resignation } from './resignation.js';
+import { Resignation, SlowDiskResignation } from './resignation.js';
 import { loopScheduler, type Scheduler } from './scheduler.js';
 import {
   isPairRole,
@@ -105,6 +105,7 @@ export class RaftDriver {
   readonly #installSnapshot: InstallSnapshot | null;
   readonly #repair: LogRepair | null;
   readonly #resignation: Resignation;
+  readonly #slowDisk: SlowDiskResignation;
   readonly #inputs = new RingQueue<Input>();
 
   #state: State = 'new';
@@ -167,6 +168,7 @@ export class RaftDriver {
     this.#resignation = new Resignation(minElectionTimeoutMs, options.logger);
     if (this.#installSnapshot !== null && this.#applier.stateMissing)
       this.#resignation.reason = 'no usable state';
+    this.#slowDisk = new SlowDiskResignation(minElectionTimeoutMs, options.logger);
     this.#disk = new DiskWork({
       log,
       hardState,
@@ -177,6 +179,7 @@ export class RaftDriver {
         if (term === this.#core!.term) this.#send(messages);
       },
       synced: (throughIndex, term) => this.#input({ kind: 'synced', throughIndex, term }),
+      saved: () => this.#input({ kind: 'saved' }),
       appendEnded: () => this.#scheduleTurnEnd(),
       failed: (error) => this.#fail(error),
     });
@@ -750,6 +753,10 @@ export class RaftDriver {
     const nowMs = this.#clock.monotonicMs();
     if (this.#running() && this.#resignation.isDue(this.#core!, nowMs))
       this.#input({ kind: 'transfer', target: null });
+    if (this.#running() && this.#slowDisk.isDue(this.#core!.storeLagMs, nowMs)) {
+      this.probe.slowDiskTransfers++;
+      this.#input({ kind: 'transfer', target: null });
+    }
     this.#guarded(() => this.#expire(nowMs));
     this.#scheduleTurnEnd();
     this.#armTick(nowMs);

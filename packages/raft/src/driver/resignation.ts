@@ -39,3 +39,42 @@ export class Resignation {
     return true;
   }
 }
+
+/** In election timeouts: the limit on a disk's lag, and how long an attempt raises that limit. */
+const LAG_LIMIT = 2;
+const LAG_LIMIT_MAX = 16;
+const ATTEMPT_MEMORY = 600;
+
+/**
+ * Decides when a leader whose disk hangs, or is far slower than those of a majority, transfers
+ * leadership (R28). Each attempt doubles the lag that the next one needs, so that leadership rarely
+ * moves among disks that stall in turns.
+ */
+export class SlowDiskResignation {
+  readonly #timeoutMs: number;
+  readonly #logger: Logger;
+  #limit = LAG_LIMIT;
+  #lastAtMs = -Infinity;
+
+  constructor(electionTimeoutMs: number, logger: Logger) {
+    this.#timeoutMs = electionTimeoutMs;
+    this.#logger = logger;
+  }
+
+  /**
+   * Whether to start a transfer now.
+   * @param lagMs see `RaftCore.storeLagMs`
+   */
+  isDue(lagMs: number, nowMs: number): boolean {
+    const sinceLastMs = nowMs - this.#lastAtMs;
+    if (sinceLastMs >= ATTEMPT_MEMORY * this.#timeoutMs) this.#limit = LAG_LIMIT;
+    if (Math.min(lagMs, sinceLastMs) < this.#limit * this.#timeoutMs) return false;
+    this.#limit = Math.min(2 * this.#limit, LAG_LIMIT_MAX);
+    this.#lastAtMs = nowMs;
+    this.#logger.warn(
+      { lagMs: Math.round(lagMs) },
+      'disk is far slower than those of the followers; transferring leadership',
+    );
+    return true;
+  }
+}

@@ -6,6 +6,8 @@ export interface HeldStep {
   /** Number of this step's writes still in flight. */
   pending: number;
   readonly messages: readonly Message[];
+  /** Whether this step saves term and vote. */
+  readonly saves: boolean;
   /** Last index appended in this step, 0 without appends. */
   readonly appendedThrough: number;
   /** The core's term right after the step. */

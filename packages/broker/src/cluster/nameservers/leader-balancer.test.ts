@@ -46,6 +46,7 @@ test('a broker group without a leader counts on no machine, and the others still
 
 test.each<[string, Partial<PeerStatus>, number[], number[]]>([
   ['is current', {}, [1, 2], [1, 2]],
+  ['has a slow disk', { isSlow: true }, [1, 2], [1]],
   ['is down', { recovery: 'lost-disk' }, [1], [1]],
   ['is being rebuilt', { recovery: 'lost-disk' }, [1, 2], []],
   ['is installing a snapshot', { state: 'needs-install' }, [1, 2], []],

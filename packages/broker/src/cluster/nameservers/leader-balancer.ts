@@ -88,7 +88,9 @@ export function transferCandidates(
   const current = currentFollowers(status, maxLagEntries);
   const connected = status.peers.filter(({ id }) => status.peersConnected.includes(id));
   if (current.length < connected.length) return [];
-  return current.filter(({ voter }) => voter).map(({ id }) => id);
+  // A replica with a slow disk would transfer the leadership back (R28).
+  const slow = status.peers.filter(({ isSlow }) => isSlow).map(({ id }) => id);
+  return current.filter(({ id, voter }) => voter && !slow.includes(id)).map(({ id }) => id);
 }
 
 /** Transfers this replica's leadership when {@link betterLeader} names a follower. */

@@ -222,6 +222,7 @@ export class Cluster {
     if (work.hardState !== null) node.disk.hardState = work.hardState;
     node.disk.log.append(work.appends);
     for (const message of work.messages) this.#leave(node, message);
+    if (work.hardState !== null) this.step(id, { kind: 'saved' });
     const last = work.appends.at(-1);
     if (last !== undefined) {
       this.step(id, { kind: 'synced', throughIndex: last.index, term: work.term });

@@ -214,7 +214,8 @@ class Interaction {
   #elect(id: NodeId, voters: readonly NodeId[]): void {
     const group = this.#group;
     for (let round = 0; round < 20 && group.core(id).role !== 'leader'; round++) {
-      // A refusal may have taught it a later term: then it has to ask once more.
+      // A refusal may have taught it a later term: then it has to save that, and ask once more.
+      while (group.sync(id)) continue;
       if (group.core(id).role === 'follower') this.#timeout(id);
       while (group.sync(id)) continue;
       this.#deliverWhere((message) => message.from === id && voters.includes(message.to));
