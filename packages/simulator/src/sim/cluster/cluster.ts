@@ -12,6 +12,7 @@ import { type Application } from './application.js';
 import { MinimumRetention, LeaderStays, SteadyTime } from './stability-invariants.js';
 import { CheckQuorum, OneVote } from './election-invariants.js';
 import { CommittedHistory, createInvariants, type Invariant } from './invariants.js';
+import { LastingFault } from './lasting-fault.js';
 import { type Load } from './load.js';
 import { Nemesis } from './nemesis.js';
 import { SimNetwork } from '../network.js';
@@ -39,6 +40,7 @@ export class Cluster<A extends Application = Application> {
   readonly nemesis: Nemesis;
   readonly operator: Operator | null;
   readonly committed = new CommittedHistory();
+  readonly #lastingFault: LastingFault | null;
   readonly #invariants: readonly Invariant[];
   /** The nodes that clients know, which must converge at the end. */
   readonly #members: SimNode<A>[];
@@ -92,6 +94,11 @@ export class Cluster<A extends Application = Application> {
     this.#members = [...this.nodes];
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
     this.operator = scenario.changesReplicas ? new Operator(this, random.fork('operator')) : null;
+    const plan = scenario.lastingFault;
+    this.#lastingFault =
+      plan === undefined
+        ? null
+        : new LastingFault(world, random.fork('lasting fault'), scenario, plan, this.nodes);
     this.#invariants = [
       ...createInvariants(world, this.nodes, this.committed, lost),
       // These assume fixed membership: a replacement reuses an id, and a sole voter needs no
@@ -109,6 +116,7 @@ export class Cluster<A extends Application = Application> {
       new SteadyTime(world, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
       ...(this.operator === null ? [] : [this.operator]),
+      ...(this.#lastingFault === null ? [] : [this.#lastingFault]),
     ];
     network.onSend = (message) => {
       if (message.kind === 'vote-response' && message.granted) this.nemesis.voted(message);
@@ -140,6 +148,7 @@ export class Cluster<A extends Application = Application> {
     this.load.start(this.#members);
     this.operator?.start();
     this.nemesis.start();
+    this.#lastingFault?.start();
     if (this.scenario.compactEveryMs !== Infinity) this.#compactNext();
   }
 

@@ -53,8 +53,8 @@ export const sourceMutations = {
   ]),
   'pre-votes-count': mutation('a late pre-vote response counts as a vote', [
     core('candidate'),
-    'if (!isCampaigning ||...return; if (response.pre...return;',
-    'if (!isCampaigning) return;',
+    'const { pre, from } = response;',
+    'const { from } = response, pre = replica.role === "pre-candidate";',
   ]),
   'no-pre-vote': mutation('a replica starts an election without a pre-vote', [
     core('follower'),
@@ -65,6 +65,52 @@ export const sourceMutations = {
     core('leader'),
     'scratch[at] = nowMs;',
     'return Infinity;',
+  ]),
+  'timer-runs-while-saving': mutation(
+    'the election timer runs while term and vote are being saved',
+    [core('follower'), '&& !replica.isSaving) preCampaign', ') preCampaign'],
+    [core('follower'), '&& !replica.isSaving ||', '||'],
+    [core('replica'), 'if (--this.#unsavedSteps > 0) return;', 'this.#unsavedSteps--; return;'],
+  ),
+  'pre-votes-while-saving': mutation('a replica grants pre-votes while its vote is being saved', [
+    core('vote'),
+    'request.pre && replica.isSaving',
+    'false',
+  ]),
+  'late-votes-ignored': mutation('a vote that arrives after the election timeout is ignored', [
+    core('candidate'),
+    'votes.size === 0',
+    'votes.size === 0 || (!pre && replica.role !== "candidate")',
+  ]),
+  'pre-votes-cross': mutation('two pre-candidates grant each other and split the vote', [
+    core('vote'),
+    'request.from < replica.id',
+    'false',
+  ]),
+  'every-term-saved': mutation('each waiting term is saved, although a newer one replaces it', [
+    'raft/src/driver/disk-work.ts',
+    'this.#nextSteps.splice(0)',
+    'this.#nextSteps.splice(0, 1)',
+  ]),
+  'heartbeats-wait-for-sync': mutation("a heartbeat response waits for the follower's syncs", [
+    core('follower'),
+    'if (writes ||',
+    'if (true ||',
+  ]),
+  'slow-leader-stays': mutation('a leader whose disk is slow or hangs keeps its leadership', [
+    DRIVER,
+    'this.#core.storeLagMs',
+    '0',
+  ]),
+  'slow-leaders-alternate': mutation('a leader resigns although all disks are equally slow', [
+    core('store-lag'),
+    'LATE_FACTOR * commitMs',
+    '0',
+  ]),
+  'slow-successor': mutation('a leader with a slow disk transfers to another slow disk', [
+    core('transfer'),
+    'moreLagMs === 0',
+    'true',
   ]),
   'no-noop': mutation(
     'a new leader commits its log without appending a no-op entry',

@@ -49,6 +49,24 @@ export type FaultKind =
   | (typeof linkFaultKinds)[number]
   | (typeof stableLeaderFaultKinds)[number];
 
+/** A fault that lasts for the whole safety phase; see `lasting-fault.ts`. */
+export interface LastingFaultPlan {
+  readonly kind:
+    | 'slow-disks'
+    | 'slow-followers'
+    | 'slow-minority'
+    | 'slow-leader'
+    | 'hanging-leader'
+    | 'hanging-follower'
+    | 'starved';
+  /** The longest sync of a slow disk. */
+  readonly syncMs: number;
+  /** From the start of the fault to the loss of the leader. */
+  readonly killAfterMs: number;
+  /** The longest time that may pass without a committed write. */
+  readonly gapMaxMs: number;
+}
+
 /** Everything one seed decides before its first event. */
 export interface Scenario {
   readonly seed: number;
@@ -73,6 +91,7 @@ export interface Scenario {
   readonly segmentSizeBytes: number;
   readonly cacheBytes: number;
   readonly faults: readonly FaultKind[];
+  readonly lastingFault?: LastingFaultPlan;
   /** No fault justifies a leader change. */
   readonly leaderStays: boolean;
   /** Mean pause between two faults. */

@@ -12,6 +12,7 @@ import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenar
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
+import { withLastingFault } from '../cluster/lasting-fault.js';
 import { type LoadCounts } from '../cluster/load.js';
 import { type Mutation } from '../cluster/mutations.js';
 import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scenario.js';
@@ -127,7 +128,11 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
 function raftScenario(options: RunOptions, random: Prng): Scenario {
   const { seed, workload } = options;
   const drawn = drawScenario(seed, random.fork('scenario'));
-  if (workload !== 'disks') return withBias(adapted(options, drawn));
+  if (workload !== 'disks')
+    return withLastingFault(
+      withBias(adapted(options, drawn)),
+      random.fork('lasting fault scenario'),
+    );
   return seed % 8 === 4 ? withDamagedTail(drawn, random.fork('tail')) : withLogDamage(drawn);
 }
 
