@@ -12,6 +12,8 @@ tests:
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 3600x800 }
       - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.3x800 }
+      - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0+60x800 }
       - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 1x800 }
@@ -43,7 +45,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 25 }]
+        exp_samples: [{ value: 27 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -58,6 +60,8 @@ tests:
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 80000x800 }
       - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.02x800 }
+      - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0.5x800 }
       - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 3x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 0x800 }

@@ -23,3 +23,4 @@ export {
 export { type ClusterNode, type Settings } from './node.js';
 export { acceptsConnections, reservePorts } from './ports.js';
 export { filesOf } from './files.js';
+export { delaySyncs, SLOW_DISK_VARIABLES } from './slow-disk.js';

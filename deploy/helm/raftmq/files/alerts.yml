@@ -44,6 +44,20 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is full
           description: Sends are refused. "raftmq doctor" shows how to free space.
+      - alert: RaftmqDiskSlow
+        expr: raftmq_disk_sync_seconds >= 0.2
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for a sync
+          description: Check the volume for throttling and for other load, or move the replica to a faster disk.
+      - alert: RaftmqDiskHanging
+        expr: raftmq_disk_wait_seconds >= 5
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}
+          description: The replica stores nothing, so one more failure may stop its broker group. Check the volume and the kernel log.
       - alert: RaftmqUnconsumedDeleted
         expr: increase(raftmq_disk_unconsumed_segments_deleted_total[10m]) > 0
         labels: { severity: critical }

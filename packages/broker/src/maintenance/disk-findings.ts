@@ -1,6 +1,11 @@
 import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type DiskLatency } from './disk-latency.js';
 import { type DiskOutlook, type Holder } from './disk-retention.js';
+
+/** The alert rules in `deploy/prometheus` have the same limits. */
+const SLOW_SYNC_MS = 200;
+const HANGING_MS = 5_000;
 
 /** What the findings about disk space are based on. */
 export interface DiskVitals extends DiskOutlook {
@@ -60,6 +65,32 @@ export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<Healt
       { topics },
       `unconsumed messages were deleted in the last hour to free disk space, in topic ${topics}`,
       'speed up the consumers, or enlarge the disk. To refuse sends instead, run "raftmq config set diskRetention consumed"',
+    );
+  }
+}
+
+/** Whether the disk hangs or is slow. */
+export function* latencyFindings(
+  { syncMs, waitMs }: Pick<DiskLatency, 'syncMs' | 'waitMs'>,
+  leads: boolean,
+): Iterable<HealthFinding> {
+  if (waitMs >= HANGING_MS) {
+    const seconds = Math.floor(waitMs / 1000);
+    yield finding(
+      'disk-hanging',
+      { seconds },
+      `its disk has not finished a write or sync for ${seconds} s`,
+      'check the volume and the kernel log, or replace the replica; stop no other replica meanwhile',
+      leads,
+    );
+  } else if (syncMs >= SLOW_SYNC_MS) {
+    // Rounded, so that the findings of similar replicas merge.
+    const roundedMs = Math.round(syncMs / 100) * 100;
+    yield finding(
+      'disk-slow',
+      { syncMs: roundedMs },
+      `its disk needs about ${roundedMs} ms for a sync`,
+      'check the volume for throttling and for other load, or move the replica to a faster disk',
     );
   }
 }

@@ -1,7 +1,8 @@
 import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type RaftStatus, type RepairStatus } from '@raftmq/raft';
-import { diskFindings, diskRemedy, type DiskVitals } from './disk-findings.js';
+import { diskFindings, diskRemedy, latencyFindings, type DiskVitals } from './disk-findings.js';
+import { type DiskLatency } from './disk-latency.js';
 import { type UnreadyReason } from './readiness.js';
 
 /** The health indicators of one replica. */
@@ -17,6 +18,7 @@ export interface Vitals {
   readonly settings: { readonly diskWarnPercent: number; readonly maxReadyLagEntries: number };
   readonly diskUsedPercent: number;
   readonly disk?: DiskVitals;
+  readonly diskLatency: Pick<DiskLatency, 'syncMs' | 'waitMs'>;
   readonly refusedForMemory: boolean;
   /** The time until the node's certificate expires, and until one of its CAs does. */
   readonly certificateLeftMs: number;
@@ -187,6 +189,7 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
       `the disk is ${usedPercent} % full`,
       diskRemedy(vitals.disk),
     );
+  yield* latencyFindings(vitals.diskLatency, vitals.raft.writable);
   if (vitals.refusedForMemory)
     yield finding(
       'memory',

@@ -10,6 +10,7 @@ import {
   isMqError,
   MqError,
   nodeDisk,
+  systemClock,
   type Disk,
   type Lifecycle,
   type Logger,
@@ -48,6 +49,7 @@ import {
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
+import { DiskLatency } from '../maintenance/disk-latency.js';
 import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
@@ -90,6 +92,8 @@ export interface Replica {
   readonly identity: Identity;
   readonly dataFormat: DataFormat;
   readonly log: CommitLog;
+  /** Of the writes that replication waits for: the log, and term and vote. */
+  readonly diskLatency: DiskLatency;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
   readonly stateStore: KvStateStore;
@@ -135,8 +139,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const installDirectory = `${dataDir}/install`;
   const inbox = await InstallInbox.open({ disk: nodeDisk, directory: installDirectory, logger });
   lifecycle.opened('snapshot inbox', () => inbox.close());
+  const diskLatency = new DiskLatency(nodeDisk, systemClock);
   const log = await inbox.openLog({
-    disk: nodeDisk,
+    disk: diskLatency.disk,
     directory: `${dataDir}/commitlog`,
     config: settings,
     logger,
@@ -154,7 +159,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     await log.close();
     manifest.flushed();
   });
-  const hardState = await openHardState(options, mustExist);
+  const hardState = await openHardState(options, diskLatency.disk, mustExist);
   const backupName = backup === '' ? '' : await leaveBackedUpGroup(log, backup);
   const start = { settings, log, logger };
   const peerRegistry = await openPeerRegistry(options, {
@@ -274,6 +279,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     identity,
     dataFormat,
     log,
+    diskLatency,
     consumeQueues,
     messageIndex,
     stateStore,
@@ -304,10 +310,14 @@ async function openManifest(options: ReplicaOptions, isKnown: boolean): Promise<
 }
 
 /** Term and vote, read now: the driver is given what was read. */
-async function openHardState(options: ReplicaOptions, mustExist: boolean): Promise<HardStateStore> {
+async function openHardState(
+  options: ReplicaOptions,
+  disk: Disk,
+  mustExist: boolean,
+): Promise<HardStateStore> {
   const { settings, logger, lifecycle } = options;
   const directory = `${settings.dataDir}/raft`;
-  const store = new FileHardStateStore({ disk: nodeDisk, directory, mustExist, logger });
+  const store = new FileHardStateStore({ disk, directory, mustExist, logger });
   lifecycle.opened('term and vote', () => store.close());
   const loaded = await store.load();
   return { load: () => Promise.resolve(loaded), save: (state) => store.save(state) };

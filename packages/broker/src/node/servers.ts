@@ -326,6 +326,7 @@ export class Servers {
       parts.metadataSync,
       parts.disk,
       parts.diskRetention,
+      parts.replica.diskLatency,
       parts.memory,
       parts.scrub,
       parts.tls,
@@ -417,6 +418,7 @@ export class Servers {
       monotonicMs: groupClock.monotonicMs(),
       settings,
       diskUsedPercent: disk.usedPercent,
+      diskLatency: replica.diskLatency,
       disk: {
         ...diskRetention.outlook,
         diskRetention: settings.diskRetention,

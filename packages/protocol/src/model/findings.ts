@@ -16,6 +16,8 @@ export const FINDING_PARAMETERS = {
   'disk-filling': ['usedPercent'],
   'disk-held': ['topic', 'groups'],
   'disk-full-soon': ['time'],
+  'disk-slow': ['syncMs'],
+  'disk-hanging': ['seconds'],
   'replica-disk-full': ['nodeIds'],
   'unconsumed-deleted': ['topics'],
   'consumer-stuck': ['group', 'cause'],

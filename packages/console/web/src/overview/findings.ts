@@ -47,6 +47,14 @@ const PROBLEMS: Texts = {
     'At the current rate, the disk is full in about {{time}}.',
     '按当前速率，磁盘将在约 {{time}} 后写满。',
   ],
+  'disk-slow': [
+    'The disk needs about {{syncMs}} ms for a sync.',
+    '磁盘每次刷盘约需 {{syncMs}} 毫秒。',
+  ],
+  'disk-hanging': [
+    'The disk has not finished a write or sync for {{seconds}} s.',
+    '磁盘的一次写入或刷盘已持续 {{seconds}} 秒仍未完成。',
+  ],
   'replica-disk-full': [
     'Sends are refused, because the disk of replica {{nodeIds}} is full.',
     '副本 {{nodeIds}} 的磁盘已满，发送请求被拒绝。',
@@ -204,6 +212,14 @@ const REMEDIES: Texts = {
     '请启动或修复其消费者、删除不再使用的消费者分组，或清除该主题的消息。',
   ],
   'disk-full-soon': FREE_SPACE,
+  'disk-slow': [
+    'Check the volume for throttling and for other load, or move the replica to a faster disk.',
+    '请检查存储卷是否被限流或有其他负载，或将副本迁移到更快的磁盘。',
+  ],
+  'disk-hanging': [
+    'Check the volume and the kernel log, or replace the replica. Stop no other replica meanwhile.',
+    '请检查存储卷和内核日志，或替换该副本。在此期间不要停止其他副本。',
+  ],
   'replica-disk-full': ['Enlarge that disk, or free space on it.', '请扩容该磁盘，或释放其空间。'],
   'unconsumed-deleted': [
     'Speed up the consumers, or enlarge the disk. To refuse sends instead, set diskRetention to consumed.',
