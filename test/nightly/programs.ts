@@ -137,6 +137,12 @@ const BENCH: Readonly<Record<string, Program>> = {
     nightlyArgs: '--rounds 1',
     tools: ['jdk', 'maven', 'namespaces'],
   },
+  failover: {
+    source: 'bench/failover.ts',
+    summary:
+      'time from a leader kill to the next send on slow disks, compared with the last release',
+    nightlyArgs: '--sync-ms 1000 --rounds 3 --base none',
+  },
   'raft-transport': {
     source: 'bench/raft-transport.ts',
     summary: 'CPU cost of the Raft transport',
