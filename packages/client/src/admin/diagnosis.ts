@@ -173,6 +173,9 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
       down.length === replicas.length
         ? `, or run "raftmq cluster forget ${brokerGroup}" if it is permanently lost`
         : '';
+    const damage = replicas
+      .flatMap(({ response }) => response?.findings ?? [])
+      .find(({ code }) => code === 'log-damaged' || code === 'log-lost');
     yield {
       ...whole,
       ...finding(
@@ -180,7 +183,7 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         { responding, replicas: replicas.length },
         `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond`,
         down.length === 0
-          ? 'check that the replicas can reach each other on their Raft ports'
+          ? (damage?.remedy ?? 'check that the replicas can reach each other on their Raft ports')
           : start + forget,
         true,
       ),
