@@ -31,12 +31,12 @@ const PAUSE_UNITS_MAX = 0.2;
 /** How often leadership moves while a replica with a slow disk has to save each term. */
 const TRANSFERS = 20;
 
-/** Gives a twentieth of the seeds a lasting fault, and no other fault. */
-export function withLastingFault(scenario: Scenario, random: Prng): Scenario {
-  const { seed, core, network } = scenario;
-  if (seed % 20 !== 7 || scenario.leaderStays || scenario.changesReplicas) return scenario;
+/** Gives the scenario a lasting fault, and no other fault. `turn` selects its kind. */
+export function withLastingFault(scenario: Scenario, random: Prng, turn: number): Scenario {
+  const { core, network } = scenario;
+  if (scenario.leaderStays || scenario.changesReplicas) return scenario;
   const unitMs = core.minElectionTimeoutMs!;
-  const kind = KINDS[Math.floor(seed / 20) % KINDS.length]!;
+  const kind = KINDS[Math.floor(turn) % KINDS.length]!;
   const nodeCount = kind === 'hanging-follower' ? 5 : random.pick([3, 3, 5]);
   const syncMs = unitMs * random.pick(SYNC_UNITS[kind]);
   // With more than two candidates, a vote can be split several times.

@@ -128,11 +128,12 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
 function raftScenario(options: RunOptions, random: Prng): Scenario {
   const { seed, workload } = options;
   const drawn = drawScenario(seed, random.fork('scenario'));
-  if (workload !== 'disks')
-    return withLastingFault(
-      withBias(adapted(options, drawn)),
-      random.fork('lasting fault scenario'),
-    );
+  const lasting = random.fork('lasting fault scenario');
+  if (workload !== 'disks') {
+    const scenario = withBias(adapted(options, drawn));
+    return seed % 20 === 7 ? withLastingFault(scenario, lasting, seed / 20) : scenario;
+  }
+  if (seed % 8 === 3) return withLastingFault(drawn, lasting, seed / 8);
   return seed % 8 === 4 ? withDamagedTail(drawn, random.fork('tail')) : withLogDamage(drawn);
 }
 

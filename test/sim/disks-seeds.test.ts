@@ -1,0 +1,20 @@
+import { expect, it } from '@jest/globals';
+import { baseSeed, expectClean } from './runs.js';
+
+/** Consecutive seeds have each kind of scenario once. */
+const FRESH_SEEDS = 8;
+
+it(`storage faults lose nothing in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
+  let faults = 0;
+  for (let seed = baseSeed; seed < baseSeed + FRESH_SEEDS; seed++)
+    faults += (await expectClean('disks', seed)).faultsInjected;
+  expect(faults).toBeGreaterThan(FRESH_SEEDS);
+});
+
+it('seed 7: a master that has lost several batches copies them from its slave', async () => {
+  await expectClean('disks', 7);
+});
+
+it('seed 351: a master repairs a hole from a slave that lacks the entry after it', async () => {
+  await expectClean('disks', 351);
+});
