@@ -155,6 +155,10 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/regression.ts',
     summary: 'CPU time per message of eight loads, compared with the last release',
   },
+  scrub: {
+    source: 'bench/scrub.ts',
+    summary: 'CPU cost of the background scrub per send',
+  },
   'stalled-follower': {
     source: 'bench/stalled-follower.ts',
     summary: 'send latency while the followers are paused alternately',
