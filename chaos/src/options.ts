@@ -86,7 +86,7 @@ const COMMAND = {
       value: 'DURATION',
       doc:
         'maximum duration of a fault; each lasts at least half as long. Below 1s, the pause ' +
-        'between faults also shrinks',
+        'between faults also shrinks. From 5s on, a fault also lasts until "raftmq doctor" names it',
       default: '5s',
     },
     timeout: {

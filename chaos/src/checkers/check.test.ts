@@ -272,3 +272,54 @@ describe('around a promotion', () => {
     expect(broken([promotion, ...unconfirmed, later], PAIR)).toEqual(['lost']);
   });
 });
+
+describe('raftmq doctor', () => {
+  const faultAt = (fromMs: number): Fault => ({
+    op: 'fault',
+    kind: 'pause-leader',
+    detail: '',
+    struck: true,
+    failovers: 0,
+    ...{ fromMs, toMs: fromMs + 5_000, wholeMs: fromMs + 6_000 },
+  });
+  const lasting: Event = {
+    op: 'lasting',
+    kind: 'pause-leader',
+    namedBy: ['replica-down'],
+    fromMs: 1_000,
+    toMs: 6_000,
+  };
+  const doctor = (fromMs: number, ...codes: string[]): Event => ({
+    op: 'doctor',
+    fromMs,
+    toMs: fromMs + 100,
+    codes,
+  });
+  const named = doctor(4_000, 'replica-down');
+
+  test.each<[string, Event[]]>([
+    ['names the fault after a while', [doctor(3_000), named, doctor(7_000)]],
+    ['clears after a while', [named, doctor(7_000, 'catching-up'), doctor(8_000)]],
+    ['keeps a finding about the past', [named, doctor(7_000, 'leader-unsteady')]],
+    ['names the next fault', [named, doctor(7_000), faultAt(9_000), doctor(9_500, 'no-leader')]],
+  ])('is right if it %s', (_, events) => {
+    expect(broken([faultAt(1_000), lasting, ...events])).toEqual([]);
+  });
+
+  test.each<[string, Event[]]>([
+    ['finds nothing', [doctor(4_000), doctor(7_000)]],
+    ['has only other findings', [doctor(4_000, 'leader-unsteady', 'unreachable')]],
+    ['forgets the fault while it lasts', [named, doctor(5_000)]],
+    [
+      'has findings only outside the fault',
+      [doctor(500, 'replica-down'), doctor(6_100, 'replica-down')],
+    ],
+    ['keeps its finding', [named, doctor(7_000, 'replica-down')]],
+    [
+      'keeps its finding until the next fault',
+      [named, doctor(7_000, 'replica-down'), faultAt(9_000), doctor(16_000)],
+    ],
+  ])('is wrong if it %s', (_, events) => {
+    expect(broken([faultAt(1_000), lasting, ...events])).toEqual(['misreported']);
+  });
+});

@@ -15,6 +15,7 @@ export const RULES = {
   rewound: 'a consumer offset went back, or has a value that was never committed',
   diverged: 'the replicas have different states at the end, or a check of the standby failed',
   admitted: 'a broker served a client without credentials, or a deleted user',
+  misreported: 'raftmq doctor missed a lasting fault, or kept a finding after the recovery',
   crashed: 'a process exited unexpectedly',
   stuck: 'the cluster did not recover from a fault, or a workload made no progress',
 } as const;

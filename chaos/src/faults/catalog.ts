@@ -5,6 +5,7 @@
  * Each fault starts on a healthy cluster and declares the capabilities that it needs from the
  * target. The test runner injects one fault at a time.
  */
+import { damageFaults } from './damage.js';
 import { type FaultKind, type FaultKinds } from './fault.js';
 import { fileFaults } from './files.js';
 import { linkFaults } from './links.js';
@@ -19,6 +20,7 @@ export const FAMILIES: Readonly<Record<string, FaultKinds>> = {
   power: powerFaults,
   disk: diskFaults,
   files: fileFaults,
+  damage: damageFaults,
   clock: clockFaults,
   operator: operatorFaults,
   pair: pairFaults,

@@ -31,6 +31,11 @@ export interface FaultKind<S extends Server = Server> {
   readonly needs: readonly Capability[];
   /** Leadership is transferred cleanly, so no durability mode may lose messages. */
   readonly isOrderly?: true;
+  /**
+   * For a fault that blocks progress or reduces redundancy during `hold`: `raftmq doctor` must have
+   * a finding with one of these codes.
+   */
+  readonly namedBy?: readonly string[];
   /** Injects the fault. Afterward the runner heals all links and restarts stopped servers. */
   inject(context: FaultContext<S>): Promise<FaultResult>;
 }

@@ -5,6 +5,8 @@ import { type FaultResult, type FaultKinds, type FaultContext } from './fault.js
 
 type Link = readonly [from: Server, to: Server];
 const CUT = { cut: true } as const;
+/** The findings of `raftmq doctor` on either side of a partition. */
+export const PARTITIONED = ['follower-silent', 'no-leader', 'group-down'];
 
 function oneWay(from: readonly Server[], to: readonly Server[]): Link[] {
   return from.flatMap((a) => to.map((b): Link => [a, b]));
@@ -45,6 +47,7 @@ export const linkFaults: FaultKinds = {
   'isolate-leader': {
     what: 'partition the leader from all other servers, but not from clients',
     needs: ['links'],
+    namedBy: PARTITIONED,
     inject(context) {
       const { leader, followers, cluster } = context;
       return injectLinkFault(
@@ -58,11 +61,13 @@ export const linkFaults: FaultKinds = {
   'isolate-all': {
     what: 'partition all brokers from each other',
     needs: ['links'],
+    namedBy: PARTITIONED,
     inject: (context) => injectOnAllLinks(context, CUT, 'all brokers'),
   },
   'cut-one-way': {
     what: 'block traffic between the leader and its followers in one direction',
     needs: ['links'],
+    namedBy: PARTITIONED,
     inject(context) {
       const { leader, followers, random } = context;
       return random.withProbability(0.5)
@@ -73,6 +78,7 @@ export const linkFaults: FaultKinds = {
   'cut-one-link': {
     what: 'partition the leader from one follower only',
     needs: ['links'],
+    namedBy: PARTITIONED,
     inject(context) {
       const { leader, followers } = context;
       return injectLinkFault(

@@ -2,7 +2,7 @@ import { type Machine } from '../machines/machine.js';
 import { type Switch } from '../machines/shim.js';
 import { nowMs } from '../util/time.js';
 import { describeVictim, type FaultResult, type FaultKinds, type FaultContext } from './fault.js';
-import { bothWays, injectLinkFault } from './links.js';
+import { bothWays, injectLinkFault, PARTITIONED } from './links.js';
 
 async function injectPowerLoss(
   { env, cluster, random }: FaultContext,
@@ -61,6 +61,7 @@ export const powerFaults: FaultKinds<Machine> = {
   'power-loss-behind': {
     what: 'a minority lags; an up-to-date follower loses power and restarts while the leader is down',
     needs: ['disk', 'links'],
+    namedBy: PARTITIONED,
     async inject(context) {
       const { leader, followers, cluster, hold } = context;
       const behind = followers.slice(-Math.floor(followers.length / 2));
@@ -97,17 +98,20 @@ export const diskFaults: FaultKinds<Machine> = {
   'disk-nearly-full': {
     what: 'report a disk as full while it still accepts writes',
     needs: ['disk'],
+    namedBy: ['disk-full', 'replica-disk-full'],
     inject: (context) =>
       withSwitch(context, [context.victim], 'looksFull', 1, describeVictim(context)),
   },
   'disk-full': {
     what: 'fail writes that grow a file (ENOSPC), without warning',
     needs: ['disk'],
+    namedBy: ['disk-full', 'replica-down'],
     inject: (context) => breakDisk(context, 'isFull'),
   },
   'sync-fails': {
     what: 'fail the fsync calls of a broker (EIO)',
     needs: ['disk'],
+    namedBy: ['replica-down'],
     inject: (context) => breakDisk(context, 'syncFails'),
   },
   'sync-slow': {

@@ -11,6 +11,7 @@ export const pairFaults: FaultKinds<Machine> = {
   promote: {
     what: 'kill -9 the master and promote its slave; requires --pair, like all of this family',
     needs: ['pair'],
+    namedBy: ['master-down'],
     async inject(context) {
       await context.leader.kill();
       await context.hold();
@@ -21,6 +22,7 @@ export const pairFaults: FaultKinds<Machine> = {
   'promote-behind': {
     what: 'kill -9 the slave, later the master; restart the slave and promote it',
     needs: ['pair'],
+    namedBy: ['slave-missing'],
     async inject(context) {
       const [slave] = context.followers;
       await slave.kill();
@@ -44,6 +46,7 @@ export const pairFaults: FaultKinds<Machine> = {
   'kill-master': {
     what: 'kill -9 the master and restart it, without a promotion',
     needs: ['pair'],
+    namedBy: ['master-down'],
     async inject({ leader, hold }) {
       await leader.kill();
       await hold();
@@ -71,4 +74,6 @@ export const FAULTS_OF_A_PAIR: readonly string[] = [
   'pause-follower',
   'kill-nameservers',
   'rolling-restart',
+  'damage-logs',
+  'damage-copy-down',
 ];

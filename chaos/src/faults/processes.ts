@@ -36,6 +36,7 @@ export const processFaults: FaultKinds = {
   'kill-follower': {
     what: 'kill -9 a follower',
     needs: ['kill'],
+    namedBy: ['replica-down'],
     inject: ({ followers, hold }) => kill([followers[0]], hold),
   },
   'kill-all': {
@@ -59,16 +60,19 @@ export const processFaults: FaultKinds = {
   'pause-leader': {
     what: 'pause the leader, leaving its connections open',
     needs: ['pause'],
+    namedBy: ['replica-down'],
     inject: (context) => pause(context.leader, context),
   },
   'pause-follower': {
     what: 'pause a follower',
     needs: ['pause'],
+    namedBy: ['replica-down'],
     inject: (context) => pause(context.followers[0], context),
   },
   'kill-nameservers': {
     what: 'kill -9 all NameServers',
     needs: ['kill', 'namesrv'],
+    namedBy: ['nameserver'],
     inject: ({ cluster, hold }) => kill(cluster.nameServers, hold),
   },
   'kill-mirror': {

@@ -101,6 +101,20 @@ export interface Fault extends Span {
   readonly failovers: number;
 }
 
+/** During this span, a fault blocked progress or reduced redundancy. */
+interface Lasting extends Span {
+  readonly op: 'lasting';
+  readonly kind: string;
+  /** The codes of the findings that describe the fault. */
+  readonly namedBy: readonly string[];
+}
+
+/** One run of `raftmq doctor`, with the codes of its findings. */
+export interface Diagnosed extends Span {
+  readonly op: 'doctor';
+  readonly codes: readonly string[];
+}
+
 /** A majority of the machines lost power during this span. */
 interface Blackout extends Span {
   readonly op: 'blackout';
@@ -149,6 +163,8 @@ export type Event = {
   | End
   | OffsetCall
   | Fault
+  | Lasting
+  | Diagnosed
   | Blackout
   | Stall
   | NodeState

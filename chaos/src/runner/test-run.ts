@@ -22,6 +22,7 @@ import { shuffled, type FaultResult, type FaultContext } from '../faults/fault.j
 import { only, type Event, type Workload } from '../history/events.js';
 import { HistoryReader } from '../history/files.js';
 import { check } from '../checkers/check.js';
+import { faultCodes } from '../checkers/doctor.js';
 import { type Server, type Environment } from '../machines/server.js';
 import { type Cluster, type Target, type TopicType } from '../targets/target.js';
 import { nowMs, until, within } from '../util/time.js';
@@ -40,6 +41,8 @@ const SWITCHOVER_SEND_MS = 3_000;
 const QUIET_MS_MAX = 1_000;
 /** A timer that is this late means that the machine was suspended, not merely busy. */
 const STALL_MS_MIN = 5_000;
+/** With a shorter `--hold`, faults end on time, and `raftmq doctor` is not checked. */
+const LASTING_HOLD_MS_MIN = 5_000;
 
 export interface TestPlan {
   readonly target: Target;
@@ -216,13 +219,16 @@ export class TestRun {
         for (const broker of this.#cluster.brokers)
           if (broker.detectedCorruption === true)
             await this.#inject('wipe-disk', random.fork('advised'), broker);
+        if (!this.#checksDoctor) continue;
+        // A finding that stays would seem to name later faults.
+        if (!(await this.#diagnoseUntil((codes) => faultCodes(codes).length === 0))) return;
       }
     }
   }
 
   async #inject(kind: string, random: Prng, victim?: Server): Promise<void> {
     const { history, network } = this.#env;
-    const context = await this.#context(random);
+    const context = await this.#context(kind, random);
     const fault = FAULTS.get(kind)!;
     const { term = 0 } = this.#cluster;
     const fromMs = nowMs();
@@ -246,7 +252,34 @@ export class TestRun {
     );
   }
 
-  async #context(random: Prng): Promise<FaultContext> {
+  async #hold(kind: string, durationMs: number): Promise<void> {
+    const fromMs = nowMs();
+    await sleep(durationMs);
+    const { namedBy } = FAULTS.get(kind)!;
+    if (namedBy === undefined || !this.#checksDoctor) return;
+    await this.#diagnoseUntil((codes) => namedBy.some((code) => codes.includes(code)));
+    this.#env.history.add({ op: 'lasting', kind, namedBy, fromMs, toMs: nowMs() });
+  }
+
+  get #checksDoctor(): boolean {
+    return this.#plan.holdMs >= LASTING_HOLD_MS_MIN && this.#cluster.diagnose !== undefined;
+  }
+
+  /**
+   * Records the findings of `raftmq doctor` until they are as expected.
+   * @returns false after a timeout, which the checker then reports
+   */
+  async #diagnoseUntil(isExpected: (codes: readonly string[]) => boolean): Promise<boolean> {
+    for (const endMs = nowMs() + this.#env.timeoutMs; ; await sleep(WATCH_EVERY_MS)) {
+      const fromMs = nowMs();
+      const codes = await this.#cluster.diagnose!();
+      this.#env.history.add({ op: 'doctor', fromMs, toMs: nowMs(), codes });
+      if (isExpected(codes)) return true;
+      if (fromMs > endMs) return false;
+    }
+  }
+
+  async #context(kind: string, random: Prng): Promise<FaultContext> {
     const cluster = this.#cluster;
     const { holdMs } = this.#plan;
     const leader = await until('a leader', this.#env.timeoutMs, () => cluster.leader());
@@ -261,7 +294,7 @@ export class TestRun {
       leader,
       followers,
       victim: random.withProbability(0.5) ? leader : followers[0],
-      hold: () => sleep(random.integer(holdMs / 2, holdMs)),
+      hold: () => this.#hold(kind, random.integer(holdMs / 2, holdMs)),
       waitForSends: () => this.#waitForSends(),
       recover: () => this.#recover(),
     };

@@ -89,6 +89,7 @@ export function localTarget(
       'disk',
       'files',
       'clock',
+      ...(oldBuild === undefined ? (['scrub'] as const) : []),
       ...(hasStandby ? (['mirror'] as const) : []),
       ...(isPair ? (['pair'] as const) : []),
     ],

@@ -23,6 +23,8 @@ const UNREPLICATED_MS = 1_000;
 const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
 const INTRUSION_TIMEOUT_MS = 3_000;
+/** Short, because the caller repeats the scrub, and restarts the brokers that have exited. */
+const SCRUB_WAIT_MS = 5_000;
 
 /** The guarantees of a durability mode, as stated in docs/concepts/replication.md. */
 export function guaranteesOf(durability: Durability): Guarantees {
@@ -168,6 +170,27 @@ export class RaftMqCluster implements Cluster {
       ({ digest, appliedIndex }) => `${digest} at entry ${appliedIndex}`,
     );
     if (new Set(states).size > 1) throw new Error(states.join(', '));
+  }
+
+  diagnose(): Promise<readonly string[]> {
+    return this.#admin.cluster.diagnose().then(
+      ({ findings }) => [...new Set(findings.map(({ code }) => code))],
+      () => ['unreachable'],
+    );
+  }
+
+  async scrub(): Promise<{ found: number; problems: readonly string[] }> {
+    const options = { brokerGroup: this.#group, timeoutMs: SCRUB_WAIT_MS };
+    const { replicas } = await this.#admin.replicas.scrub(options);
+    return {
+      found: replicas.flatMap(({ damage }) => damage).reduce((sum, one) => sum + one.found, 0),
+      problems: replicas
+        .filter(({ state }) => state === 'damaged' || state === 'failed')
+        .map(
+          ({ nodeId, damage, failure }) =>
+            `replica ${nodeId}: ${failure || JSON.stringify(damage)}`,
+        ),
+    };
   }
 
   transfer(to: Server): Promise<void> {

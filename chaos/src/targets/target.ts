@@ -22,6 +22,7 @@ export type Capability =
   | 'flips'
   | 'disk'
   | 'files'
+  | 'scrub'
   | 'clock'
   | 'mirror'
   | 'pair';
@@ -70,6 +71,13 @@ export interface Cluster {
   checkHealthy(): Promise<void>;
   /** @throws Error unless all replicas have the same state */
   checkEqual?(): Promise<void>;
+  /** The codes of the findings of `raftmq doctor`. Never rejects. */
+  diagnose?(): Promise<readonly string[]>;
+  /**
+   * Scrubs all replicas.
+   * @returns the number of damaged places found, and what is not repaired or not verified
+   */
+  scrub?(): Promise<{ found: number; problems: readonly string[] }>;
   transfer?(to: Server): Promise<void>;
   /** Makes the slave of a pair its master. */
   promote?(): Promise<void>;

@@ -1,0 +1,81 @@
+/* Finds entries in the segment files of brokers (docs/internals/formats/commitlog.md). */
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Prng } from '@raftmq/base';
+
+const SEGMENT_HEAD_BYTES = 12_288;
+const ENTRY_HEADER_BYTES = 56;
+const MEMBERSHIP_TYPE = 3;
+/** Limits the reads for one fault. */
+const SEGMENTS_MAX = 3;
+/** Enough for a zeroed block to span several entries. */
+const RANGE_ENTRIES_MAX = 16;
+
+/** Log positions, or offsets in a file. `end` is exclusive. */
+export interface Range {
+  readonly from: number;
+  readonly end: number;
+}
+
+interface SegmentFile extends Range {
+  readonly path: string;
+}
+
+function segmentsOf(directory: string): SegmentFile[] {
+  return readdirSync(directory)
+    .filter((name) => /^\d{20}$/.test(name))
+    .sort()
+    .map((name) => {
+      const [path, from] = [join(directory, name), Number(name)];
+      return { path, from, end: from + Math.max(0, statSync(path).size - SEGMENT_HEAD_BYTES) };
+    });
+}
+
+/** Whole entries that all these logs have, from the first log's last segment and random others. */
+export function commonEntries(directories: readonly string[], random: Prng): Range[] {
+  const logs = directories.map(segmentsOf);
+  const from = Math.max(...logs.map((segments) => segments[0]!.from));
+  const end = Math.min(...logs.map((segments) => segments.at(-1)!.end));
+  const segments = logs[0]!.filter((one) => one.end > from && one.from < end);
+  while (segments.length > SEGMENTS_MAX) segments.splice(random.integer(0, segments.length - 2), 1);
+  return segments.flatMap(entriesOf).filter((entry) => entry.from >= from && entry.end <= end);
+}
+
+/** The last whole entry of a log that nothing writes to; none if its last segment is empty. */
+export function lastEntry(directory: string): Range | undefined {
+  return entriesOf(segmentsOf(directory).at(-1)!).at(-1);
+}
+
+/** Leaves out membership entries: one of them may be a broker's only record of its peers (ADR 0063). */
+function entriesOf({ path, from }: SegmentFile): Range[] {
+  const bytes = readFileSync(path).subarray(SEGMENT_HEAD_BYTES);
+  const entries: Range[] = [];
+  for (let at = 0; at + ENTRY_HEADER_BYTES <= bytes.length;) {
+    const end = at + bytes.readUInt32BE(at + 8);
+    if (bytes.toString('latin1', at, at + 4) !== 'RMQE' || end <= at) break;
+    if (bytes[at + 5] !== MEMBERSHIP_TYPE) entries.push({ from: from + at, end: from + end });
+    at = end;
+  }
+  return entries;
+}
+
+/** Chooses ranges of consecutive entries, of which no two share an entry. Fewer if entries lack. */
+export function separateRanges(entries: readonly Range[], count: number, random: Prng): Range[] {
+  const shareOf = (i: number): number => Math.floor((i * entries.length) / count);
+  return Array.from({ length: count }, (_, i) => entries.slice(shareOf(i), shareOf(i + 1)))
+    .filter((share) => share.length > 0)
+    .map((share) => {
+      const first = random.integer(0, share.length - 1);
+      let { end } = share[first]!;
+      for (const next of share.slice(first + 1, first + RANGE_ENTRIES_MAX))
+        if (next.from === end) end = next.end;
+      return { from: share[first]!.from, end };
+    });
+}
+
+/** The file in which a range of positions starts, and the offsets of its part of the range. */
+export function placeOf(directory: string, range: Range): Range & { readonly path: string } {
+  const { path, from, end } = segmentsOf(directory).findLast((one) => one.from <= range.from)!;
+  const offsetOf = (position: number): number => SEGMENT_HEAD_BYTES + position - from;
+  return { path, from: offsetOf(range.from), end: offsetOf(Math.min(range.end, end)) };
+}
