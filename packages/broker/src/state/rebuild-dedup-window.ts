@@ -28,45 +28,51 @@ type LogTail = Pick<CommitLogReader, 'firstIndex' | 'lastIndex' | 'read'>;
 
 const READ_BYTES = 1024 * 1024;
 
-/** Rebuilds the deduplication window from the end of the log, up to `bytesMax`. */
+/**
+ * Rebuilds the deduplication window from the end of the log, up to `bytesMax`. Damaged entries are
+ * left out: they are already applied, and can be repaired only after the replica has started.
+ */
 export function rebuildDedupWindow(recent: RecentSends, options: RebuildOptions): void {
   const { logger } = options;
-  try {
-    const entries = readTail(recent, options);
-    const messageIds = recent.size;
-    logger.info({ messageIds, entries }, 'deduplication window rebuilt from the log');
-  } catch (error) {
-    if (!isMqError(error)) throw error;
-    // These entries are already applied, so the replica can serve without them. Any later read of
-    // the damaged part reports the error.
+  const { entries, damagedEntries } = readTail(recent, options);
+  logger.info({ messageIds: recent.size, entries }, 'deduplication window rebuilt from the log');
+  if (damagedEntries > 0)
     logger.error(
-      { error },
-      'failed to rebuild the deduplication window; duplicates of sends from before this start will be stored twice',
+      { damagedEntries },
+      'the deduplication window lacks damaged log entries; duplicates of their sends will be stored twice',
     );
-  }
 }
 
-/** @returns how many entries were read */
-function readTail(recent: RecentSends, options: RebuildOptions): number {
+function readTail(
+  recent: RecentSends,
+  options: RebuildOptions,
+): { entries: number; damagedEntries: number } {
   const { tables, log, bytesMax } = options;
   const throughIndex = Math.min(options.throughIndex, log.lastIndex);
-  if (throughIndex < log.firstIndex) return 0;
-  const last = entryAt(log, throughIndex);
+  const last = lastIntact(log, throughIndex);
+  if (last === undefined) return { entries: 0, damagedEntries: 0 };
   const sinceMs = last.storeTimestampMs - recent.windowMs;
   const sincePosition = entryEnd(last) - bytesMax;
-  const fromIndex = firstWhere(log.firstIndex, throughIndex + 1, (index) => {
-    const { storeTimestampMs, position } = entryAt(log, index);
-    return storeTimestampMs >= sinceMs && position >= sincePosition;
+  const fromIndex = firstWhere(log.firstIndex, last.index + 1, (index) => {
+    const entry = lastIntact(log, index);
+    return (
+      entry !== undefined && entry.storeTimestampMs >= sinceMs && entry.position >= sincePosition
+    );
   });
   const history = new SendHistory(recent, tables);
   const scratch = Buffer.allocUnsafe(READ_BYTES);
+  let damagedEntries = 0;
   for (let index = fromIndex; index <= throughIndex;) {
-    const entries = log.read(index, throughIndex, READ_BYTES, scratch);
+    const entries = readIntact(log, index, throughIndex, scratch);
     for (const entry of entries) history.take(entry);
-    index += entries.length;
+    if (entries.length === 0) {
+      history.skip();
+      damagedEntries++;
+    }
+    index += Math.max(1, entries.length);
   }
   history.end(last.storeTimestampMs);
-  return throughIndex + 1 - fromIndex;
+  return { entries: throughIndex + 1 - fromIndex, damagedEntries };
 }
 
 /** Adds already applied entries to the deduplication window, in log order. */
@@ -96,6 +102,11 @@ export class SendHistory {
       else if (isCommandOfKind(frame, at, 'put-timer')) this.#takeTimer(entry, at, sizeBytes);
       at += sizeBytes;
     }
+  }
+
+  /** Leaves out an entry, which may have created timers. */
+  skip(): void {
+    this.#timers.push(null);
   }
 
   /**
@@ -167,8 +178,28 @@ interface PutSeen {
   readonly position: number;
 }
 
-function entryAt(log: LogTail, index: number): Entry {
-  return log.read(index, index, 1)[0]!;
+/** @returns no entries if the one at `from` is damaged */
+function readIntact(
+  log: LogTail,
+  from: number,
+  through: number,
+  scratch?: Buffer,
+): readonly Entry[] {
+  try {
+    return log.read(from, through, READ_BYTES, scratch);
+  } catch (error) {
+    if (isMqError(error) && error.code === 'LOG_CORRUPTED') return [];
+    throw error;
+  }
+}
+
+/** The last entry through `throughIndex` that is not damaged. */
+function lastIntact(log: LogTail, throughIndex: number): Entry | undefined {
+  for (let index = throughIndex; index >= log.firstIndex; index--) {
+    const [entry] = readIntact(log, index, index);
+    if (entry !== undefined) return entry;
+  }
+  return undefined;
 }
 
 /** Binary search: the first index in [from, end) where the monotonic `holds` is true, or `end`. */

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce, isMqError, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, MqError, silentLogger } from '@raftmq/base';
 import { prepareStoredMessage, storedBody, storedMessageId } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry, type Proposal } from '@raftmq/raft';
 import { type PublishMessage, type SendResult, type TopicConfig } from '../../messaging.js';
@@ -32,8 +32,12 @@ let records: RecordsProposer;
 let leads: boolean;
 
 /** A replica that leads, over the log and the saved rows that there are. */
-async function lead(proposer: Proposer = node, remembers = true): Promise<void> {
-  consumeQueues = new MemoryConsumeQueueStore();
+async function lead(
+  proposer: Proposer = node,
+  remembers = true,
+  queues = new MemoryConsumeQueueStore(),
+): Promise<void> {
+  consumeQueues = queues;
   state = await openBrokerState({
     stateStore,
     consumeQueues,
@@ -213,6 +217,23 @@ describe('a message that was stored', () => {
       expect(stored()).toHaveLength(2);
     },
   );
+
+  test.each([0, 1, 2])('is deduplicated after a restart with damage in send %i', async (n) => {
+    const ids = ['a', 'b', 'c'];
+    const damagedIndex = node.log.lastIndex + 1 + n;
+    for (const id of ids) await send([message(id)]);
+    const { appliedIndex, rows, cold } = state.capture();
+    await stateStore.save(appliedIndex, atOnce(rows), atOnce(cold));
+    const read = node.log.read.bind(node.log);
+    node.log.read = (fromIndex, throughIndex) => {
+      if (fromIndex === damagedIndex) throw new MqError('LOG_CORRUPTED', 'damaged');
+      return read(fromIndex, Math.min(fromIndex, throughIndex));
+    };
+    await lead(node, true, consumeQueues);
+    node.log.read = read;
+    for (const id of ids.toSpliced(n, 1)) await send([message(id)]);
+    expect(stored()).toHaveLength(3);
+  });
 
   test('is stored again when deduplication is off', async () => {
     await lead(node, false);
