@@ -115,10 +115,11 @@ export const diskFaults: FaultKinds<Machine> = {
     inject: (context) => breakDisk(context, 'syncFails'),
   },
   'sync-slow': {
-    what: 'delay the fsync calls of a broker by 100 to 900 ms',
+    what: 'delay the fsync calls of a broker by 250 to 900 ms',
     needs: ['disk'],
+    namedBy: ['disk-slow'],
     inject(context) {
-      const delayMs = context.random.integer(100, 900);
+      const delayMs = context.random.integer(250, 900);
       return withSwitch(
         context,
         [context.victim],
