@@ -61,7 +61,10 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   const { repair = null } = vitals.raft;
   if (repair !== null) yield ofDamagedLog(repair);
   // The replica has no leader and catches up with none until its log is repaired.
-  if (repair?.isBlocking === true) return yield* ofMachine(vitals);
+  if (repair?.isBlocking === true) {
+    yield* ofMachine(vitals);
+    return;
+  }
   yield* ofPair(vitals);
   const { id, slaveId = null } = vitals.raft;
   const hasPairFinding = slaveId === id || (vitals.pairObstacle ?? null) !== null;

@@ -113,7 +113,7 @@ async function* follow(
   calls: AdminCalls,
   replica: Replica,
   { bytesPerSecond = BYTES_PER_SECOND, timeoutMs = TIMEOUT_MS }: ScrubOptions,
-): AsyncIterable<ReplicaScrub> {
+): AsyncGenerator<ReplicaScrub, void, void> {
   let state = describe(replica, 'running');
   if (replica.status === null) return yield { ...state, state: 'failed', failure: replica.failure };
   /** Identifies the requested pass; null until the replica has started it. */
