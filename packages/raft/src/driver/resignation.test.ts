@@ -15,12 +15,3 @@ test('an unfit leader resigns once it has committed its no-op, and retries at in
     true,
   ]);
 });
-
-test('with a damaged log, it resigns before the commit, and leads for a while if reelected', () => {
-  const resignation = new Resignation(300, silentLogger);
-  resignation.reason = 'damaged log';
-  expect(resignation.isDue({ noopIndex: 8, commitIndex: 7 }, 0)).toBe(true);
-  const reelected = { noopIndex: 10, commitIndex: 10 };
-  const due = [300, 10_000, 10_300].map((nowMs) => resignation.isDue(reelected, nowMs));
-  expect(due).toEqual([false, true, true]);
-});

@@ -1,21 +1,17 @@
 import { type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
 
-/** Limits how often two replicas with damaged logs pass leadership to each other. */
-const REELECTED_MS = 10_000;
-
 /**
  * Decides when a replica that is unfit to lead transfers leadership. Such a replica still stands
  * for election, because it may be the only one whose log is long enough to win.
  */
 export class Resignation {
   /** Why this replica is unfit to lead; null if it is fit. */
-  reason: 'no usable state' | 'damaged log' | null = null;
+  reason: 'no usable state' | null = null;
   readonly #retryMs: number;
   readonly #logger: Logger;
-  /** The time of the last attempt, and the no-op of the term in which it was made. */
+  /** The time of the last attempt. */
   #lastAtMs = -Infinity;
-  #noopIndex = 0;
 
   constructor(retryMs: number, logger: Logger) {
     this.#retryMs = retryMs;
@@ -28,13 +24,9 @@ export class Resignation {
     nowMs: number,
   ): boolean {
     const { reason } = this;
-    if (reason === null || noopIndex === null) return false;
-    // With a damaged log, the no-op may never commit: the quorum may need a damaged entry first.
-    if (reason === 'no usable state' && commitIndex < noopIndex) return false;
-    const isReelected = reason === 'damaged log' && noopIndex !== this.#noopIndex;
-    if (nowMs < this.#lastAtMs + (isReelected ? REELECTED_MS : this.#retryMs)) return false;
+    if (reason === null || noopIndex === null || commitIndex < noopIndex) return false;
+    if (nowMs < this.#lastAtMs + this.#retryMs) return false;
     this.#lastAtMs = nowMs;
-    this.#noopIndex = noopIndex;
     this.#logger.warn({ reason }, 'unfit to lead; transferring leadership');
     return true;
   }
