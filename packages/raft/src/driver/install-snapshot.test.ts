@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { createPrng, MqError, silentLogger, type Clock, type Logger } from '@raftmq/base';
 import { type PeerMessage, type StateMessage } from '../core/types.js';
 import { type StateInbox, type StateReader, type StateSource } from '../ports.js';
+import { type PeerStatus } from '../core/raft-core.js';
 import { InstallSnapshot } from './install-snapshot.js';
 
 const RETRY_MS = 1_000;
@@ -76,6 +77,8 @@ let bytesPerMs: number;
 let freeAtMs: number;
 /** The longest that anything behind a block had to wait there. */
 let waitMaxMs: number;
+const NO_PAIR = { slave: null, progress: [] };
+
 let sender: InstallSnapshot;
 let receiver: InstallSnapshot;
 
@@ -117,7 +120,7 @@ beforeEach(() => {
 
 /** The leader, 0, says that its log cannot bring the taker up to date. */
 function askForState(): void {
-  receiver.stepped({ id: 1, leaderId: 0 }, { needsInstall: true });
+  receiver.stepped({ id: 1, leaderId: 0, ...NO_PAIR }, { needsInstall: true });
 }
 
 /** Lets messages arrive, and then time pass until the next timer, for as long as `steps` says. */
@@ -250,10 +253,25 @@ describe('a snapshot transfer', () => {
 
   test('is requested from any leader by a replica without a state', () => {
     receiver = member(1, true);
-    receiver.stepped({ id: 1, leaderId: 1 }, { needsInstall: false });
-    receiver.stepped({ id: 1, leaderId: null }, { needsInstall: false });
+    receiver.stepped({ id: 1, leaderId: 1, ...NO_PAIR }, { needsInstall: false });
+    receiver.stepped({ id: 1, leaderId: null, ...NO_PAIR }, { needsInstall: false });
     expect(receiver.receivedBytes).toBeNull();
-    receiver.stepped({ id: 1, leaderId: 2 }, { needsInstall: false });
+    receiver.stepped({ id: 1, leaderId: 2, ...NO_PAIR }, { needsInstall: false });
     expect(receiver.receivedBytes).toBe(0);
+  });
+
+  test('is requested from its slave by a master without a state, once the slave follows the log', () => {
+    receiver = member(1, true);
+    const slave = { id: 0, voter: false, address: '', slave: 'sync' } as const;
+    const stepWith = (state: PeerStatus['state']): number | null => {
+      const progress = [{ id: 0, state } as PeerStatus];
+      receiver.stepped({ id: 1, leaderId: 1, slave, progress }, { needsInstall: false });
+      return receiver.receivedBytes;
+    };
+    expect((['probe', 'needs-install', 'replicate'] as const).map(stepWith)).toEqual([
+      null,
+      null,
+      0,
+    ]);
   });
 });

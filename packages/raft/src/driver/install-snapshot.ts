@@ -1,6 +1,6 @@
 import { type Logger, type Prng } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
-import { type Effects, type StateMessage } from '../core/types.js';
+import { type Effects, type NodeId, type StateMessage } from '../core/types.js';
 import { type StateInbox, type StateSource } from '../ports.js';
 import { SnapshotReceiver } from './snapshot-receiver.js';
 import { SnapshotSender } from './snapshot-sender.js';
@@ -29,7 +29,8 @@ export interface InstallSnapshotOptions extends StateTransferOptions {
  * InstallSnapshot: catches up a replica whose missing entries have been compacted, by copying the
  * leader's state (R14, `docs/internals/adr/0011-install-snapshot.md`). A lagging replica keeps running until
  * the snapshot is complete. A replica without usable state still votes and acknowledges, so that
- * the group can elect a leader; if elected itself, it transfers leadership (`resignation.ts`).
+ * the group can elect a leader; if elected itself, it transfers leadership (`resignation.ts`). A
+ * master cannot, so it copies the state of its slave, whose log is a prefix of its own (R33).
  */
 export class InstallSnapshot {
   readonly #options: InstallSnapshotOptions;
@@ -60,11 +61,12 @@ export class InstallSnapshot {
 
   /** Call after each step of the core. */
   stepped(
-    { id, leaderId }: Pick<RaftCore, 'id' | 'leaderId'>,
+    core: Pick<RaftCore, 'id' | 'leaderId' | 'slave' | 'progress'>,
     { needsInstall }: Pick<Effects, 'needsInstall'>,
   ): void {
     if (!needsInstall && !this.#options.stateMissing) return;
-    if (leaderId !== null && leaderId !== id) this.#receiver.needed(leaderId);
+    const source = core.leaderId === core.id ? currentSlave(core) : core.leaderId;
+    if (source !== null) this.#receiver.needed(source);
   }
 
   received(message: StateMessage): void {
@@ -76,4 +78,9 @@ export class InstallSnapshot {
     this.#receiver.stop();
     return this.#sender.stop();
   }
+}
+
+/** The slave, if it follows the log. The state of one that is further behind would be of no use. */
+function currentSlave({ slave, progress }: Pick<RaftCore, 'slave' | 'progress'>): NodeId | null {
+  return progress.find(({ id, state }) => id === slave?.id && state === 'replicate')?.id ?? null;
 }
