@@ -18,6 +18,8 @@ export { diskBackupStore, type BackupFile, type BackupStore } from './backup/bac
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
 export { ElectionFile } from './election-file.js';
+export { FaultFile, type FaultRecord } from './fault-file.js';
+export { ReadFailure, type DerivedStore } from './read-failure.js';
 export {
   generationAt,
   listGenerations,

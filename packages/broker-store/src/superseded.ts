@@ -8,6 +8,7 @@
  */
 
 import { type Disk, type Logger } from '@raftmq/base';
+import { FAULT_FILE_NAME } from './fault-file.js';
 import { readText, writeText } from './text-files.js';
 
 const REJOIN = 'rejoin';
@@ -24,6 +25,7 @@ const MOVED = [
   'queues',
   'index',
   'install',
+  FAULT_FILE_NAME,
 ];
 
 /** Durably records that the next start sets the data aside, and joins as `nodeId`. */

@@ -59,8 +59,8 @@ describe('the ConsumeQueues', () => {
 
   beforeEach(async () => {
     damagedFiles = [];
-    const onDamage = (path: string): void => void damagedFiles.push(path);
-    const options = { disk: nodeDisk, directory, entriesPerFile: 8, onDamage };
+    const onReadFailure = ({ path }: { path: string }): void => void damagedFiles.push(path);
+    const options = { disk: nodeDisk, directory, entriesPerFile: 8, onReadFailure };
     store = await FileConsumeQueueStore.open(options);
     for (const topic of ['B', 'C', 'A'])
       for (const queueId of [10, 2])

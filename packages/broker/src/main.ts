@@ -11,6 +11,7 @@ import {
   type Logger,
 } from '@raftmq/base';
 import { readCommandLine, type CommandLine } from '@raftmq/base/command-line';
+import { ReadFailure } from '@raftmq/broker-store';
 import { resolveMembership } from './cluster/replicas/auto-membership.js';
 import { Broker } from './node/broker.js';
 import { telemetryCommandCodec } from './cluster/clients/telemetry-command.js';
@@ -71,7 +72,7 @@ interface RunHooks {
   readonly copyLog?: (line: string) => void;
   /** Default: RAFTMQ_ADMIN_PASSWORD. */
   readonly adminPassword?: string | undefined;
-  /** Also called after the restart that follows a snapshot install. */
+  /** Also called after the replica has reopened its data, as for a snapshot install. */
   readonly onListening?: (broker: Broker) => void;
 }
 
@@ -128,15 +129,18 @@ async function serve(
 ): Promise<number> {
   const logger = await loggerOf(settings, hooks);
   logUnknownVariables(process.env, logger);
-  const dieOf = (what: string) => (error: unknown) => die(logger, what, error);
-  process.on('uncaughtException', dieOf('uncaught exception'));
-  process.on('unhandledRejection', dieOf('unhandled rejection'));
+  // Any task may read. The store has reported a failed read, so the replica deals with it.
+  const uncaught = (what: string) => (error: unknown) => {
+    if (!(error instanceof ReadFailure)) die(logger, what, error);
+  };
+  process.on('uncaughtException', uncaught('uncaught exception'));
+  process.on('unhandledRejection', uncaught('unhandled rejection'));
   const gcTuner = GcTuner.start(process.env);
   if (gcTuner === null) logger.info({}, 'V8 tuning disabled');
   // Loading the codec takes 100 ms, which would otherwise block the first Telemetry stream and all
   // other clients.
   telemetryCommandCodec();
-  const onFatal = dieOf('fatal replica error');
+  const onFatal = (error: unknown): void => die(logger, 'fatal replica error', error);
   let ports: Pick<BrokerSettings, 'grpcPort' | 'metricsPort'> | null = null;
   let wasReady = false;
   for (;;) {

@@ -406,7 +406,7 @@ describe('the journal', () => {
   test('a file that is too short is reported by a read, and not written again', async () => {
     await writeTwoTopics();
     truncateSync(filePath('long', 16), 32 + 20);
-    const store = await openJournaled({ onDamage: (path) => rmSync(path) });
+    const store = await openJournaled({ onReadFailure: ({ path }) => rmSync(path) });
     expect(() => store.read('long', 0, 0, 22)).toThrow('offset 17 is damaged');
     fill(store, 'long', 0, 22, 40);
     await store.flush();
@@ -414,6 +414,30 @@ describe('the journal', () => {
     const reopened = await openJournaled();
     expect([reopened.maxOffset('long', 0), reopened.maxOffset('short', 0)]).toEqual([16, 3]);
     await reopened.close();
+  });
+
+  test.each([
+    ['EIO: i/o error', true],
+    ['EMFILE: too many open files', false],
+  ])('a read that fails with %s is reported', async (message, isDamage) => {
+    await writeTwoTopics();
+    const reported: unknown[] = [];
+    const openSync = (): never => {
+      throw new Error(message);
+    };
+    const onReadFailure = (failure: unknown): void => void reported.push(failure);
+    const store = await openJournaled({ disk: { ...nodeDisk, openSync }, onReadFailure });
+    expect(() => store.read('long', 0, 0, 1)).toThrow(message);
+    expect(reported).toMatchObject([{ store: 'queues', path: filePath('long', 0), isDamage }]);
+    await store.close();
+  });
+
+  test('reports that it is damaged', async () => {
+    await writeTwoTopics();
+    truncateSync(journalPath(), 10);
+    const reported: unknown[] = [];
+    await (await openJournaled({ onReadFailure: (one) => void reported.push(one) })).close();
+    expect(reported).toMatchObject([{ path: journalPath(), isDamage: true }]);
   });
 
   test('keeps the offset of a queue whose messages have all expired', async () => {

@@ -28,6 +28,7 @@ import {
   type Verifiable,
   type VerifiedSlice,
 } from '../ports.js';
+import { ioFailure, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import { QUEUE_ENTRY_SIZE_BYTES } from './entry-layout.js';
 import { QueueJournal, type QueueRecord } from './queue-journal.js';
 import { Queue, type QueueFiles } from './queue.js';
@@ -43,10 +44,10 @@ export interface FileConsumeQueueStoreOptions {
   readonly openFilesMax?: number;
   readonly journalLimits?: Partial<JournalLimits>;
   /**
-   * Called before a read throws LOG_CORRUPTED. If it deletes the file at `path`, the next start
-   * rebuilds the queue. The process must then stop.
+   * Called before a read throws, and when `open` ignores a damaged journal. If it deletes a damaged
+   * file, the next `open` finds the queue too short, and crash recovery rebuilds it.
    */
-  readonly onDamage?: QueueFiles['onDamage'];
+  readonly onReadFailure?: OnReadFailure;
 }
 
 /** Limits on what only the journal and the memory hold. Tests use smaller values. */
@@ -89,12 +90,12 @@ export class FileConsumeQueueStore implements ConsumeQueueStore, Verifiable {
   #flushing: Promise<void> = Promise.resolve();
 
   private constructor(options: FileConsumeQueueStoreOptions) {
-    const { disk, directory, entriesPerFile = 300_000, openFilesMax = 128, onDamage } = options;
+    const { disk, directory, entriesPerFile = 300_000, openFilesMax = 128 } = options;
     this.#directory = directory;
     this.#limits = { ...JOURNAL_LIMITS, ...options.journalLimits };
     const { slackBytes } = this.#limits;
     this.#journal = new QueueJournal({ disk, directory, entriesPerFile, slackBytes });
-    this.#files = new OpenFiles({ disk, directory, entriesPerFile, openFilesMax, onDamage });
+    this.#files = new OpenFiles({ ...options, entriesPerFile, openFilesMax });
   }
 
   /**
@@ -111,10 +112,18 @@ export class FileConsumeQueueStore implements ConsumeQueueStore, Verifiable {
 
   async #loadJournal(): Promise<void> {
     this.#usesJournal = true;
-    const isIntact = await this.#journal.replay((record) =>
-      this.#queueOf(record.topic, record.queueId).restore(record),
-    );
-    if (!isIntact) this.#topics.clear();
+    const { path } = this.#journal;
+    const failure = await this.#journal
+      .replay((record) => this.#queueOf(record.topic, record.queueId).restore(record))
+      .then(
+        (isIntact) => (isIntact ? null : new ReadFailure('queues', path, 'the file is damaged')),
+        (error: unknown) => ioFailure('queues', path, error),
+      );
+    if (failure !== null) {
+      this.#files.onReadFailure?.(failure);
+      if (!failure.isDamage) throw failure;
+      this.#topics.clear();
+    }
     this.#last = null;
     const topicsWithFiles = new Set<string>();
     for (const queue of this.#allQueues()) {
@@ -423,8 +432,8 @@ function topicOfDirectory(name: string): string | null {
   return /^[A-Za-z0-9%|_-]+$/.test(topic) && topicDirectory(topic) === name ? topic : null;
 }
 
-interface OpenFilesOptions extends Pick<QueueFiles, 'disk' | 'entriesPerFile' | 'onDamage'> {
-  readonly directory: string;
+interface OpenFilesOptions extends FileConsumeQueueStoreOptions {
+  readonly entriesPerFile: number;
   readonly openFilesMax: number;
 }
 
@@ -433,7 +442,7 @@ class OpenFiles implements QueueFiles {
   readonly disk: Disk;
   readonly entriesPerFile: number;
   readonly readAhead = new ReadAhead();
-  readonly onDamage: QueueFiles['onDamage'];
+  readonly onReadFailure: OnReadFailure | undefined;
   readonly #directory: string;
   readonly #max: number;
   readonly #open = new Map<string, DiskFile>();
@@ -441,7 +450,7 @@ class OpenFiles implements QueueFiles {
   constructor(options: OpenFilesOptions) {
     this.disk = options.disk;
     this.entriesPerFile = options.entriesPerFile;
-    this.onDamage = options.onDamage;
+    this.onReadFailure = options.onReadFailure;
     this.#directory = options.directory;
     this.#max = options.openFilesMax;
   }

@@ -1,5 +1,6 @@
-import { assert, MqError, type Disk, type DiskFile } from '@raftmq/base';
+import { assert, type Disk, type DiskFile } from '@raftmq/base';
 import { type QueueSlice } from '../ports.js';
+import { ioFailure, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import {
   countTagHashes,
   firstDamaged,
@@ -19,7 +20,7 @@ export interface QueueFiles {
   readonly disk: Disk;
   readonly entriesPerFile: number;
   readonly readAhead: ReadAhead;
-  readonly onDamage: ((path: string, error: MqError) => void) | undefined;
+  readonly onReadFailure: OnReadFailure | undefined;
   directoryOf(topic: string, queueId: number): string;
   /** Returns the open file, which is valid only until the next call. */
   openSync(path: string): DiskFile;
@@ -59,7 +60,7 @@ export class Queue {
   #recordedEnd = 0;
   /** Whether the files have grown since the last journal record. */
   #filesGrew = false;
-  /** Stops writes, which would recreate the file that `onDamage` has deleted. */
+  /** Stops writes, which would recreate the file that `onReadFailure` has deleted. */
   #isDamaged = false;
 
   constructor(topic: string, queueId: number, files: QueueFiles) {
@@ -176,7 +177,7 @@ export class Queue {
     const sizeBytes = Math.min(countMax, fileEnd - offset) * ENTRY;
     const { readAhead } = this.#files;
     const read = (at: number, lengthBytes: number): Buffer =>
-      this.#open(fileFrom).readSync(at, lengthBytes);
+      this.#readFile(fileFrom, (file) => file.readSync(at, lengthBytes));
     let bytes = readAhead.find(this, offset * ENTRY, sizeBytes);
     if (bytes === null) {
       const aheadBytes = Math.min(READ_AHEAD_ENTRIES, fileEnd - offset) * ENTRY;
@@ -189,27 +190,23 @@ export class Queue {
         ? offset + Math.floor(bytes.length / ENTRY)
         : firstDamaged(bytes, offset, () => fileFrom + unwrittenEntries(read(0, HEADER)));
     if (damaged < 0) return bytes;
-    throw this.#damaged(fileFrom, `the entry of offset ${damaged} is damaged`);
+    const problem = `the entry of offset ${damaged} is damaged`;
+    throw this.#report(new ReadFailure('queues', this.#path(fileFrom), problem));
   }
 
-  #open(start: number): DiskFile {
+  #readFile<T>(start: number, read: (file: DiskFile) => T): T {
+    const path = this.#path(start);
     try {
-      return this.#files.openSync(this.#path(start));
+      return read(this.#files.openSync(path));
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-      throw this.#damaged(start, 'the file is missing');
+      throw this.#report(ioFailure('queues', path, error));
     }
   }
 
-  #damaged(start: number, problem: string): MqError {
-    const path = this.#path(start);
-    const error = new MqError(
-      'LOG_CORRUPTED',
-      `${path}: ${problem}. Restart the broker to rebuild the file from the log.`,
-    );
-    this.#isDamaged = true;
-    this.#files.onDamage?.(path, error);
-    return error;
+  #report(failure: ReadFailure): ReadFailure {
+    this.#isDamaged ||= failure.isDamage;
+    this.#files.onReadFailure?.(failure);
+    return failure;
   }
 
   /** Writes the waiting entries to the files and syncs them. One call at a time per queue. */
@@ -327,8 +324,9 @@ export class Queue {
       const start = Number(name);
       if (!/^\d{20}$/.test(name) || start % entriesPerFile !== 0) continue;
       if (this.hasFiles && start !== this.maxOffset) break;
-      const file = this.#open(start);
-      if (!isQueueFileHeader(file.readSync(0, HEADER), start)) {
+      const file = this.#readFile(start, (opened) => opened);
+      const header = this.#readFile(start, (opened) => opened.readSync(0, HEADER));
+      if (!isQueueFileHeader(header, start)) {
         // Close the cached handle, because a new file may reuse the name.
         await this.#files.forget(file.path);
         break;

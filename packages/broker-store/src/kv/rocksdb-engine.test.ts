@@ -19,6 +19,7 @@ const operations: Record<string, (engine: KvEngine) => Promise<unknown>> = {
   get: (engine) => engine.get(KEY),
   range: (engine) => engine.range(KEY, Buffer.from('z'), 1),
   scan: (engine) => engine.scan(KEY, () => undefined),
+  snapshot: (engine) => engine.snapshot().get(KEY),
   async compaction(engine) {
     await expect(
       (async (): Promise<void> => {
@@ -45,9 +46,31 @@ test.each(Object.keys(operations))(
     bytes[100]! ^= 1;
     writeFileSync(table, bytes);
     const named = { code: 'LOG_CORRUPTED', message: expect.stringContaining(table) };
-    const second = await openRocksDb(path);
+    const reported: unknown[] = [];
+    const onReadFailure = (failure: unknown): void => void reported.push(failure);
+    const second = await openRocksDb(path, { onReadFailure });
     await expect(operations[operation]!(second)).rejects.toMatchObject(named);
+    expect(reported.splice(0)[0]).toMatchObject({ ...named, store: 'state', isDamage: true });
     await second.close().catch(() => undefined);
     await expect(openRocksDb(path)).rejects.toMatchObject(named);
+    await (await openRocksDb(path, { onReadFailure, acceptsDamage: true })).close();
+    expect(reported).toMatchObject([named]);
   },
 );
+
+test('a read that meets the shutdown is not taken for damage', async () => {
+  path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+  const reported: unknown[] = [];
+  const engine = await openRocksDb(path, { onReadFailure: (one) => void reported.push(one) });
+  await writeTable(engine);
+  const snapshot = engine.snapshot();
+  const readAll = (): Promise<unknown> =>
+    Promise.allSettled([
+      ...['get', 'range', 'scan'].map(async (name) => operations[name]!(engine)),
+      snapshot.range(KEY, Buffer.from('z'), 1),
+    ]);
+  await Promise.all([readAll(), engine.close(), readAll()]);
+  await readAll();
+  expect(reported).toEqual([]);
+  await (await openRocksDb(path)).close();
+});

@@ -3,30 +3,36 @@
  * 0002). memory-engine.ts is the equivalent for tests and the simulator.
  *
  * Invariants: a write batch is atomic, and is durable after `flush`. Detected corruption is
- * recorded in a marker file, so that the next start does not reuse the directory.
+ * recorded in a marker file, so that the next start does not reuse the directory. Every failed read
+ * is reported to `onReadFailure`, for every caller.
  *
  * The broker opens the engine and passes it to KvStateStore.
  */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import type * as RocksDbNative from 'rocksdb-native';
 import { type RocksDb } from 'rocksdb-native';
 import { MqError, errorText } from '@raftmq/base';
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
+import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 
 /** Small on purpose: rows are few and live in memory too. */
 const WRITE_BUFFER_SIZE_BYTES = 4 * 1024 * 1024;
 const BACKGROUND_JOBS = 1;
 const OPEN_FILES_MAX = 64;
 /**
- * RocksDB's messages for corrupted, truncated or missing files. Its error codes do not show this.
+ * RocksDB's messages for corrupted, truncated, missing or unreadable files. Its error codes do not
+ * show this. They distinguish damage from a failed write, since opening and writing also read.
  */
 const DAMAGED =
-  /corrupt|checksum mismatch|no such file|existing log file|CURRENT file|truncated block/i;
+  /corrupt|checksum mismatch|no such file|existing log file|CURRENT file|truncated block|bad (table|block)|too short|size mismatch|while (pread|reading)/i;
 /**
  * Records corruption found at run time. Otherwise RocksDB would reopen and fail at the same block.
  */
 const MARKER_NAME = 'DAMAGED';
+/** The binding's messages for a read that a shutdown has overtaken. */
+const CLOSED = /session is closed|destroyed/i;
 
 /** Loads the binding lazily, so that a missing system library can be reported clearly. */
 function loadLibrary(): typeof RocksDbNative.default {
@@ -45,14 +51,29 @@ function loadLibrary(): typeof RocksDbNative.default {
   }
 }
 
+export interface RocksDbOptions {
+  readonly onReadFailure?: OnReadFailure;
+  /** Opens a directory with recorded damage too, and only reports that. Default: false. */
+  readonly acceptsDamage?: boolean;
+}
+
 /**
  * Opens or creates a RocksDB directory.
- * @throws MqError LOG_CORRUPTED if files are corrupted or missing; DISK_FAILED if it cannot be
- *   opened for another reason
+ * @throws ReadFailure if files are corrupted or missing; MqError DISK_FAILED if it cannot be opened
+ *   for another reason
  */
-export async function openRocksDb(path: string): Promise<KvEngine> {
+export async function openRocksDb(path: string, options: RocksDbOptions = {}): Promise<KvEngine> {
+  const { onReadFailure = (): void => undefined, acceptsDamage = false } = options;
+  const reported = (reason: string): ReadFailure => {
+    const failure = new ReadFailure('state', path, reason);
+    onReadFailure(failure);
+    return failure;
+  };
   const marker = `${path}/${MARKER_NAME}`;
-  if (existsSync(marker)) throw damaged(path, readFileSync(marker, 'utf8'));
+  if (existsSync(marker)) {
+    const failure = reported(await readFile(marker, 'utf8').catch(errorText));
+    if (!acceptsDamage) throw failure;
+  }
   const RocksDB = loadLibrary();
   const db = new RocksDB(path, {
     writeBufferSize: WRITE_BUFFER_SIZE_BYTES,
@@ -66,19 +87,10 @@ export async function openRocksDb(path: string): Promise<KvEngine> {
     await db.ready();
   } catch (error) {
     const reason = errorText(error);
-    if (DAMAGED.test(reason)) throw damaged(path, reason);
+    if (DAMAGED.test(reason)) throw reported(reason);
     throw new MqError('DISK_FAILED', `RocksDB cannot open ${path}: ${reason}`, { cause: error });
   }
-  return new RocksDbEngine(db, path);
-}
-
-function damaged(path: string, reason: string): MqError {
-  return new MqError(
-    'LOG_CORRUPTED',
-    `RocksDB directory ${path} is damaged: ${reason}. Remove the directory to rebuild ` +
-      'the state from the log. A replica with peers does this automatically at its next ' +
-      'start',
-  );
+  return new RocksDbEngine(db, path, onReadFailure);
 }
 
 /** Unwraps RocksDB's message; the binding's own message is only "Batch was not applied". */
@@ -90,14 +102,16 @@ function reasonOf(error: unknown): string {
 class RocksDbEngine implements KvEngine {
   readonly #db: RocksDb;
   readonly #path: string;
+  readonly #onReadFailure: OnReadFailure;
 
-  constructor(db: RocksDb, path: string) {
+  constructor(db: RocksDb, path: string, onReadFailure: OnReadFailure) {
     this.#db = db;
     this.#path = path;
+    this.#onReadFailure = onReadFailure;
   }
 
   get(key: Buffer): Promise<Buffer | null> {
-    return this.#db.get(key).catch((error: unknown) => this.#fail(error));
+    return this.#db.get(key).catch((error: unknown) => this.#readFailed(error));
   }
 
   async scan(prefix: Buffer, visit: (pair: KvPair) => void): Promise<void> {
@@ -113,7 +127,7 @@ class RocksDbEngine implements KvEngine {
           .on('close', resolve);
       });
     } catch (error) {
-      this.#fail(error);
+      this.#readFailed(error);
     }
   }
 
@@ -135,7 +149,7 @@ class RocksDbEngine implements KvEngine {
         pairs.push(pair);
       }
     } catch (error) {
-      this.#fail(error);
+      this.#readFailed(error);
     }
     return pairs;
   }
@@ -147,43 +161,47 @@ class RocksDbEngine implements KvEngine {
       for (const key of batch.deletes) writes.tryDelete(key);
       await writes.flush();
     } catch (error) {
-      throw (
-        this.#recordDamage(error) ??
-        new MqError('DISK_FAILED', `RocksDB refused a write to ${this.#path}: ${reasonOf(error)}`, {
-          cause: error,
-        })
-      );
+      this.#writeFailed(error);
     } finally {
       writes.destroy();
     }
   }
 
   snapshot(): KvSnapshot {
-    return new RocksDbEngine(this.#db.snapshot(), this.#path);
+    return new RocksDbEngine(this.#db.snapshot(), this.#path, this.#onReadFailure);
   }
 
   flush(): Promise<void> {
-    return this.#db.flush().catch((error: unknown) => this.#fail(error));
+    return this.#db.flush().catch((error: unknown) => this.#writeFailed(error));
   }
 
   close(): Promise<void> {
     return this.#db.close();
   }
 
-  #fail(error: unknown): never {
-    throw this.#recordDamage(error) ?? error;
+  #readFailed(error: unknown): never {
+    const reason = reasonOf(error);
+    if (CLOSED.test(reason)) throw error;
+    throw this.#report(reason, !isProcessError(reason));
   }
 
-  /** @returns null for other failures */
-  #recordDamage(error: unknown): MqError | null {
+  /** After a compaction has met damage, all writes fail with its error. */
+  #writeFailed(error: unknown): never {
     const reason = reasonOf(error);
-    if (!DAMAGED.test(reason)) return null;
+    if (DAMAGED.test(reason)) throw this.#report(reason, true);
+    const message = `RocksDB refused a write to ${this.#path}: ${reason}`;
+    throw new MqError('DISK_FAILED', message, { cause: error });
+  }
+
+  #report(reason: string, isDamage: boolean): ReadFailure {
     try {
-      writeFileSync(`${this.#path}/${MARKER_NAME}`, reason);
+      if (isDamage) writeFileSync(`${this.#path}/${MARKER_NAME}`, reason);
     } catch {
       // Without the marker, the next process detects the corruption again.
     }
-    return damaged(this.#path, reason);
+    const failure = new ReadFailure('state', this.#path, reason, isDamage);
+    this.#onReadFailure(failure);
+    return failure;
   }
 }
 

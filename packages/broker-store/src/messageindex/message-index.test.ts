@@ -252,6 +252,44 @@ describe('MessageIndex', () => {
     await index.close();
   });
 
+  test('reports a file that cannot be read, and indexes its range again', async () => {
+    let isUnreadable = false;
+    const disk: Disk = {
+      ...nodeDisk,
+      open: (path, options) => {
+        if (!isUnreadable) return nodeDisk.open(path, options);
+        isUnreadable = false;
+        return Promise.reject(new Error('EIO: i/o error'));
+      },
+    };
+    const reported: unknown[] = [];
+    const onReadFailure = (failure: unknown): void => void reported.push(failure);
+    const index = await log.open(directory, 0, small, disk, { onReadFailure });
+    fill(index, 100);
+    await index.idle();
+    isUnreadable = true;
+    await index.find(messageIdTerm('id-0'), everything);
+    await index.idle();
+    expect(reported).toMatchObject([{ store: 'index', isDamage: true }]);
+    await expectAll(index);
+    await index.close();
+  });
+
+  test.each([
+    ['EIO', [{ code: 'DISK_FAILED' }]],
+    ['ENOSPC', []],
+  ])('writes that keep failing with %s lead to %j', async (code, expected) => {
+    const error = Object.assign(new Error(code), { code });
+    const disk: Disk = { ...nodeDisk, open: () => Promise.reject(error) };
+    const fatal: unknown[] = [];
+    const onFatal = (failure: unknown): void => void fatal.push(failure);
+    const index = await log.open(directory, 0, small, disk, { onFatal });
+    fill(index, 600);
+    await waitFor(() => index.counters.failures > 3);
+    await index.close();
+    expect(fatal).toMatchObject(expected);
+  });
+
   test('finds commands by any offset of the ranges that they name', async () => {
     const index = await log.open(directory, 0);
     const plan = (fromOffset: number, count: number): EntryPlan => ({

@@ -182,7 +182,7 @@ export class MessageIndex implements TermSink, Verifiable {
         return { positions, missingBytes };
       } catch (error) {
         if (!(error instanceof RunDamaged)) throw error;
-        store.discard(error.run, error.message);
+        store.discard(error);
       }
     }
   }

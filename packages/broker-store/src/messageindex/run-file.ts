@@ -1,4 +1,5 @@
 import { crc32, type Disk, type DiskFile } from '@raftmq/base';
+import { ioFailure, ReadFailure } from '../read-failure.js';
 import {
   blockCountOf,
   blocksStart,
@@ -23,14 +24,17 @@ export interface PairQuery {
   readonly ascending: boolean;
 }
 
-/** A run file is corrupted. The caller deletes it and reindexes its range of the log. */
+/** A run file is corrupted or unreadable. The caller deletes it and reindexes its range of the log. */
 export class RunDamaged extends Error {
   override readonly name = 'RunDamaged';
   readonly run: RunFile;
+  readonly failure: ReadFailure;
 
-  constructor(run: RunFile, what: string) {
-    super(`${run.path}: ${what}`);
+  constructor(run: RunFile, what: string | ReadFailure) {
+    const failure = typeof what === 'string' ? new ReadFailure('index', run.path, what) : what;
+    super(failure.message);
     this.run = run;
+    this.failure = failure;
   }
 }
 
@@ -97,14 +101,16 @@ export class RunFile {
     await file?.close();
   }
 
+  /** Whatever the cause, indexing the range again is cheap. */
+  readonly #unreadable = (error: unknown): never => {
+    throw new RunDamaged(this, ioFailure('index', this.path, error));
+  };
+
   async #load(): Promise<void> {
-    try {
-      this.#file = await this.#disk.open(this.path, { create: false });
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-      throw new RunDamaged(this, 'the file is missing');
-    }
-    const fence = await this.#file.read(RUN_HEADER_SIZE_BYTES, this.fenceSizeBytes);
+    this.#file = await this.#disk.open(this.path, { create: false }).catch(this.#unreadable);
+    const fence = await this.#file
+      .read(RUN_HEADER_SIZE_BYTES, this.fenceSizeBytes)
+      .catch(this.#unreadable);
     if (fence.length !== this.fenceSizeBytes || crc32(fence) !== this.#fenceCrc)
       throw new RunDamaged(this, 'the fence does not match its checksum');
     this.#fence = fence;
@@ -149,7 +155,7 @@ export class RunFile {
     const bytes = await this.#file!.read(
       blocksStart(this.pairCount) + block * BLOCK_SIZE_BYTES,
       sizeBytes,
-    );
+    ).catch(this.#unreadable);
     for (let at = 0, number = block; at < sizeBytes; at += BLOCK_SIZE_BYTES, number++) {
       const crc = this.#fence!.readUInt32BE(number * FENCE_SIZE_BYTES + 4);
       if (crc32(bytes.subarray(at, at + BLOCK_SIZE_BYTES)) !== crc)

@@ -1,7 +1,16 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { assert, errorText, runYielding, type Clock, type Disk, type Logger } from '@raftmq/base';
+import {
+  assert,
+  errorText,
+  MqError,
+  runYielding,
+  type Clock,
+  type Disk,
+  type Logger,
+} from '@raftmq/base';
 import { type Entry, type LogStorage } from '@raftmq/raft';
 import { type LogByPosition, type TermSink, type VerifiedSlice } from '../ports.js';
+import { type OnReadFailure } from '../read-failure.js';
 import { Gaps } from './gaps.js';
 import { mergeCandidates, mergeRuns } from './merge.js';
 import { PairBuffer } from './pair-buffer.js';
@@ -23,6 +32,10 @@ export interface MessageIndexOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<MessageIndexLimits>;
+  /** Called when a file is discarded. The index rebuilds it by itself. */
+  readonly onReadFailure?: OnReadFailure;
+  /** Called with DISK_FAILED when writes keep failing. The process must then stop. */
+  readonly onFatal?: (error: MqError) => void;
 }
 
 /** Size limits. Tests use smaller values. */
@@ -59,6 +72,9 @@ const REINDEX_READ_BYTES = 512 * 1024;
 /** Reindexing uses at most 1/REINDEX_SHARE of the time. */
 const REINDEX_SHARE = 5;
 const RETRY_AFTER_MS = 30_000;
+const FAILURES_MAX = 3;
+/** A full disk and a damaged log have their own remedies, after which a retry succeeds. */
+const AWAITED_CODES: readonly unknown[] = ['ENOSPC', 'EDQUOT', 'LOG_CORRUPTED'];
 
 /**
  * Manages the runs of a message index and their background work: writing full buffers, merging
@@ -162,7 +178,8 @@ export class RunStore {
       return { next, sizeBytes: await run.verify(block, count), damaged: 0 };
     } catch (error) {
       if (!(error instanceof RunDamaged)) throw error;
-      this.discard(run, error.message);
+      // The error names the temporary copy that was read.
+      this.discard({ run, failure: error.failure });
       return { next: `${run.end}`, sizeBytes: 0, damaged: 1 };
     } finally {
       run.readers--;
@@ -171,14 +188,15 @@ export class RunStore {
   }
 
   /** Removes a corrupted file and schedules its range for reindexing. */
-  discard(run: RunFile, reason: string): void {
+  discard({ run, failure }: Pick<RunDamaged, 'run' | 'failure'>): void {
     const at = this.#runs.indexOf(run);
     if (at < 0) return;
     this.counters.runsDamaged++;
     this.#options.logger.warn(
-      { file: run.path, error: reason },
+      { file: run.path, error: failure.message },
       'message index file is damaged; reindexing its part of the log',
     );
+    this.#options.onReadFailure?.(failure);
     this.#runs.splice(at, 1);
     this.#pendingDeletion.push(run);
     this.gaps.add(Math.max(run.from, this.#options.log.firstPosition), run.end);
@@ -229,13 +247,16 @@ export class RunStore {
   async #run(): Promise<void> {
     // Do not run in the event loop turn that applies the entry.
     await nextTurn();
+    let failures = 0;
     while (!this.#closing) {
       try {
         if (!(await this.#step())) return;
       } catch (error) {
-        if (error instanceof RunDamaged) this.discard(error.run, error.message);
+        if (error instanceof RunDamaged) this.discard(error);
         else {
           this.#failed(error);
+          const isAwaited = AWAITED_CODES.includes((error as NodeJS.ErrnoException).code);
+          if (!isAwaited && ++failures === FAILURES_MAX) this.#giveUp(error);
           await this.#pause(RETRY_AFTER_MS);
         }
       }
@@ -373,6 +394,12 @@ export class RunStore {
       'message index write failed; queries by ID and key miss recent messages until a ' +
         'retry succeeds',
     );
+  }
+
+  #giveUp(cause: unknown): void {
+    const { directory, onFatal } = this.#options;
+    const message = `writing the message index in ${directory} failed ${FAILURES_MAX} times: ${errorText(cause)}`;
+    onFatal?.(new MqError('DISK_FAILED', message, { cause }));
   }
 
   /** Sleeps for `delayMs`, or until {@link kick} or {@link stop} is called. */

@@ -219,6 +219,7 @@ export class MessagingService implements Messaging, StateListener {
     this.timers = new TimerService({
       ...stored,
       records: proposer,
+      onFatal: state.onFatal,
       queueFor,
       settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });

@@ -6,6 +6,7 @@ import {
   type VerifiedSlice,
 } from '@raftmq/broker-store';
 import { type ScrubTarget } from './scrub.js';
+import { type StorageFaults } from './storage-faults.js';
 
 type ScrubbedLog = Pick<CommitLog, 'verify' | 'damage' | 'firstPosition' | 'durablePosition'>;
 
@@ -14,6 +15,7 @@ interface Stores {
   readonly stateStore: Verifiable;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
+  readonly faults: Pick<StorageFaults, 'record'>;
 }
 
 /** The log is verified in ranges of this size, each from its start to its end. */
@@ -24,7 +26,7 @@ const RANGE_BYTES = 64 * 1024 * 1024;
  * others are rebuilt from it.
  */
 export function scrubTargets(stores: Stores): ScrubTarget[] {
-  const { log, stateStore, consumeQueues, messageIndex } = stores;
+  const { log, stateStore, consumeQueues, messageIndex, faults } = stores;
   return [
     {
       name: 'commitlog',
@@ -36,11 +38,13 @@ export function scrubTargets(stores: Stores): ScrubTarget[] {
       name: 'state',
       sizeBytes: () => 0,
       verify: (cursor, bytesMax) => stateStore.verify(cursor, bytesMax),
+      unrepaired: () => Number(faults.record.rebuilding.includes('state')),
     },
     {
       name: 'queues',
       sizeBytes: () => consumeQueues.filesSizeBytes(),
       verify: (cursor, bytesMax) => consumeQueues.verify(cursor, bytesMax),
+      unrepaired: () => Number(faults.record.rebuilding.includes('queues')),
     },
     {
       name: 'index',

@@ -10,6 +10,7 @@ const UP: OtherReplica = {
   installedBytes: 0,
   appliedIndex: 1_000,
   stopState: 'running',
+  storageCondition: '',
 };
 
 /** Timers fire at once, and advance the time. */
@@ -77,6 +78,27 @@ test.each<[string, Partial<OtherReplica> | null, Own?]>([
   );
 });
 
+const PAIR: Own = {
+  members: [
+    { id: 0, voter: false, address: '', slave: 'sync' },
+    { id: 1, voter: true, address: '' },
+  ],
+  peersConnected: [1],
+};
+
+test.each([
+  ['damaged', 'has unrepaired damage'],
+  ['rebuilding', 'is rebuilding its data'],
+])('no replica may stop while another one is %s', async (storageCondition, problem) => {
+  const reason = `replica 1 ${problem}, and this replica may hold the only intact copy`;
+  expect(await obstacleWith([{ storageCondition }, {}])).toBe(reason);
+  expect(await obstacleWith([{ storageCondition }, {}, {}, {}])).toBe(reason);
+  expect(await obstacleWith([{ storageCondition }], PAIR)).toBe(reason);
+  expect(await obstacleWith([{}], PAIR)).toBeNull();
+  const stopping = { stopState: 'waiting' };
+  expect(await obstacleWith([{ storageCondition, ...stopping }, stopping])).toBeNull();
+});
+
 test('of two replicas that are told to stop at once, one waits until the other is back', async () => {
   const stopped: number[] = [];
   const statusOf = (id: number): OtherReplica => ({ ...UP, stopState: checks[id]!.state });
@@ -87,26 +109,6 @@ test('of two replicas that are told to stop at once, one waits until the other i
   expect(stopped).toHaveLength(1);
   checks[stopped[0]!] = checkOf(3, statusOf);
   await waitFor(() => stopped.length === 2);
-});
-
-test('two damaged replicas keep running while the third is down, and then only one exits', async () => {
-  const exited: number[] = [];
-  let isThirdUp = false;
-  let checks = 0;
-  const statusOf = (id: number): OtherReplica | null =>
-    id < 2 ? { ...UP, stopState: damaged[id]!.state } : (checks++, isThirdUp ? UP : null);
-  const damaged = [0, 1].map((id) => checkOf(3, statusOf, { id }));
-  for (const id of [0, 1]) void damaged[id]!.waitUntilDispensable().then(() => exited.push(id));
-  await waitFor(() => checks > 20);
-  expect(exited).toEqual([]);
-  expect(await damaged[0]!.obstacle()).toContain('replica 2 does not respond');
-  isThirdUp = true;
-  await waitFor(() => exited.length > 0);
-  const checksBefore = checks;
-  await waitFor(() => checks > checksBefore + 10);
-  expect(exited).toHaveLength(1);
-  damaged[exited[0]!] = checkOf(3, statusOf);
-  await waitFor(() => exited.length === 2);
 });
 
 test.each([

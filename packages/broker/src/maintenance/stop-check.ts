@@ -13,7 +13,7 @@ type StopState = 'running' | 'waiting' | 'stopping';
 /** The status of another replica. */
 export type OtherReplica = Pick<
   adminProto.RaftStatusResponse,
-  'leaderId' | 'recovery' | 'installedBytes' | 'appliedIndex' | 'stopState'
+  'leaderId' | 'recovery' | 'installedBytes' | 'appliedIndex' | 'stopState' | 'storageCondition'
 >;
 
 export interface StopCheckOptions {
@@ -37,13 +37,12 @@ interface Obstacle {
 
 /**
  * Decides whether this replica may stop: whether its broker group keeps a majority without it, or
- * has none to keep (docs/internals/adr/0048-kubernetes-changes.md).
+ * has none to keep (docs/internals/adr/0048-kubernetes-changes.md), and whether no other replica
+ * may need its data for a repair.
  */
 export class StopCheck {
   readonly #options: StopCheckOptions;
   #state: StopState = 'running';
-  /** See {@link waitUntilDispensable}, which may run beside {@link wait}. */
-  #isExiting = false;
   #shared: Promise<string | null> | null = null;
 
   constructor(options: StopCheckOptions) {
@@ -51,7 +50,7 @@ export class StopCheck {
   }
 
   get state(): StopState {
-    return this.#options.draining() || this.#isExiting ? 'stopping' : this.#state;
+    return this.#options.draining() ? 'stopping' : this.#state;
   }
 
   /** Resolves with the reason not to stop now, or null. Concurrent callers share one check. */
@@ -89,28 +88,6 @@ export class StopCheck {
     }
   }
 
-  /**
-   * Like {@link wait}, for an exit without a stop signal. It has no time limit, and the replica
-   * reports `running` while the quorum needs it, so that the others do not conclude that the whole
-   * broker group is meant to stop.
-   */
-  async waitUntilDispensable(): Promise<void> {
-    const { clock, logger, draining } = this.#options;
-    const limiter = new LogRateLimiter(LOG_INTERVAL_MS);
-    while (!draining()) {
-      let obstacle = await this.#check(false);
-      if (obstacle === null) {
-        this.#isExiting = true;
-        obstacle = await this.#check(false);
-        if (obstacle === null) return;
-        this.#isExiting = false;
-      }
-      if (limiter.pass(clock.monotonicMs()) !== null)
-        logger.warn({ reason: obstacle.reason }, 'exit delayed to keep the quorum; still serving');
-      await this.#pause();
-    }
-  }
-
   metrics(): ProbedMetric[] {
     return [
       gauge('raftmq_stop_waiting', '1 from a stop signal until the exit; see maxStopWaitMs.', () =>
@@ -124,30 +101,39 @@ export class StopCheck {
     return new Promise((resolve) => this.#options.clock.setTimer(delayMs, resolve));
   }
 
-  async #check(isRequested = true): Promise<Obstacle | null> {
+  async #check(): Promise<Obstacle | null> {
     const { status, statusOf } = this.#options;
     const own = status();
     const voters = own.members.filter(({ voter }) => voter).map(({ id }) => id);
-    if (voters.length <= 1 || !voters.includes(own.id) || own.recovery === 'lost-disk') return null;
+    const isPair = own.members.some(({ slave }) => slave !== undefined);
+    const holders = isPair ? own.members.map(({ id }) => id) : voters;
+    if (!holders.includes(own.id) || own.recovery === 'lost-disk') return null;
     const majority = Math.floor(voters.length / 2) + 1;
     const others = await Promise.all(
-      voters
-        .filter((id) => id !== own.id)
+      holders
+        .filter((id) => id !== own.id && (!isPair || own.peersConnected.includes(id)))
         .map(async (id) => {
           const other = await statusOf(id);
           return { id, other, problem: this.#problemOf(other, own.commitIndex) };
         }),
     );
-    const healthyCount = others.filter(({ problem }) => problem === null).length;
-    if (healthyCount >= majority) return null;
     const present = others.filter(
       ({ id, other }) => other !== null || own.peersConnected.includes(id),
     );
-    const electors = present.filter(({ other }) => other?.recovery !== 'lost-disk').length + 1;
-    if (own.leaderId === null && electors < majority) return null;
     // If every running replica was told to stop, the whole broker group is meant to stop.
     const remaining = present.filter(({ other }) => !isLeaving(other));
-    if (isRequested && remaining.length === 0) return null;
+    if (remaining.length === 0) return null;
+    const repairs = others.flatMap(({ id, other }) => repairOf(id, other) ?? []);
+    if (repairs.length > 0)
+      return {
+        reason: `${repairs.join('; ')}, and this replica may hold the only intact copy`,
+        isUnconfirmed: false,
+      };
+    if (isPair || voters.length <= 1) return null;
+    const healthyCount = others.filter(({ problem }) => problem === null).length;
+    if (healthyCount >= majority) return null;
+    const electors = present.filter(({ other }) => other?.recovery !== 'lost-disk').length + 1;
+    if (own.leaderId === null && electors < majority) return null;
     const problems = others.flatMap(({ id, problem }) =>
       problem === null ? [] : `replica ${id} ${problem}`,
     );
@@ -167,6 +153,12 @@ export class StopCheck {
     const lag = commitIndex - other.appliedIndex;
     return lag > this.#options.maxLagEntries ? `is ${lag} entries behind` : null;
   }
+}
+
+function repairOf(id: number, other: OtherReplica | null): string | null {
+  if (other === null || other.storageCondition === '') return null;
+  const isRebuilding = other.storageCondition === 'rebuilding';
+  return `replica ${id} ${isRebuilding ? 'is rebuilding its data' : 'has unrepaired damage'}`;
 }
 
 function isLeaving(other: OtherReplica | null): boolean {

@@ -48,6 +48,7 @@ import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
+import { replicaStatus } from './quorum-endpoints.js';
 import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
@@ -65,8 +66,9 @@ export interface BrokerOptions {
   /** The metrics port was not set explicitly, so the next free port may be used. */
   readonly anyMetricsPort?: boolean;
   /**
-   * Called when the replica has received a snapshot, or must become the slave of a new master. Stop
-   * this broker and start a new one with the same settings; until then the replica stays behind.
+   * Called at most once, when the replica has received a snapshot, must become the slave of a new
+   * master, or has failed to read its data. Stop this broker and start a new one with the same
+   * settings; until then the replica stays behind. Without it, a failed read is fatal.
    */
   readonly onRestart?: () => void;
   /**
@@ -111,6 +113,7 @@ export class Broker {
   #isServing = false;
   #draining = false;
   #isRejoining = false;
+  #isRestarting = false;
   #stopping: Promise<void> | null = null;
 
   #replica!: Replica;
@@ -311,6 +314,7 @@ export class Broker {
     this.#isServing = true;
     this.#registerOnce();
     metadataSync.start();
+    this.#replica.faults.start();
   }
 
   #openReplica(): Promise<Replica> {
@@ -336,7 +340,7 @@ export class Broker {
         this.stop().catch(this.#options.onFatal);
         this.#options.onDismissed?.();
       },
-      installed: this.#options.onRestart ?? ((): void => undefined),
+      reopen: this.#options.onRestart && ((): void => this.#restart()),
       superseded: () => this.#rejoin(this.#settings.nodeId),
     });
   }
@@ -509,7 +513,7 @@ export class Broker {
       clock: this.#groupClock,
       machineClock: this.#clock,
       logger: this.#logger,
-      onFatal: this.#options.onFatal,
+      onFatal: this.#replica.faults.failed,
     });
     return { retention, diskRetention };
   }
@@ -534,6 +538,7 @@ export class Broker {
       settings: this.#settings,
       driver: this.#replica.driver,
       cluster: () => nameservers.cluster(),
+      statusOf: (nodeId) => replicaStatus({ ...this.#common, services: this.#services }, nodeId),
       clock: this.#clock,
       logger: this.#logger,
     });
@@ -544,8 +549,14 @@ export class Broker {
     if (this.#isRejoining || this.#draining) return;
     this.#isRejoining = true;
     this.#logger.warn({}, 'another replica is the master; rejoining as its slave with empty data');
-    const { onRestart, onFatal } = this.#options;
-    markSuperseded(nodeDisk, this.#settings.dataDir, nodeId).then(onRestart, onFatal);
+    const marked = markSuperseded(nodeDisk, this.#settings.dataDir, nodeId);
+    marked.then(() => this.#restart(), this.#replica.faults.failed);
+  }
+
+  #restart(): void {
+    if (this.#isRestarting || this.#draining) return;
+    this.#isRestarting = true;
+    this.#options.onRestart?.();
   }
 
   /** Clients are not sent to a replica that is still to join, or to a master that may not lead. */

@@ -1,6 +1,7 @@
 import { formatHostPort, type Clock, type Logger } from '@raftmq/base';
 import { MEMBERSHIP_PATH, type MembershipReport } from '@raftmq/protocol';
 import { namedMembers } from '@raftmq/raft';
+import { type adminProto } from '@raftmq/rpc';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { adminStub } from '../cluster/peers/peer-calls.js';
 import { type BrokerSettings } from '../config/settings.js';
@@ -22,22 +23,26 @@ interface QuorumParts {
   readonly logger: Logger;
 }
 
+/** The status of another replica of this broker group; null if it does not respond. */
+export async function replicaStatus(
+  { settings, addresses, services }: Pick<QuorumParts, 'settings' | 'addresses' | 'services'>,
+  nodeId: number,
+): Promise<adminProto.RaftStatusResponse | null> {
+  const peer = addresses.forPeers().find((one) => one.nodeId === nodeId);
+  if (peer === undefined) return null;
+  const deadlineMs = Date.now() + STATUS_TIMEOUT_MS;
+  const status = await adminStub(services.channel(formatHostPort(peer.host, peer.port)))
+    .unary('GetRaftStatus', { withoutDigest: true, checkStop: false }, { deadlineMs })
+    .catch(() => null);
+  // A cached address may belong to another broker by now.
+  return status?.brokerGroup === settings.brokerGroup && status.nodeId === nodeId ? status : null;
+}
+
 export function openStopCheck(parts: QuorumParts): StopCheck {
-  const { settings, replica, addresses, services, draining, clock, logger } = parts;
+  const { settings, replica, draining, clock, logger } = parts;
   return new StopCheck({
     status: () => replica.driver.status(),
-    statusOf: async (nodeId) => {
-      const peer = addresses.forPeers().find((one) => one.nodeId === nodeId);
-      if (peer === undefined) return null;
-      const deadlineMs = Date.now() + STATUS_TIMEOUT_MS;
-      const status = await adminStub(services.channel(formatHostPort(peer.host, peer.port)))
-        .unary('GetRaftStatus', { withoutDigest: true, checkStop: false }, { deadlineMs })
-        .catch(() => null);
-      // A cached address may belong to another broker by now.
-      return status?.brokerGroup === settings.brokerGroup && status.nodeId === nodeId
-        ? status
-        : null;
-    },
+    statusOf: (nodeId) => replicaStatus(parts, nodeId),
     draining,
     maxLagEntries: settings.maxReadyLagEntries,
     clock,

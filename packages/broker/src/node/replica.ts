@@ -21,12 +21,12 @@ import {
   createIdentity,
   DataFormat,
   ElectionFile,
-  FileConsumeQueueStore,
+  FaultFile,
+  type FileConsumeQueueStore,
   InstallInbox,
-  KvStateStore,
+  type KvStateStore,
   lockDataDirectory,
   MessageIndex,
-  openRocksDb,
   readRestoredBackupId,
   readIdentity,
   SavedStateSource,
@@ -50,6 +50,7 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { DiskLatency } from '../maintenance/disk-latency.js';
+import { StorageFaults } from '../maintenance/storage-faults.js';
 import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
@@ -63,6 +64,7 @@ import {
   namedPeers,
   startsHeld,
 } from '../cluster/replicas/first-members.js';
+import { openDerivedStores } from './derived-stores.js';
 
 export interface ReplicaOptions {
   readonly settings: BrokerSettings;
@@ -79,8 +81,8 @@ export interface ReplicaOptions {
   readonly onLogWritten: (sizeBytes: number) => void;
   /** Role, term, leader, members or topics changed. */
   readonly changed: () => void;
-  /** Close everything and reopen the data directory: for a snapshot (R14), or a repair (R39). */
-  readonly installed: () => void;
+  /** Closes everything and reopens the data: for a snapshot (R14), a repair (R39) or a failed read. */
+  readonly reopen: (() => void) | undefined;
   /** This replica's slave was promoted: discard the data and join again (R35). */
   readonly superseded: () => void;
   /** This replica was removed from its group, or replaced. */
@@ -91,6 +93,7 @@ export interface ReplicaOptions {
 export interface Replica {
   readonly identity: Identity;
   readonly dataFormat: DataFormat;
+  readonly faults: StorageFaults;
   readonly log: CommitLog;
   /** Of the writes that replication waits for: the log, and term and vote. */
   readonly diskLatency: DiskLatency;
@@ -128,11 +131,19 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     const message = `${dataDir} contains a backup, which starts a new group: remove "join", and list the replicas in "peers"`;
     throw new MqError('CONFIG_INVALID', message);
   }
+  const faults = new StorageFaults({
+    file: await FaultFile.open(dataDir, logger),
+    deleteFile: (path) => rmSync(path, { force: true }),
+    clock,
+    logger,
+    onFatal: (error) => {
+      if (isMqError(error) && error.code === 'DISK_FAILED') manifest.diskFailed(error);
+      given.onFatal(error);
+    },
+  });
+  lifecycle.opened('record of faults', () => faults.close());
   const manifest = await openManifest(given, mustExist);
-  const onFatal = (error: unknown): void => {
-    if (isMqError(error) && error.code === 'DISK_FAILED') manifest.diskFailed(error);
-    given.onFatal(error);
-  };
+  const onFatal = faults.failed;
   const options: ReplicaOptions = { ...given, onFatal };
   lifecycle.opened('clock offset', clock.persistLag(manifest, onFatal));
 
@@ -154,11 +165,13 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
         mustExist && !settings.forgetPeers && (namedMembers(membership) ?? given.peers).length > 1,
       tailLost: (last) => manifest.markLogUnverified(last),
     },
+    onDamage: faults.logChanged,
   });
   lifecycle.opened('commit log', async () => {
     await log.close();
     manifest.flushed();
   });
+  await faults.watchLog(log);
   const hardState = await openHardState(options, diskLatency.disk, mustExist);
   const backupName = backup === '' ? '' : await leaveBackedUpGroup(log, backup);
   const start = { settings, log, logger };
@@ -175,30 +188,27 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), backupName));
 
-  const consumeQueues = await FileConsumeQueueStore.open({
-    disk: nodeDisk,
-    directory: `${dataDir}/queues`,
-    onDamage: (path, error) => {
-      rmSync(path, { force: true });
-      onFatal(error);
-    },
-  });
-  lifecycle.opened('ConsumeQueue', () => consumeQueues.close());
   const hasPeers = !peerRegistry.isAlone;
-  const stateStore = await openStateStore({ disk: nodeDisk, dataDir, hasPeers, logger });
-  lifecycle.opened('state store', () => stateStore.close());
-  await inbox.install(log, stateStore);
   const { sendDedupWindowMs, maxSendDedupEntries, sendDedupRebuildBytes } = settings;
   const isOff = sendDedupWindowMs === 0 || maxSendDedupEntries === 0;
-  const state = await openBrokerState({
-    stateStore,
-    consumeQueues,
-    log,
+  const { consumeQueues, stateStore, state } = await openDerivedStores({
+    dataDir,
+    hasPeers,
+    faults,
     logger,
-    recentSends: isOff ? null : new RecentSends(settings, randomBytes(8)),
-    sendDedupRebuildBytes,
-    mayBeMissing: hasPeers,
-    onFatal,
+    lifecycle,
+    recover: async (stores) => {
+      await inbox.install(log, stores.stateStore);
+      return openBrokerState({
+        ...stores,
+        log,
+        logger,
+        recentSends: isOff ? null : new RecentSends(settings, randomBytes(8)),
+        sendDedupRebuildBytes,
+        mayBeMissing: hasPeers,
+        onFatal,
+      });
+    },
   });
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
@@ -211,6 +221,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     log,
     appliedIndex: state.appliedIndex,
     collect: collectTerms,
+    onReadFailure: faults.readFailed,
+    onFatal,
     clock,
     logger,
   });
@@ -245,6 +257,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const elections = await ElectionFile.open({ disk: nodeDisk, directory: dataDir, logger });
   lifecycle.opened('election history', () => elections.close());
   const isHeld = startsHeld(start, peerRegistry);
+  const reopen = (): void => options.reopen?.();
   const driver = new RaftDriver({
     isHeld,
     onSuperseded: options.superseded,
@@ -260,12 +273,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     hardState,
     replicaState: peerRegistry,
     logVerification: manifest,
-    installSnapshot: { source: stateSource, inbox, received: options.installed },
-    logRepair: {
-      log,
-      markLogUnverified: () => manifest.markLogUnverified(null),
-      reopen: options.installed,
-    },
+    installSnapshot: { source: stateSource, inbox, received: reopen },
+    logRepair: { log, markLogUnverified: () => manifest.markLogUnverified(null), reopen },
     transport,
     stateMachine: state,
     clock,
@@ -275,9 +284,16 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     onFatal,
   });
   lifecycle.opened('raft', () => driver.stop());
+  faults.watchReplica({
+    status: () => driver.status(),
+    completeIndex: () => (state.filling ? 0 : state.appliedIndex),
+    abandonCheckpoints: () => checkpoints.abandon(),
+    reopen: options.reopen,
+  });
   return {
     identity,
     dataFormat,
+    faults,
     log,
     diskLatency,
     consumeQueues,
@@ -400,36 +416,4 @@ export async function readBootId(path: string, logger: Logger): Promise<string |
   }
   const id = text.replace(/[^\w-]/g, '').slice(0, BOOT_ID_CHARACTERS_MAX);
   return id === '' ? null : id;
-}
-
-export interface StateStoreOptions {
-  readonly disk: Disk;
-  readonly dataDir: string;
-  /** Other replicas exist and can send a snapshot. */
-  readonly hasPeers: boolean;
-  readonly logger: Logger;
-}
-
-/**
- * Opens `<data>/state`. A damaged store is moved to `state.damaged`, replacing an earlier one, and
- * rebuilt from the log or a snapshot. A single replica fails instead, because its log may no longer
- * reach back far enough.
- * @throws MqError LOG_CORRUPTED, DISK_FAILED
- */
-export async function openStateStore(options: StateStoreOptions): Promise<KvStateStore> {
-  const { disk, dataDir, hasPeers, logger } = options;
-  const directory = `${dataDir}/state`;
-  try {
-    return new KvStateStore(await openRocksDb(directory));
-  } catch (error) {
-    if (!hasPeers || !isMqError(error) || error.code !== 'LOG_CORRUPTED') throw error;
-    const aside = `${directory}.damaged`;
-    logger.error(
-      { reason: error.message, movedTo: aside },
-      'the saved state is damaged; rebuilding it',
-    );
-    await disk.removeDirectory(aside);
-    await disk.rename(directory, aside);
-    return new KvStateStore(await openRocksDb(directory));
-  }
 }

@@ -320,6 +320,7 @@ export class Servers {
       log,
       consumeQueues,
       messageIndex,
+      parts.replica.faults,
       state.tables,
       messaging.format,
       parts.groupClock,
@@ -393,8 +394,10 @@ export class Servers {
       pairChanges: parts.pairChanges,
       stopCheck: this.stopCheck,
       scrub: parts.scrub,
+      faults: replica.faults,
       backups: new BackupReader({ ...replica, clock }),
       findings: async () => [
+        ...replica.faults.findings(),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
         ...userFindings(users.store, settings),

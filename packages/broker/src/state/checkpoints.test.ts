@@ -77,3 +77,12 @@ test('a process that stops does not wait for timers, which would not keep it ali
   await saved;
   expect(stateStore.rows.get(row.key)!.equals(expected)).toBe(true);
 });
+
+test('once abandoned, neither the checkpoint in progress nor the stop saves anything', async () => {
+  const saved = checkpoints.save();
+  await settle();
+  checkpoints.abandon();
+  await checkpoints.stop();
+  await saved;
+  expect([stateStore.appliedIndex, checkpoints.savedIndex]).toEqual([0, 0]);
+});

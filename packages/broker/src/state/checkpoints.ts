@@ -23,7 +23,7 @@ export interface CheckpointsOptions {
   >;
   /** Called after each checkpoint is in the state store. */
   readonly saved?: () => void;
-  /** Called if a checkpoint fails. The process must then stop. */
+  /** Called if a checkpoint fails. It must stop the process, or call `abandon`. */
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -55,6 +55,7 @@ export class Checkpoints {
   /** Ends the current pause at shutdown, because timers do not keep the process alive. */
   #goOn: () => void = () => undefined;
   #stopped = false;
+  #isAbandoned = false;
 
   constructor(options: CheckpointsOptions) {
     this.#options = options;
@@ -83,7 +84,7 @@ export class Checkpoints {
     const { state } = this.#options;
     while (this.#running !== null) await this.#running;
     // During a queue fill the rows do not change, and the store must keep its "incomplete" mark.
-    if (state.filling) return;
+    if (state.filling || this.#isAbandoned) return;
     this.#running = this.#saveWhatIsDue();
     try {
       await this.#running;
@@ -99,6 +100,14 @@ export class Checkpoints {
   async saveDurably(): Promise<void> {
     this.#flushedAtMs = -Infinity;
     await this.save();
+  }
+
+  /**
+   * Writes no further checkpoint, not even at the stop. A failed read may have interrupted a
+   * checkpoint that had taken the changed rows, and the next one would lack them.
+   */
+  abandon(): void {
+    this.#isAbandoned = true;
   }
 
   /** Writes a final checkpoint and stops. No entry may be applied afterwards. */
@@ -162,6 +171,7 @@ export class Checkpoints {
     await consumeQueues.flush();
     const cold = await runYielding(capture.cold, () => this.#pause());
     const rows = await runYielding(capture.rows, () => this.#pause());
+    if (this.#isAbandoned) return;
     await stateStore.save(capture.appliedIndex, rows, cold);
     this.#savedIndex = capture.appliedIndex;
     if (this.#flushIsDue()) await this.#flush();

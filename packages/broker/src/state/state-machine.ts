@@ -73,8 +73,9 @@ export class BrokerStateMachine implements StateMachine {
   readonly probe: StateProbe = createStateProbe();
   /** The deduplication window, or null if disabled. It is not part of checkpoints or the digest. */
   readonly recentSends: RecentSends | null;
+  /** Stops the process, for a failure of the state outside of `apply`. */
+  readonly onFatal: (error: unknown) => void;
   readonly #consumeQueues: ConsumeQueueStore;
-  readonly #onFatal: (error: unknown) => void;
   readonly #context: { -readonly [K in keyof ApplyContext]: ApplyContext[K] };
   readonly #view = new StoredView();
   /** The topic of the last applied message; null if any topic has changed since. */
@@ -116,7 +117,7 @@ export class BrokerStateMachine implements StateMachine {
     this.topicChanges = new TopicChanges(appliedIndex);
     this.#notifiedVersion = appliedIndex;
     this.#fill = fill;
-    this.#onFatal = onFatal;
+    this.onFatal = onFatal;
     const topicChanged = (name: string, deleted: boolean): void =>
       this.#topicChanged(name, deleted);
     this.#context = {
@@ -138,7 +139,7 @@ export class BrokerStateMachine implements StateMachine {
     return this.#fill?.throughIndex ?? this.#appliedIndex;
   }
 
-  /** Whether the ConsumeQueues are being rebuilt after a snapshot install. */
+  /** Whether the ConsumeQueues are being rebuilt by a {@link QueueFill}. */
   get filling(): boolean {
     return this.#fill !== null;
   }
@@ -443,6 +444,6 @@ export class BrokerStateMachine implements StateMachine {
 
   #dropQueueFiles(topic: string): void {
     this.#deletedTopics.delete(topic);
-    this.#consumeQueues.deleteTopic(topic).catch(this.#onFatal);
+    this.#consumeQueues.deleteTopic(topic).catch(this.onFatal);
   }
 }

@@ -63,6 +63,7 @@ function unreachable(error: unknown): Diagnosis {
     brokerGroups: 0,
     replicas: 0,
     findings: [finding],
+    notices: [],
     leaderChanges: [],
     missing: [],
     nodes: [],
@@ -80,6 +81,7 @@ function linesOf(diagnosis: Diagnosis, wholeHistory: boolean): readonly string[]
       ? `all is well: ${counted(brokerGroups, 'broker group')}, ${counted(replicas, 'replica')}`
       : `${verdict.toUpperCase()}: ${mostSevere}`,
     ...others.map((text) => `  also ${text}`),
+    ...diagnosis.notices.map((notice) => `  note ${findingText(notice)}`),
     ...versionLines(diagnosis.nodes),
     ...(wholeHistory ? leaderChanges : recent).map(changeText),
   ];

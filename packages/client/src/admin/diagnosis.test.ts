@@ -12,7 +12,7 @@ const replica = (
   address: '',
   failure: '',
   status: { leaderId: 0 } as adminProto.RaftStatusResponse,
-  response: { findings: [], leaderChanges: [], nowMs: 1_000, facts: null, ...health },
+  response: { findings: [], notices: [], leaderChanges: [], nowMs: 1_000, facts: null, ...health },
 });
 const change = {
   term: 5,
@@ -34,6 +34,15 @@ test('a leader change takes its cause from the old leader and its time from the 
     seen.map((one, id) => replica(id, { leaderChanges: [one] })),
   ]);
   expect(leaderChanges).toMatchObject([{ cause: 'no-majority', electedAtMs: 10 }]);
+});
+
+test('a notice is listed, and does not change the verdict', () => {
+  const notice = { code: 'disk-error', failing: false, what: 'w', remedy: 'r', parameters: {} };
+  expect(diagnose([[replica(2, { notices: [notice] })]])).toMatchObject({
+    verdict: 'well',
+    findings: [],
+    notices: [{ code: 'disk-error', nodeIds: [2] }],
+  });
 });
 
 test.each([

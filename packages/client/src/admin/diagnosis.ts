@@ -65,6 +65,8 @@ export interface Diagnosis {
   readonly replicas: number;
   /** The problems, with the failing ones first. */
   readonly findings: readonly Finding[];
+  /** Problems of the last 24 hours that are over, such as repaired damage. They do not affect the verdict. */
+  readonly notices: readonly Finding[];
   /** Recent elections, oldest first. Each replica keeps the last 256 on disk. */
   readonly leaderChanges: readonly LeaderChange[];
   /** Every replica with its role, version and resource usage, by broker group and node ID. */
@@ -94,7 +96,7 @@ export function diagnose(
   consumersError = '',
 ): Diagnosis {
   const findings = groups
-    .flatMap((replicas) => [...ofGroup(replicas), ...ofReplicas(replicas)])
+    .flatMap((replicas) => [...ofGroup(replicas), ...ofReplicas(replicas, 'findings')])
     .concat([...ofVersions(groups)])
     .concat(ofConsumers(consumerGroups, consumersError))
     .sort((a, b) => Number(b.failing) - Number(a.failing));
@@ -104,6 +106,7 @@ export function diagnose(
     brokerGroups: groups.length,
     replicas: groups.flat().length,
     findings,
+    notices: groups.flatMap((replicas) => [...ofReplicas(replicas, 'notices')]),
     leaderChanges: groups.flatMap(leaderChanges).sort((a, b) => a.electedAtMs - b.electedAtMs),
     nodes: groups.flatMap(nodesOf),
     missing: groups
@@ -253,10 +256,10 @@ function ofConsumers(groups: readonly ConsumerGroupSummary[], error: string): Fi
 }
 
 /** Merges identical findings of several replicas. */
-function ofReplicas(replicas: Replicas): Iterable<Finding> {
+function ofReplicas(replicas: Replicas, list: 'findings' | 'notices'): Iterable<Finding> {
   const found = new Map<string, Finding>();
   for (const { brokerGroup, nodeId, response } of replicas) {
-    for (const reported of response?.findings ?? []) {
+    for (const reported of response?.[list] ?? []) {
       const { nodeIds = [], failing = false } = found.get(reported.what) ?? {};
       found.set(reported.what, {
         ...reported,

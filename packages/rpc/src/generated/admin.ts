@@ -326,6 +326,7 @@ export declare namespace adminProto {
     /** The last 256, oldest first. */ readonly leaderChanges: readonly LeaderChange[];
     /** Time of the broker group, Unix milliseconds. */ readonly nowMs: number;
     readonly facts: NodeFacts | null;
+    /** Recent problems that are over, such as damage that was repaired. */ readonly notices: readonly Finding[];
   }
   interface GetMessageRequest {
     /** The client's message id, or RocketMQ's offset message id. */ readonly messageId: string;
@@ -769,6 +770,7 @@ export declare namespace adminProto {
     /** The version of the build. */ readonly version: string;
     /** The format version of the broker group, as of applied_index. */ readonly formatVersion: number;
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
+    /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage), or empty. */ readonly storageCondition: string;
   }
   interface ReadRecordsRequest {
     readonly topic: string;

@@ -15,7 +15,7 @@ import {
 } from '@raftmq/raft';
 import { type LogByPosition, type TermSink } from '../../ports.js';
 import { MessageIndex } from '../message-index.js';
-import { type MessageIndexLimits } from '../run-store.js';
+import { type MessageIndexLimits, type MessageIndexOptions } from '../run-store.js';
 
 /** Timers fire in the next turn, however long they are. */
 export const fastClock: Clock = {
@@ -143,6 +143,7 @@ export class IndexedLog implements IndexLog {
     appliedIndex: number,
     limits: Partial<MessageIndexLimits> = {},
     disk: Disk = nodeDisk,
+    reports: Pick<MessageIndexOptions, 'onReadFailure' | 'onFatal'> = {},
   ): Promise<MessageIndex> {
     return MessageIndex.open({
       disk,
@@ -153,6 +154,7 @@ export class IndexedLog implements IndexLog {
       clock: fastClock,
       logger: silentLogger,
       limits,
+      ...reports,
     });
   }
 

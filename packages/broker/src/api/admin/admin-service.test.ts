@@ -78,6 +78,7 @@ beforeEach(() => {
       raft: () => '',
     },
     stopCheck: { state: 'running' },
+    faults: { condition: '' },
     driver: {
       status: () => ({
         role: 'leader',

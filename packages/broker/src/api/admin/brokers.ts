@@ -13,8 +13,9 @@ export const BROKER_OPERATIONS = operations({
     permission: () => [onCluster('Get')],
     isDiagnostic: true,
     audit: null,
-    handle: async ({ findings, facts, driver, groupClock }) => ({
+    handle: async ({ findings, faults, facts, driver, groupClock }) => ({
       findings: await findings(),
+      notices: faults.notices(),
       leaderChanges: driver.leaderChanges,
       facts: facts(),
       nowMs: Math.round(groupClock.wallMs()),

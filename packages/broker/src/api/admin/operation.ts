@@ -18,6 +18,7 @@ import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
 import { type Scrub } from '../../maintenance/scrub.js';
 import { type StopCheck } from '../../maintenance/stop-check.js';
+import { type StorageFaults } from '../../maintenance/storage-faults.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
@@ -52,6 +53,7 @@ export interface AdminServices extends ApiServices {
   readonly pairChanges: PairChanges;
   readonly stopCheck: StopCheck;
   readonly scrub: Scrub;
+  readonly faults: Pick<StorageFaults, 'condition' | 'notices'>;
   readonly backups: BackupReader;
   readonly findings: () => Promise<Iterable<HealthFinding>>;
   readonly facts: () => adminProto.NodeFacts;

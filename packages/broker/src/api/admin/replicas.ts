@@ -59,7 +59,7 @@ export const REPLICA_OPERATIONS = operations({
 });
 
 async function raftStatus(
-  { settings, driver, state, addresses, stopCheck }: AdminServices,
+  { settings, driver, state, addresses, stopCheck, faults }: AdminServices,
   { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
 ): Promise<adminProto.RaftStatusResponse> {
   const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
@@ -89,6 +89,7 @@ async function raftStatus(
       grpcAddress: formatHostPort(host, port),
       raftAddress: addresses.raft(nodeId),
     })),
+    storageCondition: faults.condition,
     stopState: stopCheck.state,
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),

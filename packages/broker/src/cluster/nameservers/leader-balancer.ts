@@ -40,6 +40,8 @@ export interface LeaderBalancerOptions {
   readonly driver: Pick<RaftDriver, 'status' | 'transferLeadership'>;
   /** Rejects if no NameServer responds. */
   readonly cluster: () => Promise<readonly GroupRoute[]>;
+  /** Resolves with null if the replica does not respond. */
+  readonly statusOf: (nodeId: number) => Promise<{ readonly storageCondition: string } | null>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -129,12 +131,20 @@ export class LeaderBalancer {
     if (settings.leaderBalanceIntervalMs === 0 || this.#candidates().length === 0) return;
     const groups = (await cluster()).filter((one) => one.cluster === settings.cluster);
     const own = groups.find(({ brokerGroup }) => brokerGroup === settings.brokerGroup);
-    if (own?.leaderId !== settings.nodeId || this.#isClosed) return;
-    const target = betterLeader(groups, own, this.#candidates());
-    if (target === null) return;
+    if (own?.leaderId !== settings.nodeId) return;
+    if (betterLeader(groups, own, this.#candidates()) === null) return;
+    const intact = await this.#withIntactStorage(this.#candidates());
+    const candidates = this.#candidates().filter((id) => intact.includes(id));
+    const target = betterLeader(groups, own, candidates);
+    if (target === null || this.#isClosed) return;
     await driver.transferLeadership(target);
     this.transfers++;
     logger.info({ to: target }, 'leadership transferred to spread the leaders');
+  }
+
+  async #withIntactStorage(ids: readonly number[]): Promise<number[]> {
+    const statuses = await Promise.all(ids.map((id) => this.#options.statusOf(id)));
+    return ids.filter((_, i) => statuses[i]?.storageCondition === '');
   }
 
   #candidates(): number[] {

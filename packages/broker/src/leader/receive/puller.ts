@@ -1,4 +1,5 @@
 import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
+import { ReadFailure } from '@raftmq/broker-store';
 import { consumeLimits, passesFilter } from '@raftmq/protocol';
 import { PULL_KEY, type PollRegistry } from './poll-registry.js';
 import { type FollowerRead, type PullRequest, type PullResult } from '../../messaging.js';
@@ -82,6 +83,17 @@ export class Puller {
 
   /** See {@link Poll.attempt}. */
   attempt(call: PullCall): number | null {
+    try {
+      return this.#attempt(call);
+    } catch (error) {
+      // A poll is also retried by timers and by applied entries, which must not see the error.
+      if (!(error instanceof ReadFailure)) throw error;
+      call.failed(error);
+      return null;
+    }
+  }
+
+  #attempt(call: PullCall): number | null {
     const { tables, consumeQueues, placement, clock } = this.#options;
     const group = tables.groups.get(call.group);
     if (group === undefined && this.#options.allowsUnknownGroups !== true) {

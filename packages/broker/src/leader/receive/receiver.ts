@@ -12,6 +12,7 @@
  */
 
 import { isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
+import { ReadFailure } from '@raftmq/broker-store';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -142,6 +143,17 @@ export class Receiver implements ReceiveServer {
   }
 
   attempt(call: ReceiveCall): number | null {
+    try {
+      return this.#attempt(call);
+    } catch (error) {
+      // A poll is also retried by timers and by applied entries, which must not see the error.
+      if (!(error instanceof ReadFailure)) throw error;
+      call.failed(error);
+      return null;
+    }
+  }
+
+  #attempt(call: ReceiveCall): number | null {
     const { tables } = this.#options;
     const topic = tables.topics.get(call.topic);
     const group = tables.groups.get(call.group);

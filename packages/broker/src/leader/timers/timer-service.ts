@@ -11,6 +11,7 @@
  */
 
 import { errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { ReadFailure } from '@raftmq/broker-store';
 import {
   deliveryDelayMs,
   prepareStoredMessage,
@@ -52,6 +53,8 @@ export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put
   readonly logger: Logger;
   readonly settings: Omit<TimerSettings, 'maxTimerDelayMs' | 'messageDelayLevel'>;
   readonly brokerGroup: string;
+  /** Called if timers cannot be loaded, unless the state store has reported the cause itself. */
+  readonly onFatal: (error: unknown) => void;
   readonly storeHost: StoredHost;
   /** Selects the queue for a message; see `QueueSelector.next`. */
   readonly queueFor: (
@@ -72,7 +75,6 @@ const IN_FLIGHT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 /** The longest sleep while timers are pending, because the wall clock may jump. */
 const SLEEP_MS_MAX = 1_000;
 const RETRY_MS = 100;
-const LOAD_RETRY_MS = 1_000;
 
 /** Timers of one proposal. */
 interface FiringBatch {
@@ -106,7 +108,7 @@ export class TimerService {
   /** A local counter that changes with leadership, to ignore callbacks from an earlier term. */
   #term = 0;
   #retryAtMs = 0;
-  #loadAgainAtMs = 0;
+  #hasLoadFailed = false;
   #armedForMs = Infinity;
   #cancel: CancelTimer = () => undefined;
 
@@ -162,6 +164,7 @@ export class TimerService {
     this.#firing.clear();
     this.#firingBytes = 0;
     this.#retryAtMs = 0;
+    this.#hasLoadFailed = false;
   }
 
   /** Called by the state machine. Any proposal is deferred until the Raft driver has returned. */
@@ -390,17 +393,20 @@ export class TimerService {
   }
 
   #load(nowMs: number): void {
-    const { clock, logger } = this.#options;
-    if (clock.monotonicMs() < this.#loadAgainAtMs) return;
+    const { logger, onFatal } = this.#options;
+    if (this.#hasLoadFailed) return;
+    const term = this.#term;
     const loaded = this.#window.cover(nowMs);
     if (loaded === null) return;
     this.probe.loads++;
     loaded.then(
       () => this.#scheduleCheck(),
       (error: unknown) => {
+        if (term !== this.#term) return;
+        // A retry would fail again. The replica gives up leadership, and reopens its data.
+        this.#hasLoadFailed = true;
         logger.error({ error: errorText(error) }, 'failed to load delayed messages');
-        this.#loadAgainAtMs = clock.monotonicMs() + LOAD_RETRY_MS;
-        clock.setTimer(LOAD_RETRY_MS, () => this.#scheduleCheck());
+        if (!(error instanceof ReadFailure)) onFatal(error);
       },
     );
   }
@@ -408,7 +414,7 @@ export class TimerService {
   /** The wall-clock time of the next firing or load; Infinity if only an event can cause work. */
   #nextCheckMs(): number {
     const dueMs = this.#hasInFlightCapacity() ? this.#window.nextDueMs : Infinity;
-    return Math.min(dueMs, this.#window.nextLoadMs);
+    return Math.min(dueMs, this.#hasLoadFailed ? Infinity : this.#window.nextLoadMs);
   }
 
   #arm(): void {
@@ -416,7 +422,7 @@ export class TimerService {
     const { clock } = this.#options;
     const nextMs = this.#nextCheckMs();
     if (nextMs === Infinity) return;
-    const retryMs = Math.max(this.#retryAtMs, this.#loadAgainAtMs) - clock.monotonicMs();
+    const retryMs = this.#retryAtMs - clock.monotonicMs();
     const waitMs = Math.max(nextMs - clock.wallMs(), 1, Math.min(retryMs, RETRY_MS));
     this.#disarm();
     this.#armedForMs = nextMs;

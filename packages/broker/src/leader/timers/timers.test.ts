@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce, isMqError, silentLogger } from '@raftmq/base';
+import { ReadFailure } from '@raftmq/broker-store';
 import {
   decodeStoredMessage,
   propertyName,
@@ -365,6 +366,25 @@ describe('exactly once', () => {
       expect(seen).toBe(50);
     },
   );
+
+  test('a failed load is not repeated, and the next leader fires the timer', async () => {
+    await send('a', 1_000);
+    await checkpoint();
+    follow();
+    const range = stateStore.coldRange.bind(stateStore);
+    let loads = 0;
+    stateStore.coldRange = () => {
+      loads++;
+      return Promise.reject(new ReadFailure('state', 'state', 'block checksum mismatch'));
+    };
+    await lead();
+    await clock.advance(10_000);
+    expect([loads, bodies()]).toEqual([1, []]);
+    stateStore.coldRange = range;
+    follow();
+    await lead();
+    expect(bodies()).toEqual(['a']);
+  });
 
   test('no timer fires while a load that still includes it is in flight', async () => {
     await send('a', 1_000);

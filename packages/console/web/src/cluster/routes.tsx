@@ -32,7 +32,7 @@ function ClusterPage(): ReactNode {
       <Loaded query={query}>
         {({ nodes, leaderChanges, ...health }) => (
           <>
-            {health.findings.length > 0 && <Health health={health} />}
+            {health.findings.length + health.notices.length > 0 && <Health health={health} />}
             {byBrokerGroup(nodes).map(([name, replicas]) => (
               <BrokerGroup key={name} name={name} nodes={replicas} />
             ))}

@@ -17,6 +17,10 @@ const FEWER_TOPICS = [
   'Delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers.',
   '请删除不再使用的主题和消费者分组，或调高 NameServer 和 Broker 的 maxTopics。',
 ] as const;
+const CHECK_DISK = [
+  'Check the kernel log and the health of the disk, and replace it if this recurs.',
+  '请检查内核日志和磁盘的健康状况；如果再次发生，请更换磁盘。',
+] as const;
 const SEE_REFUSALS = [
   'Correct the client’s credentials, or grant the permission.',
   '请更正客户端的凭据，或授予相应权限。',
@@ -62,6 +66,22 @@ const PROBLEMS: Texts = {
   'unconsumed-deleted': [
     'Unconsumed messages of {{topics}} were deleted in the last hour to free disk space.',
     '最近一小时内，为释放磁盘空间删除了 {{topics}} 中未消费的消息。',
+  ],
+  'state-damaged': [
+    'The state store is damaged, and neither the log nor another replica can replace it now. Delayed messages and transactions may stall. Cause: {{reason}}',
+    '状态存储已损坏，目前无法从日志或其他副本重建。定时消息和事务可能停滞。原因：{{reason}}',
+  ],
+  rebuilding: [
+    'The replica is rebuilding its “{{store}}” directory after damage.',
+    '副本的“{{store}}”目录已损坏，正在重建。',
+  ],
+  'damage-resolved': [
+    'Damage in the “{{store}}” directory was resolved at {{time}}.',
+    '“{{store}}”目录中的损坏已于 {{time}} 处理完毕。',
+  ],
+  'disk-error': [
+    'A disk operation failed at {{time}}: {{reason}}',
+    '磁盘操作于 {{time}} 失败：{{reason}}',
   ],
   'consumer-stuck': ['Consumer group {{group}} is stuck.', '消费者分组 {{group}} 的消费已停滞。'],
   memory: [
@@ -225,6 +245,16 @@ const REMEDIES: Texts = {
     'Speed up the consumers, or enlarge the disk. To refuse sends instead, set diskRetention to consumed.',
     '请加快消费或扩容磁盘。如需改为拒绝发送，请将 diskRetention 设为 consumed。',
   ],
+  'state-damaged': [
+    'Start the other replicas of the broker group, and the replica rebuilds the store. If there are none, restore a backup.',
+    '请启动该 Broker 组的其他副本，该副本随后会自动重建状态存储。如果没有其他副本，请从备份恢复。',
+  ],
+  rebuilding: [
+    'Keep the other replicas of the broker group running, and start those that are down.',
+    '请保持该 Broker 组的其他副本运行，并启动已停止的副本。',
+  ],
+  'damage-resolved': CHECK_DISK,
+  'disk-error': CHECK_DISK,
   'consumer-stuck': ['The page of the group shows the cause.', '请在该分组的页面查看原因。'],
   memory: [
     'Give the broker more memory, or reduce the send rate.',

@@ -7,19 +7,19 @@ import { t } from './texts.js';
 
 const TONES = { well: 'good', attention: 'warn', failing: 'bad' } as const;
 
-/** The verdict of `raftmq doctor`, with each finding and its remedy. */
+/** The verdict of `raftmq doctor`, with each finding and notice, and its remedy. */
 export function Health({
   health,
   children,
 }: {
   children?: ReactNode;
-  health: Pick<Diagnosis, 'verdict' | 'findings' | 'replicas'>;
+  health: Pick<Diagnosis, 'verdict' | 'findings' | 'notices' | 'replicas'>;
 }): ReactNode {
   const path = useLocation({ select: ({ pathname }) => pathname });
   return (
     <Verdict tone={TONES[health.verdict]} title={t(health.verdict)}>
       {health.findings.length === 0 && t('wellDetail', { count: health.replicas })}
-      {health.findings.map((finding, i) => {
+      {[...health.findings, ...health.notices].map((finding, i) => {
         const { problem, remedy } = describeFinding(finding);
         const link = findingLink(finding);
         const replicas =

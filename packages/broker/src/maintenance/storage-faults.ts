@@ -1,0 +1,325 @@
+/*
+ * The one handler for failed reads and writes of local storage
+ * (docs/internals/adr/0064-storage-faults.md).
+ *
+ *   damaged state store     reopen the data, which sets the store aside and rebuilds it
+ *   damaged ConsumeQueue    delete the file, and reopen the data, which rebuilds the queue
+ *   other failed read       reopen the data
+ *   damaged message index   remember it; the index rebuilds itself
+ *   damaged log             remember it; the Raft driver repairs it
+ *   failed write or sync    remember it, and stop the process (R25)
+ *
+ * Invariants: no checkpoint is written once the replica is to reopen its data. A replica gives up a
+ * damaged state store only if the log or another replica can replace it.
+ */
+
+import {
+  errorText,
+  gauge,
+  isMqError,
+  LogRateLimiter,
+  MqError,
+  withLabels,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  type ProbedMetric,
+} from '@raftmq/base';
+import {
+  ReadFailure,
+  type CommitLog,
+  type DerivedStore,
+  type FaultFile,
+  type FaultRecord,
+} from '@raftmq/broker-store';
+import { type HealthFinding } from '@raftmq/protocol';
+import { type RaftStatus } from '@raftmq/raft';
+import { storageFindings, storageNotices } from './storage-findings.js';
+
+export interface StorageFaultsOptions {
+  readonly file: Pick<FaultFile, 'path' | 'record' | 'update' | 'updateNow' | 'flush'>;
+  /** Deletes a file before it returns, if the file exists. */
+  readonly deleteFile: (path: string) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Stops the process. */
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** The open replica, as the handler needs it. */
+export interface WatchedReplica {
+  readonly status: () => Pick<
+    RaftStatus,
+    'role' | 'leaderId' | 'commitIndex' | 'leaderCommitIndex' | 'peers' | 'peersConnected'
+  >;
+  /** The last entry that both the tables and the ConsumeQueues reflect; 0 during a queue fill. */
+  readonly completeIndex: () => number;
+  readonly abandonCheckpoints: () => void;
+  /** Transfers leadership, closes the data and opens it again. Without it, the process stops. */
+  readonly reopen: (() => void) | undefined;
+}
+
+type WatchedLog = Pick<CommitLog, 'firstIndex' | 'durablePosition' | 'damage' | 'verify'>;
+
+/** `damaged` if damage is not repaired, else `rebuilding` if a store is incomplete, else empty. */
+export type StorageCondition = '' | 'damaged' | 'rebuilding';
+
+/** A disk that fails again after this many reopenings in a row must be replaced. */
+const REOPENINGS_MAX = 5;
+/** The reopenings are counted from 0 again when a complete replica has had no fault for this long. */
+const STABLE_MS = 60_000;
+const CHECK_INTERVAL_MS = 250;
+const LOG_INTERVAL_MS = 10_000;
+/** Further damaged parts of the log are left to the next read or scrub. */
+const REMEMBERED_RANGES_MAX = 1_024;
+const VERIFY_BYTES_MAX = 1024 * 1024;
+
+/** Decides what follows from a storage failure, remembers it across restarts, and reports it. */
+export class StorageFaults {
+  readonly #options: StorageFaultsOptions;
+  readonly #file: StorageFaultsOptions['file'];
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  #log: WatchedLog | null = null;
+  #replica: WatchedReplica | null = null;
+  /** The damage of the state store that is in use. */
+  #stateDamage: ReadFailure | null = null;
+  /** The failure for which the data is about to be reopened. */
+  #reopensFor: ReadFailure | null = null;
+  /** A rebuild is complete at this index: the first commit index that it has seen. */
+  #rebuiltAtIndex = 0;
+  #stableSinceMs = 0;
+  #isRunning = false;
+  #cancelCheck: CancelTimer | null = null;
+
+  /** @throws MqError DISK_FAILED if the last process gave up on this disk */
+  constructor(options: StorageFaultsOptions) {
+    const { file } = options;
+    const { reopenings, lastError } = file.record;
+    if (reopenings > REOPENINGS_MAX) throw keepsFailing(file.path, lastError?.reason ?? '');
+    this.#options = options;
+    this.#file = file;
+  }
+
+  /** Verifies the parts of the log that were damaged before the restart, and then follows it. */
+  async watchLog(log: WatchedLog): Promise<void> {
+    for (const [fromPosition, endPosition] of this.#file.record.logDamage) {
+      for (let at = fromPosition; at < Math.min(endPosition, log.durablePosition);)
+        at = await log.verify(at, Math.min(endPosition - at, VERIFY_BYTES_MAX));
+    }
+    this.#log = log;
+    this.logChanged();
+  }
+
+  /** Called when the stores are open. From now on, a failed read leads to reopening them. */
+  watchReplica(replica: WatchedReplica): void {
+    this.#replica = replica;
+  }
+
+  /** Called when the broker has started, and can be stopped. */
+  start(): void {
+    this.#isRunning = true;
+    this.#stableSinceMs = this.#options.clock.monotonicMs();
+    this.#checkIn(0);
+  }
+
+  /** Ends the reactions; failures are still remembered. Resolves when the record is durable. */
+  close(): Promise<void> {
+    this.#isRunning = false;
+    this.#cancelCheck?.();
+    return this.#file.flush();
+  }
+
+  /** For `CommitLogOptions.onDamage`. */
+  readonly logChanged = (): void => {
+    if (this.#log === null) return;
+    const before = this.#file.record.logDamage;
+    const logDamage = this.#log.damage
+      .slice(0, REMEMBERED_RANGES_MAX)
+      .map(({ fromPosition, endPosition }) => [fromPosition, endPosition] as const);
+    if (logDamage.join() === before.join()) return;
+    this.#file.update({ logDamage, ...(logDamage.length === 0 && this.#repairOf('commitlog')) });
+  };
+
+  /** For the `onReadFailure` of every store. */
+  readonly readFailed = (failure: ReadFailure): void => {
+    const { store, isDamage, message } = failure;
+    const { clock, logger } = this.#options;
+    if (!isDamage) this.#file.update(this.#errorOf(message));
+    if (store === 'index') {
+      if (isDamage) this.#file.update(this.#repairOf(store));
+      return;
+    }
+    const suppressed = this.#logLimiter.pass(clock.monotonicMs());
+    if (suppressed !== null)
+      logger.error({ store, error: message, isDamage, suppressed }, 'local read failed');
+    if (isDamage && store === 'state') this.#stateDamage ??= failure;
+    else {
+      if (isDamage) this.#deleteQueueFile(failure.path);
+      this.#reopenFor(failure);
+    }
+    this.#reopenIfReplaceable();
+    this.#checkIn(0);
+  };
+
+  /** For every `onFatal`. Stops the process, unless reopening the data deals with the error. */
+  readonly failed = (error: unknown): void => {
+    if (error instanceof ReadFailure && this.#reopensFor !== null) return;
+    const isOfDisk = isMqError(error)
+      ? error.code === 'DISK_FAILED'
+      : (error as NodeJS.ErrnoException | null)?.syscall !== undefined;
+    if (isOfDisk) this.#file.updateNow(this.#errorOf(errorText(error)));
+    this.#options.onFatal(error);
+  };
+
+  /** Records that the damaged files of a store are gone. */
+  rebuilds(store: DerivedStore): void {
+    if (store === 'state') this.#stateDamage = null;
+    const { rebuilding } = this.#file.record;
+    if (!rebuilding.includes(store)) this.#file.update({ rebuilding: [...rebuilding, store] });
+  }
+
+  get record(): FaultRecord {
+    return this.#file.record;
+  }
+
+  /** Whether the log alone can rebuild the state: it begins at entry 1, and has no known damage. */
+  get hasWholeLog(): boolean {
+    return this.#log?.firstIndex === 1 && this.#log.damage.length === 0;
+  }
+
+  /** What other replicas need to know before they stop, or transfer leadership to this one. */
+  get condition(): StorageCondition {
+    const { logDamage, rebuilding } = this.#file.record;
+    if (logDamage.length > 0 || this.#stateDamage !== null) return 'damaged';
+    return rebuilding.length > 0 ? 'rebuilding' : '';
+  }
+
+  findings(): Iterable<HealthFinding> {
+    const { rebuilding } = this.#file.record;
+    const isReplaced = this.#stateDamage !== null && this.#reopensFor !== null;
+    return storageFindings({
+      stateDamage: isReplaced ? null : (this.#stateDamage?.message ?? null),
+      rebuilding: isReplaced ? [...new Set([...rebuilding, 'state' as const])] : rebuilding,
+      isLeader: this.#replica?.status().role === 'leader',
+    });
+  }
+
+  notices(): Iterable<HealthFinding> {
+    return storageNotices(this.#file.record, this.#options.clock.wallMs());
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    const seconds = (event: { atMs: number } | null): number => (event?.atMs ?? 0) / 1000;
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_store_state_damaged',
+        '1 while the replica uses a damaged state store, because nothing can replace it.',
+        () => Number(this.#stateDamage !== null),
+      ),
+      gauge(
+        'raftmq_store_rebuilding',
+        '1 while the state store or a ConsumeQueue is rebuilt after damage.',
+        () => Number(this.record.rebuilding.length > 0),
+      ),
+      gauge(
+        'raftmq_store_last_repair_timestamp_seconds',
+        'When damage to any file was last resolved, in Unix seconds; 0 if never. Survives restarts.',
+        () => seconds(this.record.lastRepair),
+      ),
+      gauge(
+        'raftmq_store_last_error_timestamp_seconds',
+        'When a write, a sync or a read of undamaged data last failed, in Unix seconds; 0 if never. Survives restarts.',
+        () => seconds(this.record.lastError),
+      ),
+    ]);
+  }
+
+  #deleteQueueFile(path: string): void {
+    this.rebuilds('queues');
+    try {
+      this.#options.deleteFile(path);
+    } catch (error) {
+      this.#file.update(this.#errorOf(errorText(error)));
+    }
+  }
+
+  #reopenFor(failure: ReadFailure): void {
+    if (this.#replica === null) return;
+    this.#reopensFor ??= failure;
+    this.#replica.abandonCheckpoints();
+  }
+
+  /** Until a new state can be had, a damaged one serves more requests than none. */
+  #reopenIfReplaceable(): void {
+    if (this.#stateDamage === null || this.#replica === null) return;
+    const { role, leaderId, peers, peersConnected } = this.#replica.status();
+    const hasDonor =
+      role === 'leader'
+        ? peers.some(
+            ({ id, state, recovery }) =>
+              peersConnected.includes(id) && recovery !== 'lost-disk' && state !== 'needs-install',
+          )
+        : leaderId !== null;
+    if (hasDonor || this.hasWholeLog) this.#reopenFor(this.#stateDamage);
+  }
+
+  /** Not within the failed read, whose caller is still running. */
+  #checkIn(delayMs: number): void {
+    if (!this.#isRunning) return;
+    this.#cancelCheck?.();
+    this.#cancelCheck = this.#options.clock.setTimer(delayMs, () => this.#check());
+  }
+
+  #check(): void {
+    this.#reopenIfReplaceable();
+    if (this.#reopensFor !== null) return this.#reopen(this.#reopensFor);
+    const nowMs = this.#options.clock.monotonicMs();
+    const { rebuilding, reopenings } = this.#file.record;
+    if (rebuilding.length > 0) this.#checkRebuild(rebuilding);
+    if (rebuilding.length > 0 || this.#stateDamage !== null) this.#stableSinceMs = nowMs;
+    else if (reopenings === 0) return;
+    else if (nowMs - this.#stableSinceMs >= STABLE_MS) return this.#file.update({ reopenings: 0 });
+    this.#checkIn(CHECK_INTERVAL_MS);
+  }
+
+  #checkRebuild(stores: readonly DerivedStore[]): void {
+    const { status, completeIndex } = this.#replica!;
+    const { commitIndex, leaderCommitIndex } = status();
+    this.#rebuiltAtIndex ||= Math.max(commitIndex, leaderCommitIndex);
+    if (this.#rebuiltAtIndex === 0 || completeIndex() < this.#rebuiltAtIndex) return;
+    this.#options.logger.info({ stores }, 'rebuild after damage complete');
+    this.#file.update({ rebuilding: [], ...this.#repairOf(stores[0]!) });
+  }
+
+  #reopen(failure: ReadFailure): void {
+    const { logger, onFatal } = this.#options;
+    const { reopen } = this.#replica!;
+    const reopenings = this.#file.record.reopenings + 1;
+    this.#isRunning = false;
+    if (reopen !== undefined && reopenings <= REOPENINGS_MAX) {
+      this.#file.update({ reopenings });
+      logger.warn({ store: failure.store, reopenings }, 'reopening the data after a failed read');
+      return reopen();
+    }
+    // A new process may get rid of a failure that is not damage, so its start is not refused.
+    const givesUp = reopen !== undefined && failure.isDamage;
+    this.#file.updateNow({ ...this.#errorOf(failure.message), ...(givesUp && { reopenings }) });
+    onFatal(givesUp ? keepsFailing(this.#file.path, failure.message) : failure);
+  }
+
+  #repairOf(store: DerivedStore | 'commitlog'): Partial<FaultRecord> {
+    return { lastRepair: { atMs: Math.round(this.#options.clock.wallMs()), store } };
+  }
+
+  #errorOf(reason: string): Partial<FaultRecord> {
+    return { lastError: { atMs: Math.round(this.#options.clock.wallMs()), reason } };
+  }
+}
+
+function keepsFailing(path: string, reason: string): MqError {
+  return new MqError(
+    'DISK_FAILED',
+    `the disk keeps failing: data was damaged again after ${REOPENINGS_MAX} rebuilds in a row (${reason}). ` +
+      `Replace the disk, and start this replica with an empty data directory. To try this disk again, delete ${path}`,
+  );
+}

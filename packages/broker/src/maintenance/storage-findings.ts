@@ -1,0 +1,50 @@
+import { type DerivedStore, type FaultRecord } from '@raftmq/broker-store';
+import { finding, type HealthFinding } from '@raftmq/protocol';
+
+/** How long a repair or a disk error is mentioned. */
+const NOTICE_MS = 24 * 3_600_000;
+const CHECK_DISK = 'check the kernel log and the health of the disk, and replace it if this recurs';
+
+interface StorageVitals {
+  /** The damage of a state store that nothing can replace now. */
+  readonly stateDamage: string | null;
+  readonly rebuilding: readonly DerivedStore[];
+  readonly isLeader: boolean;
+}
+
+/** The damage to derived stores that is not resolved yet. */
+export function* storageFindings(vitals: StorageVitals): Iterable<HealthFinding> {
+  const { stateDamage: reason, rebuilding, isLeader } = vitals;
+  if (reason !== null)
+    yield finding(
+      'state-damaged',
+      { reason },
+      `its state store is damaged, and neither its log nor another replica can replace it now; delayed messages and transactions may stall (${reason})`,
+      'start the other replicas of its broker group, and it rebuilds the store; if there are none, restore a backup',
+      isLeader,
+    );
+  for (const store of rebuilding)
+    yield finding(
+      'rebuilding',
+      { store },
+      `it is rebuilding its "${store}" directory after damage`,
+      'keep the other replicas of its broker group running, and start those that are down',
+      isLeader,
+    );
+}
+
+/** The recent faults that are over. */
+export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<HealthFinding> {
+  const { lastRepair, lastError } = record;
+  const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
+  if (lastRepair !== null && nowMs - lastRepair.atMs < NOTICE_MS) {
+    const [store, time] = [lastRepair.store, timeOf(lastRepair.atMs)];
+    const what = `damage in its "${store}" directory was resolved at ${time}`;
+    yield finding('damage-resolved', { store, time }, what, CHECK_DISK);
+  }
+  if (lastError !== null && nowMs - lastError.atMs < NOTICE_MS) {
+    const [reason, time] = [lastError.reason, timeOf(lastError.atMs)];
+    const what = `a disk operation failed at ${time} (${reason})`;
+    yield finding('disk-error', { reason, time }, what, CHECK_DISK);
+  }
+}

@@ -1,0 +1,99 @@
+import { isMqError, MqError, nodeDisk, type Lifecycle, type Logger } from '@raftmq/base';
+import {
+  FileConsumeQueueStore,
+  KvStateStore,
+  openRocksDb,
+  ReadFailure,
+} from '@raftmq/broker-store';
+import { type StorageFaults } from '../maintenance/storage-faults.js';
+import { type BrokerStateMachine } from '../state/state-machine.js';
+
+/** The first attempt, and one after discarding each of the two stores. */
+const ATTEMPTS_MAX = 3;
+/** After this many reopenings in a row, more than one ConsumeQueue file is probably damaged. */
+const ALL_QUEUES_FROM_REOPENINGS = 2;
+
+interface Stores {
+  readonly consumeQueues: FileConsumeQueueStore;
+  readonly stateStore: KvStateStore;
+}
+
+interface DerivedStoresOptions {
+  readonly dataDir: string;
+  /** Other replicas exist and can send a snapshot. */
+  readonly hasPeers: boolean;
+  readonly faults: StorageFaults;
+  readonly logger: Logger;
+  readonly lifecycle: Lifecycle;
+  /** Crash recovery over the two stores. It is called again after a store was discarded. */
+  readonly recover: (stores: Stores) => Promise<BrokerStateMachine>;
+}
+
+/**
+ * Opens the ConsumeQueues and the state store, and recovers the state machine. Damaged ConsumeQueues
+ * are deleted. A damaged state store is moved to `state.damaged` if the log or another replica can
+ * replace it; otherwise it is used as far as it can be read.
+ * @throws MqError LOG_CORRUPTED if the state can be neither loaded nor replaced; DISK_FAILED
+ */
+export async function openDerivedStores(
+  options: DerivedStoresOptions,
+): Promise<Stores & { readonly state: BrokerStateMachine }> {
+  const { dataDir, hasPeers, faults, lifecycle, recover } = options;
+  const isReplaceable = (): boolean => hasPeers || faults.hasWholeLog;
+  const onReadFailure = faults.readFailed;
+  const directory = `${dataDir}/queues`;
+  const { rebuilding, reopenings } = faults.record;
+  if (rebuilding.includes('queues') && reopenings >= ALL_QUEUES_FROM_REOPENINGS)
+    await nodeDisk.removeDirectory(directory);
+  for (let attempt = 1; ; attempt++) {
+    let consumeQueues: FileConsumeQueueStore | undefined;
+    let stateStore: KvStateStore | undefined;
+    try {
+      consumeQueues = await FileConsumeQueueStore.open({
+        disk: nodeDisk,
+        directory,
+        onReadFailure,
+      });
+      const acceptsDamage = !isReplaceable();
+      const engine = await openRocksDb(`${dataDir}/state`, { onReadFailure, acceptsDamage });
+      stateStore = new KvStateStore(engine);
+      const stores = { consumeQueues, stateStore };
+      const state = await recover(stores);
+      lifecycle.opened('ConsumeQueue', () => stores.consumeQueues.close());
+      lifecycle.opened('state store', () => stores.stateStore.close());
+      return { ...stores, state };
+    } catch (error) {
+      await Promise.allSettled([stateStore?.close(), consumeQueues?.close()]);
+      if (attempt === ATTEMPTS_MAX || !isMqError(error) || error.code !== 'LOG_CORRUPTED')
+        throw error;
+      const store = error instanceof ReadFailure ? error.store : null;
+      if (store === 'queues') await nodeDisk.removeDirectory(directory);
+      // Also for a row that cannot be decoded.
+      else if (isReplaceable()) await setStateAside(options, error);
+      else throw store === 'state' ? irreplaceable(error) : error;
+    }
+  }
+}
+
+async function setStateAside(options: DerivedStoresOptions, damage: MqError): Promise<void> {
+  const { dataDir, faults, logger } = options;
+  const [directory, aside] = [`${dataDir}/state`, `${dataDir}/state.damaged`];
+  // An incomplete rebuild is worth less than the store that it was to replace.
+  const keepsEarlier = faults.record.rebuilding.includes('state') && (await nodeDisk.exists(aside));
+  await nodeDisk.removeDirectory(keepsEarlier ? directory : aside);
+  if (!keepsEarlier) await nodeDisk.rename(directory, aside);
+  await nodeDisk.syncDirectory(dataDir);
+  faults.rebuilds('state');
+  logger.error(
+    { reason: damage.message, movedTo: aside },
+    'the saved state is damaged; rebuilding it',
+  );
+}
+
+function irreplaceable(damage: MqError): MqError {
+  return new MqError(
+    'LOG_CORRUPTED',
+    `the state store is damaged (${damage.message}). It cannot be rebuilt, because the log is ` +
+      'incomplete and this broker group has no other replica. Restore a backup with "raftmq restore"',
+  );
+}
