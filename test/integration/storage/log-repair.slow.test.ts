@@ -1,5 +1,13 @@
 /* Damaged log entries are repaired from other replicas, without an operator (R39, R40). */
-import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
@@ -87,6 +95,35 @@ test('replicas that all start with other damage repair each other without a lead
   truncateSync(path, at);
   await Promise.all([a, b, c].map((node) => node.start()));
   await expectAllMessages(cluster);
+});
+
+test('a rebuild of the ConsumeQueues waits for a damaged entry, which a restart does not forget', async () => {
+  const cluster = await startCluster({ replicas: 3, settings });
+  await fill(cluster);
+  await stopAll(cluster);
+  const [a, b, c] = cluster.brokers() as [ClusterNode, ClusterNode, ClusterNode];
+  for (const node of [a, b]) {
+    flipBit(node, 3);
+    rmSync(join(node.dataDir, 'queues'), { recursive: true });
+  }
+  await a.start();
+  await a.stop();
+  // This start of the replica reads no old entry.
+  cpSync(join(c.dataDir, 'queues'), join(a.dataDir, 'queues'), { recursive: true });
+  await Promise.all([a.start(), b.start()]);
+  for (const node of [a, b]) expect(await node.metric('raftmq_store_log_damaged_entries')).toBe(1);
+  await cluster.eventually('the other replica is needed', async () =>
+    (await b.get('/stopz')).body.includes('replica 0 has unrepaired damage'),
+  );
+  await c.start();
+  await expectAllMessages(cluster);
+  await cluster.eventually('the rebuilt ConsumeQueues serve consumers', async () => {
+    await cluster.run('raft', 'transfer', b.group, '--to', String(b.id));
+    return (await cluster.leader()) === b;
+  });
+  const client = messagingClient(cluster, 'gRPC');
+  expect(await client.consume('orders', BODIES.length, { group: 'later' })).toEqual(BODIES);
+  expect(existsSync(join(b.dataDir, 'state.damaged'))).toBe(false);
 });
 
 test('a replica that lost the end of its log waits for the replica that has it', async () => {

@@ -1,5 +1,5 @@
 import { assert, MqError } from '@raftmq/base';
-import { type InstalledAt, type ConsumeQueueStore } from '@raftmq/broker-store';
+import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandOfKind } from './commands/index.js';
@@ -8,19 +8,20 @@ import { SendHistory } from './rebuild-dedup-window.js';
 import { type Tables } from './tables/tables.js';
 
 export interface QueueFillOptions {
-  /** The tables, loaded from another replica's snapshot. */
+  /** The tables, loaded from another replica's snapshot or from a checkpoint. */
   readonly tables: Tables;
   readonly consumeQueues: ConsumeQueueStore;
   readonly recentSends: RecentSends | null;
   /** The applied index of the snapshot. */
   readonly throughIndex: number;
-  readonly at: InstalledAt;
+  /** The entry at `throughIndex`. The term is null for a checkpoint of this replica. */
+  readonly at: { readonly term: number | null; readonly storeTimestampMs: number };
 }
 
 /**
  * Rebuilds the ConsumeQueues after a snapshot install (R14). Entries that the snapshot already
  * covers only add their messages to the ConsumeQueues and the deduplication window; they do not
- * change the tables.
+ * change the tables. Crash recovery uses it too, if it needs a log entry that is damaged.
  */
 export class QueueFill {
   readonly throughIndex: number;
@@ -46,7 +47,7 @@ export class QueueFill {
     if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
       sends.take(entry);
     if (entry.index < this.throughIndex) return;
-    if (entry.term !== at.term) {
+    if (at.term !== null && entry.term !== at.term) {
       throw new MqError(
         'LOG_CORRUPTED',
         `the snapshot ends at entry ${entry.index} of term ${at.term}, but the group committed an entry of term ` +

@@ -1,5 +1,6 @@
-import { MqError, type Logger } from '@raftmq/base';
+import { isMqError, MqError, type Logger } from '@raftmq/base';
 import {
+  ReadFailure,
   type CommitLogReader,
   type ConsumeQueueStore,
   type StateStore,
@@ -35,7 +36,8 @@ const REPAIR_READ_BYTES = 4 * 1024 * 1024;
  *
  * ConsumeQueues that are shorter than their row (lost, or removed with a topic deleted after the
  * checkpoint) are refilled from the log. Without a checkpoint, everything is rebuilt from the first
- * log entry.
+ * log entry. If the refill meets a damaged entry, a {@link QueueFill} takes over, so that the replica
+ * runs and can have the entry repaired.
  *
  * An installed snapshot covers messages that this replica's log has yet to receive; see {@link
  * QueueFill}. If the log starts after the first entry that the checkpoint lacks, the state is
@@ -58,13 +60,15 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
     return new BrokerStateMachine(tables, consumeQueues, 0, onFatal, recentSends);
   }
   tables.load(saved.rows);
-  if (installed !== undefined) {
-    const fill = await beginFill(tables, options, { throughIndex: appliedIndex, at: installed });
+  const filling = async (at: QueueFillOptions['at']): Promise<BrokerStateMachine> => {
+    const fill = await beginFill(tables, options, { throughIndex: appliedIndex, at });
     const fromIndex = log.firstIndex;
     return new BrokerStateMachine(tables, consumeQueues, fromIndex - 1, onFatal, recentSends, fill);
-  }
+  };
+  if (installed !== undefined) return filling(installed);
   await cutQueues(tables, consumeQueues);
-  await fillShortQueues(tables, options, appliedIndex);
+  if (!(await fillShortQueues(tables, options, appliedIndex)))
+    return filling({ term: null, storeTimestampMs: log.lastStoreTimestampMs });
   if (recentSends !== null) {
     const bytesMax = options.sendDedupRebuildBytes ?? 0;
     rebuildDedupWindow(recentSends, { tables, log, logger, throughIndex: appliedIndex, bytesMax });
@@ -87,8 +91,8 @@ function stateMissing(appliedIndex: number, firstIndex: number): MqError {
 }
 
 /**
- * Empties the ConsumeQueues after a snapshot install.
- * @returns the fill that rebuilds them; null if the log starts after the snapshot
+ * Empties the ConsumeQueues.
+ * @returns the fill that rebuilds them; null if the log starts after `rows.throughIndex`
  */
 async function beginFill(
   tables: Tables,
@@ -102,18 +106,16 @@ async function beginFill(
     return null;
   }
   const fromIndex = log.firstIndex;
-  logger.info(
-    { fromIndex, throughIndex },
-    'rebuilding ConsumeQueues from the log after a snapshot install',
-  );
+  logger.info({ fromIndex, throughIndex }, 'rebuilding ConsumeQueues while the log is applied');
   return new QueueFill({ tables, consumeQueues, recentSends, ...rows });
 }
 
+/** @returns false if the log has a damaged entry, so that the queues are still short */
 async function fillShortQueues(
   tables: Tables,
   { log, logger, consumeQueues }: RecoveryOptions,
   appliedIndex: number,
-): Promise<void> {
+): Promise<boolean> {
   const lacksEnd = (topic: string, { queueId, endOffset }: QueueRow): boolean =>
     consumeQueues.maxOffset(topic, queueId) < endOffset;
   // The first file may be lost, and the log may still hold earlier messages.
@@ -124,12 +126,18 @@ async function fillShortQueues(
     tables,
     (topic, queue) => lacksEnd(topic, queue) || lacksStart(topic, queue),
   );
-  if (short.size === 0) return;
+  if (short.size === 0) return true;
   logger.warn(
     { queues: [...short] },
     'ConsumeQueues are shorter than the checkpoint; rebuilding them from the log',
   );
-  await refillQueues(short, tables, log, consumeQueues, appliedIndex);
+  try {
+    await refillQueues(short, tables, log, consumeQueues, appliedIndex);
+  } catch (error) {
+    const isOfLog = isMqError(error) && !(error instanceof ReadFailure);
+    if (isOfLog && error.code === 'LOG_CORRUPTED') return false;
+    throw error;
+  }
   if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) resumeEmptyQueues(tables, consumeQueues);
   const left = queuesWhere(tables, lacksEnd);
   if (left.size > 0)
@@ -137,6 +145,7 @@ async function fillShortQueues(
       { queues: [...left] },
       'ConsumeQueues remain incomplete: their messages are no longer in the log',
     );
+  return true;
 }
 
 /** Truncates every ConsumeQueue to its row's end offset, and deletes those of unknown topics. */
