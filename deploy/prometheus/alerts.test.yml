@@ -15,6 +15,11 @@ tests:
       - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.3x800 }
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0+60x800 }
       - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 0+1x800 }
+      - { series: 'raftmq_store_log_damaged_entries{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_store_state_damaged{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_store_rebuilding{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 41000x800 }
+      - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 41000x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_scrub_overdue{instance="a-0"}', values: 1x800 }
@@ -45,7 +50,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 27 }]
+        exp_samples: [{ value: 32 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -63,6 +68,11 @@ tests:
       - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.02x800 }
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0.5x800 }
       - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 3x800 }
+      - { series: 'raftmq_store_log_damaged_entries{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_store_state_damaged{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_store_rebuilding{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 600x800 }
+      - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
       - { series: 'raftmq_store_log_held{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_scrub_overdue{instance="a-0"}', values: 0x800 }

@@ -64,6 +64,39 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} deletes unconsumed messages'
           description: diskRetention is "all", and the disk is nearly full. Speed up the consumers, or enlarge the disk.
+      - alert: RaftmqLogDamaged
+        expr: raftmq_store_log_damaged_entries > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has damaged log entries that no running replica can repair'
+          description: Start the replicas that are down. "raftmq doctor" says whether an intact copy may exist.
+      - alert: RaftmqStateDamaged
+        expr: raftmq_store_state_damaged == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The state store of {{ $labels.instance }} is damaged, and nothing can replace it
+          description: Delayed messages and transactions may stall. Start the other replicas, or restore a backup if there are none.
+      - alert: RaftmqRebuildUnfinished
+        expr: raftmq_store_rebuilding == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has been rebuilding damaged data for 10 minutes'
+          description: Keep the other replicas of its broker group running, and start those that are down.
+      - alert: RaftmqDamageResolved
+        expr: time() - (raftmq_store_last_repair_timestamp_seconds > 0) < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} had damaged files in the last hour'
+          description: The damage is resolved. Check the disk, and replace it if this recurs.
+      - alert: RaftmqDiskError
+        expr: time() - (raftmq_store_last_error_timestamp_seconds > 0) < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: A disk operation of {{ $labels.instance }} failed in the last hour
+          description: '"raftmq doctor" shows the error. Check the disk, and replace it if this recurs.'
       - alert: RaftmqMemoryShort
         expr: increase(raftmq_memory_refused_total[10m]) > 0
         labels: { severity: warning }
