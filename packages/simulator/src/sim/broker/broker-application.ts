@@ -2,6 +2,7 @@ import { assert, type Clock, type Prng } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,
+  ReadFailure,
   type JournalLimits,
   type PortableState,
   type StateStore,
@@ -17,6 +18,7 @@ import {
   type ProducerLink,
   type RemotingServices,
   type StateSettings,
+  type StorageFaults,
   type TimerSettings,
 } from '@raftmq/broker/internal';
 import { type Proposal, type StateMachine } from '@raftmq/raft';
@@ -29,6 +31,7 @@ import {
 } from '../cluster/application.js';
 import { mutateStateMachine, mutateStore } from './broker-mutations.js';
 import { type Mutation } from '../cluster/mutations.js';
+import { type FailingReads } from './failing-reads.js';
 import { SimKv } from './sim-kv.js';
 
 /** The configuration shared by all replicas of the simulated broker group. */
@@ -80,6 +83,8 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly neighbors: Neighbors | null;
   /** Null if all clients use gRPC. */
   openRemoting: ((parts: RemotingParts) => RemotingServer) | null = null;
+  /** Null if no read fails in this run. */
+  failingReads: FailingReads | null = null;
   /** The number of processes that have opened the ConsumeQueues. */
   starts = 0;
   readonly #random: Prng;
@@ -105,8 +110,13 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
     return BrokerApplication.open(this, context, this.#kv, secrets);
   }
 
+  get isStateDamaged(): boolean {
+    return this.failingReads?.isStateDamaged ?? false;
+  }
+
   powerLoss(): void {
     this.#kv?.powerLoss();
+    this.failingReads?.powerLoss();
   }
 
   wipeState(): void {
@@ -120,6 +130,7 @@ interface Parts {
   readonly portableState: PortableState;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
+  readonly faults: StorageFaults | null;
 }
 
 /**
@@ -145,6 +156,12 @@ export class BrokerApplication implements Application {
   ) {
     const { state, consumeQueues } = parts;
     this.#parts = parts;
+    parts.faults?.watchReplica({
+      status: () => this.#proposer!.status(),
+      completeIndex: () => (state.filling ? 0 : state.appliedIndex),
+      abandonCheckpoints: () => parts.checkpoints.abandon(),
+      reopen: () => context.restart('stop'),
+    });
     this.consumeQueues = consumeQueues;
     this.stateMachine = mutateStateMachine(host.mutation, state);
     this.messaging = new MessagingService({
@@ -183,17 +200,21 @@ export class BrokerApplication implements Application {
     kv: SimKv,
     secrets: Prng,
   ): Promise<BrokerApplication> {
-    const { setup } = host;
+    const { setup, failingReads } = host;
     const { disk, directory, clock, log, inbox, logger, onFatal, simProcess } = context;
+    if (failingReads !== null) await failingReads.open(context, () => kv.wipe());
+    const faults = failingReads?.handler ?? null;
     const consumeQueues = await FileConsumeQueueStore.open({
-      disk,
+      disk: failingReads?.disk(context) ?? disk,
+      ...(faults !== null && { onReadFailure: faults.readFailed }),
       directory: `${directory}/queues`,
       entriesPerFile: setup.queueFileEntries,
       openFilesMax: setup.openQueueFilesMax,
       journalLimits: setup.queueJournal.limits,
     });
     if (++host.starts >= setup.queueJournal.fromStart) consumeQueues.useJournal();
-    const portableState = new KvStateStore(kv.attach(simProcess));
+    const engine = kv.attach(simProcess);
+    const portableState = new KvStateStore(failingReads?.engine(engine) ?? engine);
     await inbox.install(log, portableState);
     const stateStore = mutateStore(host.mutation, portableState);
     const randomBytes = (sizeBytes: number): Buffer =>
@@ -219,7 +240,7 @@ export class BrokerApplication implements Application {
       settings: setup.state,
       onFatal,
     });
-    const parts = { consumeQueues, stateStore, portableState, state, checkpoints };
+    const parts = { consumeQueues, stateStore, portableState, state, checkpoints, faults };
     return new BrokerApplication(host, context, parts, randomBytes);
   }
 
@@ -256,7 +277,14 @@ export class BrokerApplication implements Application {
     return this.#proposer!.extend(proposal, moreBytes, moreRecords);
   }
 
+  handles(error: unknown): boolean {
+    if (!(error instanceof ReadFailure)) return false;
+    this.#parts.faults!.failed(error);
+    return true;
+  }
+
   started(): void {
+    this.#parts.faults?.start();
     this.#parts.checkpoints.start();
     this.sync?.start();
   }

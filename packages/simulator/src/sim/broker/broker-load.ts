@@ -22,6 +22,7 @@ import { Consumer } from './consumer.js';
 import { checkQueues } from './final-checks.js';
 import { Producer } from './producer.js';
 import { producerStreams } from './producer-streams.js';
+import { FailingReads } from './failing-reads.js';
 import { RemotingConsumer } from './remoting-consumer.js';
 import { RemotingProducer } from './remoting-producer.js';
 import { openRemotingServer } from './remoting-server.js';
@@ -63,6 +64,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   #consumers: readonly Consumer[] = [];
   #remotingProducers: readonly RemotingProducer[] = [];
   #remotingConsumers: readonly RemotingConsumer[] = [];
+  #isStopped = false;
   #checkedIndex = -1;
   #left: string | null = null;
 
@@ -118,6 +120,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       () => this.#producers,
     );
     const host = new BrokerHost(setup, streams, random, this.#mutation, this.#share);
+    if (this.#hasReadFaults) host.failingReads = new FailingReads();
     if (this.#scenario.remoting !== undefined) {
       const site = { ...this.#clientTools(), nodeId: node, nodes: () => this.#nodes };
       host.openRemoting = (parts) => openRemotingServer(site, parts);
@@ -172,9 +175,31 @@ export class BrokerLoad implements Load<BrokerApplication> {
       ),
     );
     for (const client of this.#clients()) client.start();
+    if (this.#hasReadFaults) this.#failNextRead(this.#random.fork('read faults'));
+  }
+
+  get #hasReadFaults(): boolean {
+    return this.#share === null && this.#scenario.readFaultEveryMs !== Infinity;
+  }
+
+  #failNextRead(random: Prng): void {
+    const delayMs = 2 * random.next() * this.#scenario.readFaultEveryMs;
+    this.#world.schedule(delayMs, null, 'read fault', () => {
+      if (this.#isStopped) return;
+      this.#failNextRead(random);
+      const leader = this.#nodes.find(({ role }) => role.role === 'leader');
+      const node = leader && random.withProbability(0.7) ? leader : random.pick(this.#nodes);
+      if (!node.serving) return;
+      // A damaged state store is discarded at the next start, so others must be able to replace it.
+      const mayLoseState = this.#nodes.length > 2 && this.#nodes.every(({ hasState }) => hasState);
+      const planned = this.#hosts.get(node.id)!.failingReads!.plan(random, mayLoseState);
+      if (planned !== null) this.#world.note(node.id, planned);
+    });
   }
 
   stop(): void {
+    this.#isStopped = true;
+    for (const { failingReads } of this.#hosts.values()) failingReads?.heal();
     this.#network.heal();
     for (const producer of this.#allProducers()) producer.finish();
     this.#administrator!.finish();

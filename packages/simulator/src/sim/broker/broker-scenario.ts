@@ -99,6 +99,8 @@ export interface BrokerScenario {
   readonly pushShare: number;
   /** Every node computes a digest of its whole state after this many entries. */
   readonly digestEvery: number;
+  /** Mean time between two failed reads of a state store or a ConsumeQueue; Infinity = never. */
+  readonly readFaultEveryMs: number;
   /** Absent if all clients use gRPC. */
   readonly remoting?: RemotingScenario;
 }
@@ -210,6 +212,10 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     consumerThinkMs: unitMs * random.pick([0, 0.05, 0.3]),
     pushShare: random.fork('push').pick([0, 0.5, 1]),
     digestEvery: random.pick([1, 7, 50]),
+    readFaultEveryMs:
+      base.faults.length === 0
+        ? Infinity
+        : unitMs * random.fork('read faults').pick([1, 4, ...Array<number>(6).fill(Infinity)]),
   };
 }
 

@@ -1,6 +1,6 @@
 import { type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type CommitLog, type InstallInbox, type PortableState } from '@raftmq/broker-store';
-import { type Proposal, type StateMachine } from '@raftmq/raft';
+import { type Proposal, type RaftStatus, type StateMachine } from '@raftmq/raft';
 import { type SimDisk } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
 
@@ -21,6 +21,8 @@ export interface ApplicationContext {
   readonly logger: Logger;
   /** Reports an error that terminates the process. */
   readonly onFatal: (error: unknown) => void;
+  /** Ends the process, and starts another at once. */
+  readonly restart: (how: 'stop' | 'kill') => void;
 }
 
 /** The part of the Raft driver that accepts proposals and confirms leadership. */
@@ -28,6 +30,7 @@ export interface Proposer {
   propose(proposal: Proposal): void;
   extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   readIndex(): Promise<number>;
+  status(): RaftStatus;
 }
 
 /** The code above Raft in one process: the state machine and the services that use it. */
@@ -47,6 +50,8 @@ export interface Application {
   digest(): string;
   /** Called after the driver is created, before it starts. */
   attach(proposer: Proposer): void;
+  /** Whether the application deals with an error that would end the process. */
+  handles?(error: unknown): boolean;
   /** The driver runs. */
   started(): void;
   /** The first step of a clean shutdown: stops serving requests. */
@@ -60,6 +65,8 @@ export interface ApplicationHost<A extends Application = Application> {
   open(context: ApplicationContext): Promise<A>;
   /** The machine lost power: what was not flushed may be gone. Called after the process died. */
   powerLoss(): void;
+  /** Whether the saved state is of no use to another replica, although it exists. */
+  readonly isStateDamaged?: boolean;
   /** Removes the saved state while no process runs. */
   wipeState(): void;
 }

@@ -22,6 +22,7 @@ const inDisks = inWorkload('disks');
 const inPairs = inWorkload('pairs');
 const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
+const FAULTS = 'broker/src/maintenance/storage-faults.ts';
 const PULLS = 'broker/src/leader/offsets/client-managed-offsets.ts';
 
 /** Bugs in the production code. To inject one, the simulator edits a copy of its own bundle. */
@@ -319,6 +320,20 @@ export const sourceMutations = {
     'this.#claimBatch(nowMs)',
     'this.#claimBatch(clock.monotonicMs())',
   ]),
+  'state-damage-ignored': inBroker('a replica keeps running on a damaged state store', [
+    FAULTS,
+    'hasDonor || this.hasWholeLog',
+    'false',
+  ]),
+  'damaged-queue-kept': inBroker('a replica reopens its data with the damaged ConsumeQueue file', [
+    FAULTS,
+    'this.#options.deleteFile(path);',
+    '',
+  ]),
+  'failed-read-ignored': inBroker(
+    'a replica keeps leading after a read that failed without damage',
+    [FAULTS, 'this.#reopenFor(failure);', 'if (isDamage) this.#reopenFor(failure);'],
+  ),
   'receipts-unsigned': inBroker('the signature of a receipt handle is not verified', [
     'protocol/src/handles/receipt-handle.ts',
     'wrong === 0',

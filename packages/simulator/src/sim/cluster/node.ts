@@ -176,6 +176,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** Whether the node has a state from which its log continues. */
   get hasState(): boolean {
     const [log, application] = [this.#log, this.#application];
+    if (this.#host.isStateDamaged === true) return false;
     if (log === null || application === null) return this.#hadState;
     return application.appliedIndex + 1 >= log.firstIndex;
   }
@@ -460,6 +461,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       directory: this.#directory,
       logger,
       onFatal: (error) => this.#failed('no-crash', error),
+      restart: (how) => {
+        this.#isRestarting = how === 'stop';
+        if (how === 'stop') return this.stopCleanly();
+        this.kill();
+        world.schedule(0, null, 'start again', () => this.boot());
+      },
     });
     this.#application = application;
     this.#source = new SavedStateSource(application.portableState, log, () => application.save());
@@ -611,6 +618,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** Handles a fatal error: an injected disk error, or else a violation of `invariant`. */
   #failed(invariant: string, error: unknown): void {
+    if (this.#application?.handles?.(error) === true) return;
     if (!this.#diskErrorPlanned) return this.#broken(invariant, error);
     this.#manifest?.diskFailed(error);
     if (this.#shared.mutation === 'disk-errors-ignored') return;
