@@ -1,20 +1,20 @@
 /*
  * Measures the time from a kill of the leader to the next successful send, while every sync is
  * delayed. A cluster of this build and one of the baseline run at once, and lose their leaders in
- * alternating turns. Exits with code 1 if the ratio of the medians is above the limit, or if a failover of
- * this build does not complete.
+ * alternating turns. Exits with code 1 if the ratio of the medians is above the limit, or if a
+ * failover of this build does not complete.
  *
  *   npm run bench -- failover [--sync-ms 0] [--rounds 15] [--max-ratio 1.2] [--timeout-ms 60000]
  *                             [--base REVISION|DIR|none] [--candidate DIR]
  *
- * A DIR is a built checkout. The base is built from the Git history if it is not a directory.
+ * A DIR is a built checkout; a REVISION is built from the Git history. The default is the baseline.
  * A failover that does not complete counts with `--timeout-ms`.
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
-import { BASELINE_COMMIT, buildCommit, launcherOf } from '../baseline.js';
+import { baselineCheckout, buildCommit, launcherOf } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { delaySyncs, SLOW_DISK_VARIABLES, startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
@@ -29,7 +29,7 @@ const SETTLING_MS = 3_000;
 
 const { values } = parseArgs({
   options: {
-    base: { type: 'string', default: BASELINE_COMMIT },
+    base: { type: 'string' },
     candidate: { type: 'string', default: CHECKOUT },
     'sync-ms': { type: 'string', default: '0' },
     rounds: { type: 'string', default: '15' },
@@ -82,7 +82,7 @@ async function failOver({ name, cluster }: Side): Promise<number> {
 }
 
 async function main(): Promise<void> {
-  const { base, candidate } = values;
+  const { base = baselineCheckout(), candidate } = values;
   const checkouts = new Map([['candidate', candidate]]);
   if (base !== 'none')
     checkouts.set('base', existsSync(launcherOf(base)) ? base : buildCommit(base));
