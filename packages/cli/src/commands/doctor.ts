@@ -15,7 +15,7 @@ const RECENT_MS = 3_600_000;
 const RECENT_MAX = 5;
 /** What happened to the previous leader, by cause. */
 const CAUSES: Readonly<Record<Exclude<ElectionCause, 'start'>, string>> = {
-  'handed-over': 'transferred leadership (a graceful shutdown, or a command)',
+  'handed-over': 'transferred leadership (a graceful shutdown, a command, or a disk problem)',
   'connection-lost': 'lost its connections (its process exited, or the network failed)',
   silent: 'stopped responding (its machine or its network failed, or its process hung)',
   'no-majority': 'lost its quorum and stepped down (it was partitioned, or the others were down)',

@@ -70,8 +70,8 @@ export const t = defineTexts('cluster', {
   downtime: ['Downtime {{duration}}', '不可用 {{duration}}'],
   start: ['The broker group started.', 'Broker 组启动。'],
   'handed-over': [
-    'Replica {{id}} transferred the leadership, by command or during a graceful shutdown.',
-    '副本 {{id}} 主动转移了 Leader（执行了命令或正常停机）。',
+    'Replica {{id}} transferred the leadership, by command, during a graceful shutdown, or because of a disk problem.',
+    '副本 {{id}} 主动转移了 Leader（执行了命令、正常停机或磁盘异常）。',
   ],
   'connection-lost': [
     'Replica {{id}} lost its connections: its process exited, or the network failed.',
