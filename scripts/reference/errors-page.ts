@@ -80,7 +80,7 @@ const OPERATOR_REMEDIES: Record<Exclude<ErrorCode, keyof typeof CLIENT_REMEDIES>
     'Check `dataDir`, `cluster`, `brokerGroup` and `nodeId`. Never share or copy a data directory between replicas.',
   DATA_DIRECTORY_LOCKED: 'Stop the other process, or use another `dataDir`.',
   LOG_CORRUPTED:
-    'If the other replicas are healthy, move the data directory away and start the replica with an empty one. Otherwise see [disaster recovery](../operate/disaster-recovery.md).',
+    'A running broker repairs the damage by itself; `raftmq doctor` says if it cannot. If the broker refuses to start, see [disk faults](../operate/disk-faults.md#repair-damaged-log-entries).',
   BACKUP_DAMAGED:
     'Run `raftmq backup verify` to find the damaged part. Use an older generation, or take a new backup with `--full`.',
   BACKUP_STORAGE_FAILED:
