@@ -181,7 +181,10 @@ function reject(replica: Replica, request: AppendRequest): void {
   else replica.send(response);
 }
 
-/** Rejects a request from an earlier term. The term in the response makes its sender step down. */
+/**
+ * Rejects a request from an earlier term. The term in the response makes its sender step down. If
+ * the sender leads this term too, the counters of its earlier term must not confirm a read (R10).
+ */
 export function rejectStaleLeader(replica: Replica, request: AppendRequest | AppendPart): void {
   replica.send({
     kind: 'append-response',
@@ -193,9 +196,9 @@ export function rejectStaleLeader(replica: Replica, request: AppendRequest | App
     conflictTerm: 0,
     conflictFirstIndex: 0,
     lastIndex: replica.log.lastIndex,
-    sentBytes: request.sentBytes,
-    sentAtMs: request.sentAtMs,
-    readRound: request.readRound,
+    sentBytes: 0,
+    sentAtMs: 0,
+    readRound: 0,
     recovery: replica.recovery,
     logUnverified: replica.logUnverified,
   });
