@@ -275,8 +275,8 @@ export const sourceMutations = {
   ]),
   'incomplete-log-used': inDisks('a replica takes part before it has repaired its log', [
     REPAIR,
-    'return this.#log.isIncomplete || this.#changesTail;',
-    'return this.#changesTail;',
+    'return this.#log.isIncomplete || this.#mustReopen;',
+    'return this.#mustReopen;',
   ]),
   'damage-forgotten': inDisks('damage that a running replica finds is not repaired', [
     REPAIR,

@@ -607,8 +607,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     }
     const invariants = this.#shared.invariants();
     for (const invariant of invariants) invariant.appending?.(this, entries);
-    if (this.#appended !== null)
-      this.#held = [...this.#held.filter(({ index }) => index < first.index), ...entries];
+    if (this.#appended !== null) {
+      while ((this.#held.at(-1)?.index ?? 0) >= first.index) this.#held.pop();
+      this.#held.push(...entries);
+    }
     for (const entry of entries) {
       this.#appended?.set(`${entry.index}/${entry.term}`, entry);
       const checksum = this.chain.append(entry);
