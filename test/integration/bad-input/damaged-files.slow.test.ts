@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
-import { createPrng, errorText, isMqError } from '@raftmq/base';
+import { createPrng, errorText, isMqError, MqError } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
 import { createCluster, temporaryDirectory, type Cluster } from '../../harness/index.js';
@@ -63,6 +63,12 @@ async function withBroker<T>(
     if (fatal.length > 0) throw fatal[0];
     return await work(cluster);
   } catch (error) {
+    // A client is not told where the damage is; the operator is.
+    if (fatal.length === 0 && errorText(error).includes('could not access its storage')) {
+      const report = await cluster.transcript('doctor');
+      if (/^[13] .*damaged/s.test(report))
+        throw new MqError('LOG_CORRUPTED', `${directory}: ${report}`);
+    }
     throw fatal[0] ?? error;
   } finally {
     await cluster.stop();
