@@ -55,7 +55,7 @@ export interface CommitLogReader extends LogStorage {
   readonly base: LogBase;
   /** Returns the record at `position` if it is cached, otherwise null. Do not modify the view. */
   cachedRecord(position: number, sizeBytes: number): Buffer | null;
-  /** Reads one record, or several contiguous records, from cache or disk; null if not retained. */
+  /** Reads one record, or several contiguous records, from cache or disk; null if deleted or lost. */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null>;
   /**
    * Resolves when all earlier appends are fsynced, even with ASYNC_FLUSH.

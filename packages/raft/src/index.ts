@@ -70,6 +70,7 @@ export {
 } from './ports.js';
 export { GroupClock } from './driver/group-clock.js';
 export { type LeaderChange, type LeaderChangeStore } from './driver/leader-history.js';
+export { isTombstone, recordsTermOf, sealTombstone, type LossFacts } from './core/tombstone.js';
 export { type RepairStatus } from './driver/log-repair.js';
 export { RaftDriver } from './driver/raft-driver.js';
 export { type RaftStatus } from './driver/raft-driver-options.js';

@@ -165,6 +165,8 @@ export interface StateInbox {
 export interface StateMachine {
   /** Index of the last applied entry; the driver continues after it. */
   readonly appliedIndex: number;
+  /** The last entry that the state reflects, if a snapshot can put that after `appliedIndex`. */
+  readonly tablesIndex?: number;
   /**
    * Applies one committed entry, deterministically.
    * @param results null unless a local proposer is waiting; push one value per record, in order

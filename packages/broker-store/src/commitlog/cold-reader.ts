@@ -1,6 +1,6 @@
 import { type Clock } from '@raftmq/base';
 import { areSealedMessages } from '@raftmq/protocol';
-import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, isTombstone, type Entry } from '@raftmq/raft';
 import { BLOCK_SIZE_BYTES, BlockChecksums } from './block-checksums.js';
 import { ColdFrames, type LogBytes } from './cold-frames.js';
 import { entryAt, entryDamaged, readSyncOrEmpty, recordOf } from './disk-reads.js';
@@ -155,7 +155,7 @@ export class ColdReader {
     return slice(part, position, sizeBytes);
   }
 
-  /** Discards all cached data and in-flight reads after a log truncation. */
+  /** Discards all cached data and in-flight reads after entries were removed or replaced. */
   clear(): void {
     this.#frames.clear();
     this.#parts.clear();
@@ -190,6 +190,8 @@ export class ColdReader {
     const entry = entryAt(bytes, 0, index, position, checksums?.compute.bind(checksums));
     if (entry === null) return this.#fail(segment, index);
     this.#frames.admit(entry);
+    // A partial read could not tell the bytes of a tombstone from a record.
+    if (isTombstone(entry)) return entry;
     if (checksums !== null && this.#checksums.set(index, checksums).size > PARTIAL_READ_ENTRIES_MAX)
       this.#checksums.delete(this.#checksums.keys().next().value!);
     return entry;

@@ -9,6 +9,7 @@
  *   cold-reader.ts  reads from disk, with checksum verification
  *   sidecar.ts      the position index of a finished segment
  *   log-damage.ts   the entries that are known to be damaged, until a peer's copy replaces them
+ *   quarantine.ts   keeps unknown files, and the damaged bytes that tombstones replace
  *
  * Invariants: indexes and positions have no gaps; every entry read from disk is verified against
  * its checksum; a tail that may have been acknowledged is dropped only after that is recorded
@@ -31,20 +32,27 @@ import {
   type ProbedMetric,
 } from '@raftmq/base';
 import {
+  entryEnd,
+  entryType,
+  isTombstone,
   membershipThrough,
+  sealTombstone,
   type DamagedRange,
   type Entry,
+  type EntryHeader,
+  type LossFacts,
   type Membership,
   type RepairableLog,
 } from '@raftmq/raft';
 import { type CommitLogReader, type LogBase, type LogByPosition } from '../ports.js';
 import { ColdReader } from './cold-reader.js';
-import { entryAt, lastFitting, readRun, storeTimestampOnDisk } from './disk-reads.js';
+import { entryAt, lastFitting, readRun, headerOnDisk } from './disk-reads.js';
 import { FrameCache } from './frame-cache.js';
 import { LogDamage, rangeOf } from './log-damage.js';
 import { LogWriter, type LogWriterCounters } from './log-writer.js';
 import { readOrZeros } from './media-errors.js';
 import { BlockCache, PositionIndex } from './position-index.js';
+import { keepDamagedBytes } from './quarantine.js';
 import { resetLog, recoverLog, type RecoveredLog } from './recovery.js';
 import {
   RetentionGuard,
@@ -69,6 +77,8 @@ const INDEX_BLOCKS_MAX = 256;
  * µs with a factor of 0.25, 42 µs with 1, and 31 µs with 2.
  */
 const COLD_CACHE_FACTOR = 2;
+/** Tombstones are written, and the damaged bytes kept, in parts of about this size. */
+const TOMBSTONE_BATCH_BYTES = 4 * 1024 * 1024;
 
 export interface CommitLogOptions {
   readonly disk: Disk;
@@ -257,6 +267,11 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     return this.#damage.isIncomplete;
   }
 
+  /** How many damaged entries have lost their headers, and with them their sizes and types. */
+  get headerlessCount(): number {
+    return this.#damage.unknownCount;
+  }
+
   /** Plain counters for metrics. */
   get counters(): Readonly<LogWriterCounters> {
     return this.#writer.counters;
@@ -362,7 +377,8 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
 
   async readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
     const cached = this.cachedRecord(position, sizeBytes);
-    if (cached !== null) return cached;
+    // A cached entry without the record is a tombstone, which may not be on disk yet.
+    if (cached !== null || this.#hot.holding(position) !== undefined) return cached;
     if (position < this.firstPosition || position + sizeBytes > this.endPosition) return null;
     for (;;) {
       const epoch = this.#epoch;
@@ -423,6 +439,12 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
       else if (this.damage.length > 0 && !this.isIncomplete)
         this.#damage.forget(rangeOf(segment, index, index));
     }
+    // The tail cache may have the only intact copy.
+    for (const range of this.damage) {
+      const index = Math.max(range.fromIndex, fromIndex, this.#hot.firstIndex);
+      const lastIndex = Math.min(range.throughIndex, throughIndex, this.lastIndex);
+      if (index <= lastIndex) await this.repair(this.read(index, lastIndex, Infinity));
+    }
     return end;
   }
 
@@ -440,10 +462,41 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     const fitting = misfit < 0 ? entries : entries.slice(0, misfit);
     if (fitting.length === 0) return 0;
     const epoch = this.#epoch;
+    const hasTombstone = fitting.some(isTombstone);
+    if (hasTombstone) await this.#keepDamagedBytes(segment, fitting);
+    if (epoch !== this.#epoch || this.#closing !== null) return 0;
     await this.#overwrite(segment, fitting);
     if (epoch !== this.#epoch) return 0;
+    if (hasTombstone) this.#cold.clear();
     this.#damage.repaired(segment, fitting);
     return fitting.length;
+  }
+
+  /** Whether a damaged entry is known to hold the current membership. */
+  hasDamagedMembership({ fromIndex, throughIndex }: DamagedRange): boolean {
+    const known = this.membership?.index ?? 0;
+    for (let index = Math.max(fromIndex, known); index <= throughIndex; index++) {
+      if (index === known) return true;
+      if (this.nextKnownIndex(index) !== index) continue;
+      if (this.#headerAt(index)?.type === entryType.membership) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Replaces the entries of a damaged range by tombstones, and keeps their bytes in the quarantine
+   * directory (R41). The caller has established that no replica has an intact copy.
+   * @returns false if the log changed meanwhile, so that entries may be left
+   * @throws MqError DISK_FAILED, after which the process must stop; an error of the quarantine file
+   */
+  async acceptLoss(range: DamagedRange, facts: LossFacts): Promise<boolean> {
+    for (let { fromIndex } = range; fromIndex <= range.throughIndex;) {
+      if (fromIndex < this.firstIndex || fromIndex > this.lastIndex) return false;
+      const count = await this.repair(this.#tombstones({ ...range, fromIndex }, facts));
+      if (count === 0) return false;
+      fromIndex += count;
+    }
+    return true;
   }
 
   discardFrom(index: number): Promise<void> {
@@ -678,7 +731,41 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
   #storeTimestampAt(index: number): number | null {
     const cached = this.#hot.get(index);
     if (cached !== undefined) return cached.storeTimestampMs;
-    return storeTimestampOnDisk(this.#segments.ofIndex(index), index);
+    return this.#headerAt(index)?.storeTimestampMs ?? null;
+  }
+
+  #headerAt(index: number): EntryHeader | null {
+    return headerOnDisk(this.#segments.ofIndex(index), index);
+  }
+
+  /** Creates the next tombstones for `range`, all in one segment. */
+  #tombstones({ fromIndex, throughIndex }: DamagedRange, facts: LossFacts): Entry[] {
+    const segment = this.#segments.ofIndex(fromIndex);
+    const tombstones: Entry[] = [];
+    let storeTimestampMs =
+      (fromIndex > segment.firstIndex ? this.#storeTimestampAt(fromIndex - 1) : null) ??
+      segment.prevStoreTimestampMs;
+    let leftBytes = TOMBSTONE_BATCH_BYTES;
+    const lastIndex = Math.min(throughIndex, segment.lastIndex);
+    for (let index = fromIndex; index <= lastIndex && leftBytes > 0; index++) {
+      storeTimestampMs = this.#storeTimestampAt(index) ?? storeTimestampMs;
+      const extent = this.#damage.extentOf(segment, index);
+      const lost = { index, term: this.termAt(index), storeTimestampMs, ...extent };
+      tombstones.push(sealTombstone(lost, facts));
+      leftBytes -= extent.sizeBytes;
+    }
+    return tombstones;
+  }
+
+  /** Copies the bytes that these entries are about to overwrite to the quarantine directory. */
+  async #keepDamagedBytes(segment: Segment, entries: readonly Entry[]): Promise<void> {
+    const { disk, directory, logger } = this.#options;
+    const [first, last] = [entries[0]!, entries.at(-1)!];
+    const bytes = await segment.readHeld(first.position, entryEnd(last) - first.position);
+    if (bytes === null) return;
+    const keptIn = await keepDamagedBytes(disk, directory, first.position, bytes);
+    const lost = { fromIndex: first.index, throughIndex: last.index, keptIn };
+    logger.error(lost, 'replacing lost log entries with tombstones');
   }
 
   /** Whether the writer has moved past the oldest segment. */

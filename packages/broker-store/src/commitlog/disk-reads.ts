@@ -1,5 +1,12 @@
 import { assert, MqError } from '@raftmq/base';
-import { ENTRY_HEADER_SIZE_BYTES, readEntry, readEntryHeader, type Entry } from '@raftmq/raft';
+import {
+  ENTRY_HEADER_SIZE_BYTES,
+  isTombstone,
+  readEntry,
+  readEntryHeader,
+  type Entry,
+  type EntryHeader,
+} from '@raftmq/raft';
 import { isMediaError } from './media-errors.js';
 import { type Segment } from './segment.js';
 
@@ -94,19 +101,20 @@ export function entryDamaged(segment: Segment, index: number, position: number):
   );
 }
 
-/** Store timestamp of the entry at `index`, from its header on disk; null if that is damaged. */
-export function storeTimestampOnDisk(segment: Segment, index: number): number | null {
+/** Reads the header of the entry at `index` from the disk; null if it is damaged. */
+export function headerOnDisk(segment: Segment, index: number): EntryHeader | null {
   assert(segment.file !== null, 'entries that left memory are in an open file');
   const bytes = readSyncOrEmpty(segment, segment.positionOf(index), ENTRY_HEADER_SIZE_BYTES);
   const header = readEntryHeader(bytes);
-  return header?.index === index ? header.storeTimestampMs : null;
+  return header?.index === index ? header : null;
 }
 
 /**
- * The record at `position` as a view of its entry's frame.
+ * The record at `position` as a view of its entry's frame; null if the entry is a tombstone.
  * @throws MqError LOG_CORRUPTED when the entry has no such record
  */
-export function recordOf(entry: Entry, position: number, sizeBytes: number): Buffer {
+export function recordOf(entry: Entry, position: number, sizeBytes: number): Buffer | null {
+  if (isTombstone(entry)) return null;
   const at = position - entry.position;
   if (at < ENTRY_HEADER_SIZE_BYTES || at + sizeBytes > entry.frame.length) {
     throw new MqError(

@@ -1,5 +1,11 @@
 import { assert, RingQueue } from '@raftmq/base';
-import { ENTRY_HEADER_SIZE_BYTES, entryEnd, readEntry, type Entry } from '@raftmq/raft';
+import {
+  ENTRY_HEADER_SIZE_BYTES,
+  entryEnd,
+  isTombstone,
+  readEntry,
+  type Entry,
+} from '@raftmq/raft';
 import { recordOf } from './disk-reads.js';
 import { LogPages } from './log-pages.js';
 
@@ -40,6 +46,8 @@ export class FrameCache {
   readonly #pages = new LogPages();
   #firstIndex: number;
   #endPosition = 0;
+  /** No tombstone is at or after this position. */
+  #tombstonesEnd = 0;
 
   constructor(bytesMax: number, nextIndex: number) {
     this.#bytesMax = bytesMax;
@@ -56,6 +64,7 @@ export class FrameCache {
     this.#positions.push(entry.position);
     this.#whole.push(entry);
     this.#endPosition = entryEnd(entry);
+    if (isTombstone(entry)) this.#tombstonesEnd = Math.max(this.#tombstonesEnd, this.#endPosition);
   }
 
   /** The entry at `index`, undefined when it is not held. */
@@ -71,14 +80,15 @@ export class FrameCache {
   }
 
   /**
-   * Returns the record at `position`, or undefined if it is not cached.
+   * Returns the record at `position`, undefined if it is not cached, and null if it is lost.
    * @throws MqError LOG_CORRUPTED if the range is not within the payload of one entry
    */
-  record(position: number, sizeBytes: number): Buffer | undefined {
+  record(position: number, sizeBytes: number): Buffer | null | undefined {
     const i = this.#find(position);
     if (i < 0) return undefined;
     const isInPages =
       i < this.#pagedCount &&
+      position >= this.#tombstonesEnd &&
       position >= this.#positionOf(i) + ENTRY_HEADER_SIZE_BYTES &&
       position + sizeBytes <= this.#positionOf(i + 1);
     if (isInPages) return this.#pages.read(position, sizeBytes);

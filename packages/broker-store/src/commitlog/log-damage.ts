@@ -1,5 +1,5 @@
 import { counter, gauge, type Logger, type ProbedMetric } from '@raftmq/base';
-import { entryEnd, type DamagedRange, type Entry } from '@raftmq/raft';
+import { entryEnd, isTombstone, type DamagedRange, type Entry } from '@raftmq/raft';
 import { DamagedRanges } from './damaged-ranges.js';
 import { type Hole } from './holes.js';
 import { type Segment } from './segment.js';
@@ -15,6 +15,7 @@ export class LogDamage {
   readonly #changed: () => void;
   #repairedEntries = 0;
   #repairedBytes = 0;
+  #lostEntries = 0;
 
   constructor(holes: readonly Hole[], logger: Logger, changed: () => void) {
     this.isIncomplete = holes.length > 0;
@@ -30,8 +31,22 @@ export class LogDamage {
 
   /** See `RepairableLog.nextKnownIndex`. */
   nextKnownIndex(index: number): number {
-    const hole = this.#unknown.find((one) => one.fromIndex <= index && index <= one.throughIndex);
-    return hole?.nextKnownIndex ?? index;
+    return this.#unknownAt(index)?.nextKnownIndex ?? index;
+  }
+
+  /** How many damaged entries have placeholders for their positions. */
+  get unknownCount(): number {
+    return this.#unknown.reduce((sum, one) => sum + one.throughIndex - one.fromIndex + 1, 0);
+  }
+
+  /** The bytes of a damaged entry. Entries that lost their headers share their hole equally. */
+  extentOf(segment: Segment, index: number): { position: number; sizeBytes: number } {
+    const hole = this.#unknownAt(index) ?? rangeOf(segment, index, index);
+    const count = hole.throughIndex - hole.fromIndex + 1;
+    const holeBytes = hole.endPosition - hole.fromPosition;
+    const startOf = (i: number): number => hole.fromPosition + Math.floor((i * holeBytes) / count);
+    const position = startOf(index - hole.fromIndex);
+    return { position, sizeBytes: startOf(index - hole.fromIndex + 1) - position };
   }
 
   /** Records that the entry at `index` could not be read. */
@@ -57,7 +72,7 @@ export class LogDamage {
     const { index, position } = entry;
     const range = this.#damaged.at(index);
     if (range === undefined) return false;
-    const hole = this.#unknown.find((one) => one.fromIndex <= index && index <= one.throughIndex);
+    const hole = this.#unknownAt(index);
     if (hole === undefined)
       return position === segment.positionOf(index) && entryEnd(entry) === segment.endOf(index);
     const from = Math.max(range.fromPosition, hole.fromPosition);
@@ -79,8 +94,13 @@ export class LogDamage {
       fromPosition: first.position,
       endPosition: entryEnd(last),
     };
-    this.#repairedEntries += entries.length;
-    this.#repairedBytes += range.endPosition - range.fromPosition;
+    for (const entry of entries) {
+      if (isTombstone(entry)) this.#lostEntries++;
+      else {
+        this.#repairedEntries++;
+        this.#repairedBytes += entry.frame.length;
+      }
+    }
     this.#logger.debug({ file: segment.path, ...range }, 'log entries written again');
     this.forget(range);
   }
@@ -102,7 +122,16 @@ export class LogDamage {
         'Bytes of the log entries that were replaced by the copy of another replica.',
         () => this.#repairedBytes,
       ),
+      counter(
+        'raftmq_store_log_lost_entries_total',
+        'Damaged log entries that were replaced by tombstones, because an operator accepted their loss.',
+        () => this.#lostEntries,
+      ),
     ];
+  }
+
+  #unknownAt(index: number): Hole | undefined {
+    return this.#unknown.find((one) => one.fromIndex <= index && index <= one.throughIndex);
   }
 }
 

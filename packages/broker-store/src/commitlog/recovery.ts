@@ -59,6 +59,7 @@ const SEGMENT_SIZE_BYTES_MAX = 2 ** 32 - 1;
  *
  * Other damage is an error, unless the log has copies on other replicas. Damaged entries before an
  * intact one are then returned as holes, and damage that reaches the end of the log is truncated.
+ * With `mayAwaitOperator`, a log without copies may have holes too.
  * @throws MqError LOG_CORRUPTED naming file, byte and index; VERSION_UNSUPPORTED
  */
 export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {
@@ -334,7 +335,10 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   if (mark.followed)
     scan.damaged(`the next segment file ${segmentFileName(segment.end)} is missing`);
   const hasPeers = peers?.hasPeers(segment.membership) === true;
-  if (recovery.damage !== null && !hasPeers) throw recovery.damage;
+  // Without peers, a hole waits for an operator (R41). Nothing could stand in for a lost tail.
+  const isEndKnown = segment.end >= durableEnd && !mark.followed && marks.length > 0;
+  const awaitsOperator = peers?.mayAwaitOperator === true && holes.length > 0 && isEndKnown;
+  if (recovery.damage !== null && !hasPeers && !awaitsOperator) throw recovery.damage;
   if (holes.length > 0) {
     const { fromIndex: index } = holes[0]!;
     logger.error({ index, ranges: holes.length }, 'damaged log entries found at startup');

@@ -1,6 +1,7 @@
 import * as fs from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { entryEnd, type Entry, type EntryId } from '@raftmq/raft';
+import { entryEnd, entryType, sealTombstone, type Entry, type EntryId } from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { type CommitLog } from './commit-log.js';
 import { SEGMENT_HEAD_SIZE_BYTES as HEAD } from './segment-head.js';
@@ -268,5 +269,73 @@ describe('the last batch before a crash', () => {
     disk.unreadableOffset = offsetOf(4) + 6_000;
     await expect(fixture.open({}, disk)).rejects.toThrow('a read failed with EIO');
     await expectRepair(await fixture.open(), 4);
+  });
+});
+
+describe('an accepted loss', () => {
+  const facts = { appliedIndex: 3, recordsTerm: 3 };
+  const identity = ({ index, term, position, frame }: Entry) => [
+    index,
+    term,
+    position,
+    frame.length,
+  ];
+
+  it('leaves tombstones without records in the place of the entries, and keeps their bytes', async () => {
+    await writeAll();
+    const log = await fixture.open();
+    for (const index of [3, 4]) damagePayload(index);
+    const damaged = fs.readFileSync(pathOf(3)).subarray(offsetOf(3), offsetOf(5));
+    await scrub(log);
+    expect(await log.acceptLoss(log.damage[0]!, facts)).toBe(true);
+    expect(log.damage).toEqual([]);
+    const tombstones = log.read(3, 4, Infinity);
+    expect(tombstones.map(({ type }) => type)).toEqual([
+      entryType.appliedTombstone,
+      entryType.skippedTombstone,
+    ]);
+    expect(readAll(log).map(identity)).toEqual(ENTRIES.map(identity));
+    expect(await log.readRecord(entry(3).position + 56, 200)).toBeNull();
+    const quarantine = join(dirname(pathOf(3)), 'quarantine');
+    const kept = fs.readdirSync(quarantine).map((name) => fs.readFileSync(join(quarantine, name)));
+    expect(kept.map((bytes) => bytes.equals(damaged))).toEqual([true]);
+    await log.close();
+  });
+
+  it('fills a missing segment of a log without other replicas', async () => {
+    await writeAll();
+    fixture.peers = { ...fixture.peers!, hasPeers: () => false, mayAwaitOperator: true };
+    fs.rmSync(pathOf(6));
+    const log = await fixture.open();
+    expect([indexes(log), log.headerlessCount]).toEqual(['6-10', 5]);
+    expect(await log.acceptLoss(log.damage[0]!, facts)).toBe(true);
+    await log.close();
+    const reopened = await fixture.open();
+    expect(reopened.isIncomplete).toBe(false);
+    expect(frames(reopened.read(11, 15, Infinity))).toEqual(frames(ENTRIES.slice(10)));
+    await reopened.close();
+  });
+
+  it('yields no record from a replicated tombstone, whether it is cached or large', async () => {
+    const [lost, ...later] = makeEntries({ count: 12, payloadBytes: 70_000 }) as [Entry];
+    const tombstone = sealTombstone({ ...lost, sizeBytes: lost.frame.length }, facts);
+    const log = await fixture.open({ cacheBytes: '4MiB', segmentSizeBytes: '4MiB' });
+    const written = log.append([tombstone, ...later]);
+    expect(await log.readRecord(56, 20_000)).toBeNull();
+    await written;
+    expect([await log.readRecord(56, 20_000), log.damage]).toEqual([null, []]);
+    await log.close();
+    const reopened = await fixture.open();
+    for (const at of [56, 30_000]) expect(await reopened.readRecord(at, 20_000)).toBeNull();
+    await reopened.close();
+  });
+
+  it('is not needed for an entry that is still in memory', async () => {
+    const log = await fixture.open({ cacheBytes: '1MiB' });
+    await log.append(ENTRIES);
+    damagePayload(3);
+    await scrub(log);
+    expect(log.damage).toEqual([]);
+    await expectRepair(log);
   });
 });

@@ -8,6 +8,7 @@ import {
 } from '@raftmq/raft';
 import { type BlockCache } from './position-index.js';
 import { readOrZeros } from './media-errors.js';
+import { quarantinePath } from './quarantine.js';
 import { logCorrupted, scanEntries } from './scan.js';
 import {
   decodeSegmentHeader,
@@ -23,6 +24,8 @@ import {
 export interface PeerRecovery {
   /** Whether other replicas hold copies of a log with this membership. */
   readonly hasPeers: (membership: Membership | null) => boolean;
+  /** Whether the log may be opened with holes although it has no other copy (R41). Default: false. */
+  readonly mayAwaitOperator?: boolean;
   /**
    * Called and awaited before entries are truncated that this replica may have acknowledged (R40).
    * @param last the last entry that it can have lost; null if that is unknown
@@ -83,12 +86,9 @@ export async function listSegmentFiles({
       await disk.unlink(path);
       continue;
     }
-    const quarantine = `${directory}/quarantine`;
-    await disk.makeDirectory(quarantine);
-    let to = `${quarantine}/${name}`;
-    for (let n = 1; await disk.exists(to); n++) to = `${quarantine}/${name}.${n}`;
+    const to = await quarantinePath(disk, directory, name);
     await disk.rename(path, to);
-    await disk.syncDirectory(quarantine);
+    await disk.syncDirectory(`${directory}/quarantine`);
     logger.warn(
       { file: path, movedTo: to },
       'unknown file in the commit log directory moved to quarantine',

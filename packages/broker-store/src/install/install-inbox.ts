@@ -19,7 +19,7 @@ import {
   type DiskFile,
   type Logger,
 } from '@raftmq/base';
-import { type StateInbox } from '@raftmq/raft';
+import { entryType, type StateInbox } from '@raftmq/raft';
 import { CommitLog, type CommitLogOptions } from '../commitlog/commit-log.js';
 import { type KvPair, type PortableState } from '../ports.js';
 import {
@@ -111,7 +111,8 @@ export class InstallInbox implements StateInbox {
     const { logger } = this.#options;
     const { appliedIndex, at } = received;
     const savedIndex = await state.savedIndex();
-    const hasState = savedIndex > 0 && savedIndex + 1 >= log.firstIndex;
+    const hasState =
+      savedIndex > 0 && savedIndex + 1 >= log.firstIndex && !isLostAfter(log, savedIndex);
     if (hasState || appliedIndex + 1 < log.firstIndex) {
       logger.info({ savedIndex, appliedIndex }, 'received snapshot is no longer needed');
     } else {
@@ -247,6 +248,17 @@ export class InstallInbox implements StateInbox {
     }
     this.#received = null;
     this.#logBegins = false;
+  }
+}
+
+/** Whether the entry after `index` cannot be applied, because it is lost (R41) or damaged. */
+function isLostAfter(log: CommitLog, index: number): boolean {
+  if (index >= log.lastIndex) return false;
+  try {
+    return log.read(index + 1, index + 1, 1)[0]!.type === entryType.appliedTombstone;
+  } catch (error) {
+    if (isMqError(error) && error.code === 'LOG_CORRUPTED') return true;
+    throw error;
   }
 }
 

@@ -6,7 +6,7 @@ import { assert, crc32, crc32OfRange, MqError, readInt64, writeInt64 } from '@ra
  *   offset size field
  *        0    4 magic 0x524d5145 ("RMQE")
  *        4    1 format version (1)
- *        5    1 type: 1 no-op, 2 records, 3 membership
+ *        5    1 type: 1 no-op, 2 records, 3 membership, 4 and 5 tombstones
  *        6    2 reserved, 0
  *        8    4 sizeBytes of the whole frame, header included
  *       12    4 CRC-32 checksum of the payload
@@ -41,11 +41,19 @@ const ENTRY_FORMAT_VERSION = 1;
 /** Maximum frame size, enforced everywhere. It bounds buffers and exposes a corrupted length. */
 export const ENTRY_SIZE_BYTES_MAX = 64 * 1024 * 1024;
 
-export const entryType = { noop: 1, records: 2, membership: 3 } as const;
+export const entryType = {
+  noop: 1,
+  records: 2,
+  membership: 3,
+  /** Replaces a lost entry that a replica had applied. Other replicas need a snapshot (R41). */
+  appliedTombstone: 4,
+  /** Replaces a lost entry whose effects no replica has. */
+  skippedTombstone: 5,
+} as const;
 type EntryType = (typeof entryType)[keyof typeof entryType];
 
 function isEntryType(type: number): type is EntryType {
-  return type >= entryType.noop && type <= entryType.membership;
+  return type >= entryType.noop && type <= entryType.skippedTombstone;
 }
 
 /** The header fields that do not derive from the payload bytes. */

@@ -1,5 +1,5 @@
 import { isMqError, type Clock } from '@raftmq/base';
-import { entryEnd, type Entry } from '../core/entry.js';
+import { entryEnd, entryType, type Entry } from '../core/entry.js';
 import { type LogStorage, type StateMachine } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 import { type WaitingEntries } from './waiting-entries.js';
@@ -13,6 +13,8 @@ export interface ApplierOptions {
   readonly waiting: WaitingEntries;
   /** Whether the log has damage that is being repaired. */
   readonly isRepairing: () => boolean;
+  /** Called once, when a tombstone has made the state missing. */
+  readonly reachedLostEntry: () => void;
   readonly probe: RaftProbe;
   readonly clock: Clock;
   readonly applySliceBytes: number;
@@ -25,6 +27,7 @@ export class Applier {
   #appliedIndex: number;
   #appliedEndPosition = 0;
   #waitsForRepair = false;
+  #isAtLostEntry = false;
 
   constructor(options: ApplierOptions) {
     this.#options = options;
@@ -37,11 +40,17 @@ export class Applier {
   }
 
   /**
-   * Whether the log starts after the next entry to apply. Nothing can then be applied until the
-   * replica restarts from a snapshot (R14). Retention never causes this.
+   * Whether the log lacks the next entry to apply: it starts later, or has a tombstone for an entry
+   * that another replica has applied (R41). Nothing can then be applied until the replica restarts
+   * from a snapshot (R14). Retention never causes this.
    */
   get stateMissing(): boolean {
-    return this.#appliedIndex + 1 < this.#options.log.firstIndex;
+    return this.#isAtLostEntry || this.#appliedIndex + 1 < this.#options.log.firstIndex;
+  }
+
+  /** Whether a tombstone is the reason for {@link stateMissing}. */
+  get isAtLostEntry(): boolean {
+    return this.#isAtLostEntry;
   }
 
   /** Position after the last entry that this process applied; 0 before the first. */
@@ -61,16 +70,20 @@ export class Applier {
     const { stateMachine, clock, applySliceBytes, applySliceMs } = this.#options;
     const endsAtMs = clock.monotonicMs() + applySliceMs;
     let leftBytes = applySliceBytes;
-    while (this.#appliedIndex < throughIndex && leftBytes > 0) {
+    while (this.#appliedIndex < throughIndex && leftBytes > 0 && !this.#isAtLostEntry) {
       const entries = this.#read(throughIndex, Math.min(READ_BYTES_MAX, leftBytes));
       if (entries.length === 0) break;
       for (const entry of entries) {
+        if (entry.type === entryType.appliedTombstone)
+          this.#isAtLostEntry = entry.index > (stateMachine.tablesIndex ?? 0);
+        if (this.#isAtLostEntry) break;
         this.#apply(entry);
         leftBytes -= entry.frame.length;
       }
       if (clock.monotonicMs() >= endsAtMs) break;
     }
     stateMachine.applied();
+    if (this.#isAtLostEntry) this.#options.reachedLostEntry();
     return this.#appliedIndex >= throughIndex;
   }
 

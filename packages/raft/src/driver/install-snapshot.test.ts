@@ -88,7 +88,7 @@ function member(id: number, stateMissing = false): InstallSnapshot {
     clock,
     logger,
     random: createPrng(id),
-    stateMissing,
+    stateMissing: () => stateMissing,
     parts: { source, inbox, received: () => received++ },
     term: () => 1,
     retryMs: RETRY_MS,

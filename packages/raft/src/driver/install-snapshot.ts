@@ -19,8 +19,8 @@ export interface InstallSnapshotParts {
 
 export interface InstallSnapshotOptions extends StateTransferOptions {
   readonly parts: InstallSnapshotParts;
-  /** Whether the state machine needs entries from before the start of the log. */
-  readonly stateMissing: boolean;
+  /** Whether the state machine needs entries that the log does not have. */
+  readonly stateMissing: () => boolean;
   readonly logger: Logger;
   readonly random: Prng;
 }
@@ -64,7 +64,7 @@ export class InstallSnapshot {
     core: Pick<RaftCore, 'id' | 'leaderId' | 'slave' | 'progress'>,
     { needsInstall }: Pick<Effects, 'needsInstall'>,
   ): void {
-    if (!needsInstall && !this.#options.stateMissing) return;
+    if (!needsInstall && !this.#options.stateMissing()) return;
     const source = core.leaderId === core.id ? currentSlave(core) : core.leaderId;
     if (source !== null) this.#receiver.needed(source);
   }

@@ -97,6 +97,8 @@ export class LogRepair {
   /** The log is being changed in a way that the core does not know of. */
   #mustReopen = false;
   #isStopped = false;
+  /** Tombstones were written since the log was opened. */
+  #hasTombstones = false;
   #silentPeers: readonly NodeId[] | null = null;
   /** Those of the current round, which are not asked again in it. */
   #silent = new Set<NodeId>();
@@ -130,6 +132,13 @@ export class LogRepair {
     if (this.#isRunning) this.#runsAgain = true;
     // The round also tells the driver about damage that has ended in another way.
     else if (this.#hasWork || this.#silentPeers !== null) this.#schedule(0);
+  }
+
+  /** Call when tombstones have replaced damaged entries (R41). */
+  lossAccepted(): void {
+    this.#hasTombstones = true;
+    if (this.#isRunning) this.#runsAgain = true;
+    else this.#schedule(0);
   }
 
   received(message: RepairMessage): void {
@@ -195,7 +204,8 @@ export class LogRepair {
       repairedCount += count;
     }
     // Reopening shows what the repaired entries hid, and what damage is left.
-    if (log.isIncomplete && (repairedCount > 0 || log.damage.length === 0)) return parts.reopen();
+    const hasChanged = repairedCount > 0 || this.#hasTombstones || log.damage.length === 0;
+    if (log.isIncomplete && hasChanged) return parts.reopen();
     this.#isRunning = false;
     this.#options.repaired();
     if (!this.#hasWork) {

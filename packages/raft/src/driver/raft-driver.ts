@@ -51,7 +51,7 @@ import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
 import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.js';
 import { ReadRequests } from './read-requests.js';
 import { Recovery } from './recovery.js';
-import { Resignation, SlowDiskResignation } from './resignation.js';
+import { nextVoter, Resignation, SlowDiskResignation } from './resignation.js';
 import { loopScheduler, type Scheduler } from './scheduler.js';
 import {
   isPairRole,
@@ -147,6 +147,7 @@ export class RaftDriver {
       stateMachine,
       waiting,
       isRepairing: () => (this.#repair?.status ?? null) !== null,
+      reachedLostEntry: () => this.#reachedLostEntry(),
       probe,
       clock,
       applySliceBytes,
@@ -354,6 +355,16 @@ export class RaftDriver {
     this.#input({ kind: 'hold', isHeld: isHeld || this.#isFenced });
   }
 
+  /** Asks the other replicas for copies of damaged entries now, instead of after a pause. */
+  retryRepair(): void {
+    this.#repair?.wake();
+  }
+
+  /** Call when tombstones have replaced the damaged entries of the log (R41). */
+  lossAccepted(): void {
+    this.#repair?.lossAccepted();
+  }
+
   /** Whether {@link Proposal.storedByLeader} is called. */
   get acknowledgesEarly(): boolean {
     return this.#early !== null;
@@ -475,13 +486,26 @@ export class RaftDriver {
       // The label seeds the generator: changing it changes every recorded simulator seed.
       random: random.fork('installation'),
       parts,
-      stateMissing: this.#applier.stateMissing,
+      stateMissing: () => this.#applier.stateMissing,
       term: () => this.#core!.term,
       send: (message) => transport.send(message),
       retryMs: minElectionTimeoutMs,
       pieceBytesMin: minInflightBytes,
       failed: (error) => this.#fail(error),
     });
+  }
+
+  /** Only a snapshot has the effects of an entry that was lost after a replica applied it (R41). */
+  #reachedLostEntry(): void {
+    const index = this.#applier.appliedIndex + 1;
+    if (this.#installSnapshot === null || this.#core!.members.length === 1)
+      throw new MqError(
+        'LOG_CORRUPTED',
+        `the state cannot be rebuilt from the log: entry ${index} is lost, and this broker group has ` +
+          'no other replica to send a snapshot. Restore the state directory or a backup.',
+      );
+    this.#options.logger.warn({ index }, 'a lost log entry must be replaced by a snapshot');
+    this.#resignation.reason = 'no usable state';
   }
 
   #openLogRepair(): LogRepair | null {
@@ -751,8 +775,12 @@ export class RaftDriver {
     this.#tickAtMs = Infinity;
     this.#input({ kind: 'tick' });
     const nowMs = this.#clock.monotonicMs();
-    if (this.#running() && this.#resignation.isDue(this.#core!, nowMs))
+    if (this.#running() && this.#resignation.isDue(this.#core!, nowMs)) {
+      // Other replicas may be stuck at the same tombstone, so each gets its turn (R41).
+      if (this.#applier.isAtLostEntry)
+        this.#input({ kind: 'transfer', target: nextVoter(this.#core!) });
       this.#input({ kind: 'transfer', target: null });
+    }
     if (this.#running() && this.#slowDisk.isDue(this.#core!.storeLagMs, nowMs)) {
       this.probe.slowDiskTransfers++;
       this.#input({ kind: 'transfer', target: null });

@@ -1,5 +1,6 @@
 import { type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
+import { type NodeId } from '../core/types.js';
 
 /**
  * Decides when a replica that is unfit to lead transfers leadership. Such a replica still stands
@@ -69,4 +70,10 @@ export class SlowDiskResignation {
     );
     return true;
   }
+}
+
+/** The voter with the next higher ID; after the highest, the lowest. */
+export function nextVoter({ id, voters }: Pick<RaftCore, 'id' | 'voters'>): NodeId {
+  const higher = voters.filter((voter) => voter > id);
+  return Math.min(...(higher.length > 0 ? higher : voters));
 }

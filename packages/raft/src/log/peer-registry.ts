@@ -135,6 +135,11 @@ export class PeerRegistry implements ReplicaStateStore {
     return this.#forgotten;
   }
 
+  /** The peers that this replica has been configured with, or connected to. Some may be removed. */
+  get known(): readonly NodeId[] {
+    return [...this.#peers.keys()];
+  }
+
   /**
    * Whether this replica is a single-member group. A recovering replica is not: it may be replaying
    * a part of the log from a time when the group had one member.
