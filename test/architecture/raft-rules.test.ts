@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 /* The files and test titles that the pages in docs/internals link to exist. */
 
-const RULES = 40;
+const RULES = 41;
 const docs = join(__dirname, '..', '..', 'docs', 'internals');
 const rows = readFileSync(join(docs, 'raft-rules.md'), 'utf8')
   .split('\n')

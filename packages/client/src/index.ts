@@ -169,6 +169,9 @@ export {
   type ReplicaChangeOptions,
   type PromoteOptions,
   type Promotion,
+  type Loss,
+  type FindLossOptions,
+  type AcceptLossOptions,
   type ReplicaProgress,
   type ReplicasApi,
 } from './admin/replicas-api.js';

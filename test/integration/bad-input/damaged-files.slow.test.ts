@@ -59,8 +59,12 @@ async function withBroker<T>(
   });
   const { broker } = await cluster.node().start();
   try {
-    await waitFor(() => broker.role.writable || fatal.length > 0, 'the broker accepts writes');
+    const isLost = async (): Promise<boolean> =>
+      (await cluster.node().metric('raftmq_store_log_damaged_entries')) > 0;
+    await waitFor(async () => broker.role.writable || fatal.length > 0 || isLost(), 'an outcome');
     if (fatal.length > 0) throw fatal[0];
+    // The broker reports damaged log entries, and waits for an operator.
+    if (!broker.role.writable) throw new MqError('LOG_CORRUPTED', `${directory} has lost entries`);
     return await work(cluster);
   } catch (error) {
     // A client is not told where the damage is; the operator is.

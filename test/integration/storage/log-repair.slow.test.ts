@@ -190,7 +190,7 @@ test('doctor names the replica that a repair waits for, and says if no copy is l
   await Promise.all([a.start(), b.start()]);
   await findingsOf(cluster, /^[1-9][^]*is damaged and not repaired yet.*reconnect replica 2/);
   await c.start();
-  await findingsOf(cluster, /^1 FAILING.*no intact copy is left[^]*no replica has an intact copy/);
+  await findingsOf(cluster, /^1 FAILING.*accept-loss broker-a[^]*no replica has an intact copy/);
   expect(await a.metric('raftmq_store_log_damaged_entries')).toBe(1);
 
   await c.stop();

@@ -11,7 +11,7 @@ const healthy: Vitals = {
   unready: [],
   raft: leading(),
   monotonicMs: 10_000,
-  settings: { diskWarnPercent: 75, maxReadyLagEntries: 100 },
+  settings: { brokerGroup: 'broker-a', diskWarnPercent: 75, maxReadyLagEntries: 100 },
   diskUsedPercent: 74,
   diskLatency: { syncMs: 199, waitMs: 4_999 },
   refusedForMemory: false,

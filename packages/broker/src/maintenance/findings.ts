@@ -15,7 +15,11 @@ export interface Vitals {
   /** Where the data of this old master was set aside. */
   readonly supersededDirectory?: string | null;
   readonly monotonicMs: number;
-  readonly settings: { readonly diskWarnPercent: number; readonly maxReadyLagEntries: number };
+  readonly settings: {
+    readonly brokerGroup: string;
+    readonly diskWarnPercent: number;
+    readonly maxReadyLagEntries: number;
+  };
   readonly diskUsedPercent: number;
   readonly disk?: DiskVitals;
   readonly diskLatency: Pick<DiskLatency, 'syncMs' | 'waitMs'>;
@@ -59,7 +63,7 @@ const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
 /** What is wrong, and what to do about it. */
 export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   const { repair = null } = vitals.raft;
-  if (repair !== null) yield ofDamagedLog(repair);
+  if (repair !== null) yield ofDamagedLog(repair, vitals.settings.brokerGroup);
   // The replica has no leader and catches up with none until its log is repaired.
   if (repair?.isBlocking === true) {
     yield* ofMachine(vitals);
@@ -94,7 +98,10 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   if (vitals.topicLimit !== null) yield finding('topic-limit', {}, vitals.topicLimit, FEWER_TOPICS);
 }
 
-function ofDamagedLog({ damage, isBlocking, silentPeers }: RepairStatus): HealthFinding {
+function ofDamagedLog(
+  { damage, isBlocking, silentPeers }: RepairStatus,
+  brokerGroup: string,
+): HealthFinding {
   const count = damage.reduce((sum, range) => sum + range.throughIndex - range.fromIndex + 1, 0);
   const values = { count, fromIndex: damage[0]?.fromIndex ?? 0 };
   const entries =
@@ -107,7 +114,7 @@ function ofDamagedLog({ damage, isBlocking, silentPeers }: RepairStatus): Health
       'log-lost',
       values,
       `${entries} damaged, and no replica has an intact copy${effect}`,
-      'see "Recover when no intact copy is left" in the guide to disk faults',
+      `run "raftmq raft accept-loss ${brokerGroup}" to see which messages are lost, and to continue without them`,
       true,
     );
   return finding(

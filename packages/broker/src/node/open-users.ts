@@ -43,6 +43,7 @@ export function openUsers(parts: UsersParts): Users {
     role: () => messaging.role,
     appliedIndex: () => replica.state.appliedIndex,
     isWithoutMaster: () => replica.driver.status().isWithoutMaster,
+    isUnrepaired: () => (replica.driver.status().repair?.silentPeers ?? null) !== null,
     clock: parts.clock,
   });
   parts.lifecycle.opened('users', () => sync.stop());

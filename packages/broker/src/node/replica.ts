@@ -39,6 +39,7 @@ import {
   BootManifest,
   type GroupClock,
   FileHardStateStore,
+  isPairRole,
   namedMembers,
   PeerRegistry,
   RaftDriver,
@@ -104,6 +105,7 @@ export interface Replica {
   readonly checkpoints: Checkpoints;
   /** Serves snapshots to other replicas. */
   readonly stateSource: SavedStateSource;
+  readonly peerRegistry: PeerRegistry;
   readonly transport: TcpTransport;
   readonly driver: RaftDriver;
   /** Whether the driver waits for `hold(false)` before it leads. */
@@ -163,6 +165,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     peers: {
       hasPeers: (membership) =>
         mustExist && !settings.forgetPeers && (namedMembers(membership) ?? given.peers).length > 1,
+      // A replica that joined, or belongs to a pair, may have peers that only a damaged entry names.
+      mayAwaitOperator:
+        mustExist && (settings.forgetPeers || !(settings.join || isPairRole(settings.brokerRole))),
       tailLost: (last) => manifest.markLogUnverified(last),
     },
     onDamage: faults.logChanged,
@@ -302,6 +307,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     state,
     checkpoints,
     stateSource,
+    peerRegistry,
     transport,
     driver,
     startsHeld: isHeld,

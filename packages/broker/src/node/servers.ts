@@ -56,6 +56,7 @@ import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
 import { refusalFindings, userFindings } from '../maintenance/access-findings.js';
 import { findings, type Vitals } from '../maintenance/findings.js';
+import { LossAcceptance } from '../maintenance/loss-acceptance.js';
 import { nodeFacts } from '../maintenance/node-facts.js';
 import { Readiness } from '../maintenance/readiness.js';
 import { ConsumerProgress } from '../api/common/consumer-progress.js';
@@ -223,6 +224,7 @@ export class Servers {
         ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
+        ...admin.losses.peerHandlers(),
         ReportDisk: {
           unary: (report: peerProto.ReportDiskRequest) => {
             groupDisks.take(report);
@@ -392,6 +394,7 @@ export class Servers {
         clock: groupClock,
       }),
       pairChanges: parts.pairChanges,
+      losses: new LossAcceptance({ ...services, brokerGroup: settings.brokerGroup, replica }),
       stopCheck: this.stopCheck,
       scrub: parts.scrub,
       faults: replica.faults,

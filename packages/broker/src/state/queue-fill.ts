@@ -1,8 +1,9 @@
 import { assert, MqError } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
-import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, entryType, isTombstone, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandOfKind } from './commands/index.js';
+import { appendLost } from './lost-entries.js';
 import { type RecentSends } from './recent-sends.js';
 import { SendHistory } from './rebuild-dedup-window.js';
 import { type Tables } from './tables/tables.js';
@@ -27,11 +28,13 @@ export class QueueFill {
   readonly throughIndex: number;
   readonly #options: QueueFillOptions;
   readonly #sends: SendHistory | null;
+  readonly #queues: QueueRebuild;
 
   constructor(options: QueueFillOptions) {
     const { tables, recentSends, throughIndex } = options;
     this.throughIndex = throughIndex;
     this.#options = options;
+    this.#queues = new QueueRebuild(tables, options.consumeQueues);
     this.#sends = recentSends === null ? null : new SendHistory(recentSends, tables);
   }
 
@@ -42,7 +45,7 @@ export class QueueFill {
       entry.index <= this.throughIndex,
       'only entries covered by the snapshot are used to fill queues',
     );
-    fillQueues(entry, tables, consumeQueues);
+    this.#queues.take(entry);
     const sends = this.#sends;
     if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
       sends.take(entry);
@@ -56,42 +59,79 @@ export class QueueFill {
       );
     }
     sends?.end(entry.storeTimestampMs);
+    this.#queues.end();
     resumeEmptyQueues(tables, consumeQueues);
   }
 }
 
 /**
- * Appends the messages of one entry to the ConsumeQueues of existing topics. Skips messages of a
- * deleted topic with the same name.
- * @param only the topics to fill; null means all
+ * Appends the messages of applied entries to the ConsumeQueues of existing topics. Skips messages of
+ * a deleted topic with the same name. Offsets that are missing after a tombstone are marked as lost.
  */
-export function fillQueues(
-  entry: Entry,
-  tables: Tables,
-  consumeQueues: ConsumeQueueStore,
-  only: ReadonlySet<string> | null = null,
-): void {
-  if (entry.type !== entryType.records) return;
-  const { frame, index } = entry;
-  const message = new StoredView();
-  let at = ENTRY_HEADER_SIZE_BYTES;
-  for (let left = entry.recordCount; left > 0; left--) {
-    const sizeBytes = frame.readUInt32BE(at);
-    if (isStoredMessage(frame, at)) {
-      message.read(frame, at, sizeBytes);
-      const name = message.topic();
-      const topic = only === null || only.has(name) ? tables.topics.get(name) : undefined;
-      const isOfTopic =
-        topic !== undefined &&
-        (topic.epoch < index || (topic.epoch === index && at > createdAt(entry, name)));
-      if (isOfTopic) {
-        const liteName = topic.config.type === 'LITE' ? message.liteTopic() : null;
-        const hash = message.indexHash(liteName);
-        const { queueId, queueOffset } = message;
-        consumeQueues.append(name, queueId, queueOffset, entry.position + at, sizeBytes, hash);
+export class QueueRebuild {
+  readonly #tables: Tables;
+  readonly #consumeQueues: ConsumeQueueStore;
+  readonly #only: ReadonlySet<string> | null;
+  #tombstonePosition: number | null = null;
+
+  /** @param only the topics to fill; null means all */
+  constructor(
+    tables: Tables,
+    consumeQueues: ConsumeQueueStore,
+    only: ReadonlySet<string> | null = null,
+  ) {
+    this.#tables = tables;
+    this.#consumeQueues = consumeQueues;
+    this.#only = only;
+  }
+
+  get hasTombstone(): boolean {
+    return this.#tombstonePosition !== null;
+  }
+
+  take(entry: Entry): void {
+    if (isTombstone(entry)) this.#tombstonePosition = entry.position;
+    if (entry.type !== entryType.records) return;
+    const { frame, index, position } = entry;
+    const message = new StoredView();
+    let at = ENTRY_HEADER_SIZE_BYTES;
+    for (let left = entry.recordCount; left > 0; left--) {
+      const sizeBytes = frame.readUInt32BE(at);
+      if (isStoredMessage(frame, at)) {
+        message.read(frame, at, sizeBytes);
+        const name = message.topic();
+        const topic = this.#only?.has(name) === false ? undefined : this.#tables.topics.get(name);
+        const isOfTopic =
+          topic !== undefined &&
+          (topic.epoch < index || (topic.epoch === index && at > createdAt(entry, name)));
+        if (isOfTopic) {
+          const liteName = topic.config.type === 'LITE' ? message.liteTopic() : null;
+          const hash = message.indexHash(liteName);
+          const { queueId, queueOffset } = message;
+          this.#markLost(name, queueId, queueOffset);
+          this.#consumeQueues.append(name, queueId, queueOffset, position + at, sizeBytes, hash);
+        }
       }
+      at += sizeBytes;
     }
-    at += sizeBytes;
+  }
+
+  /** Call after the last entry that the tables reflect. */
+  end(): void {
+    for (const [name, { queues }] of this.#tables.topics) {
+      if (this.#only?.has(name) === false) continue;
+      for (const queue of queues)
+        if (queue !== undefined) this.#markLost(name, queue.queueId, queue.endOffset);
+    }
+  }
+
+  #markLost(topic: string, queueId: number, endOffset: number): void {
+    if (this.#tombstonePosition === null) return;
+    const fromOffset = this.#consumeQueues.maxOffset(topic, queueId);
+    // An empty queue starts at its first message, as it does after retention.
+    if (fromOffset === 0) return;
+    const gap = { topic, queueId, fromOffset, endOffset };
+    appendLost(this.#consumeQueues, gap, this.#tombstonePosition);
   }
 }
 

@@ -6,7 +6,7 @@ import {
   type StateStore,
 } from '@raftmq/broker-store';
 import { type LogStorage } from '@raftmq/raft';
-import { fillQueues, resumeEmptyQueues, QueueFill, type QueueFillOptions } from './queue-fill.js';
+import { resumeEmptyQueues, QueueFill, QueueRebuild, type QueueFillOptions } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
 import { rebuildDedupWindow } from './rebuild-dedup-window.js';
 import { BrokerStateMachine } from './state-machine.js';
@@ -131,14 +131,16 @@ async function fillShortQueues(
     { queues: [...short] },
     'ConsumeQueues are shorter than the checkpoint; rebuilding them from the log',
   );
+  let hasLost: boolean;
   try {
-    await refillQueues(short, tables, log, consumeQueues, appliedIndex);
+    hasLost = await refillQueues(short, tables, log, consumeQueues, appliedIndex);
   } catch (error) {
     const isOfLog = isMqError(error) && !(error instanceof ReadFailure);
     if (isOfLog && error.code === 'LOG_CORRUPTED') return false;
     throw error;
   }
-  if (log.firstIndex > 1 && log.lastIndex >= appliedIndex) resumeEmptyQueues(tables, consumeQueues);
+  if ((log.firstIndex > 1 || hasLost) && log.lastIndex >= appliedIndex)
+    resumeEmptyQueues(tables, consumeQueues);
   const left = queuesWhere(tables, lacksEnd);
   if (left.size > 0)
     logger.error(
@@ -172,20 +174,26 @@ function queuesWhere(
   return keys;
 }
 
-/** Reads the log through `throughIndex` once and appends the messages of `short` again. */
+/**
+ * Reads the log through `throughIndex` once and appends the messages of `short` again.
+ * @returns whether the log has a tombstone
+ */
 async function refillQueues(
   short: ReadonlySet<string>,
   tables: Tables,
   log: Pick<CommitLogReader, keyof LogStorage>,
   consumeQueues: ConsumeQueueStore,
   throughIndex: number,
-): Promise<void> {
+): Promise<boolean> {
   const topics = new Set([...short].map((key) => key.split('/')[1]!));
   for (const topic of topics) await consumeQueues.deleteTopic(topic);
+  const rebuild = new QueueRebuild(tables, consumeQueues, topics);
   let index = log.firstIndex;
   while (index <= Math.min(throughIndex, log.lastIndex)) {
     const entries = log.read(index, Math.min(throughIndex, log.lastIndex), REPAIR_READ_BYTES);
-    for (const entry of entries) fillQueues(entry, tables, consumeQueues, topics);
+    for (const entry of entries) rebuild.take(entry);
     index += entries.length;
   }
+  if (log.lastIndex >= throughIndex) rebuild.end();
+  return rebuild.hasTombstone;
 }

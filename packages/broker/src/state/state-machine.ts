@@ -36,6 +36,7 @@ import {
 } from './commands/index.js';
 import { rowSizeBytes, rowTerms, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
 import { digestSteps, type StateDigest } from './digest.js';
+import { appendLost, dependsOnCounters, lostRecordAt, noteSkipped } from './lost-entries.js';
 import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
@@ -189,7 +190,10 @@ export class BrokerStateMachine implements StateMachine {
     this.#context.nowMs = entry.storeTimestampMs;
     this.tables.appliedAtMs = entry.storeTimestampMs;
     if (this.#fill !== null) this.#fillFrom(entry, this.#fill);
-    else if (entry.type === entryType.records) this.#applyRecords(entry, results);
+    else {
+      noteSkipped(this.tables, entry);
+      if (entry.type === entryType.records) this.#applyRecords(entry, results);
+    }
     this.#appliedIndex = entry.index;
     this.#appliedBytes += entry.frame.length;
     this.#terms?.applied(entryEnd(entry));
@@ -290,6 +294,7 @@ export class BrokerStateMachine implements StateMachine {
     const rowsEnd = at + readUInt32(frame, at);
     let row = at + COMMAND_HEADER_SIZE_BYTES;
     const count = (rowsEnd - row) / RUN_ROW_SIZE_BYTES;
+    if (this.tables.shared.skipped !== null) return 0;
     if (!Number.isInteger(count) || count < 1 || count > recordsLeft) return 0;
     const message = this.#view;
     message.read(frame, rowsEnd, rowSizeBytes(frame, row));
@@ -352,6 +357,7 @@ export class BrokerStateMachine implements StateMachine {
     if (isCommandMagic(readUInt32(frame, at + 4))) {
       this.probe.commandsApplied++;
       const command = decodeCommand(frame, at, sizeBytes);
+      if (this.tables.shared.skipped !== null && dependsOnCounters(command)) return null;
       this.#context.position = entry.position + at;
       const result = applyCommand(this.#context, command, this.#terms, entry.position);
       if (command.kind === 'put-timer' && typeof result === 'number') {
@@ -374,6 +380,13 @@ export class BrokerStateMachine implements StateMachine {
     // The message was sent to an earlier topic with this name that had more queues.
     if (queueId >= queues) return this.#dropped(name);
     const queue = this.tables.queue(topic, queueId);
+    const { skipped } = this.tables.shared;
+    if (skipped !== null) {
+      if (queueOffset < queue.endOffset) return this.#dropped(name);
+      const gap = { topic: name, queueId, fromOffset: queue.endOffset, endOffset: queueOffset };
+      appendLost(this.#consumeQueues, gap, skipped.position);
+      while (queue.endOffset < queueOffset) queue.append(lostRecordAt(skipped.position), 1, 0);
+    }
     assert(queueOffset === queue.endOffset, 'queue offsets are dense');
     const liteName = type === 'LITE' ? message.liteTopic() : null;
     const tagHash = message.indexHash(liteName);

@@ -1,5 +1,4 @@
 import { statSync } from 'node:fs';
-import { createInterface } from 'node:readline/promises';
 import { Document, isScalar, stringify, visit } from 'yaml';
 import { errorText } from '@raftmq/base';
 import { declaredIn } from '../apply/declared.js';
@@ -13,6 +12,7 @@ import {
   printJson,
   UsageError,
 } from '../command.js';
+import { isConfirmed } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { counted } from '../output.js';
 import { warnOfPlainText } from './access-text.js';
@@ -118,17 +118,8 @@ async function make(
 async function confirmDeletions({ options }: CommandContext, count: number): Promise<void> {
   if (count === 0 || options.flag('yes')) return;
   const what = counted(count, 'resource');
-  if (process.stdin.isTTY && !options.list('file').includes('-') && !options.flag('json')) {
-    const lines = createInterface({
-      input: process.stdin,
-      output: process.stderr,
-      terminal: false,
-    });
-    const closed = new Promise<string>((resolve) => lines.once('close', () => resolve('')));
-    const reply = await Promise.race([lines.question(`Delete ${what}? Type yes: `), closed]);
-    lines.close();
-    if (reply.trim() === 'yes') return;
-  }
+  const mayAsk = !options.list('file').includes('-') && !options.flag('json');
+  if (mayAsk && (await isConfirmed(`Delete ${what}?`))) return;
   throw new UsageError(`nothing was changed: --prune would delete ${what}; confirm with --yes`);
 }
 

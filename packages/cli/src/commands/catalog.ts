@@ -384,6 +384,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./raft-scrub.js')).raftScrubCommand,
     },
     {
+      name: 'raft accept-loss',
+      summary: 'List the messages of which no intact copy is left, and continue without them',
+      example: 'raftmq raft accept-loss broker-a --dry-run',
+      load: async () => (await import('./accept-loss.js')).raftAcceptLossCommand,
+    },
+    {
       name: 'raft may-stop',
       summary: 'Check that a broker group keeps its quorum if a replica stops',
       example: 'raftmq raft may-stop broker-a 2 --wait 5m',

@@ -73,6 +73,8 @@ const STALL_TIMEOUT_MS = 30_000;
 const READ_LOG_TIMEOUT_MS = 30_000;
 /** The longest call that a server allows. */
 const READ_SNAPSHOT_TIMEOUT_MS = 300_000;
+/** The replicas may have to read their whole logs. */
+const LOSS_TIMEOUT_MS = 300_000;
 
 /** Options of {@link ReplicasApi.promote}. */
 export interface PromoteOptions {
@@ -84,6 +86,21 @@ export interface PromoteOptions {
 
 /** What a promotion does. Everything that only the old master has after `lastIndex` is lost. */
 export interface Promotion extends Omit<adminProto.PromoteSlaveResponse, 'result'> {}
+
+/** Log entries of which no replica has an intact copy, and the messages in them. */
+export interface Loss extends Omit<adminProto.AcceptLossResponse, 'result'> {}
+
+/** Options of {@link ReplicasApi.findLoss}. */
+export interface FindLossOptions {
+  /** The broker group. */
+  readonly brokerGroup: string;
+}
+
+/** Options of {@link ReplicasApi.acceptLoss}. */
+export interface AcceptLossOptions extends FindLossOptions {
+  /** The result of {@link ReplicasApi.findLoss}. No other loss is accepted. */
+  readonly loss: Loss;
+}
 
 /** Manages the replicas of broker groups. Available as `AdminClient.replicas`. */
 export class ReplicasApi {
@@ -130,6 +147,30 @@ export class ReplicasApi {
     );
     checkResult(result);
     return promotion;
+  }
+
+  /**
+   * Finds the damaged log entries of which no replica has an intact copy. Changes nothing.
+   * @throws MqError `PRECONDITION_FAILED` if a replica is down or may have a copy, or if the loss
+   * cannot be accepted; `BAD_REQUEST` if the broker group is unknown
+   */
+  async findLoss({ brokerGroup }: FindLossOptions): Promise<Loss> {
+    const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
+    return this.#loss(addresses, { brokerGroup, dryRun: true, entries: '' });
+  }
+
+  /**
+   * Makes a broker group continue without lost log entries. This cannot be undone.
+   * @throws MqError as `findLoss`, and `PRECONDITION_FAILED` if the damage has changed since
+   */
+  async acceptLoss({ brokerGroup, loss: { writerId, entries } }: AcceptLossOptions): Promise<Loss> {
+    const { replicas } = await this.#calls.brokerGroup(brokerGroup);
+    const writer = replicas.find(({ nodeId }) => nodeId === writerId);
+    if (writer === undefined) {
+      const message = `replica ${writerId} of ${brokerGroup} is not running: start it`;
+      throw new MqError('PRECONDITION_FAILED', message);
+    }
+    return this.#loss([writer.grpcAddress], { brokerGroup, dryRun: false, entries });
   }
 
   /** Removes replicas from a running broker group. Returns and throws as `add`. */
@@ -242,6 +283,13 @@ export class ReplicasApi {
     } catch (error) {
       throw callFailure(error);
     }
+  }
+
+  async #loss(addresses: readonly string[], request: AdminRequest<'AcceptLoss'>): Promise<Loss> {
+    const response = await this.#calls.unary(addresses, 'AcceptLoss', request, LOSS_TIMEOUT_MS);
+    const { result, ...loss } = response;
+    checkResult(result);
+    return loss;
   }
 
   async #change(kind: ChangeKind, options: ReplicaChangeOptions): Promise<readonly number[]> {

@@ -1,5 +1,19 @@
 // Generated from proto/ by `npm run generate:proto`. Do not edit.
 export declare namespace adminProto {
+  interface AcceptLossRequest {
+    readonly brokerGroup: string;
+    /** Only reports the loss. Any replica does that; only the one in `writer_id` accepts it. */ readonly dryRun: boolean;
+    /** The `entries` that a dry run returned. The request is refused if they have changed. */ readonly entries: string;
+  }
+  interface AcceptLossResponse {
+    readonly result: AdminResult | null;
+    /** The indexes of the lost log entries, such as "12,40-43". Empty if no damage is known. */ readonly entries: string;
+    /** The lost messages. The list may be incomplete unless `is_applied` is true. */ readonly queues: readonly LostOffsets[];
+    /** Whether a replica has applied all the entries, so that only messages in queues are lost. */ readonly isApplied: boolean;
+    /** Whether the types of some entries are unknown. */ readonly hasLostHeaders: boolean;
+    /** The replicas that were asked for a copy. */ readonly nodeIds: readonly number[];
+    /** The node ID of the replica that accepts the loss. */ readonly writerId: number;
+  }
   interface AccessChange {
     readonly result: AdminResult | null;
     /** One for each broker group that does not have the change yet, and for each part without effect. */ readonly warnings: readonly string[];
@@ -40,6 +54,7 @@ export declare namespace adminProto {
     /** Transfers the leadership to another replica. */ TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
     /** Starts a membership change if necessary, and returns its progress. Repeat it until it is done. */ ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
     /** Makes the called slave the master of its pair. Refused while the master is alive. */ PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
+    /** Continues without damaged log entries. Refused while any replica may have an intact copy. */ AcceptLoss: { kind: 'unary'; request: AcceptLossRequest; response: AcceptLossResponse };
     /** Starts a pass of the scrub at this replica. If a requested pass is in progress, only its rate changes. */ StartScrub: { kind: 'unary'; request: StartScrubRequest; response: ScrubStatus };
     /** The progress of the scrub at this replica. */ GetScrubStatus: { kind: 'unary'; request: GetScrubStatusRequest; response: ScrubStatus };
     /** Raises the format version of the broker group, irreversibly. Refused unless all its replicas are running and support the version. */ FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
@@ -576,6 +591,12 @@ export declare namespace adminProto {
     /** Stored since the lite topic was created. */ readonly messages: number;
     /** The store time of the newest message, or the creation time, in Unix milliseconds. */ readonly lastActiveMs: number;
     readonly subscribers: number;
+  }
+  interface LostOffsets {
+    readonly topic: string;
+    readonly queueId: number;
+    readonly fromOffset: number;
+    /** Exclusive. */ readonly endOffset: number;
   }
   interface MeasureProcessRequest {
     /** 1 to 10,000. */ readonly durationMs: number;

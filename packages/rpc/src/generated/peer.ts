@@ -47,6 +47,13 @@ export declare namespace peerProto {
   interface Cluster {
     /** Synchronizes topics and consumer groups between two broker groups (docs/internals/adr/0014). */ SyncMetadata: { kind: 'unary'; request: SyncMetadataRequest; response: SyncMetadataResponse };
   }
+  interface DamagedEntries {
+    readonly fromIndex: number;
+    readonly throughIndex: number;
+    /** One of them holds the current membership. */ readonly hasMembership: boolean;
+    readonly queues: readonly DamagedOffsets[];
+  }
+  interface DamagedOffsets { readonly topic: string; readonly queueId: number; readonly fromOffset: number; readonly endOffset: number; }
   interface FindMembersRequest {
     /** Full name. */ readonly group: string;
     readonly countMax: number;
@@ -73,6 +80,18 @@ export declare namespace peerProto {
     /** The version of the build. */ readonly version: string;
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
     /** The format version that the data directory is marked with. */ readonly dataFormatVersion: number;
+  }
+  interface GetLogDamageRequest { }
+  interface GetLogDamageResponse {
+    readonly firstIndex: number;
+    readonly lastIndex: number;
+    /** The last entry that the durable state reflects. */ readonly appliedIndex: number;
+    /** Ascending. */ readonly ranges: readonly DamagedEntries[];
+    /** The damaged entries whose sizes are unknown. */ readonly headerlessCount: number;
+    /** The term of the last intact entry with records. */ readonly recordsTerm: number;
+    /** This replica leads, and accepts writes. */ readonly isWritable: boolean;
+    /** All members have responded that they have no intact copy. */ readonly hasAskedAll: boolean;
+    /** A topic that a damaged, unapplied entry must have deleted or resized. */ readonly changedTopic: string;
   }
   interface GroupMember {
     readonly group: string;
@@ -132,6 +151,8 @@ export declare namespace peerProto {
     /** The consumer groups with remoting members at the caller, if all replicas share one address. */ NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
     /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
     /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
+    /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
+    /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
   }
   /** A client as the member of one group. */
   interface RemotingClientInfo {
@@ -161,6 +182,8 @@ export declare namespace peerProto {
     /** The commit log takes at least half of the used space. */ readonly isLog: boolean;
   }
   interface ReportDiskResponse { }
+  interface RetryRepairRequest { }
+  interface RetryRepairResponse { }
   interface SlaveOffset {
     readonly group: string;
     readonly topic: string;

@@ -56,6 +56,22 @@ export const REPLICA_OPERATIONS = operations({
     }),
     handle: ({ pairChanges }, request) => pairChanges.promote(request),
   },
+  AcceptLoss: {
+    runsOn: 'replica',
+    permission: () => [SUPER_USER],
+    // A broker group with a lost entry may be unable to elect a leader.
+    isDiagnostic: true,
+    audit: ({ brokerGroup, entries }, response) => ({
+      resource: `BrokerGroup:${brokerGroup}`,
+      details: {
+        entries,
+        offsets: response?.queues
+          .map((one) => `${one.topic}/${one.queueId}:${one.fromOffset}-${one.endOffset - 1}`)
+          .join(),
+      },
+    }),
+    handle: ({ losses }, request) => losses.accept(request),
+  },
 });
 
 async function raftStatus(

@@ -16,6 +16,8 @@ export interface UserSyncOptions {
   readonly appliedIndex: () => number;
   /** A slave whose master is down has no leader to ask, and uses the users in its log. */
   readonly isWithoutMaster?: () => boolean;
+  /** Damage that no peer has repaired may prevent any leader, and an operator must be let in. */
+  readonly isUnrepaired?: () => boolean;
   readonly clock: Clock;
 }
 
@@ -41,7 +43,7 @@ export class UserSync {
    * ready after its first metadata sync, so a restored backup does not serve outdated users.
    */
   async start(): Promise<void> {
-    const { store, role, peers, appliedIndex, isWithoutMaster } = this.#options;
+    const { store, role, peers, appliedIndex, isWithoutMaster, isUnrepaired } = this.#options;
     let readyAt = Infinity;
     while (!store.isReady && !this.#isStopped) {
       const { leaderId, role: own } = role();
@@ -49,7 +51,8 @@ export class UserSync {
         const leader = await peers.ask(leaderId, 'AwaitApplied', { index: 0 }, FOLLOWER_TIMEOUT_MS);
         if (leader?.hasUsers === true) readyAt = leader.appliedIndex;
       }
-      if (appliedIndex() >= readyAt || isWithoutMaster?.() === true) store.setReady();
+      const usesOwnUsers = isWithoutMaster?.() === true || isUnrepaired?.() === true;
+      if (appliedIndex() >= readyAt || usesOwnUsers) store.setReady();
       else await this.#pause(READY_POLL_MS);
     }
   }

@@ -82,7 +82,14 @@ export class RecordReader {
       fromOffset > minOffset && fromOffset <= maxOffset
         ? (consumeQueues.read(topic, queueId, fromOffset - 1, 1).positions[0] ?? -1)
         : -1;
-    const records = (await readRecords(log, candidates)).filter((record) => record !== null);
+    const read = await readRecords(log, candidates);
+    const lost = candidates.find((one, i) => read[i] === null && one.position >= log.firstPosition);
+    if (lost !== undefined)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `offset ${lost.offset} of queue ${queueId} of topic ${topic} was lost to disk damage, so the queue cannot be copied exactly until retention or "raftmq topic purge" has deleted that offset`,
+      );
+    const records = read.filter((record) => record !== null);
     if (records.length < candidates.length)
       throw new MqError(
         'PRECONDITION_FAILED',

@@ -90,7 +90,7 @@ export interface DeadLetterResendOptions {
   readonly tables: Tables;
   readonly state: LogProgress;
   readonly consumeQueues: ReadableQueues;
-  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
   readonly proposer: RecordsProposer;
   readonly copies: FailedCopies;
   /** Ends the long polls of a consumer group, whose next calls read its retry topic. */

@@ -31,7 +31,7 @@ import { type RecordsProposer } from '../common/proposals.js';
 export interface GroupOffsetsOptions {
   readonly tables: Tables;
   readonly consumeQueues: ReadableQueues;
-  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;
   readonly cursors: Pick<PullCursors, 'find' | 'reset'>;

@@ -42,6 +42,7 @@ class StoredQueue {
   }
 
   readonly log = {
+    firstPosition: 0,
     cachedRecord: (position: number): Buffer | null => {
       const at = position / prepared.sizeBytes;
       return at % 2 === 0 ? null : this.records[at]!;
@@ -74,6 +75,14 @@ describe('the offset of a time', () => {
     expect(await offsetByTimestamp(new StoredQueue([1]), 'other', 3, 0)).toBe(0);
   });
 
+  test('is never after a message of that time because of lost messages', async () => {
+    const queue = new StoredQueue([100, 200, 300, 400, 500, 600, 700, 800]);
+    for (const lost of [3, 4, 5, 7]) queue.records[lost] = null;
+    const times = [100, 300, 301, 700, 701];
+    const offsets = await Promise.all(times.map((ms) => offsetByTimestamp(queue, 'T', 0, ms)));
+    expect(offsets).toEqual([0, 2, 3, 3, 7]);
+  });
+
   test('is never below the first retained offset', async () => {
     const queue = new StoredQueue([100, 200, 300, 400]);
     queue.consumeQueues.forgetBelow('T', 0, 2);
@@ -85,6 +94,7 @@ describe('the offset of a time', () => {
     const shrinking = new StoredQueue([1, 2, 3, 4, 5, 6, 7, 8]);
     shrinking.beforeRead = () => {
       shrinking.records.fill(null, 0, 6);
+      shrinking.log.firstPosition = 6 * prepared.sizeBytes;
       shrinking.consumeQueues.forgetBelow('T', 0, 6);
     };
     expect(await offsetByTimestamp(shrinking, 'T', 0, 2)).toBe(6);

@@ -4,7 +4,7 @@ import { storedStoreTimestampMs } from '@raftmq/protocol';
 /** The sources of {@link offsetByTimestamp}: the ConsumeQueue and the records it points to. */
 export interface OffsetByTimeSource {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
-  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
 }
 
 /**
@@ -13,7 +13,7 @@ export interface OffsetByTimeSource {
  *
  * Store timestamps never decrease in the log, so this is a binary search, which reads about twenty
  * records in a queue of a million. Messages that retention deletes during the search count as
- * stored earlier.
+ * stored earlier. A lost message (R41) counts as stored together with the next readable one.
  */
 export async function offsetByTimestamp(
   { consumeQueues, log }: OffsetByTimeSource,
@@ -23,12 +23,15 @@ export async function offsetByTimestamp(
 ): Promise<number> {
   let low = consumeQueues.minOffset(topic, queueId);
   let high = consumeQueues.maxOffset(topic, queueId);
-  while (low < high) {
+  // `lostCount` messages from `middle` on are known to be lost.
+  for (let lostCount = 0; low < high;) {
     const middle = low + Math.floor((high - low) / 2);
-    const slice = consumeQueues.read(topic, queueId, middle, 1);
+    const probe = middle + lostCount;
+    const slice = consumeQueues.read(topic, queueId, probe, 1);
     // The queue shrank during a read: its start advanced, or its topic was deleted.
     if (slice.count === 0) return consumeQueues.maxOffset(topic, queueId);
-    if (slice.fromOffset > middle) {
+    lostCount = 0;
+    if (slice.fromOffset > probe) {
       low = Math.min(slice.fromOffset, high);
       continue;
     }
@@ -36,7 +39,10 @@ export async function offsetByTimestamp(
     const sizeBytes = slice.sizesBytes[0]!;
     const record =
       log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
-    if (record === null || storedStoreTimestampMs(record) < timestampMs) low = middle + 1;
+    const isEarlier =
+      record === null ? position < log.firstPosition : storedStoreTimestampMs(record) < timestampMs;
+    if (isEarlier) low = probe + 1;
+    else if (record === null && probe + 1 < high) lostCount = probe + 1 - middle;
     else high = middle;
   }
   return low;

@@ -154,6 +154,11 @@ export class SharedRow implements Row, LeaseSequence {
   formatVersion = FORMAT_VERSION_UNSET;
   lastLeaseId = 0;
   secret: Buffer | null = null;
+  /**
+   * Set from a skipped tombstone until the last entry that may depend on the lost one: the position
+   * of the tombstone, and the term of that entry.
+   */
+  skipped: { readonly position: number; readonly throughTerm: number } | null = null;
 
   take(): number {
     return ++this.lastLeaseId;
@@ -164,6 +169,10 @@ export class SharedRow implements Row, LeaseSequence {
     writer.byte(this.formatVersion);
     writer.varint(this.lastLeaseId);
     writer.bytes(this.secret ?? Buffer.alloc(0));
+    if (this.skipped !== null) {
+      writer.varint(this.skipped.position);
+      writer.varint(this.skipped.throughTerm);
+    }
     return writer.finish();
   }
 
@@ -174,6 +183,8 @@ export class SharedRow implements Row, LeaseSequence {
     this.lastLeaseId = reader.varint();
     const secret = reader.bytes();
     this.secret = secret.length === 0 ? null : secret;
+    if (reader.remainingBytes > 0)
+      this.skipped = { position: reader.varint(), throughTerm: reader.varint() };
     reader.finish();
   }
 }

@@ -300,8 +300,8 @@ const REMEDIES: Texts = {
     '请确保所有副本都在运行，期间不要停止任何副本。',
   ],
   'log-lost': [
-    'Follow “Recover when no intact copy is left” in the guide to disk faults.',
-    '请按照磁盘故障指南中“Recover when no intact copy is left”一节操作。',
+    'Run “raftmq raft accept-loss” to see which messages are lost, and to continue without them.',
+    '请运行“raftmq raft accept-loss”查看丢失了哪些消息，并在确认后继续运行。',
   ],
   'log-held': [
     'Start or delete the consumer group that the broker’s log names.',

@@ -1,0 +1,72 @@
+import { type Loss } from '@raftmq/client';
+import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
+import { isConfirmed } from '../confirm.js';
+import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { counted, table } from '../output.js';
+
+/** `raftmq raft accept-loss`. */
+export const raftAcceptLossCommand: Command = {
+  positionals: ['BROKER_GROUP'],
+  options: {
+    'dry-run': { doc: 'only list what is lost' },
+    yes: { doc: 'do not ask before accepting the loss' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'Refused while a replica is down, or may have an intact copy. Consumers then skip the lost offsets, and all other messages keep theirs.',
+    'This cannot be undone. Each replica keeps its damaged bytes in commitlog/quarantine.',
+  ],
+  run: ({ positionals: [group = ''], options, output }) =>
+    withAdmin(options, async ({ replicas }) => {
+      const isJson = options.flag('json');
+      const loss = await replicas.findLoss({ brokerGroup: group });
+      if (!isJson) for (const line of lossLines(group, loss)) output.data(line);
+      if (loss.entries === '' || options.flag('dry-run'))
+        return isJson ? printJson(output, { group, accepted: false, ...loss }) : 0;
+      if (!options.flag('yes') && (isJson || !(await isConfirmed('Accept this loss?'))))
+        throw new UsageError('nothing was changed: confirm the loss with --yes');
+      const accepted = await replicas.acceptLoss({ brokerGroup: group, loss });
+      printChange(
+        { options, output },
+        `${group} continues without ${entriesText(loss)}; each replica keeps its damaged bytes in commitlog/quarantine`,
+        { group, accepted: true, ...accepted },
+      );
+      return 0;
+    }),
+};
+
+function entriesText({ entries }: Loss): string {
+  return `log ${/^\d+$/.test(entries) ? 'entry' : 'entries'} ${entries}`;
+}
+
+function lossLines(group: string, loss: Loss): readonly string[] {
+  const { entries, queues, isApplied, hasLostHeaders, nodeIds } = loss;
+  if (entries === '') return [`no replica of ${group} has found damaged log entries`];
+  const rows = queues.map(({ topic, queueId, fromOffset, endOffset }) => [
+    ...[topic, queueId, fromOffset, endOffset - 1, endOffset - fromOffset],
+  ]);
+  const count = queues.reduce((sum, one) => sum + one.endOffset - one.fromOffset, 0);
+  const lines = [
+    `No replica of ${group} (${nodeIds.join(', ')}) has an intact copy of ${entriesText(loss)}.`,
+    ...(count === 0
+      ? []
+      : table(['TOPIC', 'QUEUE', 'FIRST OFFSET', 'LAST OFFSET', 'MESSAGES'], rows)),
+  ];
+  if (isApplied)
+    lines.push(
+      `Lost: ${counted(count, 'message')}. Topics, consumer offsets, delayed messages and open transactions are intact.`,
+    );
+  else
+    lines.push(
+      `Lost: at least ${counted(count, 'message')}. The changes were not in the saved state of any replica, so:`,
+      '- Messages at the end of a queue may be lost too. New messages then get their offsets.',
+      '- Delayed messages, open transactions and configuration changes may be lost, and cannot be listed.',
+      '- Later acknowledgments, recalls and transaction decisions are forgotten. Expect duplicates, and the delivery of recalled messages.',
+    );
+  if (hasLostHeaders)
+    lines.push(
+      'The damage could also hide a change of replicas. Do not continue if the replicas above are not the current ones.',
+    );
+  return lines;
+}
