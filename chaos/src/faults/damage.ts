@@ -4,10 +4,11 @@
  */
 import { closeSync, openSync, readSync, statSync, writeSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Prng } from '@raftmq/base';
 import { type Machine } from '../machines/machine.js';
 import { filesBelow } from '../machines/power-loss.js';
-import { until } from '../util/time.js';
+import { nowMs, until } from '../util/time.js';
 import {
   describeVictim,
   shuffled,
@@ -18,6 +19,10 @@ import {
 import { commonEntries, lastEntry, placeOf, separateRanges, type Range } from './log-files.js';
 
 const BLOCK_SIZES_BYTES = [512, 4096];
+/** A broker gives up a disk that keeps needing rebuilds, unless a minute passes without one. */
+const REBUILD_PAUSE_MS = 65_000;
+/** By cluster, when the last fault that causes rebuilds ended. */
+const rebuiltAtMs = new WeakMap<object, number>();
 
 /** A part of a file that may be damaged. */
 interface Place extends Range {
@@ -142,7 +147,10 @@ function damageFault(what: string, choosers: readonly Chooser[]): FaultKind<Mach
     what,
     needs: ['files', 'scrub'],
     async inject(context) {
-      const { random } = context;
+      const { random, cluster } = context;
+      const rebuilds = choosers.some((choose) => choose !== inLogs);
+      if (rebuilds && rebuiltAtMs.has(cluster))
+        await sleep(Math.max(0, rebuiltAtMs.get(cluster)! + REBUILD_PAUSE_MS - nowMs()));
       // An earlier fault may have left damage in the copy that must stay intact.
       await scrubUntilIntact(context);
       const chosen = [];
@@ -160,6 +168,7 @@ function damageFault(what: string, choosers: readonly Chooser[]): FaultKind<Mach
       // Clients run beside the damage, and may find it first.
       await context.hold();
       const found = await scrubUntilIntact(context);
+      if (rebuilds) rebuiltAtMs.set(cluster, nowMs());
       return { detail: `${parts.join(', ')}; the scrub found ${found}`, struck: parts.length > 0 };
     },
   };
