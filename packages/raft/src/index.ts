@@ -35,6 +35,7 @@ export {
   membershipAfter,
   MEMBERSHIP_SIZE_BYTES_MAX,
   membershipThrough,
+  canRecoverLog,
   namedMembers,
   slaveOf,
   type Member,

@@ -143,6 +143,18 @@ test('a replica that lost the end of its log waits for the replica that has it',
   await expectAllMessages(cluster);
 });
 
+test('a replica that lost the entries that made others voters does not lead alone', async () => {
+  const cluster = await startCluster({ groups: 0 });
+  const first = await (await (await cluster.createBroker(0)).start()).ready();
+  const second = await (await cluster.createBroker(1)).start({ join: true });
+  await cluster.run('raft', 'add', first.group, second.peer, '--endpoints', first.grpc);
+  await stopAll(cluster);
+  // The last entry with this address is the one that made the learner a voter.
+  const path = join(first.dataDir, 'commitlog', '0'.repeat(20));
+  truncateSync(path, readFileSync(path).lastIndexOf(second.grpc));
+  await expect(first.start()).rejects.toThrow('which was durable');
+});
+
 test('a master and its slave repair each other', async () => {
   const cluster = await startCluster({ pair: 'SYNC_MASTER', settings });
   await fill(cluster);

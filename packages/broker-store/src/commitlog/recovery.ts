@@ -334,9 +334,10 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   const durableEnd = await scanLast(scan, mark, fileEnd);
   if (mark.followed)
     scan.damaged(`the next segment file ${segmentFileName(segment.end)} is missing`);
-  const hasPeers = peers?.hasPeers(segment.membership) === true;
+  const hasLostEnd = segment.end < durableEnd || mark.followed;
+  const hasPeers = peers?.hasPeers(segment.membership, hasLostEnd) === true;
   // Without peers, a hole waits for an operator (R41). Nothing could stand in for a lost tail.
-  const isEndKnown = segment.end >= durableEnd && !mark.followed && marks.length > 0;
+  const isEndKnown = !hasLostEnd && marks.length > 0;
   const awaitsOperator = peers?.mayAwaitOperator === true && holes.length > 0 && isEndKnown;
   if (recovery.damage !== null && !hasPeers && !awaitsOperator) throw recovery.damage;
   if (holes.length > 0) {

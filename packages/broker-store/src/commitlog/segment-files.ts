@@ -22,8 +22,11 @@ import {
 
 /** What lets a replica open a log that lacks entries. */
 export interface PeerRecovery {
-  /** Whether other replicas hold copies of a log with this membership. */
-  readonly hasPeers: (membership: Membership | null) => boolean;
+  /**
+   * Whether other replicas can supply what a log with this membership lacks.
+   * @param hasLostEnd whether entries that were durable are missing at the end of the log
+   */
+  readonly hasPeers: (membership: Membership | null, hasLostEnd: boolean) => boolean;
   /** Whether the log may be opened with holes although it has no other copy (R41). Default: false. */
   readonly mayAwaitOperator?: boolean;
   /**

@@ -37,6 +37,7 @@ import { type Authorizer } from '@raftmq/auth';
 import { type NodeTls } from '@raftmq/rpc';
 import {
   BootManifest,
+  canRecoverLog,
   type GroupClock,
   FileHardStateStore,
   isPairRole,
@@ -163,8 +164,12 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     onFailure: onFatal,
     onWritten: options.onLogWritten,
     peers: {
-      hasPeers: (membership) =>
-        mustExist && !settings.forgetPeers && (namedMembers(membership) ?? given.peers).length > 1,
+      hasPeers: (membership, hasLostEnd) => {
+        if (!mustExist || settings.forgetPeers) return false;
+        const members = namedMembers(membership);
+        if (members === null) return given.peers.length > 1;
+        return canRecoverLog(settings.nodeId, members, hasLostEnd);
+      },
       // A replica that joined, or belongs to a pair, may have peers that only a damaged entry names.
       mayAwaitOperator:
         mustExist && (settings.forgetPeers || !(settings.join || isPairRole(settings.brokerRole))),

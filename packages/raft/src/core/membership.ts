@@ -37,6 +37,21 @@ export function namedMembers(membership: Membership | null): readonly Member[] |
   return membership === null || membership.members.length === 0 ? null : membership.members;
 }
 
+/**
+ * Whether other members hold copies that replica `id` can recover its log from (R39, R40). Learners
+ * cannot restore the end of a sole voter's log: it would elect itself without them, although the
+ * lost entries may have made them voters.
+ * @param hasLostEnd whether entries that were durable are missing at the end of the log
+ */
+export function canRecoverLog(
+  id: NodeId,
+  members: readonly Member[],
+  hasLostEnd: boolean,
+): boolean {
+  const isSoleVoter = members.every((one) => one.voter === (one.id === id));
+  return members.length > 1 && !(hasLostEnd && isSoleVoter && slaveOf(members) === null);
+}
+
 /** Five voters, plus one learner that will replace a voter. */
 export const MEMBERS_MAX = 6;
 /** Maximum size of an encoded membership; a segment header reserves this much. */

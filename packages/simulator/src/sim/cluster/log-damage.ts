@@ -6,7 +6,7 @@
  * group must then lose nothing, and repair every log (R39, R40).
  */
 import { crc32, readInt64, type Prng } from '@raftmq/base';
-import { entryEnd, type Entry } from '@raftmq/raft';
+import { canRecoverLog, entryEnd, type Entry } from '@raftmq/raft';
 import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
 import { type SimNode } from './node.js';
@@ -205,11 +205,11 @@ export class LogDamage {
 }
 
 /** A node without configured peers finds them in its last membership entry. */
-function knowsPeersWithout({ nodeConfig, log }: SimNode, lost: readonly Entry[]): boolean {
+function knowsPeersWithout({ id, nodeConfig, log }: SimNode, lost: readonly Entry[]): boolean {
   if (nodeConfig.voters.length > 1) return true;
   if (log === null || log.isIncomplete || log.membership === null) return false;
   const { members, index } = log.membership;
-  return members.length > 1 && lost.every((entry) => entry.index !== index);
+  return canRecoverLog(id, members, true) && lost.every((entry) => entry.index !== index);
 }
 
 function segmentsOf(node: SimNode): SegmentFile[] {

@@ -2,6 +2,7 @@ import { errorText, silentLogger, type Clock, type Disk, type Prng } from '@raft
 import { type CommitLog, InstallInbox, SavedStateSource } from '@raftmq/broker-store';
 import {
   BootManifest,
+  canRecoverLog,
   GroupClock,
   FileHardStateStore,
   namedMembers,
@@ -427,9 +428,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       clock,
       onFailure: (error) => this.#failed('no-crash', error),
       peers: {
-        hasPeers: (membership) =>
-          !this.nodeConfig.forgetPeers &&
-          (namedMembers(membership) ?? this.nodeConfig.voters).length > 1,
+        hasPeers: (membership, hasLostEnd) => {
+          if (this.nodeConfig.forgetPeers) return false;
+          const members = namedMembers(membership);
+          if (members === null) return this.nodeConfig.voters.length > 1;
+          return canRecoverLog(this.id, members, hasLostEnd);
+        },
         tailLost: (last) => manifest.markLogUnverified(last),
       },
     });
