@@ -36,6 +36,10 @@ test('a leader whose disk hangs is replaced, and reports the disk until it respo
   await cluster.eventually('a send succeeds', send);
   await cluster.eventually('doctor reports the disk', () => reports('disk-hanging', hanging));
   expect(await hanging.metric('raftmq_disk_wait_seconds')).toBeGreaterThanOrEqual(5);
+  const healthy = cluster.brokers().find((node) => node !== hanging)!;
+  await cluster.eventually('no other replica may stop', async () =>
+    (await healthy.get('/stopz')).body.includes(`replica ${hanging.id} has a hanging disk`),
+  );
 
   delaySyncs([hanging], 0);
   await cluster.eventually('the finding clears', async () => {

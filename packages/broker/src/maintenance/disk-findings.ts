@@ -5,7 +5,7 @@ import { type DiskOutlook, type Holder } from './disk-retention.js';
 
 /** The alert rules in `deploy/prometheus` have the same limits. */
 const SLOW_SYNC_MS = 200;
-const HANGING_MS = 5_000;
+export const HANGING_MS = 5_000;
 
 /** What the findings about disk space are based on. */
 export interface DiskVitals extends DiskOutlook {

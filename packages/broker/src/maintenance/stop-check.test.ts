@@ -11,6 +11,7 @@ const UP: OtherReplica = {
   appliedIndex: 1_000,
   stopState: 'running',
   storageCondition: '',
+  isDiskHanging: false,
 };
 
 /** Timers fire at once, and advance the time. */
@@ -70,6 +71,7 @@ test.each<[string, Partial<OtherReplica> | null, Own?]>([
   ['is stopping', { stopState: 'stopping' }],
   ['is recovering', { recovery: 'lost-disk' }],
   ['is installing a snapshot', { installedBytes: 1 }],
+  ['has a hanging disk', { isDiskHanging: true }],
   ['is 101 entries behind', { appliedIndex: 899 }],
   ['knows no leader', { leaderId: -1 }, { leaderId: null }],
 ])('one of three replicas must not stop while another %s', async (...[problem, other, own]) => {

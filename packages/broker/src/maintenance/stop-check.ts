@@ -13,7 +13,13 @@ type StopState = 'running' | 'waiting' | 'stopping';
 /** The status of another replica. */
 export type OtherReplica = Pick<
   adminProto.RaftStatusResponse,
-  'leaderId' | 'recovery' | 'installedBytes' | 'appliedIndex' | 'stopState' | 'storageCondition'
+  | 'leaderId'
+  | 'recovery'
+  | 'installedBytes'
+  | 'appliedIndex'
+  | 'stopState'
+  | 'storageCondition'
+  | 'isDiskHanging'
 >;
 
 export interface StopCheckOptions {
@@ -149,6 +155,8 @@ export class StopCheck {
     if (other.stopState === 'stopping') return 'is stopping';
     if (other.recovery !== 'none') return 'is recovering';
     if (other.installedBytes > 0) return 'is installing a snapshot';
+    // It still applies the entries that the others commit, so it has no lag.
+    if (other.isDiskHanging) return 'has a hanging disk';
     if (other.leaderId < 0) return 'knows no leader';
     const lag = commitIndex - other.appliedIndex;
     return lag > this.#options.maxLagEntries ? `is ${lag} entries behind` : null;

@@ -55,6 +55,7 @@ import { type Scrub } from '../maintenance/scrub.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
 import { refusalFindings, userFindings } from '../maintenance/access-findings.js';
+import { HANGING_MS } from '../maintenance/disk-findings.js';
 import { findings, type Vitals } from '../maintenance/findings.js';
 import { LossAcceptance } from '../maintenance/loss-acceptance.js';
 import { nodeFacts } from '../maintenance/node-facts.js';
@@ -398,6 +399,7 @@ export class Servers {
       stopCheck: this.stopCheck,
       scrub: parts.scrub,
       faults: replica.faults,
+      isDiskHanging: () => replica.diskLatency.waitMs >= HANGING_MS,
       backups: new BackupReader({ ...replica, clock }),
       findings: async () => [
         ...replica.faults.findings(),

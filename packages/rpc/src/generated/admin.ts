@@ -792,6 +792,7 @@ export declare namespace adminProto {
     /** The format version of the broker group, as of applied_index. */ readonly formatVersion: number;
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
     /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage), or empty. */ readonly storageCondition: string;
+    /** A write or sync has not returned for 5 s, so the replica acknowledges no entries. */ readonly isDiskHanging: boolean;
   }
   interface ReadRecordsRequest {
     readonly topic: string;

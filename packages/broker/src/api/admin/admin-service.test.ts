@@ -79,6 +79,7 @@ beforeEach(() => {
     },
     stopCheck: { state: 'running' },
     faults: { condition: '' },
+    isDiskHanging: () => false,
     driver: {
       status: () => ({
         role: 'leader',

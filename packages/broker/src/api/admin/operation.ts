@@ -56,6 +56,7 @@ export interface AdminServices extends ApiServices {
   readonly stopCheck: StopCheck;
   readonly scrub: Scrub;
   readonly faults: Pick<StorageFaults, 'condition' | 'notices'>;
+  readonly isDiskHanging: () => boolean;
   readonly backups: BackupReader;
   readonly findings: () => Promise<Iterable<HealthFinding>>;
   readonly facts: () => adminProto.NodeFacts;

@@ -75,7 +75,7 @@ export const REPLICA_OPERATIONS = operations({
 });
 
 async function raftStatus(
-  { settings, driver, state, addresses, stopCheck, faults }: AdminServices,
+  { settings, driver, state, addresses, stopCheck, faults, isDiskHanging }: AdminServices,
   { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
 ): Promise<adminProto.RaftStatusResponse> {
   const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
@@ -106,6 +106,7 @@ async function raftStatus(
       raftAddress: addresses.raft(nodeId),
     })),
     storageCondition: faults.condition,
+    isDiskHanging: isDiskHanging(),
     stopState: stopCheck.state,
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
