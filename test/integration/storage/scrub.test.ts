@@ -64,6 +64,9 @@ describe('raftmq raft scrub with three replicas', () => {
 test('raftmq raft scrub fails if damage cannot be repaired', async () => {
   const cluster = await startCluster();
   await send(cluster, ['the only copy']);
+  // The restart removes the copy in memory.
+  await cluster.node().stop();
+  await (await cluster.node().start()).ready();
   damage(cluster.node(), 'the only copy');
   expect(await cluster.transcript('raft scrub --timeout 0s')).toMatch(
     /^1 [^]*damaged +commitlog: 1 found, 1 not repaired/,

@@ -415,7 +415,7 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     return this.#damage.nextKnownIndex(index);
   }
 
-  /** Also writes the head of a segment again if it is damaged. */
+  /** Also rewrites a damaged segment head, and known damage whose entries are still in memory. */
   async verify(fromPosition: number, bytesMax: number): Promise<number> {
     const from = Math.max(fromPosition, this.firstPosition);
     const durableEnd = this.durablePosition;
@@ -432,6 +432,9 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     // Retention or a truncation may have removed the entries during the read.
     if (bytes === null || start < this.firstPosition) return end;
     if (epoch !== this.#epoch) return start;
+    const known = this.damage.filter(
+      (range) => range.fromIndex <= throughIndex && range.throughIndex >= fromIndex,
+    );
     for (let index = fromIndex; index <= throughIndex; index++) {
       const position = segment.positionOf(index);
       if (entryAt(bytes, position - start, index, position) === null)
@@ -439,10 +442,10 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
       else if (this.damage.length > 0 && !this.isIncomplete)
         this.#damage.forget(rangeOf(segment, index, index));
     }
-    // The tail cache may have the only intact copy.
-    for (const range of this.damage) {
-      const index = Math.max(range.fromIndex, fromIndex, this.#hot.firstIndex);
-      const lastIndex = Math.min(range.throughIndex, throughIndex, this.lastIndex);
+    // The tail cache may have the only intact copy. New damage stays, so that the caller sees it.
+    for (const range of known) {
+      const index = Math.max(range.fromIndex, this.#hot.firstIndex);
+      const lastIndex = Math.min(range.throughIndex, this.lastIndex);
       if (index <= lastIndex) await this.repair(this.read(index, lastIndex, Infinity));
     }
     return end;

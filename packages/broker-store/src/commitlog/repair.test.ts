@@ -333,8 +333,10 @@ describe('an accepted loss', () => {
   it('is not needed for an entry that is still in memory', async () => {
     const log = await fixture.open({ cacheBytes: '1MiB' });
     await log.append(ENTRIES);
-    damagePayload(3);
+    for (const index of [3, 4]) damagePayload(index);
     await scrub(log);
+    expect(indexes(log)).toBe('3-4');
+    await log.verify(entry(3).position, 1);
     expect(log.damage).toEqual([]);
     await expectRepair(log);
   });
