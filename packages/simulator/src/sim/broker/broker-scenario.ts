@@ -213,7 +213,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     pushShare: random.fork('push').pick([0, 0.5, 1]),
     digestEvery: random.pick([1, 7, 50]),
     readFaultEveryMs:
-      base.faults.length === 0
+      base.faults.length === 0 || base.leaderStays
         ? Infinity
         : unitMs * random.fork('read faults').pick([1, 4, ...Array<number>(6).fill(Infinity)]),
   };

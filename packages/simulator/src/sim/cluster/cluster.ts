@@ -120,8 +120,11 @@ export class Cluster<A extends Application = Application> {
     ];
     network.onSend = (message) => {
       if (message.kind === 'vote-response' && message.granted) this.nemesis.voted(message);
-      for (const invariant of this.#invariants)
-        invariant.sent?.(message, this.nodes[message.from - scenario.firstNodeId]!);
+      const from = this.nodes[message.from - scenario.firstNodeId]!;
+      // A hole can hide the terms and the membership on which any other message depends (R39).
+      if (from.log?.isIncomplete === true && !message.kind.startsWith('repair-'))
+        world.report('repair-comes-first', `n${from.id} sends ${message.kind} with a hole in its log`);
+      for (const invariant of this.#invariants) invariant.sent?.(message, from);
     };
   }
 

@@ -195,6 +195,9 @@ export class Nemesis {
         return this.#loseBehind(lengthMs, (node) => {
           node.kill();
           this.damage.lastEntry(node);
+          // The leader has the only intact copy, and the others try to elect a leader without it.
+          const leader = this.#leader();
+          if (leader !== null) this.#partition([leader], 2 * lengthMs);
         });
       case 'damaged-uncommitted-entry':
         return this.#damageUncommitted(lengthMs);
