@@ -1,4 +1,4 @@
-import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { type ScrubReport } from '@raftmq/client';
@@ -71,6 +71,17 @@ test('raftmq raft scrub fails if damage cannot be repaired', async () => {
   expect(await cluster.transcript('raft scrub --timeout 0s')).toMatch(
     /^1 [^]*damaged +commitlog: 1 found, 1 not repaired/,
   );
+});
+
+test('raftmq raft scrub restores a removed segment file of a single broker', async () => {
+  const cluster = await startCluster();
+  await send(cluster, ['the only copy']);
+  rmSync(segmentOf(cluster.node()));
+  expect(await cluster.transcript('raft scrub')).toMatch(/^0 [^]*commitlog: 1 found, repaired/);
+  expect(await cluster.transcript('doctor')).toContain('"commitlog" directory was resolved');
+  await cluster.node().stop();
+  await (await cluster.node().start()).ready();
+  expect(readFileSync(segmentOf(cluster.node()), 'latin1')).toContain('the only copy');
 });
 
 test('the background scrub repairs the slave of a pair', async () => {

@@ -9,6 +9,7 @@
  *   cold-reader.ts  reads from disk, with checksum verification
  *   sidecar.ts      the position index of a finished segment
  *   log-damage.ts   the entries that are known to be damaged, until a peer's copy replaces them
+ *   segment-copy.ts writes a segment file again that was removed while it is open
  *   quarantine.ts   keeps unknown files, and the damaged bytes that tombstones replace
  *
  * Invariants: indexes and positions have no gaps; every entry read from disk is verified against
@@ -61,6 +62,7 @@ import {
   type SegmentRange,
 } from './retention.js';
 import { Segment } from './segment.js';
+import { SegmentCopy, unlinkIfPresent } from './segment-copy.js';
 import { type PeerRecovery } from './segment-files.js';
 import { isHeadIntact, SEGMENT_HEAD_SIZE_BYTES, segmentFileName } from './segment-head.js';
 import { SegmentList } from './segment-list.js';
@@ -95,6 +97,8 @@ export interface CommitLogOptions {
   readonly peers?: PeerRecovery | undefined;
   /** Called when `damage` has changed, possibly during a read. */
   readonly onDamage?: () => void;
+  /** Called when a removed segment file was written again. */
+  readonly onFileRestored?: () => void;
   /** Called after each batch of entries was written, with its size. */
   readonly onWritten?: (sizeBytes: number) => void;
 }
@@ -134,6 +138,7 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
   #writtenThroughIndex: number;
   #epoch = 0;
   #holdsOldFiles = false;
+  /** Deletions by retention and restorations of files, one at a time. */
   #compaction: Promise<void> = Promise.resolve();
   #closing: Promise<void> | null = null;
 
@@ -451,6 +456,30 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     return end;
   }
 
+  /**
+   * Writes the file of the segment at `position`, and that of the active segment, again if they
+   * were removed. {@link verify} cannot notice that, because it reads the open files. Appends
+   * continue during most of the copy.
+   * @returns the number of restored files
+   * @throws a disk error; the log continues unless it is DISK_FAILED
+   */
+  async restoreFiles(position: number): Promise<number> {
+    let count = 0;
+    for (const segment of new Set([
+      this.#segments.ofPosition(Math.max(position, this.firstPosition)),
+      this.#writer.active,
+    ])) {
+      if (!(await this.#isRemoved(segment))) continue;
+      const restored = this.#compaction.catch(() => undefined).then(() => this.#restore(segment));
+      this.#compaction = restored.then(
+        () => undefined,
+        () => undefined,
+      );
+      if (await restored) count++;
+    }
+    return count;
+  }
+
   async repair(entries: readonly Entry[]): Promise<number> {
     const first = entries[0];
     if (first === undefined || first.index < this.firstIndex || this.#closing !== null) return 0;
@@ -615,6 +644,31 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
       { file: segment.path },
       'damaged head of a commit log segment rebuilt',
     );
+  }
+
+  async #isRemoved({ file, path }: Segment): Promise<boolean> {
+    return file !== null && !(await this.#options.disk.exists(path));
+  }
+
+  async #restore(segment: Segment): Promise<boolean> {
+    const { disk, logger, onFileRestored } = this.#options;
+    const writer = this.#writer;
+    const isCancelled = (): boolean => this.#closing !== null || writer.failure !== null;
+    if (!(await this.#isRemoved(segment)) || isCancelled()) return false;
+    logger.error({ file: segment.path }, 'commit log segment was removed; writing it again');
+    const copy = await SegmentCopy.create(disk, segment);
+    try {
+      const { overwrites } = writer;
+      await copy.begin(Math.min(segment.end, this.durablePosition), isCancelled);
+      if (isCancelled()) return false;
+      const isRestored = await new Promise<boolean>((resolve, reject) =>
+        writer.enqueue({ kind: 'restore', copy, overwrites, resolve, reject }),
+      );
+      if (isRestored) onFileRestored?.();
+      return isRestored;
+    } finally {
+      await copy.close();
+    }
   }
 
   #overwrite(segment: Segment, entries: readonly Entry[]): Promise<void> {
@@ -800,7 +854,7 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
         // Delete the sidecar first: at startup, a sidecar without its segment means data loss.
         if (await disk.exists(sidecarPath(segment.path)))
           await disk.unlink(sidecarPath(segment.path));
-        await disk.unlink(segment.path);
+        await unlinkIfPresent(disk, segment.path);
         await disk.syncDirectory(directory);
       }
     });

@@ -1,5 +1,6 @@
 import { type MqError } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
+import { type SegmentCopy } from './segment-copy.js';
 import { type Segment } from './segment.js';
 
 /** Appends entries to one segment, directly after the previously queued entries. */
@@ -51,9 +52,25 @@ export interface RepairOperation {
   readonly reject: (error: MqError) => void;
 }
 
+/** Completes the copy of a removed segment file, and continues with that copy. */
+export interface RestoreOperation {
+  readonly kind: 'restore';
+  readonly copy: SegmentCopy;
+  /** `LogWriter.overwrites` when the copy began. */
+  readonly overwrites: number;
+  /** @param isRestored false if the segment was deleted from the log */
+  readonly resolve: (isRestored: boolean) => void;
+  readonly reject: (error: unknown) => void;
+}
+
 /** An operation of the writer. Operations run in the order they were queued. */
 export type Operation =
-  WriteOperation | TruncateOperation | MarkOperation | SyncOperation | RepairOperation;
+  | WriteOperation
+  | TruncateOperation
+  | MarkOperation
+  | SyncOperation
+  | RepairOperation
+  | RestoreOperation;
 
 /** Appends the frames of an operation to `frames`. */
 export function pushFrames(frames: Buffer[], operation: WriteOperation): void {

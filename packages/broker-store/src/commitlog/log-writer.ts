@@ -15,10 +15,12 @@ import {
   type TruncateOperation,
   type Operation,
   type RepairOperation,
+  type RestoreOperation,
   type SyncOperation,
   type WriteOperation,
 } from './log-operations.js';
 import { storeSidecar } from './sealed-index.js';
+import { unlinkIfPresent } from './segment-copy.js';
 import { createSegmentFile, writeMark } from './segment-file.js';
 import { encodeSegmentHeader } from './segment-head.js';
 import { type Segment } from './segment.js';
@@ -73,6 +75,7 @@ export interface LogWriterCounters {
  *   truncate     for each dropped segment, newest first: mark, fdatasync, unlink, directory fsync;
  *                then truncate -> fdatasync
  *   repair       entries, in place -> fdatasync
+ *   restore      rest of the copy -> fdatasync -> rename -> directory fsync
  *
  * After the first failed write or fsync, no file is touched again and all operations are rejected
  * (R25).
@@ -85,6 +88,8 @@ export class LogWriter {
     syncMs: 0,
     pendingBytes: 0,
   };
+  /** The number of finished operations that changed bytes of existing entries. */
+  overwrites = 0;
   readonly #options: LogWriterOptions;
   readonly #strict: boolean;
   readonly #operations = new RingQueue<Operation>();
@@ -127,7 +132,7 @@ export class LogWriter {
     return Math.min(this.#durableEnd, this.#truncateFrom);
   }
 
-  enqueue(operation: WriteOperation | TruncateOperation | SyncOperation | RepairOperation): void {
+  enqueue(operation: Exclude<Operation, { kind: 'mark' }>): void {
     assert(this.#failure === null && !this.#closed, 'a failed or closed log takes no operations');
     if (operation.kind === 'write') this.counters.pendingBytes += operation.sizeBytes;
     else if (operation.kind === 'truncate')
@@ -171,6 +176,7 @@ export class LogWriter {
         else if (next.kind === 'truncate') await this.#exclusively(() => this.#truncate(next));
         else if (next.kind === 'sync') await this.#syncAll(next);
         else if (next.kind === 'repair') await this.#repair(next);
+        else if (next.kind === 'restore') await this.#restore(next);
         else if (this.#durableEnd === this.#writtenEnd) await this.#markDurable();
       }
       this.#armTimer();
@@ -301,12 +307,32 @@ export class LogWriter {
     try {
       // Retention may have deleted the segment.
       await this.#exclusively(async () => void (await segment.withFile(write)));
+      this.overwrites++;
     } catch (error) {
       this.#fail(error, 'repairing');
       reject(this.#failure!);
       return;
     }
     resolve();
+  }
+
+  async #restore({ copy, overwrites, resolve, reject }: RestoreOperation): Promise<void> {
+    const { disk, directory } = this.#options;
+    const { segment } = copy;
+    try {
+      await this.#exclusively(async () => {
+        // A failure before the rename leaves the log as it was, so the log continues.
+        const isRestored = await copy.finish(overwrites !== this.overwrites).catch(reject);
+        if (isRestored === true) {
+          await disk.syncDirectory(directory);
+          await segment.replaceFile(await disk.open(segment.path, { create: false }));
+        }
+        resolve(isRestored === true);
+      });
+    } catch (error) {
+      this.#fail(error, 'restoring a file of');
+      reject(this.#failure);
+    }
   }
 
   /** Waits for the background flush, then runs `work` while blocking the next flush. */
@@ -379,6 +405,7 @@ export class LogWriter {
     }
     await keep.file!.truncate(keep.offsetOf(position));
     await this.#sync(keep);
+    this.overwrites++;
     this.#active = keep;
     this.#writtenEnd = position;
     this.#durableEnd = position;
@@ -394,7 +421,7 @@ export class LogWriter {
     await segment.sidecarWork;
     await segment.close();
     if (await disk.exists(sidecarPath(segment.path))) await disk.unlink(sidecarPath(segment.path));
-    await disk.unlink(segment.path);
+    await unlinkIfPresent(disk, segment.path);
     await disk.syncDirectory(directory);
   }
 
@@ -451,7 +478,7 @@ export class LogWriter {
     for (const operation of batch) operation.reject?.(failure);
     for (let next = this.#operations.shift(); next !== undefined; next = this.#operations.shift()) {
       if (next.kind === 'write') next.reject?.(failure);
-      else if (next.kind === 'sync' || next.kind === 'repair') next.reject(failure);
+      else if ('reject' in next) next.reject(failure);
     }
     if (!first) return;
     this.#options.logger.fatal(

@@ -341,3 +341,75 @@ describe('an accepted loss', () => {
     await expectRepair(log);
   });
 });
+
+describe('a segment file that is removed while the log is open', () => {
+  let disk: RecordingDisk;
+  let log: CommitLog;
+  beforeEach(async () => {
+    disk = new RecordingDisk();
+    log = await fixture.open({}, disk);
+    await log.append(ENTRIES.slice(0, 13));
+  });
+
+  /** Starts `work` when the first part of the copy is written, and not yet synced. */
+  async function restoreDuring(index: number, work: () => Promise<unknown>): Promise<number> {
+    let working: Promise<unknown> | undefined;
+    disk.failAt = (note) => {
+      if (/^sync \d+\.tmp/.test(note)) working ??= work();
+      return false;
+    };
+    fs.rmSync(pathOf(index));
+    const count = await log.restoreFiles(entry(index).position);
+    expect(working).toBeDefined();
+    await working;
+    expect(fs.readdirSync(fixture.directory).filter((name) => /\d\.tmp/.test(name))).toEqual([]);
+    return count;
+  }
+
+  it.each([1, 6, 11])('is restored, with the appends during and after that (%i)', async (index) => {
+    expect(await restoreDuring(index, () => log.append([entry(14)]))).toBe(1);
+    await log.append([entry(15)]);
+    expect(await log.restoreFiles(entry(index).position)).toBe(0);
+    await expectRepair(log);
+  });
+
+  it('gets its name only when it is durable', async () => {
+    await restoreDuring(1, () => Promise.resolve());
+    const at = disk.notes.indexOf('rename 0');
+    expect(disk.notes.slice(0, at).findLast((note) => note.endsWith(' 0.tmp'))).toBe('sync 0.tmp');
+    expect(disk.notes.slice(at)).toContain('syncdir commitlog');
+    await log.close();
+  });
+
+  it.each([
+    [13, 1],
+    [8, 0],
+  ])('follows a truncation from entry %i during the copy', async (index, count) => {
+    expect(await restoreDuring(11, () => log.discardFrom(index))).toBe(count);
+    await expectRepair(log, index - 1);
+  });
+
+  it('keeps a repair during the copy', async () => {
+    damagePayload(3);
+    await scrub(log);
+    await restoreDuring(1, () => log.repair([entry(3)]));
+    await expectRepair(log, 13);
+  });
+
+  it('does not outlast its deletion by retention, which also accepts a missing file', async () => {
+    fs.rmSync(pathOf(6));
+    await restoreDuring(1, () => log.compactThrough(10));
+    expect([pathOf(1), pathOf(6)].filter((path) => fs.existsSync(path))).toEqual([]);
+    await log.close();
+  });
+
+  it.each(['sync 0.tmp', 'rename 0'])('is restored later if "%s" fails', async (failing) => {
+    fs.rmSync(pathOf(1));
+    disk.failAt = (note) => note === failing;
+    await expect(log.restoreFiles(0)).rejects.toThrow('injected');
+    disk.failAt = () => false;
+    await log.append(ENTRIES.slice(13));
+    expect(await log.restoreFiles(0)).toBe(1);
+    await expectRepair(log);
+  });
+});

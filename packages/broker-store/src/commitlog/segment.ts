@@ -37,6 +37,8 @@ export class Segment implements SegmentOrigin {
   sidecarWork: Promise<void> = Promise.resolve();
   #readers = 0;
   #isClosed = false;
+  /** Earlier files that reads in flight may still use. */
+  readonly #replaced: DiskFile[] = [];
 
   constructor(path: string, origin: SegmentOrigin, positions: PositionIndex) {
     this.path = path;
@@ -120,20 +122,31 @@ export class Segment implements SegmentOrigin {
       return await work(this.file);
     } finally {
       this.#readers--;
-      if (this.#isClosed && this.#readers === 0) await this.#close();
+      if (this.#isClosed || this.#replaced.length > 0) await this.#closeUnused();
     }
+  }
+
+  /** Continues with a file that has the same bytes. */
+  replaceFile(file: DiskFile): Promise<void> {
+    this.#replaced.push(this.file!);
+    this.file = file;
+    return this.#closeUnused();
   }
 
   /** Closes the file as soon as no read is in flight. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#readers === 0) await this.#close();
+    await this.#closeUnused();
   }
 
-  async #close(): Promise<void> {
-    const file = this.file;
-    this.file = null;
-    if (file !== null) await file.close();
+  async #closeUnused(): Promise<void> {
+    if (this.#readers > 0) return;
+    const files = this.#replaced.splice(0);
+    if (this.#isClosed && this.file !== null) {
+      files.push(this.file);
+      this.file = null;
+    }
+    for (const file of files) await file.close();
   }
 }

@@ -8,7 +8,10 @@ import {
 import { type ScrubTarget } from './scrub.js';
 import { type StorageFaults } from './storage-faults.js';
 
-type ScrubbedLog = Pick<CommitLog, 'verify' | 'damage' | 'firstPosition' | 'durablePosition'>;
+type ScrubbedLog = Pick<
+  CommitLog,
+  'verify' | 'restoreFiles' | 'damage' | 'firstPosition' | 'durablePosition'
+>;
 
 interface Stores {
   readonly log: ScrubbedLog;
@@ -72,12 +75,14 @@ export async function verifyLog(
   const rangeEnd = Math.min(rangeStart + RANGE_BYTES, durablePosition);
   if (rangeEnd <= firstPosition) return { next: null, sizeBytes: 0, damaged: 0 };
   const from = Math.max(cursor === '' ? rangeStart : position, firstPosition);
+  const restored = await log.restoreFiles(from);
   const known = log.damage.map(({ fromPosition }) => fromPosition);
   const end = Math.min(rangeEnd, await log.verify(from, Math.min(bytesMax, rangeEnd - from)));
   // Damage that is already known counts only in the slice in which it starts.
-  const damaged = log.damage
+  const found = log.damage
     .filter(({ fromPosition, endPosition }) => fromPosition < end && endPosition > from)
-    .filter(({ fromPosition }) => fromPosition >= from || !known.includes(fromPosition)).length;
+    .filter(({ fromPosition }) => fromPosition >= from || !known.includes(fromPosition));
+  const damaged = restored + found.length;
   const sizeBytes = Math.max(0, end - from);
   if (end < rangeEnd) return { next: String(end), sizeBytes, damaged };
   const next = rangeStart > firstPosition ? String(rangeStart - RANGE_BYTES) : null;

@@ -185,6 +185,7 @@ describe('the scrub of the log', () => {
       durablePosition: 15 * ENTRY_BYTES,
       damage: [] as Parameters<typeof verifyLog>[0]['damage'],
       entries: [] as number[],
+      restoreFiles: () => Promise.resolve(0),
       async verify(position: number): Promise<number> {
         const entry = Math.floor(position / ENTRY_BYTES);
         const [fromPosition, endPosition] = [entry * ENTRY_BYTES, (entry + 1) * ENTRY_BYTES];

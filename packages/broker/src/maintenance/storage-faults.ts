@@ -140,6 +140,9 @@ export class StorageFaults {
     this.#file.update({ logDamage, ...(logDamage.length === 0 && this.#repairOf('commitlog')) });
   };
 
+  /** For `CommitLogOptions.onFileRestored`. */
+  readonly logFileRestored = (): void => this.#file.update(this.#repairOf('commitlog'));
+
   /** For the `onReadFailure` of every store. */
   readonly readFailed = (failure: ReadFailure): void => {
     const { store, isDamage, message } = failure;
