@@ -67,6 +67,11 @@ test.each<[string, Partial<Vitals>]>([
   expect(found.map(({ code, failing }) => code + (failing ? '!' : '')).join()).toBe(expected);
 });
 
+test('a replica that is silent to a repair may need an upgrade', () => {
+  const [found] = findings({ ...healthy, raft: repairing([1, 2]) });
+  expect(found!.remedy).toMatch(/reconnect replica 1, 2.*upgrade/);
+});
+
 test('a finding has the values of its sentence as parameters', () => {
   const vitals = { ...healthy, diskUsedPercent: 80.9, raft: leading({ matchIndex: 1 }) };
   expect([...findings(vitals)].map(({ parameters }) => parameters)).toEqual([

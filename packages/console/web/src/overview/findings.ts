@@ -296,8 +296,8 @@ const REMEDIES: Texts = {
     '如果差距持续增大，请检查其磁盘和网络。',
   ],
   'log-damaged': [
-    'Make sure that all replicas run, and stop none of them meanwhile.',
-    '请确保所有副本都在运行，期间不要停止任何副本。',
+    'Make sure that all replicas run. Upgrade a replica that runs an older version of RaftMQ, and stop no other meanwhile.',
+    '请确保所有副本都在运行。如有副本运行旧版本的 RaftMQ，请将其升级，期间不要停止其他副本。',
   ],
   'log-lost': [
     'Run “raftmq raft accept-loss” to see which messages are lost, and to continue without them.',
