@@ -117,6 +117,16 @@ test('a single broker starts with lost entry headers, and later rebuilds its Con
   await expectAllBut(cluster, [15, 16], 'rebuilt');
 });
 
+test('the list of lost messages is called incomplete while the ConsumeQueues are rebuilt', async () => {
+  const cluster = await filledCluster({ replicas: 1 });
+  await restartAll(cluster, () => {
+    damage(cluster, 3);
+    remove(cluster.node(), 'queues');
+  });
+  await accept(cluster, /Lost: at least 0 messages\.[^]*ConsumeQueues are still being rebuilt/);
+  await expectAllBut(cluster, [3]);
+});
+
 test.each(TOPOLOGIES)(
   'in %s, an entry that no replica can apply is skipped',
   async (_, topology) => {

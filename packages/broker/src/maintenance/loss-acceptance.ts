@@ -90,6 +90,7 @@ export class LossAcceptance {
       queues: plan?.queues ?? [],
       isApplied: ranges.every(({ throughIndex }) => throughIndex <= plan!.appliedIndex),
       hasLostHeaders: plan?.hasLostHeaders ?? false,
+      isRebuildingQueues: plan?.isRebuildingQueues ?? false,
       nodeIds,
       writerId: plan?.nodeId ?? peers.nodeId,
     };

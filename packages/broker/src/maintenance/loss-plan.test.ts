@@ -19,6 +19,7 @@ const DAMAGED: LossReport = {
   isWritable: false,
   hasAskedAll: true,
   changedTopic: '',
+  isRebuildingQueues: false,
 };
 
 const plan = (...reports: (Partial<LossReport> | null)[]) =>
@@ -64,4 +65,13 @@ test('the lost offsets of all replicas are merged, without those of other damage
     { ranges: [range(5, 7, queues(5, 8)), range(12, 12, queues(30, 31))] },
   )!;
   expect(lost).toEqual([...queues(3, 8).queues, ...queues(3, 5, 1).queues]);
+});
+
+test.each<[string, Partial<LossReport>, boolean]>([
+  ['has complete ConsumeQueues', {}, false],
+  ['rebuilds them too', { isRebuildingQueues: true }, true],
+  ['has not applied the entries', { appliedIndex: 6 }, true],
+  ['has deleted the entries', { ranges: [], firstIndex: 8 }, true],
+])('a replica rebuilds its ConsumeQueues, and the other %s', (_, other, isRebuildingQueues) => {
+  expect(plan({ isRebuildingQueues: true }, other)).toMatchObject({ isRebuildingQueues });
 });

@@ -14,6 +14,8 @@ export interface LossPlan extends LossFacts {
   /** Ascending, without overlaps. */
   readonly queues: readonly OffsetRange[];
   readonly hasLostHeaders: boolean;
+  /** Whether `queues` may lack offsets that a rebuild of the ConsumeQueues has not reached. */
+  readonly isRebuildingQueues: boolean;
 }
 
 /**
@@ -66,6 +68,9 @@ export function planLoss(
     ranges: writer.ranges.map(({ fromIndex, throughIndex }) => ({ fromIndex, throughIndex })),
     queues: merged(lost.flatMap(({ queues }) => queues)),
     hasLostHeaders: writer.headerlessCount > 0,
+    isRebuildingQueues:
+      all.some((one) => one.isRebuildingQueues) &&
+      !writer.ranges.every((range) => all.some((one) => listsAllOffsets(one, range))),
     appliedIndex,
     recordsTerm: Math.max(...all.map((one) => one.recordsTerm)),
   };
@@ -90,6 +95,12 @@ function firstIntact({ firstIndex, lastIndex, ranges }: LossReport, range: Range
   for (const { fromIndex, throughIndex } of ranges)
     if (fromIndex <= index && index <= throughIndex) index = throughIndex + 1;
   return index <= Math.min(range.throughIndex, lastIndex) ? index : 0;
+}
+
+/** Whether the ConsumeQueues of the replica have all messages of `range`. */
+function listsAllOffsets(report: LossReport, { fromIndex, throughIndex }: Range): boolean {
+  const { isRebuildingQueues, firstIndex, appliedIndex } = report;
+  return !isRebuildingQueues && firstIndex <= fromIndex && throughIndex <= appliedIndex;
 }
 
 function merged(ranges: readonly OffsetRange[]): OffsetRange[] {

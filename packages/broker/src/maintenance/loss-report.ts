@@ -36,6 +36,7 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
   const { log, state, checkpoints, driver } = replica;
   // A tombstone may rely on this state, so it must survive a power loss.
   const appliedIndex = state.tablesIndex;
+  const isRebuildingQueues = state.filling;
   await checkpoints.saveDurably();
   const { damage, firstIndex, lastIndex, headerlessCount } = log;
   const { writable, repair } = driver.status();
@@ -58,7 +59,7 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
     }
   }
   return {
-    ...{ firstIndex, lastIndex, appliedIndex, headerlessCount, ranges },
+    ...{ firstIndex, lastIndex, appliedIndex, headerlessCount, ranges, isRebuildingQueues },
     recordsTerm: lastRecordsTerm(log),
     isWritable: writable,
     hasAskedAll: repair?.silentPeers?.length === 0,

@@ -41,7 +41,7 @@ function entriesText({ entries }: Loss): string {
 }
 
 function lossLines(group: string, loss: Loss): readonly string[] {
-  const { entries, queues, isApplied, hasLostHeaders, nodeIds } = loss;
+  const { entries, queues, isApplied, isRebuildingQueues, hasLostHeaders, nodeIds } = loss;
   if (entries === '') return [`no replica of ${group} has found damaged log entries`];
   const rows = queues.map(({ topic, queueId, fromOffset, endOffset }) => [
     ...[topic, queueId, fromOffset, endOffset - 1, endOffset - fromOffset],
@@ -55,7 +55,7 @@ function lossLines(group: string, loss: Loss): readonly string[] {
   ];
   if (isApplied)
     lines.push(
-      `Lost: ${counted(count, 'message')}. Topics, consumer offsets, delayed messages and open transactions are intact.`,
+      `Lost: ${isRebuildingQueues ? 'at least ' : ''}${counted(count, 'message')}. Topics, consumer offsets, delayed messages and open transactions are intact.`,
     );
   else
     lines.push(
@@ -63,6 +63,10 @@ function lossLines(group: string, loss: Loss): readonly string[] {
       '- Messages at the end of a queue may be lost too. New messages then get their offsets.',
       '- Delayed messages, open transactions and configuration changes may be lost, and cannot be listed.',
       '- Later acknowledgments, recalls and transaction decisions are forgotten. Expect duplicates, and the delivery of recalled messages.',
+    );
+  if (isRebuildingQueues)
+    lines.push(
+      'The list is incomplete: the ConsumeQueues are still being rebuilt, and the rebuild cannot pass a damaged entry.',
     );
   if (hasLostHeaders)
     lines.push(

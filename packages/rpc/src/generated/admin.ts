@@ -8,11 +8,12 @@ export declare namespace adminProto {
   interface AcceptLossResponse {
     readonly result: AdminResult | null;
     /** The indexes of the lost log entries, such as "12,40-43". Empty if no damage is known. */ readonly entries: string;
-    /** The lost messages. The list may be incomplete unless `is_applied` is true. */ readonly queues: readonly LostOffsets[];
+    /** The lost messages. The list may be incomplete if `is_applied` is false, or `is_rebuilding_queues` is true. */ readonly queues: readonly LostOffsets[];
     /** Whether a replica has applied all the entries, so that only messages in queues are lost. */ readonly isApplied: boolean;
     /** Whether the types of some entries are unknown. */ readonly hasLostHeaders: boolean;
     /** The replicas that were asked for a copy. */ readonly nodeIds: readonly number[];
     /** The node ID of the replica that accepts the loss. */ readonly writerId: number;
+    /** Whether `queues` may lack offsets that a rebuild of the ConsumeQueues has not reached. */ readonly isRebuildingQueues: boolean;
   }
   interface AccessChange {
     readonly result: AdminResult | null;

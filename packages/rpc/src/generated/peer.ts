@@ -92,6 +92,7 @@ export declare namespace peerProto {
     /** This replica leads, and accepts writes. */ readonly isWritable: boolean;
     /** All members have responded that they have no intact copy. */ readonly hasAskedAll: boolean;
     /** A topic that a damaged, unapplied entry must have deleted or resized. */ readonly changedTopic: string;
+    /** The ConsumeQueues are behind `applied_index`, so `ranges` may lack offsets. */ readonly isRebuildingQueues: boolean;
   }
   interface GroupMember {
     readonly group: string;
