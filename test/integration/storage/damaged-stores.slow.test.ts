@@ -120,6 +120,12 @@ test('a leader with a damaged state store gets a snapshot from its successor', a
   });
   await expectResolved(cluster, victim, 'state');
   await cluster.converged();
+  // Without a third replica, no stall of its disk makes the new leader resign.
+  await cluster
+    .brokers()
+    .find((node) => node !== victim)!
+    .stop();
+  await cluster.leader();
   await cluster.run('raft', 'transfer', victim.group, '--to', String(victim.id));
   expect([await cluster.leader(), await countDelayed(cluster)]).toEqual([victim, TIMERS]);
 });

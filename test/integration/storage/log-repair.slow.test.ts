@@ -58,9 +58,19 @@ const findingsOf = (cluster: Cluster, pattern: RegExp): Promise<string> =>
     return pattern.test(transcript) && transcript;
   });
 
+/** Stops a follower. Each commit then needs the leader's disk, so no stall of it moves leadership. */
+async function stopFollower(cluster: Cluster): Promise<ClusterNode> {
+  const follower = await cluster.follower();
+  await follower.stop();
+  // This commit waits for the leader's earlier writes too.
+  await cluster.createTopic('later');
+  return follower;
+}
+
 test.each(PROTOCOLS)('a leader repairs an entry that a %s consumer needs', async (protocol) => {
   const cluster = await startCluster({ replicas: 3, nameserver: true, settings });
   await fill(cluster);
+  await stopFollower(cluster);
   const leader = await cluster.leader();
   flipBit(leader, 3);
   // The first read of the entry fails.
@@ -75,9 +85,8 @@ test.each(PROTOCOLS)('a leader repairs an entry that a %s consumer needs', async
 test('a leader repairs an entry that a rebuilt replica needs', async () => {
   const cluster = await startCluster({ replicas: 3, settings });
   await fill(cluster);
+  const rebuilt = await stopFollower(cluster);
   flipBit(await cluster.leader(), 3);
-  const rebuilt = await cluster.follower();
-  await rebuilt.stop();
   rmSync(rebuilt.dataDir, { recursive: true });
   await rebuilt.start();
   await expectAllMessages(cluster);
@@ -117,6 +126,8 @@ test('a rebuild of the ConsumeQueues waits for a damaged entry, which a restart 
   );
   await c.start();
   await expectAllMessages(cluster);
+  // Without a third replica, no stall of its disk makes the new leader resign.
+  await a.stop();
   await cluster.eventually('the rebuilt ConsumeQueues serve consumers', async () => {
     await cluster.run('raft', 'transfer', b.group, '--to', String(b.id));
     return (await cluster.leader()) === b;
