@@ -16,6 +16,8 @@ export interface FaultRecord {
   readonly reopenings: number;
   /** The last time that damage ceased to exist, and where it was. */
   readonly lastRepair: { readonly atMs: number; readonly store: DerivedStore | 'commitlog' } | null;
+  /** When tombstones last replaced damaged log entries; absent if they never did. */
+  readonly lastLossAtMs?: number;
   /** The last failed write or sync, or failed read of data that may be intact. */
   readonly lastError: { readonly atMs: number; readonly reason: string } | null;
 }

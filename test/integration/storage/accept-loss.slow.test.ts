@@ -98,6 +98,7 @@ test.each(TOPOLOGIES)('in %s, consumers wait until a loss is accepted', async (_
   await expectAllBut(cluster, [3]);
 
   expect(await cluster.run('audit')).toMatch(/AcceptLoss.*orders\/0:3-3/);
+  expect(await cluster.transcript('doctor')).toMatch(/note .*lost log entries.*accepted the loss/);
   for (const node of cluster.brokers()) {
     expect(await node.metric('raftmq_store_log_lost_entries_total')).toBe(1);
     const directory = join(node.dataDir, 'commitlog', 'quarantine');

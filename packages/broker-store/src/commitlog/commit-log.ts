@@ -99,6 +99,8 @@ export interface CommitLogOptions {
   readonly onDamage?: () => void;
   /** Called when a removed segment file was written again. */
   readonly onFileRestored?: () => void;
+  /** Called when tombstones have replaced damaged entries. */
+  readonly onLoss?: () => void;
   /** Called after each batch of entries was written, with its size. */
   readonly onWritten?: (sizeBytes: number) => void;
 }
@@ -499,7 +501,10 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     if (epoch !== this.#epoch || this.#closing !== null) return 0;
     await this.#overwrite(segment, fitting);
     if (epoch !== this.#epoch) return 0;
-    if (hasTombstone) this.#cold.clear();
+    if (hasTombstone) {
+      this.#cold.clear();
+      this.#options.onLoss?.();
+    }
     this.#damage.repaired(segment, fitting);
     return fitting.length;
   }

@@ -143,6 +143,10 @@ export class StorageFaults {
   /** For `CommitLogOptions.onFileRestored`. */
   readonly logFileRestored = (): void => this.#file.update(this.#repairOf('commitlog'));
 
+  /** For `CommitLogOptions.onLoss`. */
+  readonly lossAccepted = (): void =>
+    this.#file.update({ lastLossAtMs: Math.round(this.#options.clock.wallMs()) });
+
   /** For the `onReadFailure` of every store. */
   readonly readFailed = (failure: ReadFailure): void => {
     const { store, isDamage, message } = failure;

@@ -35,8 +35,17 @@ export function* storageFindings(vitals: StorageVitals): Iterable<HealthFinding>
 
 /** The recent faults that are over. */
 export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<HealthFinding> {
-  const { lastRepair, lastError } = record;
+  const { lastRepair, lastError, lastLossAtMs } = record;
   const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
+  if (lastLossAtMs !== undefined && nowMs - lastLossAtMs < NOTICE_MS) {
+    const time = timeOf(lastLossAtMs);
+    yield finding(
+      'loss-accepted',
+      { time },
+      `it gave up lost log entries at ${time}, because an operator accepted the loss`,
+      'run "raftmq audit" to see the lost offsets, and take a new backup',
+    );
+  }
   if (lastRepair !== null && nowMs - lastRepair.atMs < NOTICE_MS) {
     const [store, time] = [lastRepair.store, timeOf(lastRepair.atMs)];
     const what = `damage in its "${store}" directory was resolved at ${time}`;

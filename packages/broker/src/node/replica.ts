@@ -176,6 +176,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       tailLost: (last) => manifest.markLogUnverified(last),
     },
     onDamage: faults.logChanged,
+    onLoss: faults.lossAccepted,
     onFileRestored: faults.logFileRestored,
   });
   lifecycle.opened('commit log', async () => {

@@ -23,6 +23,7 @@ export const FINDING_PARAMETERS = {
   'state-damaged': ['reason'],
   rebuilding: ['store'],
   'damage-resolved': ['store', 'time'],
+  'loss-accepted': ['time'],
   'disk-error': ['reason', 'time'],
   'consumer-stuck': ['group', 'cause'],
   memory: [],

@@ -79,6 +79,10 @@ const PROBLEMS: Texts = {
     'Damage in the “{{store}}” directory was resolved at {{time}}.',
     '“{{store}}”目录中的损坏已于 {{time}} 处理完毕。',
   ],
+  'loss-accepted': [
+    'Lost log entries were given up at {{time}}, because an operator accepted the loss.',
+    '运维人员已接受数据丢失，丢失的日志条目已于 {{time}} 被放弃。',
+  ],
   'disk-error': [
     'A disk operation failed at {{time}}: {{reason}}',
     '磁盘操作于 {{time}} 失败：{{reason}}',
@@ -254,6 +258,10 @@ const REMEDIES: Texts = {
     '请保持该 Broker 组的其他副本运行，并启动已停止的副本。',
   ],
   'damage-resolved': CHECK_DISK,
+  'loss-accepted': [
+    'Run “raftmq audit” to see the lost offsets, and take a new backup.',
+    '请运行“raftmq audit”查看丢失的位点，并重新备份。',
+  ],
   'disk-error': CHECK_DISK,
   'consumer-stuck': ['The page of the group shows the cause.', '请在该分组的页面查看原因。'],
   memory: [
