@@ -103,6 +103,9 @@ export class LogRepair {
   /** Those of the current round, which are not asked again in it. */
   #silent = new Set<NodeId>();
 
+  /** A voter whose retention has deleted the damaged entry at `index`. */
+  #deletedBy: { readonly peer: NodeId; readonly index: number } | null = null;
+
   constructor(options: LogRepairOptions) {
     this.#options = options;
     this.#log = options.parts.log;
@@ -119,6 +122,16 @@ export class LogRepair {
     const { damage } = this.#log;
     if (damage.length === 0 && !this.isBlocking) return null;
     return { damage, isBlocking: this.isBlocking, silentPeers: this.#silentPeers };
+  }
+
+  /**
+   * A voter that is a better leader, because it has deleted an entry that no replica can repair. It
+   * sends a snapshot to a follower that needs the entry, and its consumers skip it as expired.
+   */
+  get successor(): NodeId | null {
+    const deleted = this.#deletedBy;
+    if (deleted === null || damageAt(this.#log, deleted.index) === undefined) return null;
+    return deleted.peer;
   }
 
   /** Call when the core exists. */
@@ -272,6 +285,7 @@ export class LogRepair {
    * @returns how many entries were repaired
    */
   async #repairFromSlave({ fromIndex, throughIndex }: DamagedRange): Promise<number> {
+    if (this.#slave === null || damageAt(this.#log, fromIndex) === undefined) return 0;
     const entries = await this.#fetchFromSlave(
       fromIndex,
       throughIndex,
@@ -298,6 +312,9 @@ export class LogRepair {
         await this.#discardFrom(index);
         break;
       } else {
+        const { voters } = this.#options.core();
+        const peer = voters.find((voter) => responses.get(voter)?.outcome === 'deleted');
+        if (peer !== undefined) this.#deletedBy = { peer, index };
         const hints = [...responses.values()].map(({ nextIndex }) => nextIndex);
         index = Math.min(...hints.filter((hint) => hint > index));
       }

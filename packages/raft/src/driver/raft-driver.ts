@@ -775,11 +775,15 @@ export class RaftDriver {
     this.#tickAtMs = Infinity;
     this.#input({ kind: 'tick' });
     const nowMs = this.#clock.monotonicMs();
+    const successor = this.#repair?.successor ?? null;
+    if (this.#resignation.reason !== 'no usable state')
+      this.#resignation.reason =
+        successor === null ? null : 'damaged entries that others have deleted';
     if (this.#running() && this.#resignation.isDue(this.#core!, nowMs)) {
       // Other replicas may be stuck at the same tombstone, so each gets its turn (R41).
       if (this.#applier.isAtLostEntry)
         this.#input({ kind: 'transfer', target: nextVoter(this.#core!) });
-      this.#input({ kind: 'transfer', target: null });
+      this.#input({ kind: 'transfer', target: successor });
     }
     if (this.#running() && this.#slowDisk.isDue(this.#core!.storeLagMs, nowMs)) {
       this.probe.slowDiskTransfers++;

@@ -8,7 +8,7 @@ import { type NodeId } from '../core/types.js';
  */
 export class Resignation {
   /** Why this replica is unfit to lead; null if it is fit. */
-  reason: 'no usable state' | null = null;
+  reason: 'no usable state' | 'damaged entries that others have deleted' | null = null;
   readonly #retryMs: number;
   readonly #logger: Logger;
   /** The time of the last attempt. */
