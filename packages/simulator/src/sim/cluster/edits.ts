@@ -297,6 +297,10 @@ export const sourceMutations = {
     'a master does not copy the entries that it lost from its slave',
     [REPAIR, 'await this.#restoreTail();', ';'],
   ),
+  'damaged-leader-stays': inDisks(
+    'a leader keeps leading with damage that only a snapshot can pass',
+    [REPAIR, 'return deleted.peer;', 'return null;'],
+  ),
   'retention-by-wall-clock': mutation(
     "retention measures segment age with the machine's wall clock",
     [

@@ -247,6 +247,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** Whether the node votes and counts toward quorums. While it is down, the last known value. */
   get takesPart(): boolean {
+    if (!this.nodeConfig.needsPeerRegistry) return true;
     return (
       this.nodeConfig.isReplicaStateSaved && (this.#peerRegistry?.participates ?? this.#takesPart)
     );
@@ -505,7 +506,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       },
       logRepair: {
         log,
-        markLogUnverified: () => manifest.markLogUnverified(null),
+        markLogUnverified: () => {
+          this.damagedThrough(log.lastIndex);
+          return manifest.markLogUnverified(null);
+        },
         reopen: () => this.#restartProcess(),
       },
       // As in the broker, a master that may have lost entries waits for its slave.
@@ -550,7 +554,14 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const { world, scenario } = this.#shared;
     world.schedule(scenario.core.minElectionTimeoutMs! / 2, simProcess, 'scrub', () => {
       if (this.#stopping) return;
-      log.verify(fromPosition, SCRUB_BYTES).then(
+      const verify = async (): Promise<number> => {
+        let at = Math.max(fromPosition, log.firstPosition);
+        const end = at + SCRUB_BYTES;
+        while (!this.#stopping && at < Math.min(end, log.durablePosition))
+          at = await log.verify(at, SCRUB_BYTES);
+        return at;
+      };
+      verify().then(
         (next) => this.#scrub(simProcess, log, next < log.durablePosition ? next : 0),
         (error: unknown) => this.#failed('no-crash', error),
       );
