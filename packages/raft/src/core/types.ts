@@ -197,7 +197,7 @@ export interface RepairResponse extends Routed {
    *   damaged  this replica's copy is damaged too
    *   deleted  retention has deleted the entry
    *   absent   this log has no entry of the anchor's term from `fromIndex` through the anchor
-   *   unknown  like `absent`, but this replica may have lost such an entry
+   *   unknown  like `absent`, but this replica may have acknowledged and lost such an entry
    */
   readonly outcome: 'entries' | 'damaged' | 'deleted' | 'absent' | 'unknown';
   /** Without entries: the first later index that this replica may have; 0 if there is none. */

@@ -26,6 +26,7 @@ export class RepairSource {
     if (fromIndex < log.firstIndex) return without('deleted', log.firstIndex);
     const index = this.#lastShared(request);
     if (index === 0) {
+      if (this.#contradicts(request)) return without('absent', 0);
       const mayHideAnchor = log.damage.some(
         (range) => range.throughIndex >= fromIndex && range.fromIndex <= request.anchorIndex,
       );
@@ -65,6 +66,18 @@ export class RepairSource {
       else index = (damageAt(log, index)?.fromIndex ?? index) - 1;
     }
     return 0;
+  }
+
+  /**
+   * Whether this log has an entry that a log with the anchor cannot have. No leader replaces a
+   * committed entry, so this replica did not help to commit the anchor, whatever it has lost.
+   */
+  #contradicts({ anchorIndex, anchorTerm }: RepairRequest): boolean {
+    const log = this.#log;
+    const index = Math.min(anchorIndex, log.lastIndex);
+    if (index < log.firstIndex || log.nextKnownIndex(index) !== index) return false;
+    const term = log.termAt(index);
+    return term > anchorTerm || (index === anchorIndex && term < anchorTerm);
   }
 
   /** @returns null if the first entry is damaged */

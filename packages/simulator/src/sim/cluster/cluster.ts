@@ -123,7 +123,10 @@ export class Cluster<A extends Application = Application> {
       const from = this.nodes[message.from - scenario.firstNodeId]!;
       // A hole can hide the terms and the membership on which any other message depends (R39).
       if (from.log?.isIncomplete === true && !message.kind.startsWith('repair-'))
-        world.report('repair-comes-first', `n${from.id} sends ${message.kind} with a hole in its log`);
+        world.report(
+          'repair-comes-first',
+          `n${from.id} sends ${message.kind} with a hole in its log`,
+        );
       for (const invariant of this.#invariants) invariant.sent?.(message, from);
     };
   }
@@ -214,6 +217,7 @@ export class Cluster<A extends Application = Application> {
     const within = (done: () => boolean): Promise<void> =>
       world.run(() => world.nowMs >= deadlineMs || done());
     await within(() => this.#leader() !== null);
+    if (this.#leader() === null && this.#mustAwaitOperator()) return;
     if (this.#leader() === null) this.#notConverged('no writable leader was elected');
     const undone = await this.load.finish(() => this.#leader(), within);
     if (undone !== null) this.#notConverged(undone);
@@ -229,6 +233,26 @@ export class Cluster<A extends Application = Application> {
     await within(() => this.#leader() !== null && this.#settled());
     if (!this.#settled()) this.#notConverged('a restarted replica did not catch up');
     this.#sameDigests();
+  }
+
+  /**
+   * Whether a replica reports that nobody has a copy of an uncommitted entry, while a majority has
+   * damage or has lost entries. No replica can then know that the entry was not committed.
+   */
+  #mustAwaitOperator(): boolean {
+    const states = this.nodes.flatMap(({ driver }) => driver?.status() ?? []);
+    const doubtful = states.filter(
+      ({ repair, recovery }) => repair !== null || recovery !== 'none',
+    );
+    return (
+      2 * doubtful.length > this.nodes.length &&
+      this.nodes.some(({ driver, log, chain }) => {
+        const repair = driver?.status().repair;
+        const index =
+          repair?.silentPeers?.length === 0 ? repair.damage[0]?.throughIndex : undefined;
+        return index !== undefined && log!.nextKnownIndex(index) > this.committed.heldBy(chain);
+      })
+    );
   }
 
   /** Restarts one process from its disk. */
