@@ -29,6 +29,17 @@ test.each([
   expect(stdout).not.toMatch(/(Reference|Type)Error/);
 });
 
+test('bugs that lose or keep damaged log entries are found', async () => {
+  const names = [
+    'torn-tail-trusted',
+    'lost-entry-ignored',
+    'incomplete-log-used',
+    'damage-forgotten',
+  ];
+  const { stdout, stderr } = await inject(names.join(), 200);
+  expect(stdout + stderr).toContain(`${names.length} of ${names.length} found`);
+});
+
 test('bugs that stall a group with slow or hanging disks are found', async () => {
   const names = [
     'timer-runs-while-saving',
