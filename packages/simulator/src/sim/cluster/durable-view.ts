@@ -41,8 +41,11 @@ export class DurableView {
     this.#voteDirectory = voteDirectory;
   }
 
-  /** Whether `entry` would survive a power loss now; with ASYNC_FLUSH, a process kill. */
-  holds(entry: Entry): boolean {
+  /**
+   * Whether `entry` would survive a power loss now; with ASYNC_FLUSH, a process kill.
+   * @param isCacheEnough whether to ask only if a read returns it
+   */
+  holds(entry: Entry, isCacheEnough = !this.#flushed): boolean {
     const segment = this.#segmentOf(entry.position);
     if (segment === null) return false;
     const { start, path } = segment;
@@ -52,9 +55,9 @@ export class DurableView {
     );
     if (this.#headSizeBytes === null) return false;
     const offset = this.#headSizeBytes + entry.position - start;
-    return this.#flushed
-      ? this.#disk.isDurable(path, offset, entry.frame)
-      : this.#disk.isWritten(path, offset, entry.frame);
+    return isCacheEnough
+      ? this.#disk.isWritten(path, offset, entry.frame)
+      : this.#disk.isDurable(path, offset, entry.frame);
   }
 
   /** The term and vote that a restart after a power loss would find. */

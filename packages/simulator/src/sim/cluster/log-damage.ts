@@ -78,10 +78,11 @@ export class LogDamage {
     return true;
   }
 
-  /** Whether the node's disk has every entry of its log, from `fromIndex` on. */
-  isIntact(node: SimNode, fromIndex = 0): boolean {
-    const written = node.heldEntries().filter(({ index }) => index >= fromIndex);
-    return written.every((entry) => !node.mayBeDamaged(entry.index) || node.durable.holds(entry));
+  /** Whether the node's disk has every entry of its log. */
+  isIntact(node: SimNode): boolean {
+    return node
+      .heldEntries()
+      .every((entry) => !node.mayBeDamaged(entry.index) || node.durable.holds(entry));
   }
 
   /** The scrub must find the remaining damage, and every log must get its original bytes back. */
@@ -89,8 +90,13 @@ export class LogDamage {
     const world = this.#world;
     // No repair is due for what retention has deleted on the other nodes.
     const firstIndex = Math.max(...this.#nodes.map(({ log }) => log?.firstIndex ?? 0));
+    // After a failed sync, the page cache hides damage from the scrub until it drops the page.
+    const isUnrepaired = (node: SimNode, entry: Entry): boolean =>
+      entry.index >= firstIndex &&
+      node.mayBeDamaged(entry.index) &&
+      !node.durable.holds(entry, true);
     const damaged = (): SimNode | undefined =>
-      this.#nodes.find((node) => !this.isIntact(node, firstIndex));
+      this.#nodes.find((node) => node.heldEntries().some((entry) => isUnrepaired(node, entry)));
     for (const deadlineMs = world.nowMs + livenessMs; damaged() !== undefined;) {
       if (world.nowMs > deadlineMs)
         world.violate('logs-repaired', `the log of n${damaged()!.id} stays damaged`);
