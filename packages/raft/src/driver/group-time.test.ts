@@ -59,7 +59,7 @@ test('a replica that starts with a wrong clock and is elected at once adopts the
   group.links.set(`${first}>${1 - first}`, new NarrowLink(0.001));
   leader.driver.propose(new TestProposal());
   await group.settle();
-  c.log.logVerification.append(leader.log.read(1, leader.log.lastIndex, Infinity));
+  c.log.memory.append(leader.log.read(1, leader.log.lastIndex, Infinity));
   group.cut.add(first);
   await c.driver.start();
   await group.until(() => c.driver.role.writable);

@@ -62,7 +62,7 @@ describe('a running replica', () => {
 
   it('applies a damaged entry after its repair', async () => {
     const group = new Group(3, {}, { term: 1, votedFor: null });
-    for (const { log } of group.members) log.logVerification.append(entriesOfTerms([1, 1, 1]));
+    for (const { log } of group.members) log.memory.append(entriesOfTerms([1, 1, 1]));
     const [damaged] = group.members as [Member];
     damaged.log.damagedIndex = 2;
     await group.startAndElect();
@@ -80,7 +80,7 @@ describe('a replica with an incomplete log', () => {
     }));
     const group = new Group(3, {}, { term: 2, votedFor: null }, [], stores);
     logs.forEach((terms, id) =>
-      group.members[id]!.log.logVerification.append(entriesOfTerms(terms)),
+      group.members[id]!.log.memory.append(entriesOfTerms(terms)),
     );
     const [member] = group.members as [Member];
     damage(member, logs[0]!.length);

@@ -80,7 +80,7 @@ describe('RaftDriver: proposals', () => {
     await group.settle();
     expect(first.outcome).toBe('committed');
     expect(log.lastIndex).toBe(3);
-    expect(log.logVerification.at(3).recordCount).toBe(2);
+    expect(log.memory.at(3).recordCount).toBe(2);
     log.disk.finish();
     await group.settle();
     expect(later.map((proposal) => proposal.outcome)).toEqual(['committed', 'committed']);
@@ -273,7 +273,7 @@ describe('RaftDriver: the disk', () => {
           message.matchIndex >= index,
       ),
     ).toEqual([]);
-    expect(slow.log.logVerification.termAt(index)).toBe(term);
+    expect(slow.log.memory.termAt(index)).toBe(term);
   });
 
   it('commits on the followers alone while its own disk is stuck', async () => {
@@ -343,15 +343,15 @@ describe('RaftDriver: the disk', () => {
       leader.driver.propose(new TestProposal());
       await source.settle();
     }
-    const { entries } = leader.log.logVerification;
+    const { entries } = leader.log.memory;
     expect(entries).toHaveLength(5);
     const saved = { term: 1, votedFor: null };
     // The first one has all and has applied it; the others lost the end, and elect without the first one.
     const group = new Group(3, {}, saved, [5, 5, 0]);
     const [first, second, third] = group.members as [Member, Member, Member];
-    first.log.logVerification.append(entries);
-    second.log.logVerification.append(entries.slice(0, 3));
-    third.log.logVerification.append(entries);
+    first.log.memory.append(entries);
+    second.log.memory.append(entries.slice(0, 3));
+    third.log.memory.append(entries);
     group.cut.add(0);
     await group.start();
     await group.until(() => third.driver.role.writable);
@@ -361,15 +361,15 @@ describe('RaftDriver: the disk', () => {
 
     const logUnverified = new Group(3, {}, saved, [5]);
     const members = logUnverified.members;
-    members[0]!.log.logVerification.append(entries);
-    for (const other of members.slice(1)) other.log.logVerification.append(entries.slice(0, 3));
+    members[0]!.log.memory.append(entries);
+    for (const other of members.slice(1)) other.log.memory.append(entries.slice(0, 3));
     logUnverified.cut.add(0);
     await logUnverified.start();
     await logUnverified.until(() => members.slice(1).some(({ driver }) => driver.role.writable));
     logUnverified.cut.clear();
     await logUnverified.pass(3000);
     expect(members[0]!.fatals).toMatchObject([{ code: 'LOG_CORRUPTED' }]);
-    expect(members[0]!.log.logVerification.entries).toHaveLength(5);
+    expect(members[0]!.log.memory.entries).toHaveLength(5);
   });
 
   it('starts in the term of its log when the saved one is older', async () => {
@@ -377,7 +377,7 @@ describe('RaftDriver: the disk', () => {
     const source = new Group(1, {}, { term: 6, votedFor: null });
     await source.startAndElect();
     const [member] = group.members;
-    member!.log.logVerification.append(source.members[0]!.log.logVerification.entries);
+    member!.log.memory.append(source.members[0]!.log.memory.entries);
     await group.startAndElect();
     expect(source.members[0]!.driver.role.term).toBe(7);
     expect(member!.driver.role.term).toBe(8);
@@ -505,7 +505,7 @@ describe('RaftDriver: roles, reads and time', () => {
       await group.settle();
     }
     const late = new Group(1, { applySliceBytes: 4096 });
-    late.members[0]!.log.logVerification.append(group.members[0]!.log.logVerification.entries);
+    late.members[0]!.log.memory.append(group.members[0]!.log.memory.entries);
     await late.startAndElect();
     expect(late.members[0]!.machine.appliedIndex).toBe(machine.appliedIndex + 1);
     expect(late.members[0]!.machine.runs).toBeGreaterThanOrEqual(20); // Two entries of 4 KiB fill a slice.

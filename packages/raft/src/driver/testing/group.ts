@@ -53,7 +53,7 @@ class HeldDisk {
 
 /** A log in memory whose appends become durable when its disk says so. */
 class HeldLog implements LogStorage, RepairableLog {
-  readonly logVerification = new MemoryLog();
+  readonly memory = new MemoryLog();
   readonly disk: HeldDisk;
   /** Refuses appends without effect, as a log does that failed in the background. */
   refuses = false;
@@ -70,35 +70,35 @@ class HeldLog implements LogStorage, RepairableLog {
   }
 
   get firstIndex(): number {
-    return this.logVerification.firstIndex;
+    return this.memory.firstIndex;
   }
 
   get lastIndex(): number {
-    return this.logVerification.lastIndex;
+    return this.memory.lastIndex;
   }
 
   get endPosition(): number {
-    return this.logVerification.endPosition;
+    return this.memory.endPosition;
   }
 
   get lastStoreTimestampMs(): number {
-    return this.logVerification.lastStoreTimestampMs;
+    return this.memory.lastStoreTimestampMs;
   }
 
   get membership(): Membership | null {
-    return this.logVerification.membership;
+    return this.memory.membership;
   }
 
   termAt(index: number): number {
-    return this.logVerification.termAt(index);
+    return this.memory.termAt(index);
   }
 
   firstIndexOfTermAt(index: number): number {
-    return this.logVerification.firstIndexOfTermAt(index);
+    return this.memory.firstIndexOfTermAt(index);
   }
 
   read(fromIndex: number, throughIndex: number, bytesMax: number): readonly Entry[] {
-    const entries = this.logVerification.read(fromIndex, throughIndex, bytesMax);
+    const entries = this.memory.read(fromIndex, throughIndex, bytesMax);
     const entry = entries[0]!;
     if (fromIndex > this.damagedIndex) return entries;
     if (fromIndex < this.damagedIndex) return entries.slice(0, this.damagedIndex - fromIndex);
@@ -123,7 +123,7 @@ class HeldLog implements LogStorage, RepairableLog {
   }
 
   async repair([entry]: readonly Entry[]): Promise<number> {
-    if (!entry!.frame.equals(this.logVerification.entries[this.damagedIndex - 1]!.frame))
+    if (!entry!.frame.equals(this.memory.entries[this.damagedIndex - 1]!.frame))
       throw new Error(`entry ${this.damagedIndex} is overwritten by another entry`);
     this.damagedIndex = 0;
     this.damage = [];
@@ -137,7 +137,7 @@ class HeldLog implements LogStorage, RepairableLog {
 
   append(entries: readonly Entry[]): Promise<void> {
     if (this.refuses) return Promise.reject(new Error('the log failed before'));
-    this.logVerification.append(entries);
+    this.memory.append(entries);
     return this.disk.job();
   }
 
