@@ -60,6 +60,13 @@ describe('a running replica', () => {
     expect(group.members.flatMap(({ requests, fatals }) => [...requests, ...fatals])).toEqual([]);
   });
 
+  it('transfers leadership to a replica whose retention has deleted the entry', async () => {
+    const [group, leader, intact] = await withLaggingMember();
+    intact.log.memory.compactThrough(4);
+    damage(leader, 3);
+    await group.until(() => intact.driver.role.writable);
+  });
+
   it('applies a damaged entry after its repair', async () => {
     const group = new Group(3, {}, { term: 1, votedFor: null });
     for (const { log } of group.members) log.memory.append(entriesOfTerms([1, 1, 1]));
@@ -79,9 +86,7 @@ describe('a replica with an incomplete log', () => {
       markLogVerified: async () => undefined,
     }));
     const group = new Group(3, {}, { term: 2, votedFor: null }, [], stores);
-    logs.forEach((terms, id) =>
-      group.members[id]!.log.memory.append(entriesOfTerms(terms)),
-    );
+    logs.forEach((terms, id) => group.members[id]!.log.memory.append(entriesOfTerms(terms)));
     const [member] = group.members as [Member];
     damage(member, logs[0]!.length);
     member.log.isIncomplete = true;
