@@ -190,11 +190,15 @@ export const damageFaults: FaultKinds<Machine> = {
       const { victim, cluster, env } = context;
       await scrubUntilIntact(context);
       const [{ from }] = (await committedRanges(context, 1)) as [Range];
+      const others = machinesOf(context).filter((machine) => machine !== victim);
+      // A broker would repair a recent entry from its own cache.
+      for (const machine of others) {
+        await machine.stop();
+        await context.recover();
+      }
       await victim.kill();
       // The first byte of an entry is not zero, so both kinds of damage change it.
-      const places = machinesOf(context)
-        .filter((machine) => machine !== victim)
-        .map((machine) => inLog(machine, { from, end: from + 1 }));
+      const places = others.map((machine) => inLog(machine, { from, end: from + 1 }));
       const parts = damageAll(places, context.random);
       await until('a scrub', env.timeoutMs, () => cluster.scrub!());
       await context.hold();
