@@ -13,8 +13,10 @@ export interface QueueClaim {
 /** Clients renew their locks every 20 s and stop consuming 30 s after the last renewal. */
 const OWNED_MS = 60_000;
 const LOCKS_MAX = 100_000;
-/** The timeout for informing followers; the client's own timeout is 1 s. */
-const NOTE_TIMEOUT_MS = 300;
+/** How long a response waits for the followers; the client's own timeout is 1 s. */
+const NOTE_WAIT_MS = 300;
+/** A slower follower is still informed after the response. */
+const NOTE_TIMEOUT_MS = 3_000;
 
 /**
  * Queue locks of orderly remoting consumers (LOCK_BATCH_MQ). The leader grants a lock and informs
@@ -93,7 +95,13 @@ export class OrderlyLockTable {
   async #publish(decision: QueueClaim & { readonly owns: boolean }): Promise<void> {
     if (decision.queues.length === 0) return;
     this.note(decision);
-    await this.#peers.askOthers('NoteQueueOwner', decision, NOTE_TIMEOUT_MS);
+    await new Promise<unknown>((resolve, reject) => {
+      const cancel = this.#clock.setTimer(NOTE_WAIT_MS, () => resolve(null));
+      this.#peers
+        .askOthers('NoteQueueOwner', decision, NOTE_TIMEOUT_MS)
+        .finally(cancel)
+        .then(resolve, reject);
+    });
   }
 
   #expire(): void {

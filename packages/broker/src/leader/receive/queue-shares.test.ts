@@ -51,6 +51,18 @@ test('a lock keeps a queue for as long as its owner may consume, and no longer',
   expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);
 });
 
+test('a lock holds although it arrives before this replica has applied the creation of its topic', async () => {
+  const { shares, metadata } = fixture.service;
+  await metadata.deleteTopic('T');
+  shares.locked(QUEUE, true);
+  await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  await fixture.send('a');
+  expect(await fixture.receive()).toEqual([]);
+  shares.locked(QUEUE, false);
+  await fixture.clock.advance(HOLD_MS + 1);
+  expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);
+});
+
 test('in a shared topic a pull returns within the hold time, so that the consumer stays active', async () => {
   await fixture.receive();
   expect(await pull(0, 20_000)).toEqual({ bodies: [], next: 0 });

@@ -68,6 +68,8 @@ export class QueueShares {
   readonly #groups = new Map<string, Map<string, TopicShares>>();
   /** When the last lock on a queue of `group/topic` expires, oldest first. */
   readonly #orderlyUntilMs = new Map<string, number>();
+  /** The same for `group/topic/queueId`, if this replica did not know the queue or the member yet. */
+  readonly #earlyLocksUntilMs = new Map<string, number>();
   readonly #startedAtMs: number;
   #changed: (group: string) => void = () => undefined;
 
@@ -125,7 +127,11 @@ export class QueueShares {
     const untilMs = Math.max(nowMs, call.deadlineMs) + RECEIVER_HOLDS * settings.pulledQueueHoldMs;
     shares.sharedUntilMs = Math.max(shares.sharedUntilMs, untilMs + CATCH_UP_MS);
     if (call.request.isRemoting !== true) this.#noteReceiver(shares, call, nowMs, untilMs);
-    return (queueId) => endOf(shares.holds[queueId]) - nowMs;
+    const early = this.#earlyLocksUntilMs;
+    if (early.size === 0) return (queueId) => endOf(shares.holds[queueId]) - nowMs;
+    const earlyEndOf = (queueId: number): number =>
+      early.get(`${call.group}/${call.topic}/${queueId}`) ?? -Infinity;
+    return (queueId) => Math.max(endOf(shares.holds[queueId]), earlyEndOf(queueId)) - nowMs;
   }
 
   /** Renews the hold on a queue that a remoting consumer has just used. */
@@ -136,11 +142,14 @@ export class QueueShares {
 
   /** Called on every replica when an orderly remoting consumer locks or unlocks a queue. */
   locked(queue: GroupQueue, isLocked: boolean): void {
-    if (isLocked) this.#noteOrderly(`${queue.group}/${queue.topic}`);
+    if (isLocked) this.#noteLock(this.#orderlyUntilMs, `${queue.group}/${queue.topic}`);
     const shares = this.#of(queue.group, queue.topic);
     const hold = shares === undefined ? null : this.#hold(shares, queue);
-    if (hold === null) return;
-    hold.lockedUntilMs = isLocked ? this.#options.clock.monotonicMs() + LOCKED_MS : 0;
+    const key = `${queue.group}/${queue.topic}/${queue.queueId}`;
+    if (hold === null && isLocked) return this.#noteLock(this.#earlyLocksUntilMs, key);
+    this.#earlyLocksUntilMs.delete(key);
+    if (hold !== null)
+      hold.lockedUntilMs = isLocked ? this.#options.clock.monotonicMs() + LOCKED_MS : 0;
     if (!isLocked) this.#options.polls.wake(queue.topic, queue.group);
   }
 
@@ -197,14 +206,14 @@ export class QueueShares {
     return { ...result, records: result.records.filter(isLeft) };
   }
 
-  #noteOrderly(key: string): void {
+  #noteLock(locksUntilMs: Map<string, number>, key: string): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [other, untilMs] of this.#orderlyUntilMs) {
+    for (const [other, untilMs] of locksUntilMs) {
       if (untilMs > nowMs) break;
-      this.#orderlyUntilMs.delete(other);
+      locksUntilMs.delete(other);
     }
-    this.#orderlyUntilMs.delete(key);
-    this.#orderlyUntilMs.set(key, nowMs + LOCKED_MS);
+    locksUntilMs.delete(key);
+    locksUntilMs.set(key, nowMs + LOCKED_MS);
   }
 
   /** @returns null when there is no such queue */
