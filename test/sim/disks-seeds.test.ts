@@ -18,3 +18,7 @@ it('seed 7: a master that has lost several batches copies them from its slave', 
 it('seed 351: a master repairs a hole from a slave that lacks the entry after it', async () => {
   await expectClean('disks', 351);
 });
+
+it('seed 2776207262007: a driver that is stopped while it starts does not run', async () => {
+  await expectClean('disks', 2776207262007);
+});

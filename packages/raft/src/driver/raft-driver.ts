@@ -196,6 +196,7 @@ export class RaftDriver {
     const { id, voters, random, config, replicaState, logVerification } = this.#options;
     const log = this.#log;
     const hardState = withLogTerm(await this.#options.hardState.load(), log);
+    if (this.#isStopped()) return;
     // Do not pass the applied index: after a power loss, the log may end before it until a leader
     // resends the entries.
     this.#core = new RaftCore({
@@ -239,7 +240,7 @@ export class RaftDriver {
    * proposals with "stopped" and sealed ones with "unknown". Resolves when no write is in flight.
    */
   async stop(): Promise<void> {
-    if (this.#state === 'stopped' || this.#state === 'stopping') return;
+    if (this.#isStopped()) return;
     const dead = this.#state === 'dead';
     this.#state = 'stopping';
     this.#cancelTick();
@@ -551,6 +552,10 @@ export class RaftDriver {
 
   #running(): boolean {
     return this.#state === 'running';
+  }
+
+  #isStopped(): boolean {
+    return this.#state === 'stopping' || this.#state === 'stopped';
   }
 
   /** Whether the core runs. While it must not, the replica only repairs its log and those of peers. */

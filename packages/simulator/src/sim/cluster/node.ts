@@ -529,6 +529,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#driver = driver;
     application.attach(driver);
     await driver.start();
+    if (this.#stopping) return;
     application.started();
     if (this.#appended !== null) this.#scrub(simProcess, log, 0);
   }
