@@ -385,7 +385,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'raft accept-loss',
-      summary: 'List the messages of which no intact copy is left, and continue without them',
+      summary: 'List the messages that have no intact copy, and continue without them',
       example: 'raftmq raft accept-loss broker-a --dry-run',
       load: async () => (await import('./accept-loss.js')).raftAcceptLossCommand,
     },

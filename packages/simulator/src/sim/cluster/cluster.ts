@@ -236,7 +236,7 @@ export class Cluster<A extends Application = Application> {
   }
 
   /**
-   * Whether a replica reports that nobody has a copy of an uncommitted entry, while a majority has
+   * Whether a replica reports that no replica has a copy of an uncommitted entry, while a majority has
    * damage or has lost entries. No replica can then know that the entry was not committed.
    */
   #mustAwaitOperator(): boolean {
