@@ -22,3 +22,7 @@ it('seed 351: a master repairs a hole from a slave that lacks the entry after it
 it('seed 2776207262007: a driver that is stopped while it starts does not run', async () => {
   await expectClean('disks', 2776207262007);
 });
+
+it('seed 1202: a replica takes part again after retention has deleted its hole', async () => {
+  await expectClean('disks', 1202);
+});

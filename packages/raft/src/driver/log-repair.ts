@@ -172,7 +172,8 @@ export class LogRepair {
   }
 
   get #hasWork(): boolean {
-    return this.#log.damage.length > 0 || this.#tailSource !== null;
+    // Retention may have deleted the last hole of an incomplete log, which must then be reopened.
+    return this.#log.damage.length > 0 || this.#log.isIncomplete || this.#tailSource !== null;
   }
 
   /** The slave, if this replica is a master. Its log is a prefix of this log as it was (R33). */

@@ -131,7 +131,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'torn-tail-trusted': 4,
   'lost-entry-ignored': 12,
   'incomplete-log-used': 1,
-  'discarded-unproven': 31,
+  'discarded-unproven': 39,
   'damaged-leader-stays': 2,
   'damage-forgotten': 7,
   'decommissioned-too-soon': 2,
