@@ -26,3 +26,7 @@ it('seed 2776207262007: a driver that is stopped while it starts does not run', 
 it('seed 1202: a replica takes part again after retention has deleted its hole', async () => {
   await expectClean('disks', 1202);
 });
+
+it('seed 1362: a snapshot replaces damage that is only partly applied, and deleted elsewhere', async () => {
+  await expectClean('disks', 1362);
+});

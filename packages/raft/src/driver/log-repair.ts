@@ -406,11 +406,16 @@ export class LogRepair {
    */
   #isUnneeded(index: number, responses: Responses): boolean {
     const { voters, commitIndex } = this.#options.core();
-    if (this.#isStopped || damageAt(this.#log, index)?.fromIndex !== index) return false;
-    const isApplied = index <= this.#options.appliedIndex();
+    const range = damageAt(this.#log, index);
+    if (this.#isStopped || range?.fromIndex !== index) return false;
+    const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
+    const isApplied = index < firstUnapplied;
     const lacking = voters.filter((voter) => {
-      const outcome = responses.get(voter)?.outcome;
-      if (outcome === 'deleted') return this.#log.isIncomplete || !isApplied;
+      const { outcome, nextIndex = 0 } = responses.get(voter) ?? {};
+      if (outcome === 'deleted')
+        return (
+          this.#log.isIncomplete || firstUnapplied < Math.min(range.throughIndex + 1, nextIndex)
+        );
       return outcome === 'absent' && !isApplied && index > commitIndex;
     });
     return voters.length > 0 && lacking.length >= majority(voters.length);

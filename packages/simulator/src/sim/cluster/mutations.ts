@@ -141,7 +141,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'disk-errors-ignored': 0,
   'early-ack-unsynced': 1,
   'every-term-saved': 187,
-  'failed-read-ignored': 89,
+  'failed-read-ignored': 151,
   'filling-forgotten': 259,
   'fired-timers-kept': 2,
   'half-is-enough': 0,
