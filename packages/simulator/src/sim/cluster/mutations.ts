@@ -132,7 +132,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'lost-entry-ignored': 12,
   'incomplete-log-used': 1,
   'discarded-unproven': 39,
-  'damaged-leader-stays': 2,
+  'damaged-leader-stays': 1872,
   'damage-forgotten': 7,
   'decommissioned-too-soon': 2,
   'deleted-topics-kept': 2,
