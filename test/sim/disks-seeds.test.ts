@@ -30,3 +30,7 @@ it('seed 1202: a replica takes part again after retention has deleted its hole',
 it('seed 1362: a snapshot replaces damage that is only partly applied, and deleted elsewhere', async () => {
   await expectClean('disks', 1362);
 });
+
+it('seed 9000029: retention deletes the damage that is about to be discarded', async () => {
+  await expectClean('disks', 9000029);
+});

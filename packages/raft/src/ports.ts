@@ -75,7 +75,8 @@ export interface RepairableLog {
    */
   repair(entries: readonly Entry[]): Promise<number>;
   /**
-   * Durably truncates the log from the first index of a damaged range.
+   * Durably truncates the log from the first index of a damaged range. Does nothing if retention
+   * has deleted that entry meanwhile.
    * @throws MqError DISK_FAILED; the process must stop (R25)
    */
   discardFrom(index: number): Promise<void>;

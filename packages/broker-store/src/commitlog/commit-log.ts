@@ -538,7 +538,7 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
 
   discardFrom(index: number): Promise<void> {
     if (this.#writer.failure !== null) return Promise.reject(this.#writer.failure);
-    this.#truncateFrom(index, this.lastStoreTimestampMs);
+    if (index >= this.firstIndex) this.#truncateFrom(index, this.lastStoreTimestampMs);
     return this.makeDurable();
   }
 
