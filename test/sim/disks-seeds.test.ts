@@ -34,3 +34,7 @@ it('seed 1362: a snapshot replaces damage that is only partly applied, and delet
 it('seed 9000029: retention deletes the damage that is about to be discarded', async () => {
   await expectClean('disks', 9000029);
 });
+
+it('seed 9000162: a replica acknowledges no entry that it has discarded', async () => {
+  await expectClean('disks', 9000162);
+});

@@ -631,6 +631,8 @@ export class RaftDriver {
   }
 
   #send(messages: readonly Message[]): void {
+    // A response that waited for a sync may acknowledge entries that the repair has discarded.
+    if (this.#repair?.isBlocking === true) return;
     for (const message of messages) {
       if (this.#recovery.holds(message)) continue;
       this.#transport.send(message);
