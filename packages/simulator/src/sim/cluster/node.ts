@@ -325,7 +325,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       if (simProcess.alive) this.#die('stopped', true);
     };
     stopped().catch((error: unknown) => {
-      if (simProcess.alive) this.#failed('clean-stop', error);
+      if (!simProcess.alive) return;
+      // A failed read ends the last checkpoint, and the process exits without it.
+      if (application.handles?.(error) === true) this.#die('stopped', true);
+      else this.#failed('clean-stop', error);
     });
   }
 
