@@ -388,6 +388,7 @@ export class MessagingService implements Messaging, StateListener {
   applied(effects: ApplyEffects): void {
     for (const group of effects.groupsDeleted) {
       this.#receiver.forgetGroup(group);
+      this.shares.forgetGroup(group);
       this.#cursors.groupDeleted(group);
       this.#groupDeleted(group);
     }

@@ -63,6 +63,18 @@ test('a lock holds although it arrives before this replica has applied the creat
   expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);
 });
 
+test('a recreated topic inherits no lock', async () => {
+  const { shares, metadata } = fixture.service;
+  const topic = { name: 'T', type: 'NORMAL', queues: 1, permission: 6 } as const;
+  await metadata.deleteTopic('T');
+  shares.locked(QUEUE, true);
+  await metadata.putTopic(topic);
+  await metadata.deleteTopic('T');
+  await metadata.putTopic(topic);
+  await fixture.send('a');
+  expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);
+});
+
 test('in a shared topic a pull returns within the hold time, so that the consumer stays active', async () => {
   await fixture.receive();
   expect(await pull(0, 20_000)).toEqual({ bodies: [], next: 0 });

@@ -93,6 +93,11 @@ export class QueueShares {
 
   forgetTopic(topic: string): void {
     for (const topics of this.#groups.values()) topics.delete(topic);
+    this.#forgetEarlyLocks((key) => key.includes(`/${topic}/`));
+  }
+
+  forgetGroup(group: string): void {
+    this.#forgetEarlyLocks((key) => key.startsWith(`${group}/`));
   }
 
   /** Called when a gRPC consumer leaves a consumer group, or (with null) all groups. */
@@ -204,6 +209,11 @@ export class QueueShares {
     const isLeft = (record: Buffer): boolean =>
       state?.isConsumed(storedQueueOffset(record)) !== true;
     return { ...result, records: result.records.filter(isLeft) };
+  }
+
+  #forgetEarlyLocks(isDeleted: (key: string) => boolean): void {
+    for (const key of this.#earlyLocksUntilMs.keys())
+      if (isDeleted(key)) this.#earlyLocksUntilMs.delete(key);
   }
 
   #noteLock(locksUntilMs: Map<string, number>, key: string): void {
