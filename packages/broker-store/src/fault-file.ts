@@ -18,6 +18,8 @@ export interface FaultRecord {
   readonly lastRepair: { readonly atMs: number; readonly store: DerivedStore | 'commitlog' } | null;
   /** When tombstones last replaced damaged log entries; absent if they never did. */
   readonly lastLossAtMs?: number;
+  /** When the replica was last elected with a log that may lack acknowledged entries. */
+  readonly lastPossibleLossAtMs?: number;
   /** The last failed write or sync, or failed read of data that may be intact. */
   readonly lastError: { readonly atMs: number; readonly reason: string } | null;
 }

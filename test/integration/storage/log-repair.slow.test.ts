@@ -73,9 +73,11 @@ test.each(PROTOCOLS)('a leader repairs an entry that a %s consumer needs', async
   await stopFollower(cluster);
   const leader = await cluster.leader();
   flipBit(leader, 3);
-  // The first read of the entry fails.
+  // The first read of the entry fails, and the client may retry it.
   const client = messagingClient(cluster, protocol);
-  await client.consume('orders', BODIES.length, { group: 'first' }).catch(() => undefined);
+  const first = await client.consume('orders', BODIES.length, { group: 'first' }).catch(String);
+  if (typeof first === 'string') expect(first).toMatch(/try again/);
+  else expect(first).toEqual(BODIES);
   await cluster.eventually('the entry is repaired', () => isIntact(leader));
   expect(await client.consume('orders', BODIES.length)).toEqual(BODIES);
   expect(await cluster.leader()).toBe(leader);
@@ -152,6 +154,24 @@ test('a replica that lost the end of its log waits for the replica that has it',
   );
   await c.start();
   await expectAllMessages(cluster);
+});
+
+test('doctor reports that all replicas lost the end of their logs, also after a restart', async () => {
+  const cluster = await startCluster({ replicas: 3, settings });
+  await fill(cluster);
+  await stopAll(cluster);
+  for (const node of cluster.brokers()) {
+    const { path, at } = locate(node, 41)!;
+    truncateSync(path, at);
+    rmSync(join(node.dataDir, 'state'), { recursive: true });
+  }
+  for (let starts = 0; starts < 2; starts++) {
+    await Promise.all(cluster.brokers().map((node) => node.start()));
+    await cluster.ready();
+    await cluster.converged();
+    expect(await cluster.transcript('doctor')).toContain('acknowledged messages may be lost');
+    await stopAll(cluster);
+  }
 });
 
 test('a replica that lost the entries that made others voters does not lead alone', async () => {

@@ -147,6 +147,10 @@ export class StorageFaults {
   readonly lossAccepted = (): void =>
     this.#file.update({ lastLossAtMs: Math.round(this.#options.clock.wallMs()) });
 
+  /** For `RaftDriverOptions.onPossibleLoss`. */
+  readonly lossPossible = (): void =>
+    this.#file.update({ lastPossibleLossAtMs: Math.round(this.#options.clock.wallMs()) });
+
   /** For the `onReadFailure` of every store. */
   readonly readFailed = (failure: ReadFailure): void => {
     const { store, isDamage, message } = failure;

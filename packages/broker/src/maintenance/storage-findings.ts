@@ -35,7 +35,7 @@ export function* storageFindings(vitals: StorageVitals): Iterable<HealthFinding>
 
 /** The recent faults that are over. */
 export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<HealthFinding> {
-  const { lastRepair, lastError, lastLossAtMs } = record;
+  const { lastRepair, lastError, lastLossAtMs, lastPossibleLossAtMs } = record;
   const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
   if (lastLossAtMs !== undefined && nowMs - lastLossAtMs < NOTICE_MS) {
     const time = timeOf(lastLossAtMs);
@@ -44,6 +44,15 @@ export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<He
       { time },
       `it gave up lost log entries at ${time}, because an operator accepted the loss`,
       'run "raftmq audit" to see the lost offsets, and take a new backup',
+    );
+  }
+  if (lastPossibleLossAtMs !== undefined && nowMs - lastPossibleLossAtMs < NOTICE_MS) {
+    const time = timeOf(lastPossibleLossAtMs);
+    yield finding(
+      'loss-possible',
+      { time },
+      `it was elected at ${time} after a majority had lost the end of its log in a power loss or a disk fault, so the last acknowledged messages may be lost`,
+      'compare the last messages before that failure with the records of your producers, and send the missing ones again',
     );
   }
   if (lastRepair !== null && nowMs - lastRepair.atMs < NOTICE_MS) {

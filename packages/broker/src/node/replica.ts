@@ -273,6 +273,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const driver = new RaftDriver({
     isHeld,
     onSuperseded: options.superseded,
+    onPossibleLoss: faults.lossPossible,
     leaderChangeStore: elections,
     id: nodeId,
     voters: peerRegistry.founders === null ? [] : [nodeId, ...peerRegistry.founders],

@@ -24,6 +24,7 @@ export const FINDING_PARAMETERS = {
   rebuilding: ['store'],
   'damage-resolved': ['store', 'time'],
   'loss-accepted': ['time'],
+  'loss-possible': ['time'],
   'disk-error': ['reason', 'time'],
   'consumer-stuck': ['group', 'cause'],
   memory: [],

@@ -35,6 +35,8 @@ export interface RaftDriverOptions {
    * have entries that the group lost: the callee must discard both, and join again.
    */
   readonly onSuperseded?: () => void;
+  /** Called when this replica is elected although its log may lack acknowledged entries (R23). */
+  readonly onPossibleLoss?: () => void;
   /** Without it, the history of leader changes begins at startup. */
   readonly leaderChangeStore?: LeaderChangeStore;
   /** Overrides for the driver's settings and, under `core`, for the algorithm's settings. */

@@ -156,6 +156,7 @@ export class RaftDriver {
     this.#recovery = new Recovery({
       replicaState: options.replicaState,
       logVerification: options.logVerification,
+      onPossibleLoss: options.onPossibleLoss,
       logger: options.logger,
       probe,
       send: (messages) =>

@@ -17,6 +17,7 @@ export interface RecoveryOptions {
   readonly isConnected: (peer: NodeId) => boolean;
   /** Sends what was held back. */
   readonly send: (messages: readonly Message[]) => void;
+  readonly onPossibleLoss: (() => void) | undefined;
   /** A store could not be written: the process must stop. */
   readonly failed: (error: unknown) => void;
 }
@@ -78,6 +79,7 @@ export class Recovery {
 
   #electedByAll(core: RaftCore): void {
     this.#options.probe.electionsByAll++;
+    this.#options.onPossibleLoss?.();
     this.#options.logger.error(
       { lastIndex: core.lastIndex },
       'possible data loss: too many replicas lost the end of their log in a power loss or ' +

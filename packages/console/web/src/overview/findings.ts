@@ -83,6 +83,10 @@ const PROBLEMS: Texts = {
     'Lost log entries were given up at {{time}}, because an operator accepted the loss.',
     '运维人员已接受数据丢失，丢失的日志条目已于 {{time}} 被放弃。',
   ],
+  'loss-possible': [
+    'The leader was elected at {{time}} after a majority had lost the end of its log. The last acknowledged messages may be lost.',
+    '多数副本丢失日志末尾后，Leader 于 {{time}} 当选。最后确认的消息可能已丢失。',
+  ],
   'disk-error': [
     'A disk operation failed at {{time}}: {{reason}}',
     '磁盘操作于 {{time}} 失败：{{reason}}',
@@ -261,6 +265,10 @@ const REMEDIES: Texts = {
   'loss-accepted': [
     'Run “raftmq audit” to see the lost offsets, and take a new backup.',
     '请运行“raftmq audit”查看丢失的位点，并重新备份。',
+  ],
+  'loss-possible': [
+    'Compare the last messages before the failure with the records of your producers, and send the missing ones again.',
+    '请将故障前的最后几条消息与生产者的记录核对，并重新发送缺失的消息。',
   ],
   'disk-error': CHECK_DISK,
   'consumer-stuck': ['The page of the group shows the cause.', '请在该分组的页面查看原因。'],
