@@ -9,7 +9,7 @@ import { crc32, readInt64, type Prng } from '@raftmq/base';
 import { canRecoverLog, entryEnd, type Entry } from '@raftmq/raft';
 import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
-import { type SimNode } from './node.js';
+import { SCRUB_BYTES, type SimNode } from './node.js';
 import { type Scenario } from './scenario.js';
 
 const PAGE_BYTES = 4096;
@@ -97,7 +97,9 @@ export class LogDamage {
       !node.durable.holds(entry, true);
     const damaged = (): SimNode | undefined =>
       this.#nodes.find((node) => node.heldEntries().some((entry) => isUnrepaired(node, entry)));
-    for (const deadlineMs = world.nowMs + livenessMs; damaged() !== undefined;) {
+    const logBytes = Math.max(...this.#nodes.map(({ log }) => log?.durablePosition ?? 0));
+    const twoPassesMs = (logBytes / SCRUB_BYTES) * core.minElectionTimeoutMs!;
+    for (const deadlineMs = world.nowMs + twoPassesMs + livenessMs; damaged() !== undefined;) {
       if (world.nowMs > deadlineMs)
         world.violate('logs-repaired', `the log of n${damaged()!.id} stays damaged`);
       const untilMs = world.nowMs + core.minElectionTimeoutMs!;

@@ -38,7 +38,7 @@ import { type World } from '../world.js';
 const IDLE: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
 
 /** How much of its log a node verifies at a time, in scenarios that damage logs. */
-const SCRUB_BYTES = 16 * 1024;
+export const SCRUB_BYTES = 16 * 1024;
 
 /** What all nodes of a run share. */
 interface NodeContext {
