@@ -38,3 +38,7 @@ it('seed 9000029: retention deletes the damage that is about to be discarded', a
 it('seed 9000162: a replica acknowledges no entry that it has discarded', async () => {
   await expectClean('disks', 9000162);
 });
+
+it('seed 77002133: an applied entry loses its header, and the next entry was never committed', async () => {
+  await expectClean('disks', 77002133);
+});

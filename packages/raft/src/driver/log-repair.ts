@@ -409,14 +409,17 @@ export class LogRepair {
     const range = damageAt(this.#log, index);
     if (this.#isStopped || range?.fromIndex !== index) return false;
     const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
-    const isApplied = index < firstUnapplied;
+    // If the header is lost, the responses are about a later entry, which may be uncommitted although
+    // this one is applied. No replica can then match a copy, but a leader sends it again.
+    const mayBeUncommitted =
+      this.#log.nextKnownIndex(index) > Math.max(firstUnapplied - 1, commitIndex);
     const lacking = voters.filter((voter) => {
       const { outcome, nextIndex = 0 } = responses.get(voter) ?? {};
       if (outcome === 'deleted')
         return (
           this.#log.isIncomplete || firstUnapplied < Math.min(range.throughIndex + 1, nextIndex)
         );
-      return outcome === 'absent' && !isApplied && index > commitIndex;
+      return outcome === 'absent' && mayBeUncommitted;
     });
     return voters.length > 0 && lacking.length >= majority(voters.length);
   }

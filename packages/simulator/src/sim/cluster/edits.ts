@@ -293,6 +293,11 @@ export const sourceMutations = {
     'lacking.length >= majority(voters.length)',
     'false',
   ]),
+  'applied-hole-kept': inDisks('an applied hole before an uncommitted entry blocks its log', [
+    REPAIR,
+    'this.#log.nextKnownIndex(index) >',
+    'index >',
+  ]),
   'master-tail-not-restored': inDisks(
     'a master does not copy the entries that it lost from its slave',
     [REPAIR, 'await this.#restoreTail();', ';'],

@@ -125,6 +125,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'commit-old-term': 249,
   'consume-from-ignored': 2,
   'copies-trusted': 46,
+  'applied-hole-kept': 77002133,
   'damage-skipped': 23,
   'damaged-queue-kept': 64,
   'uncommitted-damage-kept': 60,
