@@ -89,6 +89,8 @@ export interface LogByPosition {
   readonly endPosition: number;
   /** Index of the entry that holds the byte at `position`, which must be in the log. */
   indexAt(position: number): number;
+  /** The position of an entry that is in the log. It does not read the entry, which may be damaged. */
+  positionOf(index: number): number;
   /** Reads the entry that contains `position`, from cache or disk; null if it is not in the log. */
   entryAt(position: number): Promise<Entry | null>;
 }

@@ -402,6 +402,10 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     return this.#segments.ofPosition(position).indexAt(position);
   }
 
+  positionOf(index: number): number {
+    return this.#segments.ofIndex(index).positionOf(index);
+  }
+
   async entryAt(position: number): Promise<Entry | null> {
     for (;;) {
       if (position < this.firstPosition || position >= this.endPosition) return null;

@@ -257,8 +257,7 @@ export class MessageIndex implements TermSink, Verifiable {
 /** Returns the position after the last applied entry, limited to the end of the log. */
 function appliedEndOf({ log, appliedIndex }: MessageIndexOptions): number {
   if (appliedIndex >= log.lastIndex) return log.endPosition;
-  const next = Math.max(appliedIndex + 1, log.firstIndex);
-  return log.read(next, next, 1)[0]!.position;
+  return log.positionOf(Math.max(appliedIndex + 1, log.firstIndex));
 }
 
 function isIndexFile(name: string): boolean {

@@ -310,6 +310,10 @@ export class MemoryLog {
     return this.entries.findIndex((entry) => position < entryEnd(entry)) + 1;
   }
 
+  positionOf(index: number): number {
+    return this.entries[index - 1]!.position;
+  }
+
   entryAt(position: number): Promise<Entry | null> {
     return Promise.resolve(this.entries[this.indexAt(position) - 1] ?? null);
   }

@@ -84,6 +84,10 @@ export class IndexedLog implements IndexLog {
     return this.entries.findIndex((entry) => position < entryEnd(entry)) + 1;
   }
 
+  positionOf(index: number): number {
+    return this.entries[index - 1]!.position;
+  }
+
   entryAt(position: number): Promise<Entry | null> {
     const entry = this.entries[this.indexAt(position) - 1];
     return Promise.resolve(position < this.firstPosition ? null : (entry ?? null));
