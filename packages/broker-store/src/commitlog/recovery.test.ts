@@ -249,6 +249,8 @@ describe('files of the directory', () => {
     fs.writeFileSync(path, bytes.subarray(0, bytes.length - 10));
     await expect(fixture.open()).rejects.toMatchObject(refused('or this file is truncated'));
     fs.writeFileSync(path, Buffer.concat([bytes, Buffer.alloc(10)]));
+    // Without its index file, nothing confirms where the segment ends.
+    fs.rmSync(`${path}.idx`, { force: true });
     await expect(fixture.open()).rejects.toMatchObject(refused('overlaps'));
     fs.rmSync(path);
     fs.writeFileSync(fixture.segment(starts[1]! + 1), bytes);

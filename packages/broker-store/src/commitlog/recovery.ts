@@ -148,6 +148,14 @@ async function openFinished(
 ): Promise<Segment> {
   const { terms } = recovery;
   const { path, file, origin } = found;
+  const sidecar = await readSidecarFile(recovery.disk, sidecarPath(path));
+  const sizeBytes = fileOffsetOf(origin.start, next.start);
+  if (file.sizeBytes() > sizeBytes && sidecar?.end === next.start) {
+    const fields = { file: path, cutBytes: file.sizeBytes() - sizeBytes };
+    recovery.logger.warn(fields, 'bytes after the last entry of a finished segment truncated');
+    await file.truncate(sizeBytes);
+    await file.sync();
+  }
   const end = origin.start + file.sizeBytes() - SEGMENT_HEAD_SIZE_BYTES;
   if (end !== next.start) {
     const what =
@@ -163,7 +171,6 @@ async function openFinished(
     if (end > next.start || next.start - origin.start > SEGMENT_SIZE_BYTES_MAX) throw error;
     recovery.damage ??= error;
   }
-  const sidecar = await readSidecarFile(recovery.disk, sidecarPath(path));
   const known =
     sidecar !== null &&
     end === next.start &&

@@ -205,6 +205,27 @@ describe('damage at startup', () => {
     expect(fs.readFileSync(pathOf(15)).equals(before)).toBe(true);
   });
 
+  it.each([
+    ['finished', 6, []],
+    ['last', 11, [null]],
+  ])(
+    'to the start of a %s segment, by a misdirected write, is repaired',
+    async (_, index, lost) => {
+      const foreign = fs.readFileSync(pathOf(1)).subarray(0, HEAD + 4096);
+      fs.writeFileSync(pathOf(index), foreign, { flag: 'r+' });
+      const log = await fixture.open();
+      await scrub(log);
+      expect(indexes(log)).toBe(`${index}-${index}`);
+      await expectRepair(log);
+      expect(lostTails).toEqual(lost);
+    },
+  );
+
+  it('after the last entry of a finished segment is truncated', async () => {
+    fs.appendFileSync(pathOf(6), Buffer.alloc(4096));
+    await expectRepair(await fixture.open());
+  });
+
   it('to a segment header is repaired from the previous segment, without peers', async () => {
     fixture.peers = undefined;
     for (const index of [1, 6, 11]) zero(pathOf(index), 0, 4096);

@@ -142,7 +142,8 @@ export async function openSegments(
       try {
         const own = isOwn ? origin : await rebuildHeader(options, file, Number(name), found.at(-1));
         if (own === null) throw headerDamaged(path, origin);
-        found.push({ path, file, origin: own, marks });
+        const rebuilt = isOwn ? head : await readOrZeros(file, 0, SEGMENT_HEAD_SIZE_BYTES);
+        found.push({ path, file, origin: own, marks: validMarks(rebuilt) });
       } catch (error) {
         await file.close();
         throw error;
@@ -167,7 +168,7 @@ function mayBeUnfinished(name: string, before: FoundSegment | undefined): boolea
  * @returns null if the log before it does not determine the header
  */
 async function rebuildHeader(
-  { logger }: RecoveryOptions,
+  { logger, peers }: RecoveryOptions,
   file: DiskFile,
   start: number,
   before: FoundSegment | undefined,
@@ -186,7 +187,13 @@ async function rebuildHeader(
   const first = readEntryHeader(
     await readOrZeros(file, SEGMENT_HEAD_SIZE_BYTES, ENTRY_HEADER_SIZE_BYTES),
   );
-  if (origin.start !== start || (first?.position ?? start) !== start) return null;
+  if (origin.start !== start) return null;
+  if (first !== null && first.position !== start) {
+    if (peers?.hasPeers(origin.prevMembership, false) !== true) return null;
+    // A misdirected write has reached the first entry, so the marks are those of another segment.
+    await file.write([Buffer.alloc(SEGMENT_HEAD_SIZE_BYTES)], 0);
+    await file.sync();
+  }
   await file.write([encodeSegmentHeader(origin)], 0);
   await file.sync();
   logger.warn({ file: file.path }, 'damaged header of a commit log segment rebuilt');
