@@ -99,7 +99,7 @@ export function diagnose(
     .flatMap((replicas) => [...ofGroup(replicas), ...ofReplicas(replicas, 'findings')])
     .concat([...ofVersions(groups)])
     .concat(ofConsumers(consumerGroups, consumersError))
-    .sort((a, b) => Number(b.failing) - Number(a.failing));
+    .sort((a, b) => urgencyOf(b) - urgencyOf(a));
   const [gravest] = findings;
   return {
     verdict: gravest === undefined ? 'well' : gravest.failing ? 'failing' : 'attention',
@@ -113,6 +113,11 @@ export function diagnose(
       .filter((replicas) => replicas.every(({ response }) => response === null))
       .flatMap(([one]) => (one ? { brokerGroup: one.brokerGroup, reason: one.failure } : [])),
   };
+}
+
+/** A rebuild needs no action of its own, and may wait for the remedy of another finding. */
+function urgencyOf({ failing, code }: Finding): number {
+  return 2 * Number(failing) - Number(failing && code === 'rebuilding');
 }
 
 function* ofVersions(groups: readonly Replicas[]): Iterable<Finding> {
@@ -157,6 +162,9 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
     ({ nodeId, status }) =>
       pairRoleOf(status, nodeId).pairRole === 'slave' && status?.recovery !== 'lost-disk',
   );
+  const damage = replicas
+    .flatMap(({ response }) => response?.findings ?? [])
+    .find(({ code }) => code === 'log-damaged' || code === 'log-lost');
   if (!isLed && hasSlave) {
     yield {
       ...whole,
@@ -176,9 +184,6 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
       down.length === replicas.length
         ? `, or run "raftmq cluster forget ${brokerGroup}" if it is permanently lost`
         : '';
-    const damage = replicas
-      .flatMap(({ response }) => response?.findings ?? [])
-      .find(({ code }) => code === 'log-damaged' || code === 'log-lost');
     yield {
       ...whole,
       ...finding(
@@ -202,7 +207,9 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
             'replica-down',
             { address },
             `the replica does not respond at ${address}`,
-            'restart or replace the replica, and do not stop another one until then',
+            damage === undefined
+              ? 'restart or replace the replica, and do not stop another one until then'
+              : 'restart the replica with its data, because it may have the only intact copy of damaged log entries',
           ),
         }
       : {

@@ -316,8 +316,8 @@ const REMEDIES: Texts = {
     '请确保所有副本都在运行。如有副本运行旧版本的 RaftMQ，请将其升级，期间不要停止其他副本。',
   ],
   'log-lost': [
-    'Run “raftmq raft accept-loss” to see which messages are lost, and to continue without them.',
-    '请运行“raftmq raft accept-loss”查看丢失了哪些消息，并在确认后继续运行。',
+    'Run “raftmq raft accept-loss {{brokerGroup}}” to see which messages are lost, and to continue without them.',
+    '请运行“raftmq raft accept-loss {{brokerGroup}}”查看丢失了哪些消息，并在确认后继续运行。',
   ],
   'log-held': [
     'Start or delete the consumer group that the broker’s log names.',
@@ -340,8 +340,8 @@ const REMEDIES: Texts = {
     '请启动已停止的副本，并检查各副本的 Raft 端口是否互通。',
   ],
   'replica-down': [
-    'Restart or replace the replica, and do not stop another one until then.',
-    '请重启或替换该副本，在此之前不要停止其他副本。',
+    'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
+    '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
   ],
   'not-examined': [
     'Read its log, and upgrade it if it runs an older version.',
@@ -401,6 +401,7 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
   if (!isKnown) return { problem: finding.what, remedy: finding.remedy };
   const { reason = '' } = parameters;
   const values = {
+    brokerGroup: finding.brokerGroup,
     ...parameters,
     reason: access.has(reason) ? access(reason) : reason,
     ...('count' in parameters && { count: Number(parameters['count']) }),
