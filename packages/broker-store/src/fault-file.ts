@@ -15,7 +15,10 @@ export interface FaultRecord {
   /** How often the replica has reopened its data since it last ran without a fault for a while. */
   readonly reopenings: number;
   /** The last time that damage ceased to exist, and where it was. */
-  readonly lastRepair: { readonly atMs: number; readonly store: DerivedStore | 'commitlog' } | null;
+  readonly lastRepair: {
+    readonly atMs: number;
+    readonly store: DerivedStore | 'commitlog' | 'raft';
+  } | null;
   /** When tombstones last replaced damaged log entries; absent if they never did. */
   readonly lastLossAtMs?: number;
   /** When the replica was last elected with a log that may lack acknowledged entries. */

@@ -87,11 +87,13 @@ export async function createIdentity(
 /** Marks the data directory with the format version of its contents, so that older builds refuse it. */
 export class DataFormat {
   readonly #write: (formatVersion: number) => Promise<void>;
+  readonly #read: () => Promise<Identity | null>;
   #version: number;
   #writing = Promise.resolve();
 
   constructor(disk: Disk, dataDirectory: string, identity: Identity) {
     this.#version = identity.formatVersion;
+    this.#read = () => readIdentity(disk, dataDirectory, identity);
     this.#write = (formatVersion) =>
       writeIdentity(disk, dataDirectory, { ...identity, formatVersion });
   }
@@ -108,6 +110,20 @@ export class DataFormat {
       await this.#write(version);
       this.#version = version;
     }));
+  }
+
+  /**
+   * Writes `identity.json` again if it is damaged or missing.
+   * @returns the number of files that were written
+   */
+  repair(): Promise<number> {
+    const repaired = this.#writing.then(async () => {
+      if ((await this.#read().catch(() => null)) !== null) return 0;
+      await this.#write(this.#version);
+      return 1;
+    });
+    this.#writing = Promise.allSettled([repaired]).then(() => undefined);
+    return repaired;
   }
 
   /** Waits for a write in progress, whose error goes to the caller of {@link raise}. */

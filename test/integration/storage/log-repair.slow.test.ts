@@ -139,6 +139,34 @@ test('a rebuild of the ConsumeQueues waits for a damaged entry, which a restart 
   expect(existsSync(join(b.dataDir, 'state.damaged'))).toBe(false);
 });
 
+test('a rebuild of the ConsumeQueues starts although the first entry is damaged', async () => {
+  const cluster = await startCluster({ replicas: 3, settings });
+  await fill(cluster);
+  await stopAll(cluster);
+  for (const node of cluster.brokers().slice(1)) {
+    truncateSync(locate(node, 0)!.path, 0);
+    rmSync(join(node.dataDir, 'queues'), { recursive: true });
+  }
+  await Promise.all(cluster.brokers().map((node) => node.start()));
+  await expectAllMessages(cluster);
+});
+
+test('the scrub writes the identity, the vote and the peers again', async () => {
+  const cluster = await startCluster({ replicas: 3, settings });
+  await fill(cluster);
+  const slots = ['vote', 'peers', 'boot'].flatMap((name) => [`raft/${name}-a`, `raft/${name}-b`]);
+  for (const { dataDir } of cluster.brokers()) {
+    for (const name of ['identity.json', ...slots])
+      writeFileSync(join(dataDir, name), 'damage', { flag: 'r+' });
+    rmSync(join(dataDir, 'raft/vote-b'));
+  }
+  expect((await cluster.run('raft', 'scrub')).match(/raft: \d found, repaired/g)).toHaveLength(3);
+  expect((await cluster.run('raft', 'scrub')).match(/intact/g)).toHaveLength(3);
+  await stopAll(cluster);
+  await Promise.all(cluster.brokers().map((node) => node.start()));
+  await expectAllMessages(cluster);
+});
+
 test('a replica that lost the end of its log waits for the replica that has it', async () => {
   const cluster = await startCluster({ replicas: 3, settings });
   await fill(cluster);

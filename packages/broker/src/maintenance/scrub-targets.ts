@@ -13,12 +13,19 @@ type ScrubbedLog = Pick<
   'verify' | 'restoreFiles' | 'damage' | 'firstPosition' | 'durablePosition'
 >;
 
+/** A file whose whole content is also in memory, and that only a start reads. */
+export interface SmallFile {
+  /** @returns the number of damaged or missing copies that were written again */
+  repair(): Promise<number>;
+}
+
 interface Stores {
+  readonly smallFiles: readonly SmallFile[];
   readonly log: ScrubbedLog;
   readonly stateStore: Verifiable;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
-  readonly faults: Pick<StorageFaults, 'record'>;
+  readonly faults: Pick<StorageFaults, 'record' | 'failed' | 'smallFileRestored'>;
 }
 
 /** The log is verified in ranges of this size, each from its start to its end. */
@@ -55,7 +62,20 @@ export function scrubTargets(stores: Stores): ScrubTarget[] {
       verify: (cursor, bytesMax) => messageIndex.verify(cursor, bytesMax),
       unrepaired: () => Number(messageIndex.isRepairing),
     },
+    { name: 'raft', sizeBytes: () => 0, verify: () => repairSmallFiles(stores) },
   ];
+}
+
+async function repairSmallFiles({ smallFiles, faults }: Stores): Promise<VerifiedSlice> {
+  let damaged = 0;
+  try {
+    for (const file of smallFiles) damaged += await file.repair();
+  } catch (error) {
+    faults.failed(error);
+    throw error;
+  }
+  if (damaged > 0) faults.smallFileRestored();
+  return { next: null, sizeBytes: 0, damaged };
 }
 
 /**

@@ -143,6 +143,9 @@ export class StorageFaults {
   /** For `CommitLogOptions.onFileRestored`. */
   readonly logFileRestored = (): void => this.#file.update(this.#repairOf('commitlog'));
 
+  /** Records that the scrub has written the identity or a file in `raft/` again. */
+  readonly smallFileRestored = (): void => this.#file.update(this.#repairOf('raft'));
+
   /** For `CommitLogOptions.onLoss`. */
   readonly lossAccepted = (): void =>
     this.#file.update({ lastLossAtMs: Math.round(this.#options.clock.wallMs()) });
@@ -318,7 +321,7 @@ export class StorageFaults {
     onFatal(givesUp ? keepsFailing(this.#file.path, failure.message) : failure);
   }
 
-  #repairOf(store: DerivedStore | 'commitlog'): Partial<FaultRecord> {
+  #repairOf(store: DerivedStore | 'commitlog' | 'raft'): Partial<FaultRecord> {
     return { lastRepair: { atMs: Math.round(this.#options.clock.wallMs()), store } };
   }
 

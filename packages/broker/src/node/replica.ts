@@ -52,6 +52,7 @@ import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { DiskLatency } from '../maintenance/disk-latency.js';
+import { type SmallFile } from '../maintenance/scrub-targets.js';
 import { StorageFaults } from '../maintenance/storage-faults.js';
 import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
@@ -96,6 +97,8 @@ export interface Replica {
   readonly identity: Identity;
   readonly dataFormat: DataFormat;
   readonly faults: StorageFaults;
+  /** The identity and the files in `raft/`. */
+  readonly smallFiles: readonly SmallFile[];
   readonly log: CommitLog;
   /** Of the writes that replication waits for: the log, and term and vote. */
   readonly diskLatency: DiskLatency;
@@ -307,6 +310,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     identity,
     dataFormat,
     faults,
+    smallFiles: [dataFormat, manifest, hardState, peerRegistry],
     log,
     diskLatency,
     consumeQueues,
@@ -344,13 +348,17 @@ async function openHardState(
   options: ReplicaOptions,
   disk: Disk,
   mustExist: boolean,
-): Promise<HardStateStore> {
+): Promise<HardStateStore & SmallFile> {
   const { settings, logger, lifecycle } = options;
   const directory = `${settings.dataDir}/raft`;
   const store = new FileHardStateStore({ disk, directory, mustExist, logger });
   lifecycle.opened('term and vote', () => store.close());
   const loaded = await store.load();
-  return { load: () => Promise.resolve(loaded), save: (state) => store.save(state) };
+  return {
+    load: () => Promise.resolve(loaded),
+    save: (state) => store.save(state),
+    repair: () => store.repair(),
+  };
 }
 
 /** Opens the peer registry, which detects replicas that lost or copied their data directory. */

@@ -172,6 +172,11 @@ export class BootManifest implements LogVerificationStore {
     }
   }
 
+  /** See {@link TwoSlotFile.repair}. */
+  repair(): Promise<number> {
+    return this.#slots.repair();
+  }
+
   /** Records a clean shutdown if `flushed` was called, and closes the files. */
   async close(): Promise<void> {
     if (this.#isFlushed && !this.#hasFailed) await this.#save(true);

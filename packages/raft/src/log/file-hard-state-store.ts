@@ -75,6 +75,11 @@ export class FileHardStateStore implements HardStateStore {
     return this.#slots.save(encode(state));
   }
 
+  /** See {@link TwoSlotFile.repair}. */
+  repair(): Promise<number> {
+    return this.#slots.repair();
+  }
+
   /** Waits for pending saves and closes the files. */
   close(): Promise<void> {
     return this.#slots.close();

@@ -253,6 +253,11 @@ export class PeerRegistry implements ReplicaStateStore {
     this.#slots.touch().catch((error: unknown) => this.#options.onFailure(error));
   }
 
+  /** See {@link TwoSlotFile.repair}. */
+  repair(): Promise<number> {
+    return this.#slots.repair();
+  }
+
   async close(): Promise<void> {
     await this.#copyMarker.close();
     await this.#slots.close();

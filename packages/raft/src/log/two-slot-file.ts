@@ -108,6 +108,7 @@ export class TwoSlotFile {
       return null;
     }
     this.#sequence = newest.sequence;
+    this.#written = this.#encode(newest.sequence, newest.payload);
     if (!slots.every((slot) => slot?.sequence === newest.sequence)) {
       const { content } = this.#format;
       logger.warn({ directory, content }, 'repaired an outdated or damaged slot file');
@@ -139,6 +140,32 @@ export class TwoSlotFile {
    */
   touch(): Promise<void> {
     return this.#change(() => this.#files[0]!.write([this.#written], 0));
+  }
+
+  /**
+   * Writes each slot again that is damaged or missing.
+   * @returns the number of files that were written
+   * @throws the same errors as {@link save}
+   */
+  async repair(): Promise<number> {
+    const { disk, directory, logger } = this.#options;
+    let count = 0;
+    await this.#change(async () => {
+      for (const [i, opened] of this.#files.entries()) {
+        const { path } = opened;
+        const isPresent = await disk.exists(path);
+        const stored = await opened.read(0, this.#written.length).catch(() => null);
+        if (isPresent && stored?.equals(this.#written) === true) continue;
+        const slot = (this.#files[i] = await disk.open(path, { create: true }));
+        await opened.close();
+        await slot.write([this.#written], 0);
+        await slot.sync();
+        await disk.syncDirectory(directory);
+        logger.warn({ path }, 'repaired an outdated or damaged slot file');
+        count++;
+      }
+    });
+    return count;
   }
 
   /** Waits for pending saves and closes the files. */
