@@ -236,8 +236,9 @@ export class Cluster<A extends Application = Application> {
   }
 
   /**
-   * Whether a replica reports that no replica has a copy of an uncommitted entry, while a majority has
-   * damage or has lost entries. No replica can then know that the entry was not committed.
+   * Whether a replica reports that no replica has a copy of an entry, while a majority has damage or
+   * has lost entries. That is correct in two cases: the entry is uncommitted, which no replica can
+   * know, or retention has deleted its last copy.
    */
   #mustAwaitOperator(): boolean {
     const states = this.nodes.flatMap(({ driver }) => driver?.status() ?? []);
@@ -246,12 +247,24 @@ export class Cluster<A extends Application = Application> {
     );
     return (
       2 * doubtful.length > this.nodes.length &&
-      this.nodes.some(({ driver, log, chain }) => {
+      this.nodes.some((node) => {
+        const { driver, log, chain } = node;
         const repair = driver?.status().repair;
         const index =
           repair?.silentPeers?.length === 0 ? repair.damage[0]?.throughIndex : undefined;
-        return index !== undefined && log!.nextKnownIndex(index) > this.committed.heldBy(chain);
+        if (index === undefined) return false;
+        if (log!.nextKnownIndex(index) > this.committed.heldBy(chain)) return true;
+        return this.#isLastCopyDeleted(node, repair!.damage[0]!.fromIndex);
       })
+    );
+  }
+
+  #isLastCopyDeleted(damaged: SimNode<A>, index: number): boolean {
+    const entry = damaged.heldEntries().find((one) => one.index === index);
+    return (
+      entry !== undefined &&
+      this.nodes.some(({ log }) => log !== null && log.firstIndex > index) &&
+      !this.nodes.some(({ durable }) => durable.holds(entry))
     );
   }
 
