@@ -65,16 +65,6 @@ describeEachSetup({}, (setup) => {
     expect((await client.consume(topic, 2)).sort()).toEqual(['0', '1']);
   });
 
-  if (setup.protocol === 'remoting') {
-    test('a lite message is refused', async () => {
-      const { topic, client } = await createTopic('LITE');
-      await expect(client.send(topic, { body: 'a', liteTopic: 'a' })).rejects.toThrow(
-        'requires a gRPC',
-      );
-    });
-    return;
-  }
-
   test('a lite message is delivered to the subscriber of its lite topic', async () => {
     const { topic, client } = await createTopic('LITE');
     const options = { group: topic, subscriptions: { [topic]: '*' }, awaitMs: 0 };

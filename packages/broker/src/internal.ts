@@ -14,7 +14,7 @@ export {
   type SyncMetadataRequest,
 } from './cluster/metadata/metadata-exchange.js';
 export { MetadataSync } from './cluster/metadata/metadata-sync.js';
-export { ownersOf, type PlacementSources } from './api/grpc/send-placement.js';
+export { ownersOf, type PlacementSources } from './api/common/message-owners.js';
 export { MessagingService } from './leader/messaging-service.js';
 export { messagingServiceSettings, type MessagingServiceSettings } from './leader/settings.js';
 export { producerGroupOf, type ProducerLink } from './leader/transactions/producers.js';

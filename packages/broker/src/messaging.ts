@@ -222,6 +222,8 @@ export const SLAVE_FAILURE_TEXTS: Readonly<Record<SlaveFailure, string>> = {
 export interface SendOutcome {
   /** The queue offset, or a half message's sequence number. 0 if delayed or not stored. */
   readonly offset: number;
+  /** The queue, if the call was split by message group, lite topic or priority. */
+  readonly queueId?: number;
   /** '' unless the message waits for its time. */
   readonly recallHandle: string;
   /** Of a transactional message. */

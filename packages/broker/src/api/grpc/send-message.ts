@@ -20,9 +20,10 @@ import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
+import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
-import { ownersOf, isMisrouted, otherWritable, splitSend } from './send-placement.js';
+import { isMisrouted, otherWritable, splitSend } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** How often one request is redirected to another broker group during a reassignment. */
@@ -47,7 +48,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];
     // A forwarded request was already routed by the broker that forwarded it.
-    if (owner === null && call.hops === 0 && send.messages.some(hasMessageGroup))
+    if (owner === null && call.hops === 0 && send.messages.some(hasOwner))
       owners = await ownersOf(services, topic, send.messages);
     if (owners?.some((other) => other !== owners[0]) === true)
       return splitSend(services, call, request, owners, (part, group) =>
@@ -134,8 +135,8 @@ function slaveStatus(failure: SlaveFailure): Status {
   return { code: statusCode[name], message: SLAVE_FAILURE_TEXTS[failure] };
 }
 
-function hasMessageGroup({ messageGroup }: DecodedMessage): boolean {
-  return messageGroup !== null;
+function hasOwner(message: DecodedMessage): boolean {
+  return placementKeyOf(message) !== null;
 }
 
 function encodeOutcomes(

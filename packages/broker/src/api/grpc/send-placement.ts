@@ -5,43 +5,14 @@ import {
   encodeSendMessageResponse,
   fifoBrokerGroup,
   partOfSendRequest,
-  type DecodedMessage,
   type SendResultEntry,
   statusOf,
 } from '@raftmq/protocol';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { WRITABLE, type Metadata } from '../../messaging.js';
 import { groupWithTopic } from '../common/find-topic.js';
+import { placementKeyOf, type PlacedMessage } from '../common/message-owners.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
-
-/** The sources of a topic's placement: cluster metadata and NameServer routes. */
-export interface PlacementSources {
-  readonly messaging: { readonly metadata: Pick<Metadata, 'owners'> };
-  readonly directory: {
-    readonly groupsOf: (topic: string) => Promise<readonly Pick<TopicGroup, 'group' | 'topic'>[]>;
-  };
-}
-
-/**
- * The owning broker group of each message, by message group. The result is the same at every broker
- * and for every SDK.
- * @returns null if no broker group has the topic
- */
-export async function ownersOf(
-  { messaging, directory }: PlacementSources,
-  topic: string,
-  messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
-): Promise<readonly string[] | null> {
-  // This lookup also refreshes the leaders of the broker groups.
-  const groups = await directory.groupsOf(topic);
-  // A broker group that is down drops out of the routes but still owns its message groups.
-  const names =
-    messaging.metadata.owners(topic) ??
-    groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
-  if (names.length === 0) return null;
-  return messages.map(({ messageGroup }) => fifoBrokerGroup(messageGroup ?? '', names));
-}
 
 /**
  * The broker group for messages without a message group, when this one lacks the topic or is being
@@ -64,15 +35,17 @@ export async function otherWritable(
 export function isMisrouted(
   metadata: Pick<Metadata, 'owners' | 'brokerGroupState'>,
   topic: string,
-  messages: readonly Pick<DecodedMessage, 'messageGroup'>[],
+  messages: readonly PlacedMessage[],
   brokerGroup: string,
 ): boolean {
   const names = metadata.owners(topic);
-  return messages.some(({ messageGroup }) =>
-    messageGroup === null || names === null
-      ? metadata.brokerGroupState(brokerGroup) !== 'active'
-      : fifoBrokerGroup(messageGroup, names) !== brokerGroup,
-  );
+  return messages
+    .map(placementKeyOf)
+    .some((key) =>
+      key === null || names === null
+        ? metadata.brokerGroupState(brokerGroup) !== 'active'
+        : fifoBrokerGroup(key, names) !== brokerGroup,
+    );
 }
 
 /** Splits a request by owning broker group, sends the parts and merges the responses. */

@@ -86,6 +86,8 @@ export interface Call {
 
 type Response = FrameContent | Promise<FrameContent>;
 
+export type RunAt = (brokerGroup: string, call: Call) => Promise<FrameContent>;
+
 /** The handler of one request code. A thrown error becomes the response. */
 export type Method = {
   /**
@@ -114,6 +116,12 @@ export type Method = {
         call: Call,
         connection: RemotingConnection,
       ) => Frame['fields'] | Promise<Frame['fields']> | void;
+      /**
+       * Runs after `before`, for a request that may belong to other broker groups.
+       * @param runAt runs `atLeader` at the leader of a broker group
+       * @returns null if this broker group handles the request
+       */
+      readonly route?: (services: RemotingServices, call: Call, runAt: RunAt) => Response | null;
       /** Runs instead of `atLeader` on a slave whose master is down. */
       readonly withoutMaster?: (services: RemotingServices, call: Call) => Response;
       /** Runs on a follower in place of `forward`, which gets the leader's response. */

@@ -43,7 +43,7 @@ import { countCall } from '../common/api-probe.js';
 import { releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { reportUnexpected } from '../common/services.js';
 import { QuotaExceeded } from '../quota/tenants.js';
-import { type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
 import { clientMethods } from './clients.js';
 import { popMethods } from './pop.js';
 import { pullMethods } from './pull.js';
@@ -205,6 +205,8 @@ export class RemotingApi {
     // The decoded request belongs to this call, so it is safe to modify.
     if (more !== undefined)
       Object.assign(call.request.fields, more instanceof Promise ? await more : more);
+    const routed = method.route?.(services, call, this.#runAt) ?? null;
+    if (routed !== null) return routed;
     try {
       if (services.messaging.role.writable) return await method.atLeader(services, call);
     } catch (error) {
@@ -218,12 +220,23 @@ export class RemotingApi {
     return method.atFollower?.(services, call, forward) ?? forward();
   }
 
+  readonly #runAt: RunAt = (brokerGroup, call) => {
+    const { method } = this.#known.get(call.request.code)!;
+    return this.#forward(
+      call,
+      'stores' in method,
+      () => this.#run(method, call, null),
+      brokerGroup,
+    );
+  };
+
   async #forward(
     { request, peer, caller, connectionId, signal, deadlineMs }: Call,
     isSend: boolean,
     local: () => Promise<FrameContent>,
+    brokerGroup = this.#services.ownGroup,
   ): Promise<FrameContent> {
-    const { forwarder, ownGroup, clock } = this.#services;
+    const { forwarder, clock } = this.#services;
     // Replaces any value that the client sent.
     Object.assign(request.fields, { [CONNECTION_FIELD]: connectionId });
     const context: CallContext = {
@@ -242,7 +255,7 @@ export class RemotingApi {
     const bytes = await forwarder[isSend ? 'bundled' : 'unary'](
       apiCall(context, clock, TIMEOUT_MS),
       wrap(request),
-      ownGroup,
+      brokerGroup,
       async () => wrap(await local()),
     );
     // The response to a batch names each of its messages in the header.

@@ -41,13 +41,20 @@ import { messageIdOf } from '../../state/tables/transaction-ids.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { retriedMessages } from './retries.js';
+import { placementFields, routeLiteSend } from './send-placement.js';
 
 const REPLY_TIMEOUT_MS = 10_000;
 const MULTI_DISPATCH = 'INNER_MULTI_DISPATCH';
 const REPLY_TO = 'REPLY_TO_CLIENT';
 const CORRELATION_ID = 'CORRELATION_ID';
 
-const send: Method = { admit, before: noteProducer, atLeader: store, stores: true };
+const send: Method = {
+  admit,
+  before: noteProducer,
+  route: routeLiteSend,
+  atLeader: store,
+  stores: true,
+};
 
 /** Producer requests: send, request-reply, end transaction and recall. */
 export const sendMethods: Methods = {
@@ -142,18 +149,17 @@ async function storeMessages(
           services,
           call.caller,
           topic,
-          'MIXED',
+          messages.every(isLite) ? 'LITE' : 'MIXED',
           Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)),
         );
   if (creation !== null) await creation;
-  if (type === 'LITE')
-    throw new MqError(
-      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-      `topic ${topic} is of type LITE, which requires a gRPC (version 5) client`,
-    );
   const result = await messaging.sends.send(topic, messages, sender);
   countStored(services, topic, messages, result.outcomes);
   return sendResponse(services, topic, messages, result);
+}
+
+function isLite(message: SentMessage): boolean {
+  return message.messageType === messageType.LITE;
 }
 
 /** The trace topic, and the topics named after the cluster and the broker group. */
@@ -186,10 +192,20 @@ function sentMessage(
   properties.set(propertyName.REGION, REGION);
   // The responder derives the reply topic from the cluster name.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
-  const chosenQueueId = chosenQueueOf(header);
+  const placed = isGroupTopic(header.topic)
+    ? null
+    : placementFields(services.messaging.metadata.topic(header.topic), properties);
+  const chosenQueueId = placed?.chosenQueueId ?? chosenQueueOf(header);
   const wait = isHalf ? decisionWait(properties) : timeWait(services, header, properties);
-  const message = Object.assign(remotingMessage(part, header, peer, seed), { chosenQueueId });
+  const message = Object.assign(remotingMessage(part, header, peer, seed), placed, {
+    chosenQueueId,
+  });
   if (wait === null) return message;
+  if (isLite(message))
+    throw new MqError(
+      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
+      'a delayed or transactional message cannot have a lite topic; leave one of them out',
+    );
   if (header.isBatch)
     throw new MqError(
       'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
@@ -269,13 +285,15 @@ function sendResponse(
 ): FrameContent {
   const first = messages[0]!;
   const outcome = outcomes?.[0];
-  if (outcome !== undefined && outcome.error !== null) throw outcome.error as Error;
+  // The response has one code, so a batch fails if any of its parts failed.
+  for (const { error } of outcomes ?? []) if (error !== null) throw error as Error;
   // A delayed or half message has no queue offset yet, and is never part of a batch.
   const known =
     outcome?.position !== undefined
       ? [outcome.position]
-      : (outcomes?.map(({ offset }) => stored.positionsOf(topic, queueId, offset, 1)[0]) ??
-        stored.positionsOf(topic, queueId, firstQueueOffset, messages.length));
+      : (outcomes?.map(
+          (one) => stored.positionsOf(topic, one.queueId ?? queueId, one.offset, 1)[0],
+        ) ?? stored.positionsOf(topic, queueId, firstQueueOffset, messages.length));
   const positions = messages.map((_, i) => known[i] ?? 0);
   const fields: Record<string, string> = {
     msgId: encodeOffsetMessageIds(storeHost, positions),

@@ -63,7 +63,7 @@ export class Placement {
   /** Cache by topic; null if the topic's message groups never moved. */
   readonly #moves = new Map<string, TopicMoves | null>();
   /** Cache of the broker groups listed in a topic record, keyed by the record's value. */
-  readonly #named = new WeakMap<Buffer, readonly string[] | null>();
+  #named = new WeakMap<Buffer, readonly string[] | null>();
   #brokerGroupState: BrokerGroupState | null = null;
 
   constructor(table: MetadataTable, clock: Clock) {
@@ -77,6 +77,7 @@ export class Placement {
    */
   changed(kind: string, name: string): void {
     this.#brokerGroupState = null;
+    if (kind === 'broker' || kind === 'standing') this.#named = new WeakMap();
     if (kind === 'broker' || kind === 'standing' || kind === 'group') this.#moves.clear();
     else this.#moves.delete(name);
   }
@@ -99,16 +100,23 @@ export class Placement {
   }
 
   /**
-   * The broker groups that the topic's message groups are hashed over; null means all broker groups
-   * that have the topic.
+   * The broker groups that the topic's message groups or lite topics are hashed over; null means
+   * all broker groups that have the topic.
    */
   wanted(topic: string): readonly string[] | null {
     const moves = this.of(topic);
     if (moves !== null) return moves.placement.wanted;
     const value = this.#table.value(`topic/${topic}`);
     if (value === null) return null;
-    if (!this.#named.has(value)) this.#named.set(value, decodeClusterTopic(value).brokerGroups);
+    if (!this.#named.has(value)) this.#named.set(value, this.#owners(decodeClusterTopic(value)));
     return this.#named.get(value)!;
+  }
+
+  /** Lite topics have no moves, so they leave a broker group as soon as it is not active. */
+  #owners({ topic, brokerGroups }: ClusterTopic): readonly string[] | null {
+    if (topic.type !== 'LITE' || brokerGroups === null) return brokerGroups;
+    const active = brokerGroups.filter((name) => this.isActive(name));
+    return active.length > 0 ? active : brokerGroups;
   }
 
   /** @param brokerGroup defaults to this broker group */

@@ -8,6 +8,11 @@ export interface QueueSelectorOptions {
   readonly settings: { readonly maxLiteTopics: number };
 }
 
+/** The queue of a priority in a topic of type PRIORITY. A message without one has the lowest. */
+export function priorityQueueId({ queues }: TopicConfig, priority: number | null): number {
+  return Math.min(Math.max(priority ?? 0, 0), queues - 1);
+}
+
 /** Selects the queue of a topic that a message is stored in. */
 export class QueueSelector {
   readonly #options: QueueSelectorOptions;
@@ -39,9 +44,7 @@ export class QueueSelector {
       }
     }
     if (topic.type === 'LITE') return this.liteQueue(topic, first.liteTopic ?? '');
-    if (topic.type === 'PRIORITY') {
-      return Math.min(Math.max(first.priority ?? 0, 0), topic.queues - 1);
-    }
+    if (topic.type === 'PRIORITY') return priorityQueueId(topic, first.priority ?? null);
     return this.next(topic, messageGroup, first.chosenQueueId);
   }
 

@@ -319,9 +319,10 @@ export async function sendInParts(
       try {
         const result = await store(part, key === TIMED);
         if (places[0] === 0) queueId = result.queueId;
+        const queue = key === TIMED ? null : { queueId: result.queueId };
         places.forEach((place, i) => {
           const offset = result.firstQueueOffset + i;
-          outcomes[place] = result.outcomes?.[i] ?? { ...STORED, offset };
+          outcomes[place] = { ...STORED, offset, ...result.outcomes?.[i], ...queue };
         });
       } catch (error) {
         for (const place of places) outcomes[place] = { ...STORED, isNew: false, error };

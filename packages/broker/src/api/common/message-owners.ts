@@ -1,0 +1,38 @@
+import { fifoBrokerGroup, type PublishMessage } from '@raftmq/protocol';
+import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
+import { WRITABLE, type Metadata } from '../../messaging.js';
+
+/** The sources of a topic's placement: cluster metadata and NameServer routes. */
+export interface PlacementSources {
+  readonly messaging: { readonly metadata: Pick<Metadata, 'owners'> };
+  readonly directory: {
+    readonly groupsOf: (topic: string) => Promise<readonly Pick<TopicGroup, 'group' | 'topic'>[]>;
+  };
+}
+
+export type PlacedMessage = Pick<PublishMessage, 'messageGroup' | 'liteTopic'>;
+
+/** The name that selects a message's owning broker group; null if any broker group may store it. */
+export function placementKeyOf({ messageGroup, liteTopic }: PlacedMessage): string | null {
+  return messageGroup ?? liteTopic ?? null;
+}
+
+/**
+ * The owning broker group of each message, by message group or lite topic. The result is the same
+ * at every broker and for every SDK.
+ * @returns null if no broker group has the topic
+ */
+export async function ownersOf(
+  { messaging, directory }: PlacementSources,
+  topic: string,
+  messages: readonly PlacedMessage[],
+): Promise<readonly string[] | null> {
+  // This lookup also refreshes the leaders of the broker groups.
+  const groups = await directory.groupsOf(topic);
+  // A broker group that is down drops out of the routes but still owns its message groups.
+  const names =
+    messaging.metadata.owners(topic) ??
+    groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
+  if (names.length === 0) return null;
+  return messages.map((message) => fifoBrokerGroup(placementKeyOf(message) ?? '', names));
+}
