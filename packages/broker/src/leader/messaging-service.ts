@@ -223,7 +223,7 @@ export class MessagingService implements Messaging, StateListener {
       queueFor,
       settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });
-    this.transactions = new Transactions({ ...shared, queueFor });
+    this.transactions = new Transactions({ ...shared, queueFor, replication: options.proposer });
     this.sends = new Sends({
       ...shared,
       queueSelector,

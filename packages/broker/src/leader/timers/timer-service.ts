@@ -24,6 +24,7 @@ import {
 import { type RejectReason } from '@raftmq/raft';
 import { type SendOutcome, type SentMessage, type TopicConfig } from '../../messaging.js';
 import { type NextOffsets, type Proposer, type RecordsProposer } from '../common/proposals.js';
+import { requireSlave } from '../common/slave-confirmation.js';
 import { prepareSent, sendSizeBytes } from '../send/sends.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type TimerEffects, type TimerName } from '../../state/tables/timers-row.js';
@@ -227,7 +228,9 @@ export class TimerService {
   async recall(topic: string, handle: string): Promise<string> {
     const refusal = this.#options.refusal();
     if (refusal !== null) throw refusal;
-    return this.#recalls.recallBy(topic, handle);
+    const messageId = await this.#recalls.recallBy(topic, handle);
+    await requireSlave(this.#options.proposer, 'recall');
+    return messageId;
   }
 
   #prepare(topic: string, message: SentMessage, sender: number): TimedMessage {
@@ -248,8 +251,9 @@ export class TimerService {
   }
 
   /** Recalls a pending timer without a handle. @throws MqError see `Recalls.recall` */
-  cancel(timer: TimerName): Promise<void> {
-    return this.#recalls.recall(timer);
+  async cancel(timer: TimerName): Promise<void> {
+    await this.#recalls.recall(timer);
+    await requireSlave(this.#options.proposer, 'recall');
   }
 
   /** @throws MqError TOO_MANY_REQUESTS if `waiting` more timers exceed the limit */

@@ -49,8 +49,10 @@ import {
 import {
   type LogProgress,
   type ProposedRecord,
+  type Proposer,
   type RecordsProposer,
 } from '../common/proposals.js';
+import { requireSlave } from '../common/slave-confirmation.js';
 import { sendSizeBytes } from '../send/sends.js';
 import { TransactionChecker } from './checker.js';
 import { Decisions } from './decisions.js';
@@ -63,6 +65,7 @@ export interface TransactionsOptions {
   readonly tables: Tables;
   readonly state: LogProgress;
   readonly proposer: RecordsProposer;
+  readonly replication: Pick<Proposer, 'awaitSlave'>;
   readonly clock: Clock;
   /** Store timestamp of the last applied entry. */
   readonly lastStoreTimestampMs: () => number;
@@ -168,7 +171,9 @@ export class Transactions implements TransactionMessaging {
     commit: boolean,
     source: number,
   ): Promise<number> {
-    return this.#decisions.end(topic, transactionId, commit, source);
+    const sizeBytes = await this.#decisions.end(topic, transactionId, commit, source);
+    await requireSlave(this.#options.replication, commit ? 'commit' : 'rollback');
+    return sizeBytes;
   }
 
   /** The open transaction whose half message has this number; null if it has ended. */
