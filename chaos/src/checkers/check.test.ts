@@ -259,6 +259,14 @@ describe('around a promotion', () => {
     expect(broken([promotion, send(1), delivery(1)], PAIR)).toEqual(['lost']);
   });
 
+  test('a confirmed transaction decision must survive', () => {
+    const decided = { op: 'decided', id: 'm0', atMs: 1_600 } as const;
+    const checked = { op: 'checked', id: 'm0', atMs: 5_000 } as const;
+    expect(broken([promotion, decided, checked], PAIR)).toEqual(['undone']);
+    expect(broken([promotion, checked], PAIR)).toEqual([]);
+    expect(broken([promotion, decided, { ...checked, atMs: 1_700 }], PAIR)).toEqual([]);
+  });
+
   test('a message that was only delivered may be lost, but not without the promotion', () => {
     expect(broken([promotion, ...unconfirmed], PAIR)).toEqual([]);
     expect(broken([{ ...promotion, kind: 'kill-master' }, ...unconfirmed], PAIR)).toEqual(['lost']);

@@ -6,6 +6,7 @@
  * RaftMQ cannot hide itself. Called by the test runner and by main.ts.
  */
 import { only, type Event } from '../history/events.js';
+import { checkDecisions } from './decisions.js';
 import { checkDoctor } from './doctor.js';
 import { Evidence } from './evidence.js';
 import { checkMessage } from './messages.js';
@@ -67,6 +68,7 @@ function checkCluster(events: readonly Event[], guarantees: Guarantees): Verdict
   checkQueues(evidence);
   checkMessageGroups(evidence);
   checkOffsets(evidence, only(events, 'commit-offset', 'read-offset'));
+  checkDecisions(evidence, events);
   checkProgress(evidence, events);
   checkDoctor(evidence, events);
   for (const { rule, atMs, text } of only(events, 'trouble')) evidence.find(rule, atMs, text);

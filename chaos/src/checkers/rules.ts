@@ -13,6 +13,7 @@ export const RULES = {
     'stored at another offset than reported to a client, or an offset has two messages or none',
   early: 'delivered before its delivery time or before its transaction was decided',
   rewound: 'a consumer offset went back, or has a value that was never committed',
+  undone: 'a promotion reopened a transaction whose decision was confirmed',
   diverged: 'the replicas have different states at the end, or a check of the standby failed',
   admitted: 'a broker served a client without credentials, or a deleted user',
   misreported: 'raftmq doctor missed a lasting fault, or kept a finding after the recovery',
@@ -29,7 +30,7 @@ export interface Guarantees {
   readonly failoverLossMs: number;
   /**
    * A promotion may undo the deliveries, acks and offset commits from this long before its fault
-   * on, but never an acknowledged send; 0 or absent = nothing.
+   * on, but never an acknowledged send or transaction decision; 0 or absent = nothing.
    */
   readonly promotionLossMs?: number;
   readonly notPromised: readonly Rule[];

@@ -26,7 +26,8 @@ export class ProducerLoop {
     const topics = work.workloads.map((workload) => nameOf(work.prefix, workload));
     const sender = await until('a producer to start', work.timeoutMs, () =>
       work.sdk.sender(topics, (body) => {
-        const { decision = 'unknown', dueMs = 0 } = contentOf(body);
+        const { id, decision = 'unknown', dueMs = 0 } = contentOf(body);
+        work.history.add({ op: 'checked', id, atMs: nowMs() });
         return nowMs() < dueMs ? 'unknown' : decision;
       }),
     );
@@ -113,7 +114,8 @@ export class ProducerLoop {
     history.add({ op: 'send', client, workload: 'transaction', ...content, ...call });
     if (transaction === undefined || random.withProbability(0.2)) return;
     while (nowMs() < content.dueMs) await sleep(Math.max(1, content.dueMs - nowMs()));
-    await timed(() => transaction[decision]());
+    const [end] = await timed(() => transaction[decision]());
+    if (end.outcome === 'ok') history.add({ op: 'decided', id, atMs: end.toMs });
   }
 
   readonly #isRefusal = (error: unknown): boolean =>

@@ -20,7 +20,7 @@ export const pairFaults: FaultKinds<Machine> = {
     },
   },
   'promote-behind': {
-    what: 'kill -9 the slave, later the master; restart the slave and promote it',
+    what: 'kill -9 the slave, later the master; start the slave, promote it, and restart it',
     needs: ['pair'],
     namedBy: ['slave-missing'],
     async inject(context) {
@@ -30,6 +30,9 @@ export const pairFaults: FaultKinds<Machine> = {
       await context.leader.kill();
       await slave.start();
       await promote(context);
+      // Most consumers return later, so only the log can tell that their offsets are lost.
+      await slave.kill();
+      await slave.start();
       return { detail: `${slave.name} replaces ${context.leader.name}` };
     },
   },

@@ -67,6 +67,13 @@ export interface Ack extends Call {
   readonly id: string;
 }
 
+/** The broker confirmed the decision of a transaction, or sent a transaction check for it. */
+interface TransactionStep {
+  readonly op: 'decided' | 'checked';
+  readonly id: string;
+  readonly atMs: number;
+}
+
 /** The final read, by a new consumer group after the last fault, found this message. */
 export interface Stored {
   readonly op: 'stored';
@@ -159,6 +166,7 @@ export type Event = {
   | Send
   | Delivery
   | Ack
+  | TransactionStep
   | Stored
   | End
   | OffsetCall
