@@ -305,6 +305,31 @@ export interface Messaging {
   readonly transactions: TransactionMessaging;
   readonly consumers: ConsumerMessaging;
   readonly receipts: ReceiptMessaging;
+  readonly lostOffsets: LostOffsetChecks;
+}
+
+/** A client that names offsets. A gRPC client has only the first two fields, which are equal. */
+export interface OffsetHolder {
+  /** '' if it is not known yet. */
+  readonly clientId: string;
+  readonly connectionId: string;
+  readonly model?: string;
+  readonly isPush?: boolean;
+  readonly commitsPeriodically?: boolean;
+}
+
+/**
+ * Recognizes the offsets that clients may have from before a promotion or a restore. The checks
+ * throw MqError TOPIC_NOT_FOUND, or FORBIDDEN for a queue that does not exist.
+ */
+export interface LostOffsetChecks {
+  /** @returns the lower offset at which the client must continue, or null if it may pull */
+  admitPull(queue: GroupQueue, offset: number, client: OffsetHolder): number | null;
+  admitsCommit(queue: GroupQueue, offset: number, client: OffsetHolder): boolean;
+  /** Records the next offset of an admitted pull. */
+  pulled(queue: GroupQueue, offset: number, client: OffsetHolder): void;
+  /** Records the response to a query, so that the client can start at the end or at a time. */
+  queried(topic: string, queueId: number, offset: number, connectionId: string): void;
 }
 
 /** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */

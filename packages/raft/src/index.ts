@@ -22,6 +22,7 @@ export {
   ENTRY_HEADER_SIZE_BYTES,
   entryEnd,
   entryType,
+  isAfterLoss,
   readEntry,
   readEntryHeader,
   sealEntry,

@@ -69,6 +69,7 @@ import { GroupFormat } from './metadata/group-format.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
 import { ClientManagedOffsets } from './offsets/client-managed-offsets.js';
+import { LostOffsets } from './offsets/lost-offsets.js';
 import { PullCursors } from './offsets/pull-cursors.js';
 import { ReplicaReads } from './offsets/replica-reads.js';
 
@@ -118,6 +119,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
   readonly keptOffsets: ClientManagedOffsets;
+  readonly lostOffsets: LostOffsets;
   /** The only service that also runs on followers. */
   readonly replicaReads: ReplicaReads;
   readonly shares: QueueShares;
@@ -291,8 +293,10 @@ export class MessagingService implements Messaging, StateListener {
       renewals: this.#renewals,
       confirmLeading,
     });
+    this.lostOffsets = new LostOffsets({ ...shared, consumeQueues, cursors, groupOffsets });
     this.keptOffsets = new ClientManagedOffsets({
       ...shared,
+      lostOffsets: this.lostOffsets,
       consumeQueues,
       cursors,
       names,
@@ -377,6 +381,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#secret.start();
       this.fences.start();
       this.#cursors.start();
+      this.lostOffsets.start();
     } else if (change === 'ended') {
       this.#endTerm();
       this.#polls.failAll(notLeading());

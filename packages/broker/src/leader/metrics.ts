@@ -88,6 +88,11 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
       () => probe.staleCommits,
     ),
     counter(
+      'raftmq_lost_offsets_total',
+      'Pulls and commits that were refused because their offset may be from before a promotion, a restore or another loss of log entries.',
+      () => probe.lostOffsets,
+    ),
+    counter(
       'raftmq_pull_cursors_dropped_total',
       'Positions of remoting consumers that were not tracked or replicated, so a reset may miss them.',
       () => probe.cursorsDropped,

@@ -191,8 +191,10 @@ export class BrokerStateMachine implements StateMachine {
     this.tables.appliedAtMs = entry.storeTimestampMs;
     if (this.#fill !== null) this.#fillFrom(entry, this.#fill);
     else {
-      noteSkipped(this.tables, entry);
+      const { tables } = this;
+      noteSkipped(tables, entry);
       if (entry.type === entryType.records) this.#applyRecords(entry, results);
+      else if (tables.divergences.apply(entry, tables.shared)) tables.changed(tables.divergences);
     }
     this.#appliedIndex = entry.index;
     this.#appliedBytes += entry.frame.length;

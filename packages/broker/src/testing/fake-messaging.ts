@@ -210,6 +210,13 @@ export class FakeMessaging
     return 77;
   }
 
+  readonly lostOffsets = {
+    admitPull: (): null => null,
+    admitsCommit: (): boolean => true,
+    pulled: (): void => undefined,
+    queried: (): void => undefined,
+  };
+
   /** No remoting consumer pulls here. */
   readonly keptOffsets = { addBroadcasting: (): void => undefined, unannounced: (): never[] => [] };
   readonly shares = { setRemoting: (): void => undefined };

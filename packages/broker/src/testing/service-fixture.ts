@@ -98,6 +98,30 @@ export class ServiceFixture {
     return fixture;
   }
 
+  /** The service of the next leader, whose log lacks the last `lostCount` entries of this one. */
+  async successor(lostCount = 0): Promise<ServiceFixture> {
+    await settle();
+    this.service.stop();
+    const node = new SingleNode(this.clock);
+    const consumeQueues = new MemoryConsumeQueueStore();
+    const state = await openBrokerState({
+      stateStore: new MemoryStateStore(),
+      consumeQueues,
+      log: node.log,
+      logger: silentLogger,
+      onFatal: unexpectedFatal,
+    });
+    await node.log.append(this.node.log.read(1, this.node.log.lastIndex - lostCount));
+    for (const entry of node.log.entries) state.apply(entry, null);
+    node.machines.push(state);
+    await this.clock.advance(1);
+    node.beginTerm(lostCount > 0);
+    const fixture = new ServiceFixture(this.clock, node, consumeQueues, state, {});
+    state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
+    await settle();
+    return fixture;
+  }
+
   async send(...bodies: readonly string[]): Promise<void> {
     await this.sendTagged(...bodies.map((body) => [body, null] as const));
   }

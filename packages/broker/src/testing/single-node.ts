@@ -394,6 +394,22 @@ export class SingleNode {
     return proposals;
   }
 
+  /** Applies the no-op entry of a new leader. */
+  beginTerm(followsLoss: boolean): void {
+    const { log, clock } = this;
+    const meta = {
+      index: log.lastIndex + 1,
+      term: 1,
+      position: log.endPosition,
+      storeTimestampMs: Math.max(log.lastStoreTimestampMs, clock.wallMs()),
+      type: entryType.noop,
+      recordCount: 0,
+    };
+    const entry = sealEntry(Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), meta, followsLoss);
+    void log.append([entry]);
+    this.#apply(entry, []);
+  }
+
   /** Seals and applies what waits. */
   commit(): void {
     this.seal();

@@ -1,6 +1,7 @@
 import { MqError } from '@raftmq/base';
 import {
   decodeOffsetResponse,
+  decodeReason,
   decodeStatusResponse,
   encodeGroupOffsetRequest,
   encodePullMessageRequest,
@@ -115,7 +116,8 @@ export class OffsetCalls {
     if (isOk(status) || status.code === statusCode.MESSAGE_NOT_FOUND) {
       return { messages, nextOffset: nextOffset ?? offset, misplaced: null };
     }
-    if (status.code === statusCode.OFFSET_NOT_FOUND && nextOffset !== null)
+    const isLost = decodeReason(status).reason === 'lost-offset';
+    if ((isLost || status.code === statusCode.OFFSET_NOT_FOUND) && nextOffset !== null)
       return { messages, nextOffset, misplaced: status.message };
     if (status.code === statusCode.ILLEGAL_OFFSET) {
       // The end of a queue never moves back, so the topic was recreated and all of it is unread.

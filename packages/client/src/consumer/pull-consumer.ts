@@ -1,5 +1,5 @@
 import { errorText, isMqError, type Logger, MqError } from '@raftmq/base';
-import { clientType } from '@raftmq/protocol';
+import { clientType, decodeReason } from '@raftmq/protocol';
 import { ClientCore } from '../client-core.js';
 import { type ClientOptions } from '../options.js';
 import { defaultConsumerSettings, type Subscription } from '../settings.js';
@@ -207,7 +207,9 @@ export class PullConsumer {
    * Commits the current positions, so the messages that `poll` returned count as consumed. If the
    * group's offset was reset to an earlier one, the consumer seeks there instead of committing.
    * @param queues default: all assigned queues
-   * @throws MqError of the first queue that failed, after all queues were attempted
+   * @throws MqError of the first queue that failed, after all queues were attempted;
+   * `ILLEGAL_OFFSET` if the position may count messages that a promotion or a restore has lost, in
+   * which case the consumer returns to the group's offset
    */
   async commit(queues: readonly PullQueue[] = this.assignment): Promise<void> {
     this.#core.checkRunning();
@@ -223,7 +225,11 @@ export class PullConsumer {
           if (this.#assigned.get(queueKey(queue)) === assigned) this.seek(queue, group);
           return;
         }
-        await this.#calls.update(queue, position);
+        await this.#calls.update(queue, position).catch(async (error: unknown) => {
+          if (isMqError(error) && decodeReason(error).reason === 'lost-offset')
+            await (group === Infinity ? this.seekTo(queue, 'first') : this.seek(queue, group));
+          throw error;
+        });
         assigned.committed = position;
       }),
     );

@@ -25,7 +25,7 @@ import { sipHash128Key, SipHash } from './sip-hash.js';
  *      8 tag: SipHash-2-4 of queueOffset and attempt
  *
  * The SipHash key is the first 16 bytes of HMAC-SHA256(secret, all bytes up to the padding,
- * consumer group, topic). Without the secret, a handle cannot be altered or used elsewhere.
+ * consumer group, topic, history). Without the secret, a handle cannot be altered or used elsewhere.
  */
 const VERSION = 1;
 const SUFFIX_SIZE_BYTES = 18;
@@ -166,6 +166,7 @@ const LEASES_MAX = 512;
 /** Creates and verifies the receipt handles of one broker group. */
 export class ReceiptHandles {
   readonly #secret: Buffer;
+  readonly #historyOf: (leaseId: number) => number;
   readonly #scratch: HandleScratch;
   /** By the text that their handles begin with. */
   #leases = new Map<string, ReceiptLease>();
@@ -176,13 +177,20 @@ export class ReceiptHandles {
   /**
    * @param secret 32 bytes (asserted); kept
    * @param brokerGroup name of the broker group, at most 255 bytes (asserted)
+   * @param historyOf distinguishes leases with the same id, if the broker group has lost log
+   *   entries; 0 before the first loss. Its results must not change.
    */
-  constructor(secret: Buffer, brokerGroup: string) {
+  constructor(
+    secret: Buffer,
+    brokerGroup: string,
+    historyOf: (leaseId: number) => number = () => 0,
+  ) {
     assert(
       secret.length === RECEIPT_SECRET_SIZE_BYTES,
       'the secret of receipt handles has 32 bytes',
     );
     this.#secret = secret;
+    this.#historyOf = historyOf;
     const name = Buffer.from(brokerGroup);
     assert(name.length <= BROKER_GROUP_SIZE_BYTES_MAX, 'a broker group name has at most 255 bytes');
     this.#scratch = new HandleScratch(name);
@@ -206,7 +214,7 @@ export class ReceiptHandles {
     const scratch = this.#scratch;
     scratch.begin(name);
     const text = scratch.prefix.toString('base64url');
-    const lease = new ReceiptLease(name, text, scratch, this.#derive(scratch.prefix, group, topic));
+    const lease = new ReceiptLease(name, text, scratch, this.#derive(scratch.prefix, name));
     if (this.#leases.size >= LEASES_MAX) {
       this.#olderLeases = this.#leases;
       this.#leases = new Map();
@@ -238,10 +246,11 @@ export class ReceiptHandles {
   }
 
   /** Names have no NUL, so the parts cannot run into each other. */
-  #derive(prefix: Buffer, group: string, topic: string): SipHash {
+  #derive(prefix: Buffer, { group, topic, leaseId }: LeaseName): SipHash {
+    const history = this.#historyOf(leaseId);
     const digest = createHmac('sha256', this.#secret)
       .update(prefix)
-      .update(`\0${group}\0${topic}`)
+      .update(`\0${group}\0${topic}${history === 0 ? '' : `\0${history}`}`)
       .digest();
     return new SipHash(sipHash128Key(digest));
   }

@@ -13,6 +13,8 @@ const PREFIXES = {
   'unknown-transaction': 'no transaction',
   /** The master has stored the message, unlike with every other HA_NOT_AVAILABLE. */
   'slave-not-available': 'SLAVE_NOT_AVAILABLE:',
+  /** The offset is in a part of the queue that was lost and written again. */
+  'lost-offset': 'lost history:',
 } as const;
 
 type ErrorReason = keyof typeof PREFIXES;

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { raftCoreConfig } from './config.js';
+import { isAfterLoss } from './entry.js';
 import { RaftCore } from './raft-core.js';
 import { entriesOfTerms } from './testing/cluster.js';
 import { MemoryLog } from './testing/memory-log.js';
@@ -301,7 +302,7 @@ describe('voters with an unverified log (R23)', () => {
     expect(core.role).toBe('candidate');
     for (const from of [2, 3, 4]) respond(from, { ...logUnverified, pre: false });
     expect(core.role).toBe('candidate');
-    respond(5, { pre: false });
+    expect(respond(5, { pre: false }).appends.map(isAfterLoss)).toEqual([true]);
     expect(core.role).toBe('leader');
     expect(core.electedByAll).toBe(true);
   });
@@ -311,7 +312,7 @@ describe('voters with an unverified log (R23)', () => {
     respond(2, { pre: false });
     respond(4, { ...logUnverified, pre: false });
     expect(core.role).toBe('candidate');
-    respond(3, { pre: false });
+    expect(respond(3, { pre: false }).appends.map(isAfterLoss)).toEqual([false]);
     expect(core.role).toBe('leader');
     expect(core.electedByAll).toBe(false);
   });

@@ -173,7 +173,7 @@ export function appendMembership(
   const inOrder = [...members].sort((a, b) => a.id - b.id);
   const payload = encodeMembership({ members: inOrder, removed, before });
   const frame = Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), payload]);
-  const entry = sealOwn(replica, frame, entryType.membership);
+  const entry = sealOwn(replica, frame, entryType.membership, leader === null);
   if (leader === null) replica.append(entry);
   else appendOwn(replica, leader, entry);
 }

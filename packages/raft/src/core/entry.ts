@@ -7,7 +7,8 @@ import { assert, crc32, crc32OfRange, MqError, readInt64, writeInt64 } from '@ra
  *        0    4 magic 0x524d5145 ("RMQE")
  *        4    1 format version (1)
  *        5    1 type: 1 no-op, 2 records, 3 membership, 4 and 5 tombstones
- *        6    2 reserved, 0
+ *        6    1 1 if committed entries may have been lost before this entry, otherwise 0
+ *        7    1 reserved, 0
  *        8    4 sizeBytes of the whole frame, header included
  *       12    4 CRC-32 checksum of the payload
  *       16    8 index, from 1
@@ -71,14 +72,23 @@ export function entryEnd(entry: Entry): number {
   return entry.position + entry.frame.length;
 }
 
-/** Writes the header of `frame`, whose payload must be complete. The entry then owns `frame`. */
-export function sealEntry(frame: Buffer, meta: EntryMeta): Entry {
+/** Whether the entry may take the place of a committed entry that is lost (ADR 0067). */
+export function isAfterLoss({ frame }: Entry): boolean {
+  return frame[6] === 1;
+}
+
+/**
+ * Writes the header of `frame`, whose payload must be complete. The entry then owns `frame`.
+ * @param followsLoss see {@link isAfterLoss}
+ */
+export function sealEntry(frame: Buffer, meta: EntryMeta, followsLoss = false): Entry {
   assert(frame.length >= ENTRY_HEADER_SIZE_BYTES, 'an entry frame has space for its header');
   assert(frame.length <= ENTRY_SIZE_BYTES_MAX, 'an entry frame is within the limit');
   frame.writeUInt32BE(ENTRY_MAGIC, 0);
   frame[4] = ENTRY_FORMAT_VERSION;
   frame[5] = meta.type;
-  frame.writeUInt16BE(0, 6);
+  frame[6] = followsLoss ? 1 : 0;
+  frame[7] = 0;
   frame.writeUInt32BE(frame.length, 8);
   frame.writeUInt32BE(crc32(frame.subarray(ENTRY_HEADER_SIZE_BYTES)), 12);
   writeInt64(frame, meta.index, 16);

@@ -9,12 +9,18 @@ import { type Replica } from './replica.js';
  */
 export function appendNoop(replica: Replica, leader: LeaderState): void {
   const frame = Buffer.alloc(ENTRY_HEADER_SIZE_BYTES);
-  appendOwn(replica, leader, sealOwn(replica, frame, entryType.noop));
+  const followsLoss = leader.electedByAll && replica.log.lastIndex < leader.noopIndex;
+  appendOwn(replica, leader, sealOwn(replica, frame, entryType.noop, followsLoss));
 }
 
 /** Seals the next entry of this term, for entry types without records. */
-export function sealOwn({ log, term, wallMs }: Replica, frame: Buffer, type: Entry['type']): Entry {
-  return sealEntry(frame, {
+export function sealOwn(
+  { log, term, wallMs }: Replica,
+  frame: Buffer,
+  type: Entry['type'],
+  followsLoss: boolean,
+): Entry {
+  const meta = {
     index: log.lastIndex + 1,
     term,
     position: log.endPosition,
@@ -22,7 +28,8 @@ export function sealOwn({ log, term, wallMs }: Replica, frame: Buffer, type: Ent
     // Store timestamps never decrease, even if the wall clock does (R29).
     storeTimestampMs: Math.max(log.lastStoreTimestampMs, Math.floor(wallMs)),
     recordCount: 0,
-  });
+  };
+  return sealEntry(frame, meta, followsLoss);
 }
 
 /** Writes and replicates in parallel. The leader counts itself only after its fsync (R18). */

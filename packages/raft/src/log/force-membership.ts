@@ -15,15 +15,16 @@ export function forceMembership(
   { members, removed }: Pick<Membership, 'members' | 'removed'>,
 ): Promise<void> {
   const payload = encodeMembership({ members, removed, before: null });
-  const entry = sealEntry(Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), payload]), {
+  const frame = Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), payload]);
+  const meta = {
     index: log.lastIndex + 1,
     term: Math.max(savedTerm, log.termAt(log.lastIndex)) + 1,
     position: log.endPosition,
     type: entryType.membership,
     storeTimestampMs: log.lastStoreTimestampMs,
     recordCount: 0,
-  });
-  return log.append([entry]);
+  };
+  return log.append([sealEntry(frame, meta, true)]);
 }
 
 /**

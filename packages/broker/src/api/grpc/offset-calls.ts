@@ -10,6 +10,7 @@ import {
   type QueryOffsetRequest,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
+import { lostOffset } from '../../leader/offsets/lost-offsets.js';
 import { type OffsetQuery } from '../../messaging.js';
 import { requireTopic } from './consume-target.js';
 import { groupOfQueue } from './offset-target.js';
@@ -30,10 +31,11 @@ export function updateOffset(services: ApiServices): RawMethod {
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
       if (services.quotas.isActive) await services.quotas.admitGroupOnDemand(call.caller, group);
-      const committed = await services.messaging.consumers.updateOffset(
-        { group, topic, queueId },
-        offset,
-      );
+      const queue = { group, topic, queueId };
+      const client = { clientId: call.clientId, connectionId: call.clientId };
+      if (!services.messaging.lostOffsets.admitsCommit(queue, offset, client))
+        throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
+      const committed = await services.messaging.consumers.updateOffset(queue, offset);
       if (committed === offset) return encodeStatusResponse(OK_STATUS);
       const message = `the group is at ${committed}; an update never moves it back, see "raftmq consumer reset"`;
       return encodeStatusResponse({ code: statusCode.OK, message });
@@ -74,6 +76,7 @@ export function queryOffset(services: ApiServices): RawMethod {
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
       const offset = await services.messaging.consumers.queryOffset(topic, request.queueId, query);
+      services.messaging.lostOffsets.queried(topic, request.queueId, offset, call.clientId);
       return encodeOffsetResponse({ status: OK_STATUS, offset });
     });
   });

@@ -17,6 +17,7 @@ import {
   type Status,
 } from '@raftmq/protocol';
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
+import { lostOffset } from '../../leader/offsets/lost-offsets.js';
 import { type PullResult } from '../../messaging.js';
 import { requireTopic } from './consume-target.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
@@ -103,9 +104,21 @@ async function pullHere(
     filter: checked.filter,
     signal: call.context.signal,
   };
+  const client = { clientId: call.clientId, connectionId: call.clientId };
+  const limit = messaging.lostOffsets.admitPull(requested, request.offset, client);
+  if (limit !== null) {
+    const refusal = statusOf(
+      lostOffset(requested, request.offset, `continue at ${limit}`),
+      call.language,
+    );
+    writer.write(encodeStatusResponse(refusal));
+    writer.write(encodePullNextOffset(limit));
+    return refusal.code;
+  }
   const found = await messaging.consumers.pull(
     quotas.isActive ? await quotas.admitPoll(call.caller, requested, requested.signal) : requested,
   );
+  messaging.lostOffsets.pulled(requested, found.nextOffset, client);
   const result = await readablePull(services, found, grpcSdk.bodyReader(call));
   const status = statusOfPull(request, result, call.language);
   writer.write(encodeStatusResponse(status));

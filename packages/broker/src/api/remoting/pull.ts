@@ -311,10 +311,14 @@ async function pullAtFollower(
 async function pullWithoutMaster(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging, clock, probe } = services;
   const request = pullRequest(services, call, namedQueue(services, call));
-  const found = await messaging.replicaReads.pull(request);
+  const read = await messaging.replicaReads.pull(request);
+  // A consumer that is ahead of this slave waits: only the next master knows where it must continue.
+  const isAhead = request.offset > read.nextOffset;
+  const found = isAhead ? { records: [], nextOffset: request.offset, misplaced: null } : read;
   const result = await readablePull(services, found, remotingReader(call.request));
   const shown = deliver(services, call, request, shownRecords(services, request, result.records));
   probe.followerReads += shown.length;
+  messaging.replicaReads.notePull(request);
   // Clients use any broker while the route has no id 0, and return to the master once it has.
   const response = pullResponse(services, request, result, shown, 0);
   if (response.code === responseCode.PULL_NOT_FOUND && request.pollingMs > 0)
@@ -439,7 +443,7 @@ async function commitOffset(services: RemotingServices, call: Call): Promise<Fra
   if (isAccepted || isOneWay) return SUCCESS;
   return {
     code: responseCode.SYSTEM_ERROR,
-    remark: `the commit is ignored, because the offsets of group ${queue.group} in topic ${queue.topic} were reset, purged or recreated; read the consumer offset and continue from there`,
+    remark: `the commit is ignored, because the offsets of group ${queue.group} in topic ${queue.topic} were reset, purged, recreated or lost; read the consumer offset and continue from there`,
   };
 }
 
@@ -455,12 +459,18 @@ function offsetMethod(
     async (services: RemotingServices, call: Call): Promise<FrameContent> => {
       const topic = await consumedTopic(services, call);
       const queueId = call.fields.integer('queueId');
-      const find: FindOffset = (query) =>
-        services.messaging[source].queryOffset(topic, queueId, query).catch((error: unknown) => {
-          // As in RocketMQ, a queue that the topic does not have is empty.
-          if (isMqError(error) && error.code === 'FORBIDDEN') return 0;
-          throw error;
-        });
+      const find: FindOffset = async (query) => {
+        const { messaging } = services;
+        const offset = await messaging[source]
+          .queryOffset(topic, queueId, query)
+          .catch((error: unknown) => {
+            // As in RocketMQ, a queue that the topic does not have is empty.
+            if (isMqError(error) && error.code === 'FORBIDDEN') return 0;
+            throw error;
+          });
+        messaging.lostOffsets.queried(topic, queueId, offset, call.connectionId);
+        return offset;
+      };
       return respond(find, call, services);
     };
   return { atLeader: from('consumers'), withoutMaster: from('replicaReads') };

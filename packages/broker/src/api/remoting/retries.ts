@@ -15,6 +15,7 @@ import {
   reservedPropertyNames,
   retryTopic,
   retryWaitMs,
+  storedMessageId,
   storedReconsumeTimes,
   storedTopic,
   SUCCESS,
@@ -77,7 +78,8 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   checkDiskSpace(services);
   const group = fields.group('group');
   const level = fields.integer('delayLevel', 0);
-  const failed = await recordAt(services, fields.between('offset', 0, Number.MAX_SAFE_INTEGER));
+  const position = fields.between('offset', 0, Number.MAX_SAFE_INTEGER);
+  const failed = await recordAt(services, position, fields.text('originMsgId', ''));
   call.caller.require(onTopic(storedTopic(failed), 'Sub'));
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);
   const isDead =
@@ -102,14 +104,20 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
 
 /**
  * The message at a commit log position, as it is stored.
+ * @param id the message id that the consumer expects there, or ''
  * @throws MqError MESSAGE_NOT_FOUND
  */
-async function recordAt({ stored }: RemotingServices, position: number): Promise<Buffer> {
+async function recordAt(
+  { stored, messaging }: RemotingServices,
+  position: number,
+  id: string,
+): Promise<Buffer> {
   const record = await stored.at(position);
-  if (record !== null) return record;
+  const needsId = id !== '' && messaging.lostOffsets.isReused(position);
+  if (record !== null && (!needsId || (storedMessageId(record) ?? id) === id)) return record;
   throw new MqError(
     'MESSAGE_NOT_FOUND',
-    `no message is stored at commit log position ${position}; retention may have deleted it`,
+    `the message is not stored at commit log position ${position}; retention may have deleted it, or a promotion or a restore has lost it`,
   );
 }
 

@@ -24,12 +24,14 @@ interface Start {
 }
 
 /**
- * Clears the membership of a restored backup. Every replica appends the same entry for this.
+ * Clears the membership of a restored backup, and marks the loss of the later entries. Every
+ * replica appends the same entry for this.
  * @param backupName the backup's name, which starts with its last index
  * @returns that name, updated to the current last index
  */
 export async function leaveBackedUpGroup(log: LogStorage, backupName: string): Promise<string> {
-  if (namedMembers(log.membership) !== null)
+  // An interrupted start may have appended the entry already.
+  if (namedMembers(log.membership) !== null || log.membership?.index !== log.lastIndex)
     await forceMembership(log, 0, { members: [], removed: [] });
   return backupName.replace(/^\d+/, String(log.lastIndex));
 }

@@ -186,7 +186,9 @@ export class PairSupervisor {
     if (slave !== null) await changes.record(slave.id, slave.address);
     if (messaging.replicaReads.pendingCount === 0) return;
     await messaging.replicaReads.handOver(OFFSETS_PER_CALL, (offsets) =>
-      messaging.keptOffsets.commitFromSlave(offsets).then(() => true),
+      messaging.keptOffsets
+        .commitFromSlave(offsets.filter((one) => messaging.replicaReads.survivesPromotion(one)))
+        .then(() => true),
     );
   }
 

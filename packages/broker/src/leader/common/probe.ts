@@ -37,6 +37,8 @@ export interface MessagingProbe {
   stalePulls: number;
   /** Commits that were ignored for the same reason. */
   staleCommits: number;
+  /** Pulls and commits whose offset may be from a lost history. */
+  lostOffsets: number;
   /** Consumer positions that were not tracked or replicated, because of a limit or a failure. */
   cursorsDropped: number;
   /** Topics that were not created because of `maxTopics`. */
@@ -69,6 +71,7 @@ export function createMessagingProbe(): MessagingProbe {
     offsetResets: 0,
     stalePulls: 0,
     staleCommits: 0,
+    lostOffsets: 0,
     cursorsDropped: 0,
     topicsRefused: 0,
   };

@@ -35,8 +35,11 @@ export class ReceiptSecret {
       secret !== null,
       'the secret of receipt handles is in the log before the first delivery',
     );
-    return (this.#handles ??= new ReceiptHandles(secret, brokerGroup));
+    return (this.#handles ??= new ReceiptHandles(secret, brokerGroup, this.#historyOf));
   }
+
+  readonly #historyOf = (leaseId: number): number =>
+    this.#options.tables.divergences.beforeLease(leaseId);
 
   /** Parses a receipt handle; null unless it was issued here for this group and topic. */
   parse(text: string, group: string, topic: string): ReceiptHandle | null {
@@ -46,6 +49,8 @@ export class ReceiptSecret {
   /** Called when leadership begins. Every earlier proposal is applied by now or never will be. */
   start(): void {
     this.#proposed = null;
+    // The cached keys may be from before a divergence.
+    this.#handles = null;
     queueMicrotask(() => {
       if (this.#options.leadership.refusal() === null) this.ensure().catch(() => undefined);
     });

@@ -23,8 +23,8 @@ const SEND = { idleMs: 0, isSent: true };
 let a: ServiceFixture;
 let term: number;
 
-async function brokerGroup(name: string): Promise<ServiceFixture> {
-  const fixture = await ServiceFixture.start();
+async function brokerGroup(name: string, options = {}): Promise<ServiceFixture> {
+  const fixture = await ServiceFixture.start(options);
   await fixture.service.cluster.open(name, true);
   await fixture.service.cluster.put(`broker/${name}`, encodeBrokerGroup([]));
   return fixture;
@@ -86,7 +86,9 @@ test.each([
   ['a push consumer', PUSH],
   // It has not sent a heartbeat yet, and adds no commit to a pull while its route names a slave.
   ['an unknown push consumer', { ...PUSH, clientId: '', model: '', commitsPeriodically: false }],
-])('after a promotion, %s that has read lost messages skips no new one', async (_, client) => {
+])('after a promotion at format version 3, %s skips no new message', async (_, client) => {
+  a = await brokerGroup('broker-a', { initialFormatVersion: 3 });
+  await a.service.metadata.putTopic(TOPIC);
   await a.send('a');
   await a.service.keptOffsets.commit(QUEUE, 1);
   a.service.keptOffsets.promoted();

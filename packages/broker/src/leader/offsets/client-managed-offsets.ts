@@ -7,6 +7,7 @@ import {
   type PullResult,
 } from '../../messaging.js';
 import { type QueuePlace } from '../../state/commands/index.js';
+import { DIVERGENCES_FORMAT } from '../../state/tables/divergences-row.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Leadership } from '../common/leadership.js';
@@ -14,6 +15,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from './group-offsets.js';
+import { type LostOffsets } from './lost-offsets.js';
 import { ABSENT_MS, Cursor, type PullCursors, type TopicCursors } from './pull-cursors.js';
 import { type SlaveOffset } from './replica-reads.js';
 
@@ -22,6 +24,7 @@ export interface ClientManagedOffsetsOptions {
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'maxOffset'>;
   readonly cursors: PullCursors;
   readonly groupOffsets: GroupOffsets;
+  readonly lostOffsets: LostOffsets;
   readonly consumers: ConsumerMessaging;
   readonly names: TopicsAndGroups;
   /** See `QueueShares`. */
@@ -111,7 +114,7 @@ export class ClientManagedOffsets {
     client: PullClient,
     commitOffset: number | null,
   ): Promise<PullResult> {
-    const { consumers, cursors, groupOffsets, leadership, clock } = this.#options;
+    const { consumers, cursors, groupOffsets, lostOffsets, leadership, clock } = this.#options;
     const { group, topic, queueId, offset } = request;
     if (group === TOOLS_GROUP) return consumers.pull(request);
     leadership.requireLeader();
@@ -119,19 +122,25 @@ export class ClientManagedOffsets {
     const entry = cursors.open(group, topic);
     while (entry.resetting !== null) await entry.resetting;
     let cursor = this.#find(entry, queueId, client);
+    const assumed = this.#assumedClient(request, client);
     if (cursor === undefined) {
-      const assumed = this.#assumedClient(request, client);
       const isChanged = await this.#changedRecently(entry, request, assumed);
       cursor =
         this.#find(entry, queueId, client) ?? this.#firstPull(entry, request, assumed, isChanged);
     }
     cursor.pulledAtMs = clock.monotonicMs();
     cursor.isPush = client.isPush;
+    const limit = isStale(cursor) ? null : lostOffsets.admitPull(request, offset, assumed);
+    if (limit !== null) {
+      if (!assumed.commitsPeriodically) return leadBack(request, client, limit);
+      this.#invalidate(entry, request, cursor);
+    }
     if (cursor.phase === 'stale') {
       if (!this.#hasMoved(entry, request, cursor, client, commitOffset))
         return this.#redirect(entry, request, cursor);
       cursor.phase = 'adopted';
       cursor.fromOffset = offset;
+      lostOffsets.pulled(request, offset, assumed);
       cursors.save(entry);
     }
     cursor.fromOffset = Math.min(cursor.fromOffset, offset);
@@ -142,6 +151,7 @@ export class ClientManagedOffsets {
     if (request.signal.aborted) return result;
     if (isStale(cursor)) return entry.settled().then(() => this.#redirect(entry, request, cursor));
     cursor.nextOffset = result.nextOffset;
+    lostOffsets.pulled(request, result.nextOffset, assumed);
     if (result.nextOffset > offset && offset <= (groupOffsets.committed(request) ?? offset))
       cursor.firstPulledAtMs = clock.monotonicMs();
     return result;
@@ -178,7 +188,11 @@ export class ClientManagedOffsets {
         cursor = this.#add(entry, queueId, client!, isSuspect);
       }
     }
-    const isValid = cursor === null || (accepts(cursor, offset) && entry.resetting === null);
+    const isValid =
+      cursor === null ||
+      (accepts(cursor, offset) &&
+        entry.resetting === null &&
+        !this.#isLost(entry, queue, offset, client!, cursor));
     if (cursor !== null) cursor.commitOffset = offset;
     const committed = groupOffsets.committed(queue);
     if (committed === offset) return true;
@@ -215,12 +229,12 @@ export class ClientManagedOffsets {
   }
 
   /**
-   * This replica was promoted from a slave. A consumer may have read messages that only the old
-   * master had, and would skip the new messages at their offsets, so it must return to the
-   * committed offset.
+   * This replica was promoted from a slave. If the format version records no divergence, only this
+   * process knows that clustering consumers must return to the committed offset.
    */
   promoted(): void {
-    this.#promotedAtMs = this.#options.clock.monotonicMs();
+    const { tables, clock } = this.#options;
+    if (tables.shared.formatVersion < DIVERGENCES_FORMAT) this.#promotedAtMs = clock.monotonicMs();
   }
 
   /** Registers a broadcasting member, which may not have pulled from this leader yet. */
@@ -294,6 +308,29 @@ export class ClientManagedOffsets {
       ...(this.#options.cursors.find(group, topic)?.queues.get(queueId)?.values() ?? []),
     ];
     return all.length > 0 && all.every(isStale);
+  }
+
+  /** Whether a commit may be from a lost history. A member that does not pull becomes stale. */
+  #isLost(
+    entry: TopicCursors,
+    queue: GroupQueue,
+    offset: number,
+    client: PullClient,
+    cursor: Cursor,
+  ): boolean {
+    const { lostOffsets } = this.#options;
+    if (isConnector(cursor) || lostOffsets.admitsCommit(queue, offset, client)) return false;
+    if (!isStale(cursor) && !lostOffsets.hasPulled(queue, client))
+      this.#invalidate(entry, queue, cursor);
+    return true;
+  }
+
+  /** Makes a member return to its group's offset, or to the first message if that is lost too. */
+  #invalidate(entry: TopicCursors, queue: GroupQueue, cursor: Cursor): void {
+    cursor.invalidate();
+    if (this.#options.groupOffsets.committed(queue) !== null) return;
+    entry.startsAtFirst = true;
+    this.#options.cursors.changed(entry);
   }
 
   /** Whether a consumer with a stale cursor now pulls from its new position. */
@@ -372,17 +409,13 @@ export class ClientManagedOffsets {
     client: PullClient,
     isChanged: boolean,
   ): Cursor {
-    const { group, topic, queueId, offset } = request;
+    const { topic, queueId, offset } = request;
     const cursors = entry.queues.get(queueId);
     const isAnonymous = client.clientId === '';
     for (const [name, cursor] of cursors ?? []) {
       if (cursor.phase !== 'stale' || (cursor.hasClientId && !isAnonymous)) continue;
-      if (cursor.hasClientId && cursor.isBroadcasting && client.isPush) {
-        throw new MqError(
-          'PRECONDITION_FAILED',
-          `the offsets of group ${group} in topic ${topic} have changed, and this client is not known yet; retry after the next heartbeat`,
-        );
-      }
+      if (cursor.hasClientId && cursor.isBroadcasting && client.isPush)
+        throw unknownClient(request);
       // Without a client id, only the offset identifies a consumer on a new connection.
       if (cursor.nextOffset !== offset) continue;
       rename(cursors!, name, client);
@@ -442,7 +475,8 @@ export class ClientManagedOffsets {
    * Until its heartbeat arrives, only an offset of its group shows that it commits.
    */
   #assumedClient(queue: GroupQueue, client: PullClient): PullClient {
-    if (!this.#isRecentlyPromoted || !client.isPush || client.model !== '') return client;
+    if (!client.isPush || client.model !== '') return client;
+    if (!this.#isRecentlyPromoted && !this.#options.lostOffsets.isActive) return client;
     const hasOffset = this.#options.groupOffsets.committed(queue) !== null;
     return hasOffset ? { ...client, commitsPeriodically: true } : client;
   }
@@ -470,6 +504,20 @@ export class ClientManagedOffsets {
   }
 }
 
+/** The response to a broadcasting or pull consumer whose offset may be from a lost history. */
+function leadBack(queue: GroupQueue, { isPush, model }: PullClient, offset: number): PullResult {
+  if (isPush && model === '') throw unknownClient(queue);
+  // PULL_OFFSET_MOVED would make a push consumer drop the earlier messages in its cache.
+  return { records: [], nextOffset: offset, misplaced: isPush ? null : 'behind' };
+}
+
+function unknownClient({ group, topic }: GroupQueue): MqError {
+  return new MqError(
+    'PRECONDITION_FAILED',
+    `the offsets of group ${group} in topic ${topic} have changed, and this client is not known yet; retry after the next heartbeat`,
+  );
+}
+
 function rename(
   cursors: Map<string, Cursor>,
   name: string,
@@ -489,6 +537,11 @@ function hasPulled({ pulledAtMs, nextOffset }: Cursor): boolean {
   return pulledAtMs !== -Infinity || nextOffset >= 0;
 }
 
+/** A connector only commits, and has learned of a change because it read the offset. */
+function isConnector(cursor: Cursor): boolean {
+  return cursor.queriedOffset >= 0 && !hasPulled(cursor);
+}
+
 function isNotified({ notifiedAtMs }: Cursor): boolean {
   return notifiedAtMs !== -Infinity;
 }
@@ -499,7 +552,5 @@ function accepts(cursor: Cursor, offset: number): boolean {
   if (cursor.phase === 'current') return true;
   // A pull consumer's application may set an offset in response to the notification.
   const isNew = offset !== cursor.commitOffset && offset !== cursor.nextOffset;
-  // A connector that only commits learns of the change when it reads the offset.
-  const isInformed = isNotified(cursor) || (cursor.queriedOffset >= 0 && !hasPulled(cursor));
-  return isNew && isInformed && !cursor.isPush;
+  return isNew && (isNotified(cursor) || isConnector(cursor)) && !cursor.isPush;
 }

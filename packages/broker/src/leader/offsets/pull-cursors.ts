@@ -9,6 +9,7 @@
  */
 
 import { isMqError, type Clock } from '@raftmq/base';
+import { type GroupQueue } from '../../messaging.js';
 import { type PlacedQueue } from '../../state/commands/index.js';
 import { type ResetOffsets } from '../../state/commands/offsets.js';
 import { type MergeMetadata } from '../../state/commands/metadata.js';
@@ -41,6 +42,10 @@ export const ABSENT_MS = 24 * 3_600_000;
 const SWEEP_INTERVAL_MS = 60_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
+/** The version of a record with verified consumers. */
+const VERIFIED_VERSION = 2;
+/** For each group and topic. A consumer that is evicted gets messages again after a failover. */
+const VERIFIED_CONSUMERS_MAX = 1_000;
 
 /** One consumer's position in one queue. Times are on the monotonic clock; -1 is "unknown". */
 export class Cursor {
@@ -89,9 +94,11 @@ export class TopicCursors {
   readonly queues = new Map<number, Map<string, Cursor>>();
   /** The offset of the last reset, by queue id. */
   readonly resetOffsets = new Map<number, number>();
+  /** By client id and queue id: the time of the last divergence that the consumer has followed. */
+  readonly verified = new Map<string, Map<number, number>>();
   /** The topic was deleted while the group read it, so the group reads all of its successor. */
   startsAtFirst = false;
-  /** The wall-clock time of the last reset, purge or deletion. */
+  /** The wall-clock time of the last reset, purge, deletion or divergence. */
   changedAtMs = -Infinity;
   /** Resolves when the reset in flight has been applied or has failed. */
   resetting: Promise<unknown> | null = null;
@@ -222,6 +229,20 @@ export class PullCursors {
     this.save(entry);
   }
 
+  /** Records that a consumer's offset is valid after the divergence at `atMs`; see `LostOffsets`. */
+  verified({ group, topic, queueId }: GroupQueue, clientId: string, atMs: number): void {
+    if (!this.#options.tables.groups.has(group)) return;
+    const entry = this.open(group, topic);
+    const { verified } = entry;
+    const queues = verified.get(clientId) ?? new Map<number, number>();
+    if (queues.get(queueId) === atMs) return;
+    verified.delete(clientId);
+    if (verified.set(clientId, queues.set(queueId, atMs)).size > VERIFIED_CONSUMERS_MAX)
+      verified.delete(verified.keys().next().value!);
+    entry.changedAtMs = Math.max(entry.changedAtMs, atMs);
+    this.save(entry);
+  }
+
   /** Replicates the entry in the background. Changes during a write share the next write. */
   save(entry: TopicCursors): void {
     if (entry.saving !== 'no') return void (entry.saving = 'again');
@@ -235,10 +256,11 @@ export class PullCursors {
     const { metadata, groups } = this.#options.tables;
     for (const { key, value } of metadata.records(RECORD_KIND)) {
       const [, topic = '', group = '', brokerGroup] = key.split('/');
-      if (value?.[0] !== RECORD_VERSION || brokerGroup !== metadata.brokerGroup) continue;
+      if (value === null || brokerGroup !== metadata.brokerGroup) continue;
+      if (value[0] !== RECORD_VERSION && value[0] !== VERIFIED_VERSION) continue;
       const entry = new TopicCursors(group, topic);
       this.#entries.set(`${topic}/${group}`, entry);
-      if (groups.has(group)) this.#decode(entry, new BinaryReader(value, 1, value.length, key));
+      if (groups.has(group)) this.#decode(entry, new BinaryReader(value, 0, value.length, key));
     }
     this.#sweep();
   }
@@ -280,7 +302,7 @@ export class PullCursors {
   /** See `docs/internals/formats/commands.md`. */
   #encode(entry: TopicCursors): Buffer {
     const writer = new BinaryWriter();
-    writer.byte(RECORD_VERSION);
+    writer.byte(entry.verified.size > 0 ? VERIFIED_VERSION : RECORD_VERSION);
     writer.varint(Math.floor(entry.changedAtMs));
     writer.varint(this.#options.tables.topics.get(entry.topic)?.epoch ?? 0);
     writer.flag(entry.startsAtFirst);
@@ -293,7 +315,8 @@ export class PullCursors {
       consumers.get(name)!.push([cursor, queueId]);
     }
     const parts = [writer.finish()];
-    let sizeBytes = parts[0]!.length;
+    if (entry.verified.size > 0) parts.push(this.#encodeVerified(entry));
+    let sizeBytes = parts[0]!.length + (parts[1]?.length ?? 0);
     for (const [name, cursors] of consumers) {
       const part = encodeConsumer(name, cursors);
       sizeBytes += part.length;
@@ -303,14 +326,38 @@ export class PullCursors {
     return Buffer.concat(parts);
   }
 
+  /** The newest consumers that fit into half of a record, and an empty name. */
+  #encodeVerified({ verified }: TopicCursors): Buffer {
+    const parts: Buffer[] = [Buffer.of(0)];
+    let sizeBytes = 0;
+    for (const [clientId, queues] of [...verified].reverse()) {
+      const writer = new BinaryWriter();
+      writer.text(clientId);
+      writer.varint(queues.size);
+      for (const place of queues) for (const number of place) writer.varint(number);
+      const part = writer.finish();
+      sizeBytes += part.length;
+      if (sizeBytes <= VALUE_BYTES_MAX / 2) parts.push(part);
+      else this.#options.probe.cursorsDropped += queues.size;
+    }
+    return Buffer.concat(parts.reverse());
+  }
+
   #decode(entry: TopicCursors, reader: BinaryReader): void {
     const { tables, clock } = this.#options;
+    const hasVerified = reader.byte() === VERIFIED_VERSION;
     entry.changedAtMs = reader.varint();
     const isSameTopic = reader.varint() === tables.topics.get(entry.topic)?.epoch;
     entry.startsAtFirst = reader.flag();
     for (let left = reader.count(2); left > 0; left--)
       entry.resetOffsets.set(reader.varint(), reader.varint());
     if (!isSameTopic) entry.resetOffsets.clear();
+    for (let name = hasVerified ? reader.text() : ''; name !== ''; name = reader.text()) {
+      const queues = new Map<number, number>();
+      for (let left = reader.count(2); left > 0; left--)
+        queues.set(reader.varint(), reader.varint());
+      entry.verified.set(name, queues);
+    }
     while (reader.remainingBytes > 0) {
       const [name, hasClientId, isBroadcasting] = [reader.text(), reader.flag(), reader.flag()];
       for (let left = reader.count(2); left > 0; left--) {
@@ -351,6 +398,7 @@ export class PullCursors {
   #expire(entry: TopicCursors): void {
     entry.changedAtMs = -Infinity;
     entry.startsAtFirst = false;
+    entry.verified.clear();
     this.save(entry);
   }
 }

@@ -40,6 +40,8 @@ const OFFSETS_MAX = 100_000;
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
   readonly #offsets = new Map<string, SlaveOffset>();
+  /** The replicated offsets from which consumers have pulled while there was no master. */
+  readonly #pulledFrom = new Map<string, number>();
 
   constructor(options: ReplicaReadsOptions) {
     this.#options = options;
@@ -96,6 +98,22 @@ export class ReplicaReads {
       );
     const baseOffset = groupOffsets.committed(queue) ?? -1;
     this.#offsets.set(keyOf(queue), { group, topic, queueId, offset, baseOffset });
+  }
+
+  /** Records a pull that was served without a master. */
+  notePull(request: PullRequest): void {
+    const committed = this.#options.groupOffsets.committed(request);
+    if (request.offset > (committed ?? 0)) return;
+    if (this.#pulledFrom.size >= OFFSETS_MAX) this.#pulledFrom.clear();
+    this.#pulledFrom.set(keyOf(request), committed ?? -1);
+  }
+
+  /**
+   * Whether this slave has served all the messages that a commit covers. A consumer may have sent
+   * any other message back to the old master, and that retry may be lost.
+   */
+  survivesPromotion(commit: SlaveOffset): boolean {
+    return this.#pulledFrom.get(keyOf(commit)) === commit.baseOffset;
   }
 
   /** Hands up to `countMax` waiting offsets to `store`, and forgets them if it returns true. */

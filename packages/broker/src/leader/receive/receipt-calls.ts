@@ -147,7 +147,7 @@ export class ReceiptCalls implements ReceiptMessaging {
 function forgedReceipt(): MqError {
   return new MqError(
     'INVALID_RECEIPT_HANDLE',
-    'the receipt handle was not issued by this broker group for this consumer group and topic',
+    'the receipt handle was not issued by this broker group for this consumer group and topic, or its delivery was lost in a promotion or a restore',
   );
 }
 

@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { RecallHandles, type RecallHandle } from '@raftmq/protocol';
+import { RecallHandles, storedMessageId, storedTopic, type RecallHandle } from '@raftmq/protocol';
 import { notLeading } from '../common/leadership.js';
 import {
   OutcomeUnknown,
@@ -28,8 +28,8 @@ export interface RecallsOptions {
 /** Recalls (cancels) delayed messages. Concurrent recalls of one message share one proposal. */
 export class Recalls {
   readonly #options: RecallsOptions;
-  /** By timer id. */
-  readonly #open: OpenProposals<number, Promise<void>>;
+  /** By timer key. */
+  readonly #open: OpenProposals<string, Promise<void>>;
   #handles: RecallHandles | null = null;
 
   constructor(options: RecallsOptions) {
@@ -59,8 +59,22 @@ export class Recalls {
         `recall handle is invalid: it was not issued by this broker group for a message of topic ${topic}`,
       );
     }
+    if (this.#options.tables.divergences.exists) await this.#requireSameMessage(topic, timer);
     await this.recall({ dueMs: timer.dueMs, id: timer.timerId });
     return timer.messageId;
+  }
+
+  /** A new timer can have the id and the due time of one that was lost. */
+  async #requireSameMessage(topic: string, timer: RecallHandle): Promise<void> {
+    const { tables, probe } = this.#options;
+    const { dueMs, timerId, messageId } = timer;
+    if (timerId <= tables.timers.lastId) {
+      const row = await tables.cold.get(timerKey(dueMs, timerId));
+      if (row === null || (storedMessageId(row) === messageId && storedTopic(row) === topic))
+        return;
+    }
+    probe.recallsFailed++;
+    throw delivered('the message was lost in a promotion or a restore');
   }
 
   /** Returns null until the log has the secret that signs the handles. */
@@ -76,10 +90,11 @@ export class Recalls {
    *   proposal
    */
   async recall(name: TimerName): Promise<void> {
-    let recall = this.#open.isUnknown(name.id) ? undefined : this.#open.get(name.id);
+    const key = timerKey(name.dueMs, name.id);
+    let recall = this.#open.isUnknown(key) ? undefined : this.#open.get(key);
     if (recall === undefined) {
       recall = this.#recall(name);
-      this.#open.add([[name.id, recall]], recall);
+      this.#open.add([[key, recall]], recall);
     }
     try {
       await recall;

@@ -17,6 +17,7 @@ import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
 import { cursorName, CursorRow } from './cursor-row.js';
+import { DivergencesRow } from './divergences-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { openRow } from '../common/row-format.js';
@@ -76,6 +77,7 @@ export class Tables {
   readonly retainedOffsets = new Map<string, RetainedOffsetsRow>();
   readonly shared = new SharedRow();
   readonly timers = new TimersRow();
+  readonly divergences = new DivergencesRow();
   /** The cluster-wide metadata, including the topics of other broker groups. */
   readonly metadata: MetadataTable;
   /** Rows on disk only. */
@@ -313,6 +315,7 @@ export class Tables {
     yield this.shared;
     yield this.cold;
     yield this.timers;
+    if (this.divergences.exists) yield this.divergences;
     for (const topic of this.topics.values()) {
       yield topic;
       for (const queue of topic.queues) if (queue !== undefined) yield queue;
@@ -383,6 +386,7 @@ export class Tables {
     if (key === this.shared.key) this.shared.decode(row);
     else if (key === this.cold.key) this.cold.decode(row);
     else if (key === this.timers.key) this.timers.decode(row);
+    else if (key === this.divergences.key) this.divergences.decode(row);
     else if (this.metadata.load(key, row)) return;
     else if (this.lite.load(key, row)) return;
     else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);

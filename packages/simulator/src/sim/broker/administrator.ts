@@ -48,19 +48,16 @@ export class Administrator extends SimClient {
         this.#makesChanges && this.random.withProbability(unitMs / everyMs);
       if (this.#makesChanges && this.#sizes.withProbability(resizeProbability))
         await this.#resize();
-      if (due(scenario.resetEveryMs) && this.#tracksChanges) await this.#reset();
-      if (due(scenario.recreateTopicEveryMs) && this.#tracksChanges) await this.#recreateTopic();
+      if (due(scenario.resetEveryMs) && this.#hasJoined) await this.#reset();
+      if (due(scenario.recreateTopicEveryMs) && this.#hasJoined) await this.#recreateTopic();
       if (due(scenario.groupChangeEveryMs)) await this.#changeGroup();
       // Restore the scenario's settings after the last change.
       if (!this.#makesChanges && !this.ready) await this.#setUp();
     }
   }
 
-  /**
-   * A known limitation: until all replicas of a new broker group have run at the same time, it has
-   * no metadata records, so a later leader cannot know which remoting consumers are stale.
-   */
-  get #tracksChanges(): boolean {
+  /** A broker group has no topics to change until it has joined its cluster. */
+  get #hasJoined(): boolean {
     const { scenario, nodes } = this.tools;
     return (
       scenario.remoting === undefined ||

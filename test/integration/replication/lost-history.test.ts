@@ -1,0 +1,117 @@
+/* What clients keep from the log entries that a promotion, a restore or `forgetPeers` loses. */
+
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from '@jest/globals';
+import { responseCode } from '@raftmq/protocol';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { pullFields } from '../../harness/remoting-client.js';
+import { ASYNC, pull, run, send, TOPIC } from './pairs.js';
+
+/** Loses what `work` writes at the leader, and returns the node that continues. */
+type Loss = (
+  cluster: Cluster,
+  work: (leader: ClusterNode) => Promise<void>,
+) => Promise<ClusterNode>;
+
+const promote: Loss = async (cluster, work) => {
+  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  await slave.stop();
+  await work(master);
+  await master.stop();
+  await slave.start();
+  // The slave must not move a consumer that is ahead of it, which would drop its cached messages.
+  await cluster.eventually('the slave serves', async () => (await pull(slave)).code === 0);
+  expect((await pull(slave, { queueOffset: 2 })).code).toBe(responseCode.PULL_NOT_FOUND);
+  await cluster.eventually('promoted', async () =>
+    (await run(cluster, 'raft promote broker-a')).startsWith('0'),
+  );
+  return slave.restart(ASYNC);
+};
+
+const restore: Loss = async (cluster, work) => {
+  const [node, backup] = [cluster.node(), join(cluster.directory, 'backup')];
+  await cluster.run('backup', '--to', backup);
+  await work(node);
+  await node.stop();
+  rmSync(node.dataDir, { recursive: true });
+  await cluster.run('restore', '--from', backup, '--data-dir', node.dataDir);
+  return node.start();
+};
+
+const forgetPeers: Loss = async (cluster, work) => {
+  const [leader, survivor] = [await cluster.leader(), await cluster.follower()];
+  await survivor.stop();
+  await work(leader);
+  await Promise.all(cluster.brokers().map((node) => node.stop()));
+  return survivor.start({ forgetPeers: true, peers: undefined });
+};
+
+test.each([
+  ['a promotion', { pair: 'ASYNC_MASTER' }, promote],
+  ['a restore', {}, restore],
+  ['forgetPeers', { replicas: 3 }, forgetPeers],
+] as const)(
+  'after %s, an old offset or position names no new message',
+  async (_, options, loss) => {
+    const cluster = await startCluster(options);
+    await cluster.createTopic(TOPIC, 'MIXED');
+    await send(await cluster.leader(), 'kept');
+    await cluster.converged();
+    const node = await loss(cluster, async (leader) => void (await send(leader, 'lost')));
+    await node.ready();
+    for (const body of ['x', 'y']) expect(await send(node, body, { UNIQ_KEY: body })).toBe(0);
+
+    expect((await pull(node, { queueOffset: 2 })).fields['nextBeginOffset']).toBe('1');
+    const remoting = cluster.remoting(node);
+    const offset = (await remoting.pull(TOPIC))[1]!.physicalOffset;
+    const sendBack = (originMsgId: string) =>
+      remoting.ok('CONSUMER_SEND_MSG_BACK', { group: TOPIC, offset, originMsgId });
+    await expect(sendBack('lost')).rejects.toThrow('is not stored');
+    await sendBack('x');
+
+    const consumer = await cluster.pullConsumer({ endpoints: node.grpc, group: 'audit' });
+    const [queue] = await consumer.queues(TOPIC);
+    consumer.assign([queue!]);
+    consumer.seek(queue!, 2);
+    await expect(consumer.commit()).rejects.toMatchObject({ code: 'ILLEGAL_OFFSET' });
+    expect(await consumer.position(queue!)).toBe(0);
+    consumer.seek(queue!, 2);
+    expect((await consumer.poll(30_000)).map(({ body }) => body.toString())).toEqual(['x', 'y']);
+    await consumer.commit();
+
+    // A new consumer can still start at the end.
+    const late = cluster.remoting(node);
+    await late.ok('GET_MAX_OFFSET', { topic: TOPIC, queueId: 0 });
+    const atEnd = await late.call('PULL_MESSAGE', { ...pullFields(TOPIC), queueOffset: 3 });
+    expect(atEnd.code).toBe(responseCode.PULL_NOT_FOUND);
+  },
+);
+
+test('a synchronous master confirms a decision or a recall only when its slave has it', async () => {
+  const cluster = await startCluster({ pair: 'SYNC_MASTER' });
+  await cluster.createTopic(TOPIC, 'MIXED');
+  await cluster.converged();
+  const producer = await cluster.producer({
+    endpoints: cluster.node(0).grpc,
+    attemptsMax: 1,
+    checker: { check: () => 'unknown' },
+  });
+  const message = { topic: TOPIC, body: 'paid' };
+  const { recallHandle } = await cluster.eventually('a send is confirmed', () =>
+    producer.send({ ...message, deliverAt: new Date(Date.now() + 3_600_000) }),
+  );
+  const [first, second] = [producer.beginTransaction(), producer.beginTransaction()];
+  for (const transaction of [first, second]) await producer.send(message, transaction);
+  const requests = [
+    () => first.commit(),
+    () => second.rollback(),
+    () => producer.recall(TOPIC, recallHandle!),
+  ];
+  await cluster.node(1).stop();
+  for (const request of [...requests, ...requests])
+    await expect(request()).rejects.toThrow('a promotion could undo it');
+  await cluster.node(1).start();
+  for (const request of requests)
+    await cluster.eventually('it is confirmed', () => request().then(() => true));
+});
