@@ -1,7 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce, createPrng, defaultsOf, isMqError, silentLogger } from '@raftmq/base';
+import { atOnce, createPrng, isMqError, silentLogger } from '@raftmq/base';
 import {
-  ALL_MESSAGES,
   fifoQueueId,
   liteAction,
   storedBody,
@@ -9,154 +8,12 @@ import {
   type LiteStart,
 } from '@raftmq/protocol';
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
-import { MessagingService } from '../messaging-service.js';
-import { messagingServiceSettings } from '../settings.js';
-import { type DeliveredMessage, type GroupConfig, type ReceiveRequest } from '../../messaging.js';
+import { type DeliveredMessage, type GroupConfig } from '../../messaging.js';
 import { findRetained } from '../../maintenance/retained-messages.js';
-import { Checkpoints } from '../../state/checkpoints.js';
-import { openBrokerState } from '../../state/recovery.js';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { LiteService } from './lite-service.js';
-import {
-  ManualClock,
-  MemoryConsumeQueueStore,
-  MemoryStateStore,
-  settle,
-  SingleNode,
-  unexpectedFatal,
-} from '../../testing/single-node.js';
-import { stateSettings } from '../../state/settings.js';
-import { type BrokerStateMachine } from '../../state/state-machine.js';
-
-const settings = {
-  ...defaultsOf(messagingServiceSettings),
-  maxLiteTopics: 40,
-  maxLiteSubscriptions: 20,
-  liteTopicIdleMs: 600_000,
-  maxPollersPerQueue: 2,
-};
-
-/** A leader over memory that can be restarted from its last checkpoint. */
-class Leader {
-  readonly clock = new ManualClock();
-  readonly node = new SingleNode(this.clock);
-  readonly stateStore = new MemoryStateStore();
-  consumeQueues = new MemoryConsumeQueueStore();
-  state!: BrokerStateMachine;
-  service!: MessagingService;
-  #checkpoints!: Checkpoints;
-  #term = 0;
-
-  async start(): Promise<void> {
-    const { node, clock, consumeQueues, stateStore } = this;
-    const logger = silentLogger;
-    const onFatal = unexpectedFatal;
-    const { log } = node;
-    this.state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal });
-    this.#checkpoints = new Checkpoints({
-      state: this.state,
-      consumeQueues,
-      stateStore,
-      log,
-      clock,
-      logger,
-      settings: defaultsOf(stateSettings),
-      onFatal,
-    });
-    for (const entry of log.read(this.state.appliedIndex + 1, log.lastIndex)) {
-      this.state.apply(entry, null);
-    }
-    node.machines.length = 0;
-    node.machines.push(this.state);
-    this.service = new MessagingService({
-      state: this.state,
-      proposer: node,
-      consumeQueues,
-      log,
-      clock,
-      logger,
-      settings,
-      brokerGroup: 'broker-a',
-    });
-    this.#term++;
-    this.state.roleChanged({ role: 'leader', term: this.#term, leaderId: 0, writable: true });
-    await settle();
-  }
-
-  /** Another leader takes over: from the last checkpoint and the log behind it. */
-  async failOver(): Promise<void> {
-    this.service.stop();
-    this.state.setListener(null);
-    await this.start();
-  }
-
-  checkpoint(): Promise<void> {
-    return this.#checkpoints.save();
-  }
-
-  async send(liteTopic: string, body: string): Promise<void> {
-    await this.service.sends.send('L', [
-      {
-        messageId: `id-${body}`,
-        body: Buffer.from(body),
-        tag: null,
-        keys: [],
-        userProperties: [],
-        messageGroup: null,
-        traceContext: null,
-        liteTopic,
-        bornTimestampMs: 1,
-        bornHost: 'host',
-        gzip: false,
-      },
-    ]);
-  }
-
-  subscribe(
-    clientId: string,
-    names: readonly string[],
-    action: number = liteAction.COMPLETE_ADD,
-    start: LiteStart | null = null,
-    group = 'g',
-  ): Promise<void> {
-    return this.service.consumers.syncLiteSubscription({
-      topic: 'L',
-      group,
-      clientId,
-      action,
-      names,
-      start,
-    });
-  }
-
-  receive(
-    clientId: string,
-    fields: Partial<ReceiveRequest> = {},
-  ): Promise<readonly DeliveredMessage[]> {
-    return this.service.consumers.receive({
-      group: 'g',
-      topic: 'L',
-      queueId: null,
-      batchSize: 16,
-      invisibleMs: 10_000,
-      autoRenew: false,
-      clientId,
-      pollingMs: 0,
-      filter: ALL_MESSAGES,
-      attemptId: null,
-      signal: new AbortController().signal,
-      ...fields,
-    });
-  }
-
-  async ack(messages: readonly DeliveredMessage[], group = 'g'): Promise<void> {
-    const targets = messages.map(({ receiptHandle }) => ({ messageId: '', receiptHandle }));
-    expect(await this.service.receipts.ack(group, 'L', targets)).toEqual(targets.map(() => null));
-  }
-}
-
-const bodies = (messages: readonly DeliveredMessage[]): string[] =>
-  messages.map(({ record }) => storedBody(record).toString());
+import { settle } from '../../testing/single-node.js';
+import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
 
 let leader: Leader;
 beforeEach(async () => {
