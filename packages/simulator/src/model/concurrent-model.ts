@@ -41,6 +41,8 @@ export class ConcurrentModel implements DeliveryModel {
   }
 
   available(nowMs: number, endOffset: number): boolean {
+    const isHidden = ({ visibleAtMs }: Held): boolean => visibleAtMs > nowMs;
+    if (this.#subject.isLite === true && [...this.#held.values()].some(isHidden)) return false;
     for (const held of this.#held.values()) {
       const attempt = held.attempt + (held.suspended ? 0 : 1);
       if (held.visibleAtMs <= nowMs && attempt <= this.#subject.maxAttempts()) return true;
@@ -63,6 +65,9 @@ export class ConcurrentModel implements DeliveryModel {
       const held = this.#held.get(offset);
       if (held !== undefined && held.visibleAtMs <= nowMs) this.#held.delete(offset);
     }
+    const fresh = facts.offsets.find((offset) => offset >= this.#next);
+    if (this.#subject.isLite === true && fresh !== undefined && this.#held.size > 0)
+      return `message ${fresh} of a lite topic overtakes message ${this.committedOffset}`;
     for (const offset of facts.wanted) {
       const held = this.#held.get(offset);
       if (this.isConsumed(offset)) continue;

@@ -24,6 +24,8 @@ export interface DeliverySubject {
   /** Whether the group's filter lets the message through. */
   wants(offset: number): boolean;
   readonly maxAttempts: () => number;
+  /** A lite topic delivers no new message while an earlier delivery is unacknowledged. */
+  readonly isLite?: boolean;
   /** Called when a message is redelivered although its lease should have been renewed. */
   renewalMissed(offset: number): void;
 }

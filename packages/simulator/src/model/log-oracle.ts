@@ -600,6 +600,7 @@ export class LogOracle {
       const subject = {
         wants: (offset: number) => this.#wants(name.group, topic, queueId, offset),
         maxAttempts: () => group.maxAttempts,
+        isLite: this.lites.byId(topic, queueId) !== null,
         renewalMissed: (offset: number) => {
           const message = this.#deliverable(topic, queueId, offset);
           if (message !== null) this.#options.renewalMissed?.(name.group, message);

@@ -4,6 +4,8 @@ import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type GroupConfig } from '../../messaging.js';
 import { type DeliveryPlan } from '../../state/deliveries/delivery.js';
 import { newDelivery, type Delivery } from '../../state/deliveries/rows.js';
+import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
+import { planInOrder } from './lite-order.js';
 
 /**
  * Returns a record without I/O: null if the log no longer has it, undefined if it must be read from
@@ -116,7 +118,10 @@ export function select(
   const { maxAttempts } = group;
   const { behind } = request;
   const batchSize = request.countMax + (behind?.again.size ?? 0);
-  const found = state.plan({ nowMs, batchSize, attemptId, maxAttempts, openMax });
+  const wanted = { nowMs, batchSize, attemptId, maxAttempts, openMax };
+  const found = isLiteQueueId(request.queueId)
+    ? planInOrder(state, wanted, (offset) => isSuspectedPoison(state, offset, maxAttempts))
+    : state.plan(wanted);
   const plan = behind === null ? found : planBehind(found, behind, state, request);
   const budget = new Budget(request);
   const retries: Candidate[] = [];

@@ -231,8 +231,9 @@ function ack(tables: Tables, command: Ack): readonly DeliveryOutcome[] {
   const openBefore = state.openCount;
   const outcomes = command.targets.map((target) => state.ack(target.offset, target.leaseId));
   tables.deliveryChanged(row);
-  // An ack can unblock a FIFO queue, or free capacity in a queue that is at its limit.
-  if (state.kind === 'ordered' || openBefore >= TOUCH_OPEN_MIN) tables.queueTouched(row);
+  // An ack can unblock a FIFO queue or a lite topic, or free capacity in a queue that is at its limit.
+  if (state.kind === 'ordered' || row.isLite || openBefore >= TOUCH_OPEN_MIN)
+    tables.queueTouched(row);
   return outcomes;
 }
 
