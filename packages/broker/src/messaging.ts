@@ -268,6 +268,8 @@ export interface ReceiveRequest {
    * The caller is a remoting consumer, which is in the member list and reads `%RETRY%group` itself.
    */
   readonly isRemoting?: true;
+  /** The caller is known to be an ordinary consumer, not a consumer of lite topics. */
+  readonly isOrdinary?: boolean;
   /** The caller's SDK processes a batch sequentially, even if it spans several lite topics. */
   readonly isSequential?: boolean;
   /** Aborted when the caller disconnects; no messages are leased to it then. */

@@ -102,7 +102,8 @@ function* backlogs(
     Math.max(topic.queues[queueId]?.startOffset ?? 0, queues.minOffset(name, queueId));
   if (type === 'LITE') {
     yield* liteBacklogs(tables, name, readers, keptFrom);
-    return;
+    readers = readers.filter(({ deliveries }) => deliveries.readsQueues(name));
+    if (readers.length === 0) return;
   }
   for (const [queueId, queue] of topic.queues.entries()) {
     if (queue === undefined) continue;
@@ -123,6 +124,7 @@ function* liteBacklogs(
   readers: readonly GroupRow[],
   keptFrom: (queueId: number) => number,
 ): Iterable<Backlog> {
+  const hasQueueReader = readers.some(({ deliveries }) => deliveries.readsQueues(topic));
   for (const lite of tables.lite.topicsOf(topic)) {
     const offsets = new Map<string | null, number>(lite.subscribers.map(({ group }) => [group, 0]));
     for (const { config, deliveries } of readers) {
@@ -130,7 +132,7 @@ function* liteBacklogs(
       if (config.liteWildcard === true || committedOffset + open > 0)
         offsets.set(config.name, committedOffset);
     }
-    if (offsets.size === 0) offsets.set(null, 0);
+    if (offsets.size === 0 && !hasQueueReader) offsets.set(null, 0);
     for (const [group, committedOffset] of offsets) {
       const { offset } = lite.nextFrom(Math.max(committedOffset, keptFrom(lite.queueId)));
       yield [lite.queueId, offset < 0 ? Infinity : offset, group];

@@ -7,6 +7,7 @@ import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
+import { filterFor } from '../../state/lite/delivery-queues.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 import { type ReplicaName } from '../../leader/common/probe.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -79,11 +80,12 @@ export function* groupProgress(
     if (topic === undefined) continue;
     const states = new Map([...rows].map((row) => [row.queueId, row.state]));
     const queueIds = new Set(states.keys());
-    // Of a topic of type LITE only its lite topics are delivered, and only those with something in
-    // flight have a row.
-    if (topic.config.type !== 'LITE')
+    // Only the lite topics with something in flight have a row.
+    if (tables.groups.get(group)?.deliveries.readsQueues(name) === true)
       for (let queueId = 0; queueId < topic.readQueues; queueId++) queueIds.add(queueId);
-    const filters = subscriptions.filtersOf(group, name).map(filterOfKey);
+    const filters = subscriptions
+      .filtersOf(group, name)
+      .map((key) => filterFor(topic.config.type, filterOfKey(key)));
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
       const state = states.get(queueId);
       const one = yield* queueProgress(source, { topic, queueId, state, filters, budget });

@@ -1,5 +1,6 @@
 import { MqError } from '@raftmq/base';
 import {
+  clientType,
   consumeLimits,
   decodeReceiveMessageRequest,
   encodeReceiveDeliveryTimestamp,
@@ -18,7 +19,7 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
 import { UndeliveredReturns, ForwardingWriter } from './undelivered-returns.js';
-import { type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { CLIENT_TYPE_HEADER, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { watchRenewals } from '../common/object-permissions.js';
@@ -66,6 +67,7 @@ export function receiveMessage(services: ApiServices): RawMethod {
     async (call, bytes, writer) => {
       const request = decodeReceiveMessageRequest(bytes);
       const checked = checkReceive(services, request, call);
+      call = withClientType(services, call, checked.topic);
       services.registry.owners.claim(call.clientId, call.caller);
       services.quotas.admitConnection(call.caller, checked.topic);
       const group = await targetGroup(services, request, checked.topic);
@@ -135,6 +137,18 @@ function receiveFrom(
       return NO_MESSAGE.code;
     },
   );
+}
+
+/** The client's type decides what it gets from a LITE topic, and the leader may not know it. */
+function withClientType(
+  { messaging, registry }: ApiServices,
+  call: ApiCall,
+  topic: string,
+): ApiCall {
+  if ((messaging.metadata.topic(topic)?.type ?? 'LITE') !== 'LITE') return call;
+  const forwarded = call.hops > 0 ? Number(call.context.header(CLIENT_TYPE_HEADER)) : 0;
+  const known = registry.grpc.describe(call.clientId)?.clientType ?? clientType.UNSPECIFIED;
+  return { ...call, clientType: forwarded > 0 ? forwarded : known };
 }
 
 function exists(
@@ -263,6 +277,9 @@ function poll(
     batchSize: checked.batchSize,
     invisibleMs: checked.invisibleMs,
     autoRenew: checked.autoRenew,
+    isOrdinary:
+      call.clientType === clientType.SIMPLE_CONSUMER ||
+      call.clientType === clientType.PUSH_CONSUMER,
     isSequential: grpcSdk.consumesSequentially(call),
     clientId: call.clientId,
     pollingMs,

@@ -33,7 +33,12 @@ export interface ApiCall {
   /** The client, also when another replica forwarded the call. */
   readonly caller: Caller;
   readonly context: CallContext;
+  /** The wire number of the client's type, if the leader needs it and this replica knows it. */
+  readonly clientType?: number;
 }
+
+/** Carries {@link ApiCall.clientType} in a forwarded call. */
+export const CLIENT_TYPE_HEADER = 'x-mq-forwarded-client-type';
 
 /**
  * Reads a call's headers. The forwarding headers are trusted, because the `Authorizer` accepts them

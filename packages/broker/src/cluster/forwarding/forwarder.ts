@@ -23,7 +23,7 @@ import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS } from '../../messaging.js';
-import { FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
+import { CLIENT_TYPE_HEADER, FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
 import { Bundle, type CallListener } from './bundle.js';
 import { type LeaderWatch } from './leader-watch.js';
 
@@ -564,6 +564,7 @@ function forwardedHeaders(call: ApiCall, group: string, nowMs: number): Record<s
   for (const [name, value] of Object.entries(call.context.headers())) {
     if (name.startsWith('x-mq-')) headers[name] = value;
   }
+  if (call.clientType !== undefined) headers[CLIENT_TYPE_HEADER] = String(call.clientType);
   headers[FORWARDED_AGE_HEADER] = String(Math.round(nowMs - call.receivedAtMs));
   return headers;
 }

@@ -116,10 +116,11 @@ export class GroupOffsets {
     const { cursors, probe } = this.#options;
     const row = this.queueRow(topic, queueId ?? 0);
     const epoch = this.#epoch(group, row);
-    if (row.config.type === 'LITE') {
+    const { deliveries } = this.#options.tables.groups.get(group)!;
+    if (row.config.type === 'LITE' && !deliveries.readsQueues(topic)) {
       throw new MqError(
         'UNSUPPORTED',
-        `topic ${topic} is of type LITE, whose offsets cannot be reset; unsubscribe and subscribe again with an offset option`,
+        `topic ${topic} is of type LITE, and the offsets of lite topics cannot be reset; unsubscribe and subscribe again with an offset option`,
       );
     }
     const queueIds =
@@ -159,8 +160,7 @@ export class GroupOffsets {
   async open(group: string, topic: string): Promise<void> {
     const { tables, proposer, cursors } = this.#options;
     const row = this.queueRow(topic, 0);
-    if (row.config.type === 'LITE') return;
-    if (tables.groups.get(group)?.deliveries.has(topic) === true) return;
+    if (tables.groups.get(group)?.deliveries.readsQueues(topic) === true) return;
     const epoch = this.#epoch(group, row);
     const { consumeFrom } = tables.groups.get(group)!.config;
     const readsAll = topic === retryTopic(group) || cursors.find(group, topic)?.startsAtFirst;

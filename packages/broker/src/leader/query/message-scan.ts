@@ -2,11 +2,14 @@ import { setImmediate } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
 import { type MessageFilter, passesFilter } from '@raftmq/protocol';
+import { filterFor } from '../../state/lite/delivery-queues.js';
+import { type Tables } from '../../state/tables/tables.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { readRecords } from '../receive/selected-records.js';
 import { type FoundMessage, type MessageSource, readFoundMessage } from './found-message.js';
 
 interface ScanSource extends MessageSource {
+  readonly tables: MessageSource['tables'] & Pick<Tables, 'topics'>;
   readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
   readonly log: MessageSource['log'] & OffsetByTimeSource['log'];
   readonly settings: {
@@ -157,7 +160,9 @@ export async function scanMessages(
   queues: number,
 ): Promise<ListResponse> {
   const { settings } = source;
-  const { newestFirst = false, filters = [] } = query;
+  const { newestFirst = false } = query;
+  const type = source.tables.topics.get(query.topic)?.config.type;
+  const filters = query.filters?.map((filter) => filterFor(type, filter)) ?? [];
   const countMax = Math.min(query.countMax, settings.maxQueryMessages);
   const scanMax = Math.min(query.scanMax || SCAN_DEFAULT, SCAN_MAX);
   const walks = await openWalks(source, query, queues, countMax);

@@ -79,7 +79,7 @@ export class MessageTraces {
       const scan = visible
         ? await this.#scan(target, Math.max(position, continueAt ?? 0))
         : { events: outcomeEvents(found), nextPosition: null, missingBytes: 0 };
-      const readers = visible ? this.#groups(target) : [];
+      const readers = visible ? this.#groups(target, found.message.queueId) : [];
       const groups = readers.map(({ group, status }) => ({ group, status }));
       return {
         found,
@@ -132,11 +132,12 @@ export class MessageTraces {
     }
   }
 
-  #groups(target: TraceTarget): Reader[] {
+  #groups(target: TraceTarget, storedQueueId: number): Reader[] {
     const statuses: Reader[] = [];
     for (const { config, deliveries } of this.#source.tables.groups.values()) {
       if (!deliveries.has(target.topic)) continue;
-      const row = deliveries.get(target.topic, target.queueId, config.fifo);
+      const queueId = deliveries.readsQueues(target.topic) ? storedQueueId : target.queueId;
+      const row = deliveries.get(target.topic, queueId, config.fifo);
       const status = statusOf(row, target.queueOffset);
       statuses.push({
         group: config.name,

@@ -91,7 +91,8 @@ function* unfinished(
 
 /**
  * Counts the unfinished lite topics. A lite topic is finished when at least one consumer group has
- * read it, and every group that has started it or subscribes to it has reached its end.
+ * read it, and every group that has started it, subscribes to it or reads its queue has reached its
+ * end.
  */
 function* addLiteTopics(
   { tables, consumeQueues }: Store,
@@ -107,7 +108,9 @@ function* addLiteTopics(
       const row = tables.groups.get(group);
       const { committedOffset = 0, open = 0 } = row?.deliveries.progress(topic, id) ?? {};
       const isSubscribed = subscribed.has(group) || row?.config.liteWildcard === true;
-      return isSubscribed || committedOffset + open > 0 ? [committedOffset] : [];
+      const own = isSubscribed || committedOffset + open > 0 ? [committedOffset] : [];
+      if (row?.deliveries.readsQueues(topic) !== true) return own;
+      return [...own, row.deliveries.progress(topic, queueId).committedOffset];
     });
     if (offsets.length === 0 || offsets.some((offset) => offset < endOffset))
       counts.set(topic, (counts.get(topic) ?? 0) + 1);

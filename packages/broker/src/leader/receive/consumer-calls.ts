@@ -18,6 +18,7 @@ import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type Leadership } from '../common/leadership.js';
 import { type RetryTopicDrainer } from './retry-topic-drainer.js';
+import { readsLiteTopics } from './lite-readers.js';
 import { type Puller } from './puller.js';
 import { type QueueShares } from './queue-shares.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
@@ -78,11 +79,11 @@ export class ConsumerCalls implements ConsumerMessaging {
     if (topic.type === 'LITE' && group?.config.liteWildcard === true)
       this.#requireBoundTopic(request);
     // For lite topics, the subscriptions hold the group's start position.
-    const hasBegun =
-      group !== undefined && (topic.type === 'LITE' || group.deliveries.has(request.topic));
+    const isLite = readsLiteTopics(tables, request);
+    const hasBegun = group !== undefined && (isLite || group.deliveries.readsQueues(request.topic));
     if (tables.shared.secret === null || !hasBegun) {
       await secret.ensure();
-      await this.#begin(request.group, request.topic);
+      await this.#begin(request.group, request.topic, isLite);
     }
     const { retryDrainer } = this.#options;
     if (retryDrainer.mayHaveSome(request)) {
@@ -91,7 +92,7 @@ export class ConsumerCalls implements ConsumerMessaging {
       request = { ...request, pollingMs: Math.min(request.pollingMs, RETRY_POLLING_MS) };
       leadership.requireLeader();
     }
-    if (hasBegun) return receiver.receive(request, sinceMs);
+    if (hasBegun || isLite) return receiver.receive(request, sinceMs);
     const messages = await receiver.receive(request, sinceMs);
     // A delivery records that the group reads the topic. Without one, record it explicitly.
     if (messages.length === 0) {
@@ -195,11 +196,11 @@ export class ConsumerCalls implements ConsumerMessaging {
   }
 
   /** Creates the consumer group if necessary, and fixes its start offsets in the topic. */
-  async #begin(name: string, topic: string): Promise<void> {
+  async #begin(name: string, topic: string, isLite: boolean): Promise<void> {
     const { names, leadership, groupOffsets } = this.#options;
     if (names.group(name) === null) await names.createGroup(name);
     const { consumeFrom } = names.group(name) ?? {};
-    if (consumeFrom !== undefined && consumeFrom.kind !== 'first')
+    if (!isLite && consumeFrom !== undefined && consumeFrom.kind !== 'first')
       await groupOffsets.open(name, topic);
     leadership.requireLeader();
   }

@@ -1,11 +1,12 @@
 import { type Clock } from '@raftmq/base';
 import { consumeLimits } from '@raftmq/protocol';
-import { type QueueReader } from '../../state/lite/delivery-queues.js';
+import { filterFor, type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type WildcardReader } from '../../state/lite/lite-table.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type Placement } from '../placement/placement.js';
+import { readsLiteTopics } from './lite-readers.js';
 import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
 import { type FilterSkipTracker } from './filter-skip-tracker.js';
 import {
@@ -83,7 +84,7 @@ export class Planner {
     own: GroupQueues,
     cachedRecordLookup: CachedRecordLookup,
   ): readonly QueuePlan[] | number {
-    if (topic.config.type !== 'LITE')
+    if (!readsLiteTopics(this.#options.tables, call.request))
       return this.#scan(
         call,
         topic,
@@ -125,8 +126,7 @@ export class Planner {
     // A FIFO push consumer processes a batch sequentially, so a hung listener would block every
     // queue in the batch.
     const { autoRenew, isSequential = false } = call.request;
-    const isOneQueue =
-      group.config.fifo && autoRenew && (isSequential || topic.config.type !== 'LITE');
+    const isOneQueue = group.config.fifo && autoRenew && (isSequential || queues[0]?.lite !== true);
     const plans: QueuePlan[] = [];
     let unread: QueuePlan | null = null;
     let together: readonly PlannedCall[] | null = null;
@@ -274,15 +274,13 @@ export class Planner {
     const { tables, consumeQueues, clock, settings, placement } = this.#options;
     const { filter, attemptId } = call.request;
     const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
-    // The ConsumeQueue has no tag hashes for lite topics, so the filter reads the records.
-    const askRecords = lock.lite && filter.tagHashes !== null;
     return {
       consumeQueues,
       topic: call.topic,
       queueId: lock.queueId,
       group: group.config,
       behind: totals.behind,
-      filter: askRecords ? { ...filter, tagHashes: null } : filter,
+      filter: filterFor(topic.config.type, filter),
       cachedRecordLookup: totals.cachedRecordLookup,
       openEnd: totals.openEnd,
       skipRecordMin:

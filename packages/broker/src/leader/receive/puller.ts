@@ -9,6 +9,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Placement } from '../placement/placement.js';
 import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
+import { filterFor } from '../../state/lite/delivery-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
 import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
@@ -103,7 +104,7 @@ export class Puller {
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (group !== undefined && isPaused(group.config)) return Infinity;
     const { topic, queueId, request } = call;
-    const { filter } = request;
+    const filter = filterFor(tables.topics.get(topic)?.config.type, request.filter);
     const row = request.isOrdered === true ? tables.topics.get(topic) : undefined;
     const end =
       row === undefined || group === undefined

@@ -27,6 +27,7 @@ import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type ReceiveDeduplicator } from './receive-deduplicator.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
 import { FilterSkipTracker } from './filter-skip-tracker.js';
+import { readsLiteTopics } from './lite-readers.js';
 import { Planner } from './planner.js';
 import { type PollRegistry } from './poll-registry.js';
 import { QueueLocks, type PlannedCall, type QueuePlan } from './queue-locks.js';
@@ -107,7 +108,7 @@ export class Receiver implements ReceiveServer {
     if (request.signal.aborted) return [];
     // The members of a wildcard group wait together, like those of any other group.
     const lite =
-      tables.topics.get(request.topic)?.config.type === 'LITE' &&
+      readsLiteTopics(tables, request) &&
       tables.groups.get(request.group)?.config.liteWildcard !== true;
     let call!: ReceiveCall;
     const response = new Promise<readonly DeliveredMessage[]>((resolve, reject) => {

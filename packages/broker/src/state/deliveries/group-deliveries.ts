@@ -80,6 +80,8 @@ interface Places {
   compacted: Map<number, number>;
   /** Lite topics, active or compacted, with unsaved changes. */
   unsaved: Set<number>;
+  /** The rows that are not of lite topics. They are removed only with the topic or the group. */
+  queueRows: number;
 }
 
 /** Shared, always empty containers for topics without lite topics. */
@@ -118,7 +120,7 @@ export class GroupDeliveries {
     if (known !== undefined) return { row: known, created: false };
     let places = this.#topics.get(topic);
     if (places === undefined) {
-      places = { topic, rows: new Map(), compacted: NO_LITE.compacted, unsaved: NO_LITE.unsaved };
+      places = { topic, rows: new Map(), queueRows: 0, ...NO_LITE };
       this.#topics.set(topic, places);
     }
     const row = new DeliveryRow(this.#group, places.topic, queueId, newDelivery(fifo));
@@ -126,6 +128,7 @@ export class GroupDeliveries {
       places.compacted = new Map();
       places.unsaved = new Set();
     }
+    if (!row.isLite) places.queueRows++;
     places.rows.set(queueId, row);
     return { row, created: true };
   }
@@ -181,6 +184,11 @@ export class GroupDeliveries {
   /** Whether the group has ever read the topic. */
   has(topic: string): boolean {
     return this.#topics.has(topic);
+  }
+
+  /** Whether the group has read the topic's own queues, as opposed to only its lite topics. */
+  readsQueues(topic: string): boolean {
+    return (this.#topics.get(topic)?.queueRows ?? 0) > 0;
   }
 
   /** The rows that are not compacted. */

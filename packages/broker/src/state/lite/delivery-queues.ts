@@ -1,11 +1,16 @@
 import { type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
-import { javaStringHashCode } from '@raftmq/protocol';
+import { javaStringHashCode, type MessageFilter, type TopicType } from '@raftmq/protocol';
 import { type LiteTable } from './lite-table.js';
 import { isLiteQueueId } from './lite-queue-ids.js';
 import { type LiteTopicRow } from './lite-rows.js';
 
 /** The part of the ConsumeQueue store that delivery needs. */
 export type QueueReader = Pick<ConsumeQueueStore, 'read' | 'maxOffset'>;
+
+/** The filter for a topic's ConsumeQueues. Those of a LITE topic have no tag hashes to compare. */
+export function filterFor(type: TopicType | undefined, filter: MessageFilter): MessageFilter {
+  return type === 'LITE' && filter.tagHashes !== null ? { ...filter, tagHashes: null } : filter;
+}
 
 /** The number of parent queue entries scanned per read, and per call. */
 const CHUNK = 1_024;

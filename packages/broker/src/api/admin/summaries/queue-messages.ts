@@ -47,9 +47,10 @@ export class QueueMessages {
     filters: readonly MessageFilter[],
     pacer: Pacer,
   ): Promise<number | null> {
-    const hashes = filters.length === 0 ? null : tagHashesOf(filters);
+    const tagHashes = filters.length === 0 ? null : tagHashesOf(filters);
     let oldest: RecordLocation | null = null;
     for (const { topic, queueId, committedOffset, inFlight } of queues) {
+      const hashes = this.#tables.topics.get(topic)?.config.type === 'LITE' ? null : tagHashes;
       const count = hashes === null || inFlight > 0 ? 1 : SEARCHED_MAX;
       const slice = this.#queues.read(
         topic,
