@@ -41,6 +41,8 @@ export class LiteClients {
     ]);
     const names = Array.from({ length: prng.integer(0, 4) }, () => this.name());
     const before = new Set(this.#names(group, clientId));
+    // An offset option may replay messages.
+    this.#tools.watch.resetGroups.add(group.config.name);
     const refused = await this.#sync(group, clientId, action, names, this.#start());
     const after = this.#names(group, clientId);
     const expected = refused ? before : expectedNames(before, action, names);

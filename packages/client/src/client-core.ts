@@ -43,6 +43,8 @@ export class ClientCore {
   readonly endpoints: Endpoints;
   readonly rpc: MessagingRpc;
   readonly routes: RouteCache;
+  /** Called when another member of the group has taken over a lite topic. */
+  onEvicted: ((liteTopic: string) => void) | null = null;
   readonly #role: ClientRole;
   readonly #logger: Logger;
   readonly #brokers = new Map<string, KnownBroker>();
@@ -175,6 +177,7 @@ export class ClientCore {
           received: (settings) => {
             this.#settings = readServerSettings(this.#settings, settings);
           },
+          evicted: (liteTopic) => this.onEvicted?.(liteTopic),
           orphaned: (orphan) => {
             this.#role.orphaned?.(orphan, this.#brokers.get(target.name)?.target ?? target);
           },

@@ -53,6 +53,7 @@ export interface PullResponse {
 export interface TelemetryCommand {
   readonly status?: Status | null;
   readonly settings?: object | null;
+  readonly notifyUnsubscribeLiteCommand?: { readonly liteTopic: string } | null;
   readonly printThreadStackTraceCommand?: { readonly nonce: string } | null;
   readonly threadStackTrace?: { readonly nonce: string; readonly threadStackTrace: string };
   readonly verifyMessageResult?: { readonly nonce: string };

@@ -23,6 +23,8 @@ export interface TelemetryOwner {
   orphaned(orphan: OrphanedTransaction): void;
   /** Handles a request to verify a message. Never rejects. */
   verify(message: ReceivedMessage): Promise<Status>;
+  /** Another member of the group has taken over a lite topic. */
+  evicted(liteTopic: string): void;
   /** The response to a request for the stack trace. */
   stack(): string;
 }
@@ -103,6 +105,8 @@ export class TelemetrySession {
       this.#logger.warn({ error: errorText(error) }, 'invalid telemetry command');
       return;
     }
+    const liteTopic = command.notifyUnsubscribeLiteCommand?.liteTopic;
+    if (liteTopic !== undefined) return this.#owner.evicted(liteTopic);
     const { status, settings, printThreadStackTraceCommand: print } = command;
     if (print !== null && print !== undefined) {
       const threadStackTrace = { nonce: print.nonce, threadStackTrace: this.#owner.stack() };

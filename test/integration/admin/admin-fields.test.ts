@@ -473,7 +473,11 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       ],
       'attributes +lite.sub.wildcard': [applies('true', isWildcard), refuses('false')],
       'attributes +priority.factor': [accepts('100'), refuses('50')],
-      'attributes +lite.sub.model': [accepts('Shared'), refuses('Exclusive')],
+      'attributes +lite.sub.model': [
+        accepts('Shared'),
+        applies('Exclusive', groupHas({ attributes: { 'lite.sub.model': 'Exclusive' } })),
+        refuses('Single'),
+      ],
       'attributes +lite.sub.reset.offset.exclusive': [accepts('false'), refuses('true')],
       'attributes +lite.sub.reset.offset.unsubscribe': [accepts('false'), refuses('true')],
       'attributes +lite.sub.client.quota': [accepts('2000'), refuses('10')],

@@ -52,6 +52,7 @@ import { replicaStatus } from './quorum-endpoints.js';
 import { openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
+import { reportEvictions } from '../api/grpc/sync-lite-subscription.js';
 import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
 import { type Users } from '../api/common/services.js';
 
@@ -412,6 +413,7 @@ export class Broker {
       api: this.#services,
     });
     this.#metadataSync = metadataSync;
+    reportEvictions(this.#services, this.#replica.state.tables.lite);
     this.#messaging.watchGroups((groups) => {
       pushGroupSettings(this.#services.registry.grpc, groups);
       metadataSync.changed();

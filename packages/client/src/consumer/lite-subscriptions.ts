@@ -25,9 +25,10 @@ export class LiteSubscriptions {
     this.#core = core;
     this.#group = group;
     this.#topic = topic;
+    core.onEvicted = (name) => this.#names.delete(name);
   }
 
-  /** The subscribed lite topics. */
+  /** The subscribed lite topics. In an exclusive group, a newer subscriber removes a name. */
   get names(): ReadonlySet<string> {
     return this.#names;
   }
@@ -59,7 +60,8 @@ export class LiteSubscriptions {
 
   /**
    * Subscribes to lite topics. If the call fails, `names` does not change.
-   * @param start where a group starts in a lite topic that is new to it; default: the first message
+   * @param start moves the group's offset in the lite topics that this consumer does not have yet;
+   * by default, the group continues at its offset, or starts at the first message
    * @throws MqError `LITE_SUBSCRIPTION_QUOTA_EXCEEDED`, `LITE_TOPIC_QUOTA_EXCEEDED` or
    * `ILLEGAL_LITE_TOPIC`, among others
    */

@@ -11,7 +11,11 @@ export const liteAction = {
   COMPLETE_REMOVE: 3,
 } as const;
 
-/** Where a group that is new to a lite topic begins. */
+/**
+ * Where a group continues in a lite topic: at its own offset (`last`), the first message (`min`),
+ * the end (`max`), the lite topic's message number `offset` (from 0), `count` messages before its
+ * own offset (before the end, if it has none), or a store time in Unix milliseconds.
+ */
 export type LiteStart =
   | { readonly kind: 'last' | 'min' | 'max' }
   | { readonly kind: 'offset'; readonly offset: number }

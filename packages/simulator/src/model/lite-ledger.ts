@@ -89,7 +89,7 @@ export class LiteLedger {
     command: CommandOf<'lite-subscribe'>,
     groupExists: boolean,
     result: unknown,
-  ): readonly { readonly id: number; readonly offset: number }[] {
+  ): readonly { readonly id: number; readonly offset: number; readonly resets: boolean }[] {
     const { topic, group, clientId, names } = command;
     const parent = this.#parents.get(topic);
     const key = `${group}/${clientId}`;
@@ -115,11 +115,17 @@ export class LiteLedger {
     for (const name of missing) open(parent, name).lastMs = entry.storeTimestampMs;
     parent.clients.set(key, after);
     if (command.change === 'remove') return [];
+    for (const [other, held] of command.exclusive ? parent.clients : []) {
+      if (other === key || !other.startsWith(`${group}/`)) continue;
+      const loser = command.change === 'add' ? held : after;
+      for (const name of names) if (held.has(name)) loser.delete(name);
+    }
     return command.starts.flatMap((start, i) => {
       const lite = start === 0 ? null : this.byName(topic, names[i]!);
       if (lite === null) return [];
       const end = (lite.messages.at(-1)?.queueOffset ?? -1) + 1;
-      return [{ id: lite.id, offset: start === 1 ? end : Math.min(start - 2, end) }];
+      const resets = command.resets === true && !before.has(lite.name);
+      return [{ id: lite.id, resets, offset: start === 1 ? end : Math.min(start - 2, end) }];
     });
   }
 

@@ -374,9 +374,13 @@ export class LogOracle {
     const group = this.groups.get(command.group);
     const around = this.#ledgerEntry(entry);
     const starts = this.lites.subscribed(around, command, group !== undefined, result);
-    for (const { id, offset } of starts) {
+    for (const { id, offset, resets } of starts) {
       const name = { group: command.group, topic, queueId: id };
       if (this.#known(name) === null) this.#open(name, group!, { offset, epoch: 0 });
+      else if (resets) {
+        this.#open(name, group!, { offset, epoch: entry.index });
+        this.#consumed.delete(`${command.group}/${topic}/${id}`);
+      }
     }
   }
 

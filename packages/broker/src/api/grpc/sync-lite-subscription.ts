@@ -3,14 +3,20 @@ import {
   checkLiteTopic,
   decodeSyncLiteSubscriptionRequest,
   encodeStatusResponse,
+  fifoBrokerGroup,
   OK_STATUS,
   statusCode,
   topicNotFound,
   peekStatusCode,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
+import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
+import { type LiteTable } from '../../state/lite/lite-table.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
+
+/** After this time the client may have subscribed again, so a lagging replica reports nothing. */
+const EVICTION_AGE_MS_MAX = 5_000;
 
 /**
  * SyncLiteSubscription: sets the lite topics that a client consumes. Most SDKs send it to only one
@@ -52,6 +58,22 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
       responses.find((response) => peekStatusCode(response) !== statusCode.OK) ?? responses[0]!
     );
   });
+}
+
+/**
+ * Tells the clients of this replica when they lose an exclusive subscription. A client that misses
+ * the command gets it again when it renews its subscriptions.
+ */
+export function reportEvictions(services: ApiServices, lite: LiteTable): void {
+  const { registry, messaging, clock, ownGroup } = services;
+  lite.onEvicted = (clientId, { topic, name }, atMs) =>
+    queueMicrotask(() => {
+      // Every broker group of the topic evicts the client, and one command is enough.
+      const owner = fifoBrokerGroup(name, messaging.metadata.owners(topic) ?? [ownGroup]);
+      if (owner !== ownGroup || clock.wallMs() - atMs > EVICTION_AGE_MS_MAX) return;
+      const command = { status: OK_STATUS, notifyUnsubscribeLiteCommand: { liteTopic: name } };
+      registry.grpc.streamOf(clientId)?.send(telemetryCommandCodec().encode(command));
+    });
 }
 
 async function targets(

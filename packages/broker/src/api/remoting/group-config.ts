@@ -17,6 +17,7 @@ import {
   type ToolOptions,
 } from '../../leader/metadata/tool-options.js';
 import { type GroupConfig } from '../../messaging.js';
+import { LITE_OPTIONS_FORMAT_VERSION } from '../../state/commands/lite.js';
 import { QUEUES_MAX } from '../common/resource-checks.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type RemotingServices } from './call.js';
@@ -31,6 +32,7 @@ import {
 const POLICY = 'groupRetryPolicy';
 const BIND_TOPIC = 'lite.bind.topic';
 const WILDCARD = 'lite.sub.wildcard';
+const SUB_MODEL = 'lite.sub.model';
 
 const FIXED_FIELDS: FixedValues = {
   brokerId: [
@@ -47,11 +49,9 @@ const FIELDS = [
   ...['consumeMessageOrderly', 'retryQueueNums', 'retryMaxTimes', POLICY],
   ...['whichBrokerWhenConsumeSlowly', 'attributes', ...Object.keys(FIXED_FIELDS)],
 ];
-const SHARED_ONLY = 'several members of a group may always subscribe to the same lite topic';
 const FIXED_ATTRIBUTES: FixedValues = {
   'priority.factor': ['100', 'a higher priority is always delivered first'],
-  'lite.sub.model': ['Shared', SHARED_ONLY],
-  'lite.sub.reset.offset.exclusive': ['false', SHARED_ONLY],
+  'lite.sub.reset.offset.exclusive': ['false', 'subscribe with an offset option instead'],
   'lite.sub.reset.offset.unsubscribe': ['false', 'subscribe again with an offset option instead'],
   'lite.sub.client.quota': [
     '2000',
@@ -78,7 +78,7 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
   const old = groupBehavior(services, values.group('groupName'));
   requireKnownFields(values, FIELDS);
   requireFixedValues(values, FIXED_FIELDS);
-  const attributes = attributeChanges(values, [BIND_TOPIC, WILDCARD], FIXED_ATTRIBUTES);
+  const attributes = attributeChanges(values, [BIND_TOPIC, WILDCARD, SUB_MODEL], FIXED_ATTRIBUTES);
   const wildcard = attributes.get(WILDCARD);
   // In RocketMQ any value turns it on, even "false".
   if (typeof wildcard === 'string' && wildcard !== 'true')
@@ -111,8 +111,18 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
       retryQueueNums: count('retryQueueNums', 1),
       whichBrokerWhenConsumeSlowly: count('whichBrokerWhenConsumeSlowly', 0),
       liteBindTopic,
+      ...(attributes.has(SUB_MODEL) && {
+        liteExclusive: isExclusive(services, attributes.get(SUB_MODEL)!),
+      }),
     },
   };
+}
+
+function isExclusive({ messaging }: RemotingServices, model: string | null): boolean {
+  if (model === null || model === 'Shared') return false;
+  if (model !== 'Exclusive') throw unsupportedValue(SUB_MODEL, model, 'use Shared or Exclusive');
+  if (messaging.format.version >= LITE_OPTIONS_FORMAT_VERSION) return true;
+  throw unsupportedValue(SUB_MODEL, model, 'run "raftmq cluster upgrade finalize" first');
 }
 
 /** Creates or updates the consumer group and its retry topic. */
@@ -140,7 +150,11 @@ export async function applyGroupChange(
 /** The consumer group as RocketMQ's `SubscriptionGroupConfig`. */
 export function groupConfig({ messaging }: RemotingServices, group: GroupConfig): object {
   const { name, fifo, maxAttempts, consumeEnabled = true } = group;
-  const { liteBindTopic, ...options } = toolOptionsOf(messaging.cluster.table, 'group', name);
+  const { liteBindTopic, liteExclusive, ...options } = toolOptionsOf(
+    messaging.cluster.table,
+    'group',
+    name,
+  );
   return {
     groupName: name,
     consumeEnable: consumeEnabled,
@@ -150,6 +164,7 @@ export function groupConfig({ messaging }: RemotingServices, group: GroupConfig)
     ...options,
     attributes: {
       ...(liteBindTopic === '' ? {} : { [BIND_TOPIC]: liteBindTopic }),
+      ...(liteExclusive ? { [SUB_MODEL]: 'Exclusive' } : {}),
       ...(group.liteWildcard === true ? { [WILDCARD]: 'true' } : {}),
     },
   };

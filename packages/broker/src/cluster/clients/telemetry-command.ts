@@ -17,6 +17,7 @@ export interface TelemetryCommand {
   } | null;
   readonly verifyMessageResult?: { readonly nonce: string } | null;
   readonly verifyMessageCommand?: { readonly nonce: string } | null;
+  readonly notifyUnsubscribeLiteCommand?: { readonly liteTopic: string } | null;
   readonly printThreadStackTraceCommand?: { readonly nonce: string } | null;
 }
 

@@ -14,31 +14,30 @@ import {
   MqError,
   pauseOn,
   type CancelTimer,
-  type Clock,
   type Logger,
   type Steps,
 } from '@raftmq/base';
-import { liteAction } from '@raftmq/protocol';
+import { liteAction, type LiteStart } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import {
+  LITE_OPTIONS_FORMAT_VERSION,
   LITE_START_BEGINNING,
   LITE_START_END,
   LITE_START_OFFSET,
   type LiteSubscribe,
 } from '../../state/commands/lite.js';
 import { type GroupRow, type Tables } from '../../state/tables/tables.js';
-import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
+import { toolOptionsOf } from '../metadata/tool-options.js';
+import { offsetBefore, type LiteOffsetSource } from './lite-offsets.js';
 import { type LiteSettings } from './settings.js';
 
-export interface LiteServiceOptions {
+export interface LiteServiceOptions extends LiteOffsetSource {
   readonly tables: Tables;
-  readonly queues: QueueReader;
   readonly proposer: RecordsProposer;
   /** First offset of a queue stored at or after a time. */
   readonly offsetByTime: (topic: string, queueId: number, timestampMs: number) => Promise<number>;
-  readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: LiteSettings;
   /** A client that is silent for this long counts as disconnected. */
@@ -49,8 +48,6 @@ const SCAN_INTERVAL_MS = 30_000;
 const ITEMS_PER_STEP = 64;
 /** The maximum number of lite topics expired by one command. */
 const EXPIRE_BATCH = 1_000;
-/** The maximum number of messages scanned to find the newest messages of a lite topic. */
-const TAIL_SCAN_MAX = 100_000;
 
 /**
  * Manages subscriptions to lite topics. Clients repeat their subscriptions every 30 s, which writes
@@ -107,16 +104,24 @@ export class LiteService {
    */
   async sync(change: LiteSubscriptionChange): Promise<void> {
     const { topic, group, clientId, names } = change;
-    const { proposer, settings, clock } = this.#options;
+    const { tables, proposer, settings, clock } = this.#options;
     const kind = changeOf(change);
-    if (kind === 'add' && this.#options.tables.groups.get(group)?.config.liteWildcard === true)
+    if (kind === 'add' && tables.groups.get(group)?.config.liteWildcard === true)
       throw new MqError(
         'BAD_REQUEST',
         `group ${group} receives all lite topics, so its members cannot subscribe by name; use another group, or run "raftmq group update ${group} --lite-wildcard false"`,
       );
     this.#seen.set(clientId, clock.monotonicMs());
-    if (this.#isKnown(change, kind)) return;
-    const starts = kind === 'remove' ? [] : await this.#starts(change);
+    const exclusive = toolOptionsOf(tables.metadata, 'group', group).liteExclusive;
+    if (this.#isKnown(change, kind) && !(exclusive && this.#isShared(change))) return;
+    const starts: number[] = [];
+    if (kind !== 'remove' && change.start !== null)
+      for (const name of names)
+        starts.push(await this.#start(group, tables.lite.byName(topic, name), change.start));
+    const resets =
+      kind === 'add' &&
+      starts.length > 0 &&
+      tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION;
     await proposer.command({
       kind: 'lite-subscribe',
       topic,
@@ -125,6 +130,8 @@ export class LiteService {
       change: kind,
       names: change.action === liteAction.COMPLETE_REMOVE ? [] : names,
       starts,
+      ...(resets && { resets }),
+      ...(exclusive && { exclusive }),
       subscriptionsMax: settings.maxLiteSubscriptions,
       maxLiteTopics: settings.maxLiteTopics,
     });
@@ -146,46 +153,39 @@ export class LiteService {
     return has === names.length && client.ids.size === new Set(names).size;
   }
 
-  /** Resolves the requested start position to an offset in the parent queue, per lite topic. */
-  async #starts(change: LiteSubscriptionChange): Promise<readonly number[]> {
-    const { start, names, topic } = change;
-    if (start === null || !('offset' in start || 'count' in start || 'timestampMs' in start)) {
-      return start?.kind === 'max' ? names.map(() => LITE_START_END) : [];
-    }
-    const { tables, offsetByTime } = this.#options;
-    const starts: number[] = [];
-    for (const name of names) {
-      const lite = tables.lite.byName(topic, name);
-      if (lite === undefined || lite.messages === 0) starts.push(LITE_START_BEGINNING);
-      else if (start.kind === 'offset') starts.push(LITE_START_OFFSET + Math.max(0, start.offset));
-      else if (start.kind === 'tail') {
-        starts.push(LITE_START_OFFSET + this.#tailFrom(topic, lite.id, start.count));
-      } else {
-        const offset = await offsetByTime(topic, lite.queueId, start.timestampMs);
-        starts.push(LITE_START_OFFSET + offset);
-      }
-    }
-    return starts;
+  /** Whether the group has several subscribers in one of the lite topics. */
+  #isShared({ topic, group, names }: LiteSubscriptionChange): boolean {
+    const { lite } = this.#options.tables;
+    return names.some((name) => {
+      const queueId = lite.byName(topic, name)?.id;
+      return queueId !== undefined && lite.subscribers({ topic, group, queueId }).length > 1;
+    });
   }
 
-  /** Offset of the first of the newest `count` messages of a lite topic. */
-  #tailFrom(topic: string, id: number, count: number): number {
-    const lite = this.#options.tables.lite.byId(topic, id)!;
-    if (count <= 0) return lite.endOffset;
-    if (count >= lite.messages) return 0;
-    const { tail } = lite;
-    if (count <= tail.length) return tail[tail.length - count]!;
-    if (lite.messages > TAIL_SCAN_MAX) {
-      throw new MqError(
-        'BAD_REQUEST',
-        `lite topic ${lite.name} has ${lite.messages} messages, too many to start at the newest ${count}; start at a timestamp instead`,
-      );
+  /** Resolves an offset option to a `LITE_START_*` value. */
+  async #start(group: string, lite: LiteTopicRow | undefined, start: LiteStart): Promise<number> {
+    if (start.kind === 'max') return LITE_START_END;
+    if (lite === undefined || lite.messages === 0) return LITE_START_BEGINNING;
+    const { tables, offsetByTime } = this.#options;
+    const before = async (endOffset: number, count: number): Promise<number> =>
+      LITE_START_OFFSET + (await offsetBefore(this.#options, lite, endOffset, count));
+    switch (start.kind) {
+      case 'last':
+        return LITE_START_BEGINNING;
+      case 'min':
+        return LITE_START_OFFSET;
+      case 'offset':
+        return before(lite.endOffset, lite.messages - start.offset);
+      case 'tail': {
+        // Counting from the end would skip the backlog of a group that has an offset.
+        const committed = tables.delivery(group, lite.topic, lite.id)?.state.committedOffset;
+        return before(committed ?? lite.endOffset, start.count);
+      }
+      case 'time':
+        return (
+          LITE_START_OFFSET + (await offsetByTime(lite.topic, lite.queueId, start.timestampMs))
+        );
     }
-    let at = lite.firstOffset;
-    for (let skip = lite.messages - count; skip > 0; skip--) {
-      at = this.#options.queues.read(topic, id, at, 1).fromOffset + 1;
-    }
-    return at;
   }
 
   #schedule(): void {

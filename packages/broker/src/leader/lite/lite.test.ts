@@ -212,6 +212,7 @@ describe('lite topics', () => {
       tables: state.tables,
       queues: new DeliveryQueues(consumeQueues, state.tables.lite),
       proposer: new RecordsProposer(node, new NextOffsets(state.tables), state.tables),
+      log: node.log,
       offsetByTime: () => Promise.resolve(0),
       clock,
       logger: silentLogger,

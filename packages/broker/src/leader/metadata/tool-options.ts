@@ -16,6 +16,8 @@ const DEFAULTS = {
     whichBrokerWhenConsumeSlowly: 1,
     /** The only topic whose lite topics the group may subscribe to; '' = any. */
     liteBindTopic: '',
+    /** The newest subscriber of a lite topic evicts the group's previous one. */
+    liteExclusive: false,
   },
   /** The name is `<group>/<topic>`. */
   mode: {

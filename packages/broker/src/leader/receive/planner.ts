@@ -327,7 +327,8 @@ export class Planner {
       // may be smaller than the original batch.
       const { committedOffset, open } = group.deliveries.progress(topic, id);
       const known = own.lite.get(id);
-      const next = Math.max(committedOffset, known?.scanFrom ?? 0);
+      const isCurrent = known !== undefined && known.epoch >= group.deliveries.epochOf(topic, id);
+      const next = Math.max(committedOffset, isCurrent ? known.scanFrom : 0);
       const waiting = lite !== undefined && next < lite.endOffset;
       if (!waiting && open === 0) {
         ids.delete(id);

@@ -1,6 +1,5 @@
 import { MqError } from '@raftmq/base';
 import { newDelivery } from '../deliveries/rows.js';
-import { type TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
 /** A group that is new to the lite topic begins at its first message. */
@@ -9,6 +8,9 @@ export const LITE_START_BEGINNING = 0;
 export const LITE_START_END = 1;
 /** Added to an explicit start offset in the parent queue. */
 export const LITE_START_OFFSET = 2;
+
+/** The first format version with {@link LiteSubscribe.resets} and {@link LiteSubscribe.exclusive}. */
+export const LITE_OPTIONS_FORMAT_VERSION = 4;
 
 /** Changes a client's subscriptions to lite topics. */
 export interface LiteSubscribe {
@@ -20,6 +22,13 @@ export interface LiteSubscribe {
   readonly names: readonly string[];
   /** One `LITE_START_*` value per name, or empty. */
   readonly starts: readonly number[];
+  /** `starts` also move the group's offsets in the lite topics that are new to this client. */
+  readonly resets?: true;
+  /**
+   * A lite topic has one subscriber in the group: `add` takes it from the others, and `replace`,
+   * with which clients renew their subscriptions, leaves it to them.
+   */
+  readonly exclusive?: true;
   /** Lite topics that one client may have. */
   readonly subscriptionsMax: number;
   /** Lite topics that the parent may have. */
@@ -43,14 +52,27 @@ export interface LiteExpire {
 }
 
 const changes = ['add', 'remove', 'replace'] as const;
+/** The bits of the byte that holds the change. */
+const changeBits = { CHANGE: 3, RESETS: 4, EXCLUSIVE: 8, ALL: 15 } as const;
 
 export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
   number: 60,
+  needs: ({ resets, exclusive }) =>
+    (resets ?? exclusive)
+      ? {
+          version: LITE_OPTIONS_FORMAT_VERSION,
+          action: 'replay a lite topic or subscribe to it exclusively',
+        }
+      : null,
   write: (writer, command) => {
     writer.text(command.topic);
     writer.text(command.group);
     writer.text(command.clientId);
-    writer.byte(changes.indexOf(command.change));
+    writer.byte(
+      changes.indexOf(command.change) |
+        (command.resets ? changeBits.RESETS : 0) |
+        (command.exclusive ? changeBits.EXCLUSIVE : 0),
+    );
     writer.varint(command.subscriptionsMax);
     writer.varint(command.maxLiteTopics);
     writer.varint(command.names.length);
@@ -62,7 +84,9 @@ export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
     const topic = reader.text();
     const group = reader.text();
     const clientId = reader.text();
-    const change = changes[reader.byte()] ?? reader.fail('has an unknown change');
+    const bits = reader.byte();
+    if (bits > changeBits.ALL) reader.fail(`has flags ${bits}`);
+    const change = changes[bits & changeBits.CHANGE] ?? reader.fail('has an unknown change');
     const subscriptionsMax = reader.varint();
     const maxLiteTopics = reader.varint();
     const names: string[] = [];
@@ -77,6 +101,8 @@ export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
       change,
       names,
       starts,
+      ...((bits & changeBits.RESETS) !== 0 && { resets: true }),
+      ...((bits & changeBits.EXCLUSIVE) !== 0 && { exclusive: true }),
       subscriptionsMax,
       maxLiteTopics,
     };
@@ -167,9 +193,24 @@ function subscribe(context: ApplyContext, command: LiteSubscribe): MqError | nul
   for (const name of wanted) {
     ids.add(tables.lite.open(command.topic, topic.config.queues, name, context.nowMs).id);
   }
-  if (command.change !== 'remove') setStarts(context, command, topic);
+  if (command.change !== 'remove') setStarts(context, command);
   tables.touched(tables.lite.subscribe(command.topic, command.group, command.clientId, ids));
+  if (command.exclusive && command.change !== 'remove') evict(context, command);
   return null;
+}
+
+/** Leaves one subscriber of the group in each lite topic that the command names. */
+function evict({ tables: { lite }, nowMs }: ApplyContext, command: LiteSubscribe): void {
+  const { topic, group, clientId, change } = command;
+  for (const name of command.names) {
+    const row = lite.byName(topic, name)!;
+    const clients = lite.subscribers({ topic, group, queueId: row.id });
+    if (clients.length < 2) continue;
+    for (const client of clients) {
+      const isCaller = client.clientId === clientId;
+      if (change === 'add' ? !isCaller : isCaller) lite.evict(client, row, nowMs);
+    }
+  }
 }
 
 function wantedNames(context: ApplyContext, command: LiteSubscribe): Set<string> {
@@ -186,19 +227,22 @@ function wantedNames(context: ApplyContext, command: LiteSubscribe): Set<string>
   return wanted;
 }
 
-/** Sets the requested start offsets for the lite topics that the group has never read. */
-function setStarts(context: ApplyContext, command: LiteSubscribe, topic: TopicRow): void {
-  const { tables } = context;
+/** Sets the requested start offsets. Without `resets`, only where the group has never read. */
+function setStarts({ tables, index }: ApplyContext, command: LiteSubscribe): void {
+  const client = tables.lite.client(command.topic, command.group, command.clientId);
   const group = tables.groups.get(command.group)!;
   for (let i = 0; i < command.starts.length && i < command.names.length; i++) {
     const start = command.starts[i]!;
     if (start === LITE_START_BEGINNING) continue;
     const lite = tables.lite.byName(command.topic, command.names[i]!)!;
-    if (tables.delivery(command.group, command.topic, lite.id) !== undefined) continue;
+    const isKnown = tables.delivery(command.group, command.topic, lite.id) !== undefined;
+    // SDKs send a subscription to several endpoints, so its repetition must not reset again.
+    if (isKnown && (!command.resets || client?.ids.has(lite.id) === true)) continue;
     const end = lite.endOffset;
     const offset = start === LITE_START_END ? end : Math.min(start - LITE_START_OFFSET, end);
-    const row = tables.openDelivery(group, topic.config.name, lite.id);
-    row.state = newDelivery(group.config.fifo, offset);
+    const row = tables.openDelivery(group, lite.topic, lite.id);
+    row.state = newDelivery(group.config.fifo, offset, isKnown ? index : 0);
     tables.deliveryChanged(row);
+    if (isKnown) tables.lite.markReady(lite);
   }
 }

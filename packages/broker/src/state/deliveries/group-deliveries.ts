@@ -181,6 +181,11 @@ export class GroupDeliveries {
     places.compacted.set(row.queueId, row.state.committedOffset);
   }
 
+  /** See `DeliveryState.epoch`. Restores no compacted row. */
+  epochOf(topic: string, queueId: number): number {
+    return this.#topics.get(topic)?.rows.get(queueId)?.state.epoch ?? 0;
+  }
+
   /** Whether the group has ever read the topic. */
   has(topic: string): boolean {
     return this.#topics.has(topic);

@@ -49,6 +49,8 @@ interface LiteParent {
 
 /** All lite topics and their subscribers. */
 export class LiteTable {
+  /** Called during apply, on every replica, when a client loses an exclusive subscription. */
+  onEvicted: ((clientId: string, lite: LiteTopicRow, atMs: number) => void) | null = null;
   readonly #tracker: RowTracker;
   readonly #parents = new Map<string, LiteParent>();
   /** The subscriptions of a client in all topics and groups. */
@@ -140,6 +142,11 @@ export class LiteTable {
   append(lite: LiteTopicRow, offset: number, nowMs: number): void {
     lite.append(offset, nowMs);
     this.#tracker.changed(lite);
+    this.markReady(lite);
+  }
+
+  /** Has the readers of a lite topic look at it again. */
+  markReady(lite: LiteTopicRow): void {
     const { subscribers } = lite;
     for (let i = 0; i < subscribers.length; i++) {
       subscribers[i]!.ready.add(lite.id);
@@ -182,6 +189,13 @@ export class LiteTable {
     for (const id of ids) if (!client.ids.has(id)) join(parent, client, id);
     this.#tracker.changed(client);
     return client;
+  }
+
+  /** Ends one subscription, because another client of the group has it exclusively. */
+  evict(client: LiteClientRow, lite: LiteTopicRow, nowMs: number): void {
+    leave(this.#parents.get(lite.topic)!, client, lite.id);
+    this.#tracker.changed(client);
+    this.onEvicted?.(client.clientId, lite, nowMs);
   }
 
   /** Removes a client and its subscriptions. */
