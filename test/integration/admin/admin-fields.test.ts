@@ -372,7 +372,11 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       ],
       'attributes +cleanup.policy': [accepts('DELETE'), refuses('COMPACTION')],
       'attributes +queue.type': [accepts('SimpleCQ'), refuses('BatchCQ')],
-      'attributes +lite.topic.expiration': [accepts(-1), refuses(60)],
+      'attributes +lite.topic.expiration': [
+        accepts(-1),
+        applies(60, topicHas({ attributes: { 'lite.topic.expiration': '60' } })),
+        refuses(43_201),
+      ],
     },
   },
   UPDATE_AND_CREATE_STATIC_TOPIC: {
@@ -472,7 +476,11 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
         }),
       ],
       'attributes +lite.sub.wildcard': [applies('true', isWildcard), refuses('false')],
-      'attributes +priority.factor': [accepts('100'), refuses('50')],
+      'attributes +priority.factor': [
+        accepts('100'),
+        applies('50', groupHas({ attributes: { 'priority.factor': '50' } })),
+        refuses('101'),
+      ],
       'attributes +lite.sub.model': [
         accepts('Shared'),
         applies('Exclusive', groupHas({ attributes: { 'lite.sub.model': 'Exclusive' } })),

@@ -273,7 +273,7 @@ export class MessagingService implements Messaging, StateListener {
     });
     this.lite = new LiteService({
       ...shared,
-      queues,
+      queues: consumeQueues,
       offsetByTime: (topic, queueId, timestampMs) =>
         offsetByTimestamp({ consumeQueues, log }, topic, queueId, timestampMs),
       clientExpiryMs: settings.clientExpiryMs,

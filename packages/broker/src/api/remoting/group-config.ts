@@ -23,6 +23,7 @@ import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type RemotingServices } from './call.js';
 import {
   attributeChanges,
+  integerAttribute,
   requireFixedValues,
   requireKnownFields,
   unsupportedValue,
@@ -32,6 +33,8 @@ import {
 const POLICY = 'groupRetryPolicy';
 const BIND_TOPIC = 'lite.bind.topic';
 const WILDCARD = 'lite.sub.wildcard';
+const PRIORITY_FACTOR = 'priority.factor';
+const FACTORS = { min: 0, max: 100, unset: 100 };
 const SUB_MODEL = 'lite.sub.model';
 
 const FIXED_FIELDS: FixedValues = {
@@ -50,7 +53,6 @@ const FIELDS = [
   ...['whichBrokerWhenConsumeSlowly', 'attributes', ...Object.keys(FIXED_FIELDS)],
 ];
 const FIXED_ATTRIBUTES: FixedValues = {
-  'priority.factor': ['100', 'a higher priority is always delivered first'],
   'lite.sub.reset.offset.exclusive': ['false', 'subscribe with an offset option instead'],
   'lite.sub.reset.offset.unsubscribe': ['false', 'subscribe again with an offset option instead'],
   'lite.sub.client.quota': [
@@ -78,7 +80,11 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
   const old = groupBehavior(services, values.group('groupName'));
   requireKnownFields(values, FIELDS);
   requireFixedValues(values, FIXED_FIELDS);
-  const attributes = attributeChanges(values, [BIND_TOPIC, WILDCARD, SUB_MODEL], FIXED_ATTRIBUTES);
+  const attributes = attributeChanges(
+    values,
+    [BIND_TOPIC, WILDCARD, SUB_MODEL, PRIORITY_FACTOR],
+    FIXED_ATTRIBUTES,
+  );
   const wildcard = attributes.get(WILDCARD);
   // In RocketMQ any value turns it on, even "false".
   if (typeof wildcard === 'string' && wildcard !== 'true')
@@ -111,6 +117,8 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
       retryQueueNums: count('retryQueueNums', 1),
       whichBrokerWhenConsumeSlowly: count('whichBrokerWhenConsumeSlowly', 0),
       liteBindTopic,
+      priorityFactor:
+        integerAttribute(attributes, PRIORITY_FACTOR, FACTORS) ?? before.priorityFactor,
       ...(attributes.has(SUB_MODEL) && {
         liteExclusive: isExclusive(services, attributes.get(SUB_MODEL)!),
       }),
@@ -150,7 +158,7 @@ export async function applyGroupChange(
 /** The consumer group as RocketMQ's `SubscriptionGroupConfig`. */
 export function groupConfig({ messaging }: RemotingServices, group: GroupConfig): object {
   const { name, fifo, maxAttempts, consumeEnabled = true } = group;
-  const { liteBindTopic, liteExclusive, ...options } = toolOptionsOf(
+  const { liteBindTopic, liteExclusive, priorityFactor, ...options } = toolOptionsOf(
     messaging.cluster.table,
     'group',
     name,
@@ -164,6 +172,7 @@ export function groupConfig({ messaging }: RemotingServices, group: GroupConfig)
     ...options,
     attributes: {
       ...(liteBindTopic === '' ? {} : { [BIND_TOPIC]: liteBindTopic }),
+      ...(priorityFactor === FACTORS.unset ? {} : { [PRIORITY_FACTOR]: String(priorityFactor) }),
       ...(liteExclusive ? { [SUB_MODEL]: 'Exclusive' } : {}),
       ...(group.liteWildcard === true ? { [WILDCARD]: 'true' } : {}),
     },

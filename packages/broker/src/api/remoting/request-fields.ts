@@ -7,7 +7,7 @@
  */
 
 import { MqError, nearest } from '@raftmq/base';
-import { type Values } from '@raftmq/protocol';
+import { Values } from '@raftmq/protocol';
 
 /** Fields or attributes that RaftMQ supports only with RocketMQ's default value. */
 export type FixedValues = Readonly<Record<string, readonly [only: string, advice: string]>>;
@@ -57,6 +57,19 @@ export function attributeChanges(
     changes.set(name, isRemoved ? null : value);
   }
   return changes;
+}
+
+/**
+ * The new value of an integer attribute, from {@link attributeChanges}; undefined if it is unchanged.
+ * @throws MqError BAD_REQUEST outside the range
+ */
+export function integerAttribute(
+  changes: ReadonlyMap<string, string | null>,
+  name: string,
+  { min, max, unset }: Readonly<Record<'min' | 'max' | 'unset', number>>,
+): number | undefined {
+  if (!changes.has(name)) return undefined;
+  return new Values({ [name]: changes.get(name) }).between(name, min, max, unset);
 }
 
 function attributePairs(values: Values): (readonly [key: string, value: string])[] {

@@ -31,7 +31,7 @@ export const liteMethods: Methods = {
       const { lite } = services.tables;
       return jsonResponse({
         topic,
-        ttl: idleMinutes(services),
+        ttl: idleMinutes(services, topic),
         groups: listedGroupsOf(services, call, topic),
         lmqNum: lite.stats().topics,
         liteTopicCount: lite.count(topic),
@@ -49,8 +49,8 @@ export const liteMethods: Methods = {
   },
 };
 
-function idleMinutes({ settings }: RemotingServices): number {
-  return Math.round(settings.liteTopicIdleMs / MINUTE_MS);
+function idleMinutes({ messaging }: RemotingServices, topic: string): number {
+  return Math.round(messaging.lite.idleMs(topic) / MINUTE_MS);
 }
 
 function namedGroup({ tables }: RemotingServices, { fields }: Call): GroupRow {
@@ -87,7 +87,7 @@ function brokerInfo(services: RemotingServices, call: Call): FrameContent {
     maxLmqNum: Math.min(settings.maxLiteTopics, 2 ** 31 - 1),
     currentLmqNum: tables.lite.stats().topics,
     liteSubscriptionCount: clients.reduce((total, { ids }) => total + ids.size, 0),
-    topicMeta: Object.fromEntries(listed.map((name) => [name, idleMinutes(services)])),
+    topicMeta: Object.fromEntries(listed.map((name) => [name, idleMinutes(services, name)])),
     groupMeta: Object.fromEntries(
       listed.map((name) => [name, listedGroupsOf(services, call, name)]),
     ),

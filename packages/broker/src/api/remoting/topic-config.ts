@@ -12,6 +12,7 @@ import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';
 import {
   attributeChanges,
+  integerAttribute,
   requireFixedValues,
   requireKnownFields,
   unsupportedValue,
@@ -21,6 +22,8 @@ import {
 const HOUR_MS = 3_600_000;
 const TYPE = 'message.type';
 const RESERVE_TIME = 'reserve.time';
+const LITE_EXPIRATION = 'lite.topic.expiration';
+const EXPIRATION_MINUTES = { min: -1, max: 30 * 24 * 60, unset: -1 };
 
 export const FIXED_TOPIC_FIELDS: FixedValues = {
   topicFilterType: ['SINGLE_TAG', 'a message has one tag; for more, filter properties with SQL92'],
@@ -36,10 +39,6 @@ const FIXED_ATTRIBUTES: FixedValues = {
     'RaftMQ has no compaction topics, and retention would delete the latest message of a key',
   ],
   'queue.type': ['SimpleCQ', 'RaftMQ has one kind of ConsumeQueue, which also accepts batches'],
-  'lite.topic.expiration': [
-    '-1',
-    'the broker setting liteTopicIdleMs sets the expiration for all topics',
-  ],
 };
 
 /** A validated request to create or update a topic. */
@@ -65,7 +64,11 @@ export function topicChange(
   const name = values.topic(nameField);
   if (nameField === 'topicName') requireKnownFields(values, JSON_FIELDS);
   requireFixedValues(values, FIXED_TOPIC_FIELDS);
-  const attributes = attributeChanges(values, [TYPE, RESERVE_TIME], FIXED_ATTRIBUTES);
+  const attributes = attributeChanges(
+    values,
+    [TYPE, RESERVE_TIME, LITE_EXPIRATION],
+    FIXED_ATTRIBUTES,
+  );
   const old = metadata.topic(name) ?? metadata.clusterTopic(name)?.topic;
   const type = attributes.has(TYPE) ? typeOf(attributes.get(TYPE)!) : (old?.type ?? 'MIXED');
   const queues = values.integer('writeQueueNums');
@@ -83,13 +86,18 @@ export function topicChange(
       `consumers would never receive the messages in the other write queues; use at least writeQueueNums (-r ${queues})`,
     );
   const permission = permissionIn(values);
-  const { order } = toolOptionsOf(cluster.table, 'topic', name);
+  const before = toolOptionsOf(cluster.table, 'topic', name);
   return {
     config: {
       ...checkTopic({ name, type, queues, permission }, { queues, permission }),
       ...(minReadQueues > queues ? { minReadQueues } : {}),
     },
-    options: { order: values.boolean('order', order) },
+    options: {
+      order: values.boolean('order', before.order),
+      liteExpirationMinutes:
+        integerAttribute(attributes, LITE_EXPIRATION, EXPIRATION_MINUTES) ??
+        before.liteExpirationMinutes,
+    },
     limits: attributes.has(RESERVE_TIME)
       ? limitsFor(services, name, attributes.get(RESERVE_TIME)!)
       : null,
@@ -114,6 +122,7 @@ export function topicConfig(
   { name, type, queues, permission }: TopicConfig,
 ): object {
   const hours = reserveHours(limitsOf(cluster.table, name));
+  const { order, liteExpirationMinutes: minutes } = toolOptionsOf(cluster.table, 'topic', name);
   return {
     topicName: name,
     readQueueNums: metadata.readQueues(name),
@@ -121,11 +130,12 @@ export function topicConfig(
     perm: permission,
     topicFilterType: 'SINGLE_TAG',
     topicSysFlag: 0,
-    ...toolOptionsOf(cluster.table, 'topic', name),
+    order,
     attributes: {
       // The Dashboard hides topics of type MIXED.
       [TYPE]: type === 'MIXED' ? 'UNSPECIFIED' : type,
       ...(hours === 0 ? {} : { [RESERVE_TIME]: String(hours) }),
+      ...(minutes === EXPIRATION_MINUTES.unset ? {} : { [LITE_EXPIRATION]: String(minutes) }),
     },
   };
 }

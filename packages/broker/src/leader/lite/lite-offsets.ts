@@ -1,11 +1,11 @@
 import { MqError, pauseOn, type Clock } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { javaStringHashCode, storedLiteTopic } from '@raftmq/protocol';
-import { type QueueReader } from '../../state/lite/delivery-queues.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 
 export interface LiteOffsetSource {
-  readonly queues: QueueReader;
+  readonly queues: Pick<ReadableQueues, 'read' | 'minOffset'>;
   readonly log: Pick<CommitLogReader, 'readRecord'>;
   readonly clock: Clock;
 }

@@ -44,6 +44,7 @@ export interface LiteServiceOptions extends LiteOffsetSource {
   readonly clientExpiryMs: number;
 }
 
+const MINUTE_MS = 60_000;
 const SCAN_INTERVAL_MS = 30_000;
 const ITEMS_PER_STEP = 64;
 /** The maximum number of lite topics expired by one command. */
@@ -89,6 +90,13 @@ export class LiteService {
   silentMs(clientId: string): number | null {
     const seenMs = this.#seen.get(clientId);
     return seenMs === undefined ? null : this.#options.clock.monotonicMs() - seenMs;
+  }
+
+  /** How long a lite topic of this parent must be without messages before it may expire. */
+  idleMs(topic: string): number {
+    const { tables, settings } = this.#options;
+    const minutes = toolOptionsOf(tables.metadata, 'topic', topic).liteExpirationMinutes;
+    return minutes > 0 ? minutes * MINUTE_MS : settings.liteTopicIdleMs;
   }
 
   /** Removes a client's subscriptions in one consumer group, or (with null) in all groups. */
@@ -229,44 +237,58 @@ export class LiteService {
     });
   }
 
-  /**
-   * Whether a wildcard group needs the lite topic. The group needs each one with a stored message
-   * to finish, and also the first one that it has read: that row records that it reads the parent.
-   * @param recorded the parent topics for which this scan has kept such a row of the group
-   */
-  #needs({ deliveries }: GroupRow, recorded: Set<string>, lite: LiteTopicRow): boolean {
-    const { topic, id, endOffset } = lite;
-    if (!deliveries.has(topic)) return false;
-    const { committedOffset, open } = deliveries.progress(topic, id);
-    if (committedOffset + open > 0 && !recorded.has(topic)) {
-      recorded.add(topic);
-      return true;
+  /** The groups that have read the topic's lite topics, subscribe to any, or are bound to it. */
+  *#readers(topic: string): Steps<GroupRow[]> {
+    const { lite, groups, metadata } = this.#options.tables;
+    const subscribed = new Set<string>();
+    let scanned = 0;
+    for (const { group } of lite.clientsOf(topic)) {
+      subscribed.add(group);
+      if (++scanned % ITEMS_PER_STEP === 0) yield;
     }
-    return (
-      committedOffset < endOffset &&
-      this.#options.queues.read(topic, id, endOffset - 1, 1).count > 0
-    );
+    const readers: GroupRow[] = [];
+    for (const [name, group] of groups) {
+      const isBound = toolOptionsOf(metadata, 'group', name).liteBindTopic === topic;
+      if (isBound || subscribed.has(name) || group.deliveries.readsLiteTopics(topic))
+        readers.push(group);
+      if (++scanned % ITEMS_PER_STEP === 0) yield;
+    }
+    return readers;
+  }
+
+  /**
+   * The idle lite topics that may expire. Expiry makes the stored messages unreachable, so it waits
+   * until every reader has finished them, or retention has deleted them.
+   */
+  *#expirable(topic: string, beforeMs: number): Steps<number[]> {
+    const { tables, queues } = this.#options;
+    const readers = yield* this.#readers(topic);
+    // A wildcard group keeps one lite topic, whose offset records that it reads the parent.
+    const unrecorded = new Set(readers.filter(({ config }) => config.liteWildcard === true));
+    const ids: number[] = [];
+    let scanned = 0;
+    for (const { id, queueId, lastMs, endOffset } of tables.lite.topicsOf(topic)) {
+      if (++scanned % ITEMS_PER_STEP === 0) yield;
+      if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
+      let isUnread = readers.length === 0;
+      let isRecord = false;
+      for (const group of readers) {
+        const { committedOffset, open } = group.deliveries.progress(topic, id);
+        if (committedOffset < endOffset) isUnread = true;
+        if (committedOffset + open > 0 && unrecorded.delete(group)) isRecord = true;
+      }
+      if (isRecord || (isUnread && endOffset > queues.minOffset(topic, queueId))) continue;
+      if (ids.push(id) === EXPIRE_BATCH) break;
+    }
+    return ids;
   }
 
   *#expireTopics(): Steps<void> {
-    const { tables, proposer, logger, clock, settings } = this.#options;
-    const beforeMs = clock.wallMs() - settings.liteTopicIdleMs;
-    if (beforeMs <= 0) return;
-    const wildcards = [...tables.groups.values()]
-      .filter(({ config }) => config.liteWildcard)
-      .map((group) => ({ group, recorded: new Set<string>() }));
-    const byTopic = new Map<string, number[]>();
-    let scanned = 0;
-    for (const lite of tables.lite.topics()) {
-      const { topic, id, lastMs } = lite;
-      if (++scanned % ITEMS_PER_STEP === 0) yield;
-      if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
-      if (wildcards.some(({ group, recorded }) => this.#needs(group, recorded, lite))) continue;
-      const ids = byTopic.get(topic);
-      if (ids === undefined) byTopic.set(topic, [id]);
-      else if (ids.length < EXPIRE_BATCH) ids.push(id);
-    }
-    for (const [topic, ids] of byTopic) {
+    const { tables, proposer, logger, clock } = this.#options;
+    for (const topic of tables.lite.parents()) {
+      const beforeMs = clock.wallMs() - this.idleMs(topic);
+      const ids = yield* this.#expirable(topic, beforeMs);
+      if (ids.length === 0) continue;
       proposer.command({ kind: 'lite-expire', topic, ids, beforeMs }).catch((error: unknown) => {
         logger.debug({ error: errorText(error) }, 'failed to expire idle lite topics; will retry');
       });

@@ -10,7 +10,6 @@ import {
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
 import { type DeliveredMessage, type GroupConfig } from '../../messaging.js';
 import { findRetained } from '../../maintenance/retained-messages.js';
-import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { LiteService } from './lite-service.js';
 import { settle } from '../../testing/single-node.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
@@ -210,7 +209,7 @@ describe('lite topics', () => {
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 17 });
     const lite = new LiteService({
       tables: state.tables,
-      queues: new DeliveryQueues(consumeQueues, state.tables.lite),
+      queues: consumeQueues,
       proposer: new RecordsProposer(node, new NextOffsets(state.tables), state.tables),
       log: node.log,
       offsetByTime: () => Promise.resolve(0),
@@ -244,6 +243,8 @@ describe('lite topics', () => {
   test('idle lite topics expire unless a client subscribes to them', async () => {
     await leader.send('a', 'a0');
     await leader.send('b', 'b0');
+    await leader.subscribe('one', ['a', 'b']);
+    await leader.ack(await leader.receive('one'));
     await leader.subscribe('one', ['b']);
     for (let i = 0; i < 14; i++) {
       await leader.clock.advance(50_000);

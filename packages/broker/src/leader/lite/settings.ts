@@ -31,7 +31,8 @@ export const liteSettings = subject('Lite topics', {
     scope: 'cluster',
     doc:
       'A lite topic that has no subscriber and receives no message for this long is deleted, ' +
-      'together with its consumer offsets.',
+      'together with its consumer offsets, unless it has unread messages. The topic attribute ' +
+      'lite.topic.expiration takes precedence.',
   }),
 });
 

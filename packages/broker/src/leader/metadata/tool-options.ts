@@ -6,6 +6,8 @@ const DEFAULTS = {
   topic: {
     /** Only reported. The NameServer's order configuration is what affects producers. */
     order: false,
+    /** Replaces the setting `liteTopicIdleMs`, if it is positive. */
+    liteExpirationMinutes: -1,
   },
   group: {
     /** Only reported, as in RocketMQ. */
@@ -18,6 +20,8 @@ const DEFAULTS = {
     liteBindTopic: '',
     /** The newest subscriber of a lite topic evicts the group's previous one. */
     liteExclusive: false,
+    /** The percentage of receives from a PRIORITY topic that start at the highest priority. */
+    priorityFactor: 100,
   },
   /** The name is `<group>/<topic>`. */
   mode: {

@@ -5,6 +5,7 @@ import { type WildcardReader } from '../../state/lite/lite-table.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type MessagingSettings } from '../common/settings.js';
+import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type Placement } from '../placement/placement.js';
 import { readsLiteTopics } from './lite-readers.js';
 import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
@@ -304,9 +305,15 @@ export class Planner {
     if (call.queueId !== null) {
       return { queues: queues.slice(call.queueId, call.queueId + 1), first: 0 };
     }
-    // A message's priority is its queue id, and higher priorities are delivered first.
-    if (type === 'PRIORITY') return { queues: queues.toReversed(), first: 0 };
-    return { queues, first: call.firstQueueId ?? own.rotation++ % queues.length };
+    if (type !== 'PRIORITY')
+      return { queues, first: call.firstQueueId ?? own.rotation++ % queues.length };
+    // A message's priority is its queue id. Of 100 scans, `priorityFactor` start at the highest
+    // priority. The others, evenly spread, start at each priority in turn.
+    const { priorityFactor } = toolOptionsOf(this.#options.tables.metadata, 'group', call.group);
+    const turnAt = (scans: number): number => Math.floor((scans * (100 - priorityFactor)) / 100);
+    const turn = turnAt(++own.rotation);
+    const first = turn === turnAt(own.rotation - 1) ? 0 : turn % queues.length;
+    return { queues: queues.toReversed(), first };
   }
 
   /**

@@ -196,6 +196,12 @@ export class GroupDeliveries {
     return (this.#topics.get(topic)?.queueRows ?? 0) > 0;
   }
 
+  /** Whether the group has an offset in a lite topic of the topic. */
+  readsLiteTopics(topic: string): boolean {
+    const places = this.#topics.get(topic);
+    return places !== undefined && places.rows.size + places.compacted.size > places.queueRows;
+  }
+
   /** The rows that are not compacted. */
   *active(): Iterable<DeliveryRow> {
     for (const places of this.#topics.values()) yield* places.rows.values();

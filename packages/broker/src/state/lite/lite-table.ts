@@ -102,6 +102,11 @@ export class LiteTable {
     return this.#ofClient.get(clientId) ?? [];
   }
 
+  /** The topics that have, or had, lite topics or subscribers. */
+  parents(): Iterable<string> {
+    return this.#parents.keys();
+  }
+
   *topics(): Iterable<LiteTopicRow> {
     for (const parent of this.#parents.values()) yield* parent.byId.values();
   }
