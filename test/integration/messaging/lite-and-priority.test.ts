@@ -50,6 +50,12 @@ async function sendBatch(topic: string, name: string, values: string[]): Promise
   return fields['msgId']!.split(',').map((id) => parseInt(id.slice(-16), 16));
 }
 
+async function putGroup(groupName: string, attributes: object, at = cluster): Promise<void> {
+  const body = Buffer.from(JSON.stringify({ groupName, attributes }));
+  for (const node of at.brokers())
+    await at.remoting(node).ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, body);
+}
+
 async function storedAt(offset: number, group?: string) {
   const broker = cluster.remoting(cluster.node(0, group));
   return messagesIn(await broker.ok('VIEW_MESSAGE_BY_ID', { offset }))[0]!;
@@ -78,6 +84,54 @@ describe('as in RocketMQ 5.5.1', () => {
     const sent = NAMES.flatMap((name) => [0, 1, 2, 3, 4].map((n) => name + n));
     expect(await consume(await liteConsumer(topic), sent.length)).toEqual(sent);
   });
+
+  test.each(PROTOCOLS)(
+    'an ordinary consumer gets all lite topics, by tag: %s',
+    async (protocol) => {
+      const topic = `parent-${protocol}`;
+      await cluster.createTopic(topic, 'LITE');
+      const client = messagingClient(cluster, protocol);
+      for (const tag of ['x', 'y'])
+        await client.sendBatch(
+          topic,
+          NAMES.map((liteTopic) => ({ liteTopic, tag, body: liteTopic + tag })),
+        );
+      const received = await client.consume(topic, NAMES.length, { tags: 'y' });
+      expect(received.sort()).toEqual(NAMES.map((name) => `${name}y`));
+    },
+  );
+
+  test('lite.sub.model=Exclusive tells the previous subscriber to unsubscribe', async () => {
+    await cluster.createTopic('exclusive', 'LITE');
+    await putGroup('exclusive', { '+lite.sub.model': 'Exclusive' });
+    const previous = await liteConsumer('exclusive');
+    await liteConsumer('exclusive', NAMES.slice(1));
+    await waitFor(() => previous.lite.names.size === 1);
+    expect([...previous.lite.names]).toEqual(['a']);
+  });
+
+  test.each([
+    [100, '11111111'],
+    [50, '10111011'],
+    [0, '01010101'],
+  ])(
+    'priority.factor=%i is the percentage of receives in priority order',
+    async (factor, order) => {
+      const topic = `factor-${factor}`;
+      const single = await startCluster({});
+      await single.createTopic(topic, 'PRIORITY', 2);
+      await putGroup(topic, { '+priority.factor': String(factor) }, single);
+      const batch = Array.from({ length: 16 }, (_, i) => ({ priority: i % 2, body: `${i % 2}` }));
+      await messagingClient(single, 'gRPC').sendBatch(topic, batch);
+      const consumer = await single.simpleConsumer({
+        group: topic,
+        subscriptions: { [topic]: '*' },
+      });
+      let received = '';
+      for (const _ of order) received += (await consumer.receive(1, 600_000))[0]!.body.toString();
+      expect(received).toBe(order);
+    },
+  );
 });
 
 describe('unlike in RocketMQ 5.5.1', () => {
