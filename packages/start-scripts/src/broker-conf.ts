@@ -133,7 +133,10 @@ function dLedgerPeers(list: string): { name: string; address: string; nodeId: nu
 
 function takeCounts(keys: Keys): void {
   for (const entry of present(keys, 'inSyncReplicas', 'minInSyncReplicas')) {
-    if (/^[12]$/.test(entry.value))
+    const { brokerRole, requireSlave } = keys.peek().settings;
+    if (entry.value === '2' && brokerRole === 'SYNC_MASTER' && !requireSlave)
+      keys.set('requireSlave', 'true', entry);
+    else if (/^[12]$/.test(entry.value))
       keys.skip('brokerRole decides how many replicas store a message before the response', entry);
     else keys.refuse(entry, 'must be 1 or 2: for three copies, run five replicas with DLedger');
   }

@@ -84,6 +84,14 @@ describe('a broker', () => {
     expect(notes[0]).toMatch(/^not needed: sendMessageThreadPoolNums \(/);
   });
 
+  test.each([
+    ['', false],
+    ['inSyncReplicas=1', false],
+    ['inSyncReplicas=2|minInSyncReplicas=2', true],
+  ])('as SYNC_MASTER with "%s" requires a slave: %s', (keys, requireSlave) => {
+    expect(broker(`brokerRole=SYNC_MASTER|${keys}`).settings).toMatchObject({ requireSlave });
+  });
+
   test('takes arguments before the file, the file before variables, and those before defaults', () => {
     const variables = { NAMESRV_ADDR: 'localhost:1', RAFTMQ_DATA_DIR: '/variable' };
     expect(broker('', [], variables).settings).toMatchObject({

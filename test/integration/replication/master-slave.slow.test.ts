@@ -23,7 +23,9 @@ const { SUCCESS, SLAVE_NOT_AVAILABLE, FLUSH_SLAVE_TIMEOUT } = responseCode;
 
 test('a synchronous master confirms a send only when its slave has it', async () => {
   const cluster = await startCluster({ groups: 0, nameserver: true, processes: true });
-  const master = await (await cluster.createBroker(0)).start({ ...SYNC, slaveTimeoutMs: '1s' });
+  const master = await (
+    await cluster.createBroker(0)
+  ).start({ ...SYNC, requireSlave: true, slaveTimeoutMs: '1s' });
   await master.ready();
   await cluster.createTopic(TOPIC, 'MIXED');
   expect(await send(master, 'alone')).toBe(SLAVE_NOT_AVAILABLE);

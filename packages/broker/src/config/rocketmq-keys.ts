@@ -68,7 +68,7 @@ export const BROKER_KEYS: KeyRules = new Map([
   ...combined('dLegerGroup', 'Sets `brokerGroup` if `brokerName` is absent.'),
   ...combined(
     'inSyncReplicas minInSyncReplicas',
-    '1 and 2 are not needed: `SYNC_MASTER` always waits for its slave, and DLedger for a majority. Larger values are refused.',
+    'With 2, a `SYNC_MASTER` confirms no send before it has a slave. Once it has one, it always waits for it, and DLedger waits for a majority. Larger values are refused.',
   ),
   ...combined(
     'storePathCommitLog storePathDLedgerCommitLog',

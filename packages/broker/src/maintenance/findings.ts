@@ -9,7 +9,12 @@ import { type UnreadyReason } from './readiness.js';
 export interface Vitals {
   readonly unready: readonly UnreadyReason[];
   readonly raft: Pick<RaftStatus, 'writable' | 'commitIndex' | 'peers'> &
-    Partial<Pick<RaftStatus, 'id' | 'slaveId' | 'slaveMode' | 'peersConnected' | 'repair'>>;
+    Partial<
+      Pick<
+        RaftStatus,
+        'id' | 'slaveId' | 'slaveMode' | 'confirmsAlone' | 'peersConnected' | 'repair'
+      >
+    >;
   /** Why the replica does not take its part in a master-slave pair. */
   readonly pairObstacle?: string | null;
   /** Where the data of this old master was set aside. */
@@ -52,6 +57,7 @@ const FOLLOWER_SILENCE_MAX_MS = 3_000;
 
 const FEWER_TOPICS =
   'delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers';
+const ADD_SLAVE = 'start its slave, or restart this broker with brokerRole ASYNC_MASTER';
 const WAIT = 'wait, and stop no other replica meanwhile';
 const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
   'no-leader': 'check that the replicas reach each other at their Raft ports',
@@ -137,12 +143,19 @@ function* ofPair(vitals: Vitals): Iterable<HealthFinding> {
     yield finding('pair-blocked', { reason }, reason, 'see the guide to master-slave pairs');
   const slave = raft.peers.find(({ id }) => id === raft.slaveId);
   const hasSlave = slave?.recovery === 'none' && raft.peersConnected?.includes(slave.id) === true;
-  if (raft.writable && raft.slaveMode === 'sync' && !hasSlave)
+  if (raft.confirmsAlone === true)
+    yield finding(
+      'master-alone',
+      {},
+      'this synchronous master has never had a slave, so it has the only copy of the messages that it confirms',
+      ADD_SLAVE,
+    );
+  else if (raft.writable && raft.slaveMode === 'sync' && !hasSlave)
     yield finding(
       'slave-missing',
       {},
       'this synchronous master has no slave that is connected and up to date, so sends get SLAVE_NOT_AVAILABLE',
-      'start its slave, or restart this broker with brokerRole ASYNC_MASTER',
+      ADD_SLAVE,
       true,
     );
   if (directory !== null)

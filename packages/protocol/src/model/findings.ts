@@ -40,6 +40,7 @@ export const FINDING_PARAMETERS = {
   'topic-limit': [],
   'follower-silent': ['nodeId'],
   'follower-behind': ['nodeId', 'lagEntries'],
+  'master-alone': [],
   'slave-missing': [],
   'pair-blocked': ['reason'],
   'superseded-data': ['directory'],

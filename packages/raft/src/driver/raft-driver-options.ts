@@ -106,6 +106,8 @@ export interface RaftStatus extends RoleStatus {
   readonly isWithoutMaster: boolean;
   /** How this replica replicates, or would replicate, as a master; null if the group is not a pair. */
   readonly slaveMode: SlaveMode | null;
+  /** This synchronous master has never had a slave, and does not wait for one. */
+  readonly confirmsAlone: boolean;
   /** False while the last membership change may still be truncated. */
   readonly membersCommitted: boolean;
   readonly peersConnected: readonly NodeId[];

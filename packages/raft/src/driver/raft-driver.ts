@@ -425,6 +425,7 @@ export class RaftDriver {
       members,
       slaveId: core?.slave?.id ?? null,
       isWithoutMaster: core !== null && this.#isWithoutMaster(core),
+      confirmsAlone: core !== null && this.#slaveAcks.confirmsAlone(core),
       slaveMode: core === null ? null : this.#slaveAcks.modeOf(core),
       membersCommitted: core?.membersCommitted ?? false,
       peersConnected: members

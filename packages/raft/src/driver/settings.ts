@@ -1,4 +1,4 @@
-import { bytes, choice, count, defaultsOf, ms, subject, type SettingsOf } from '@raftmq/base';
+import { bytes, choice, count, defaultsOf, flag, ms, subject, type SettingsOf } from '@raftmq/base';
 import { raftCoreSettings } from '../core/config.js';
 
 /**
@@ -19,6 +19,13 @@ export const raftDriverSettings = subject('Replication and elections', {
       'stored it. ASYNC: after the leader has stored it, so a leader failure can lose ' +
       'acknowledged messages. The other values form a master-slave pair, in which a ' +
       'SYNC_MASTER waits for its SLAVE and an ASYNC_MASTER does not.',
+  }),
+  requireSlave: flag({
+    default: false,
+    advanced: true,
+    doc:
+      'Whether a SYNC_MASTER that has never had a slave responds with SLAVE_NOT_AVAILABLE. ' +
+      'inSyncReplicas=2 in broker.conf sets it.',
   }),
   slaveTimeoutMs: ms({
     default: 3_000,

@@ -61,9 +61,18 @@ export class SlaveAcks {
       : null;
   }
 
+  /**
+   * Whether this synchronous master has never had a slave, and so confirms entries alone. No replica
+   * can be promoted without them: a later slave is admitted only when it has copied them.
+   */
+  confirmsAlone(core: RaftCore): boolean {
+    const hadSlave = core.slave !== null || (core.membership?.removed.length ?? 0) > 0;
+    return !hadSlave && !this.#config.requireSlave && this.modeOf(core) === 'sync';
+  }
+
   /** See `RaftDriver.awaitSlave`. */
   wait(core: RaftCore): Promise<SlaveOutcome> | null {
-    if (this.modeOf(core) !== 'sync') return null;
+    if (this.modeOf(core) !== 'sync' || this.confirmsAlone(core)) return null;
     const { slave, commitIndex: index } = core;
     if (slave !== null && this.#hasStored(core, slave.id, index)) return null;
     const nowMs = this.#parts.clock.monotonicMs();

@@ -116,6 +116,10 @@ const PROBLEMS: Texts = {
     'The limit on topics has stopped automatic creation.',
     '主题数量已达上限，自动创建已停止。',
   ],
+  'master-alone': [
+    'The synchronous master has never had a slave, so it has the only copy of the messages that it confirms.',
+    '同步 Master 从未有过 Slave，它确认的消息只有一份副本。',
+  ],
   'slave-missing': [
     'The synchronous master has no slave that is connected and up to date, so sends get SLAVE_NOT_AVAILABLE.',
     '同步 Master 没有已连接且已追平的 Slave，发送会得到 SLAVE_NOT_AVAILABLE。',
@@ -290,6 +294,10 @@ const REMEDIES: Texts = {
   ],
   'routes-omitted': FEWER_TOPICS,
   'topic-limit': FEWER_TOPICS,
+  'master-alone': [
+    'Add a slave, or restart the master with brokerRole ASYNC_MASTER.',
+    '请添加 Slave，或以 brokerRole ASYNC_MASTER 重启 Master。',
+  ],
   'slave-missing': [
     'Start the slave, or restart the master with brokerRole ASYNC_MASTER.',
     '请启动 Slave，或以 brokerRole ASYNC_MASTER 重启 Master。',
