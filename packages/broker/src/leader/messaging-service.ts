@@ -78,7 +78,7 @@ export interface MessagingServiceOptions {
   readonly state: BrokerStateMachine;
   readonly proposer: Proposer;
   readonly consumeQueues: ConsumeQueueStore;
-  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
+  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition' | 'endPosition'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: MessagingServiceSettings;

@@ -114,6 +114,13 @@ export class DiskRetention {
     return this.#holders.length > 0;
   }
 
+  /** Whether the last scan has shown that every message in the oldest segment is consumed. */
+  get isOldestConsumed(): boolean {
+    const { end, lastIndex } = this.#options.log.oldestSegment;
+    const consumedEnd = this.#retained.unconsumed[0]?.position ?? Infinity;
+    return lastIndex <= this.#scan.appliedIndex && end <= consumedEnd;
+  }
+
   /** The size of the disk and its free space, as of the last check. */
   get disk(): DiskRetentionOptions['disk'] {
     return this.#options.disk;

@@ -2,6 +2,7 @@ import { runYielding, type CancelTimer, type Clock, type Logger, type Steps } fr
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
 import { cleanupPercent, type DiskPlan, type DiskRetention } from './disk-retention.js';
+import { type RetentionLimits } from './group-retention.js';
 import { type WaitingMessage } from './waiting-messages.js';
 import { type BrokerSettings } from '../config/settings.js';
 
@@ -36,6 +37,8 @@ export interface RetentionLoopOptions {
     | 'absentReplicaBytes'
     | 'waitingMessagesBytes'
   >;
+  /** The limits for the oldest segment, once it is closed. Default: those of `settings`. */
+  readonly oldestLimits?: () => RetentionLimits | Promise<RetentionLimits>;
   /** Whether files may be deleted for their age at this time. Default: always. */
   readonly isDue?: (wallMs: number) => boolean;
   /** False while the settings may be out of date. */
@@ -206,9 +209,12 @@ export class RetentionLoop {
   async #deleteOne(plan: DiskPlan | null, isRequested: boolean): Promise<boolean> {
     if (!this.#options.mayDelete()) return false;
     const { log, space, clock, machineClock, savedIndex, saveDurably } = this.#options;
-    const { retentionMs, retentionBytes } = this.#options.settings;
+    const { settings, oldestLimits } = this.#options;
+    const isClosed = log.activeSegment.start > log.firstPosition;
+    const { retentionMs, retentionBytes } =
+      isClosed && oldestLimits !== undefined ? await oldestLimits() : settings;
     // Without this checkpoint, a segment would wait up to a minute for the regular one.
-    if (log.activeSegment.start > log.firstPosition && log.oldestSegment.lastIndex > savedIndex())
+    if (isClosed && log.oldestSegment.lastIndex > savedIndex())
       await saveDurably().catch(() => undefined);
     const isDue = isRequested || this.#options.isDue?.(machineClock.wallMs()) !== false;
     const isForced = log.firstPosition < (plan?.forcedEnd ?? 0);

@@ -32,6 +32,7 @@ import { MessagingService } from '../leader/messaging-service.js';
 import { DiskWatermark } from '../maintenance/disk-watermark.js';
 import { DiskRetention } from '../maintenance/disk-retention.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
+import { GroupRetention } from '../maintenance/group-retention.js';
 import { findRetained } from '../maintenance/retained-messages.js';
 import { LogFreshness } from '../maintenance/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/memory-watermark.js';
@@ -499,7 +500,14 @@ export class Broker {
       clock: this.#clock,
       logger: this.#logger,
     });
+    const group = new GroupRetention({
+      ...this.#common,
+      peers: () => this.#services.peers,
+      isLeader: () => driver.role.role === 'leader',
+      space: diskRetention,
+    });
     const retention = new RetentionLoop({
+      oldestLimits: () => (diskRetention.isOldestConsumed ? this.#settings : group.limits()),
       log,
       space: diskRetention,
       status: () => driver.status(),

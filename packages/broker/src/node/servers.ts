@@ -232,6 +232,12 @@ export class Servers {
             return {};
           },
         },
+        GetRetention: {
+          unary: (): peerProto.GetRetentionResponse => {
+            const { retentionMs, retentionBytes } = this.#parts.settings;
+            return { retentionMs, retentionBytes };
+          },
+        },
         AttachSlave: {
           unary: async (request: peerProto.AttachSlaveRequest) => ({
             refused: await pairChanges.attach(request),

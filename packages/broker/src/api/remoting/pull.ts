@@ -76,12 +76,11 @@ export const pullMethods: Methods = {
     atLeader: committedOffset,
     withoutMaster(services, call) {
       const queue = namedQueue(services, call);
-      return offsetResponse(
-        services,
-        call,
-        queue,
-        services.messaging.replicaReads.committed(queue),
-      );
+      const { replicaReads } = services.messaging;
+      const offset = call.fields.flag('setZeroIfNotFound', true)
+        ? replicaReads.start(queue, RECENT_LOG_BYTES)
+        : replicaReads.committed(queue);
+      return offsetResponse(services, call, queue, offset);
     },
   },
   UPDATE_CONSUMER_OFFSET: {
@@ -289,7 +288,7 @@ async function pullAtFollower(
   if (request.group === TOOLS_GROUP || !isFarBehind(services, request, request.offset))
     return forward();
   const found = await services.messaging.replicaReads.pull(request).catch((error: unknown) => {
-    // This replica may lack the group or a change of the topic, so the leader decides.
+    // This replica may lack the message, the group or a change of the topic, so the leader decides.
     if (isMqError(error)) return null;
     throw error;
   });

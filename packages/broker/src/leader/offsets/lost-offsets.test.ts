@@ -93,7 +93,7 @@ test('a connector commits again once it has read the offset, and a tool at any t
 test('a promoted slave keeps only commits of messages that it has served itself', async () => {
   await a.send('a', 'b');
   const { replicaReads } = a.service;
-  const commit = { ...QUEUE, offset: 2, baseOffset: -1 };
+  const commit = { ...QUEUE, offset: 2, baseOffset: -1, topicEpoch: 0 };
   replicaReads.notePull(requestAt(1));
   expect(replicaReads.survivesPromotion(commit)).toBe(false);
   replicaReads.notePull(requestAt(0));

@@ -1,5 +1,6 @@
 import { MqError } from '@raftmq/base';
-import { TOOLS_GROUP } from '@raftmq/protocol';
+import { type CommitLogReader } from '@raftmq/broker-store';
+import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   notAllowed,
   READABLE,
@@ -16,7 +17,8 @@ import { type GroupOffsets } from './group-offsets.js';
 
 export interface ReplicaReadsOptions {
   readonly tables: Tables;
-  readonly consumeQueues: Pick<ReadableQueues, 'maxOffset'>;
+  readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'maxOffset' | 'read'>;
+  readonly log: Pick<CommitLogReader, 'firstPosition' | 'endPosition'>;
   readonly groupOffsets: GroupOffsets;
   /** Serves in any role, and allows unknown groups. */
   readonly puller: { pull(request: PullRequest): Promise<PullResult> };
@@ -28,6 +30,8 @@ export interface SlaveOffset extends GroupQueue {
   readonly offset: number;
   /** The replicated offset at that time, or -1. If that has changed, this offset is obsolete. */
   readonly baseOffset: number;
+  /** The epoch of the topic at that time; 0 from an older slave. */
+  readonly topicEpoch: number;
 }
 
 const OFFSETS_MAX = 100_000;
@@ -36,6 +40,9 @@ const OFFSETS_MAX = 100_000;
  * Reads that a follower or slave serves from its own state, which has only committed entries. It
  * cannot write to the log, so offsets that consumers commit stay in memory until a master takes
  * them. If they are lost, consumers get messages again.
+ *
+ * Invariant: no response moves a consumer past a message that this replica has deleted, because the
+ * leader may still have it. Only purges and the limits of a topic apply to all replicas.
  */
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
@@ -55,7 +62,8 @@ export class ReplicaReads {
   /**
    * Reads without long polling.
    * @returns also the epoch of the topic that was read
-   * @throws MqError TOPIC_NOT_FOUND, FORBIDDEN, CONSUMER_GROUP_NOT_FOUND
+   * @throws MqError TOPIC_NOT_FOUND, FORBIDDEN, CONSUMER_GROUP_NOT_FOUND; HA_NOT_AVAILABLE if this
+   *   replica has deleted the message
    */
   async pull(request: PullRequest): Promise<PullResult & { readonly topicEpoch: number }> {
     const { tables, groupOffsets, puller } = this.#options;
@@ -63,21 +71,49 @@ export class ReplicaReads {
     if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
     this.#checkGroup(request.group);
     const order = tables.groups.get(request.group)?.config.fifo ? { isOrdered: true as const } : {};
-    return { ...(await puller.pull({ ...request, ...order, pollingMs: 0 })), topicEpoch: epoch };
+    const result = await puller.pull({ ...request, ...order, pollingMs: 0 });
+    // Check afterward, because retention can delete a segment during the read.
+    this.#requireKept(request.topic, request.queueId, request.offset);
+    return { ...result, topicEpoch: epoch };
   }
 
   /** @throws MqError as {@link pull} */
-  queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
-    return this.#options.groupOffsets.query(topic, queueId, query);
+  async queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
+    const offset = await this.#options.groupOffsets.query(topic, queueId, query);
+    // Only the previous message proves that the leader would not find an earlier one.
+    if (query.kind !== 'end') this.#requireKept(topic, queueId, offset - 1);
+    return offset;
+  }
+
+  /**
+   * The offset at which a consumer starts. Without a committed offset, that is the start of the
+   * queue wherever the master might not let the client skip to its end.
+   * @param recentBytes a queue that starts this close to the end of the log is read from its start
+   * @returns null if the client chooses
+   */
+  start(queue: GroupQueue, recentBytes: number): number | null {
+    const { tables, log } = this.#options;
+    const { group, topic, queueId } = queue;
+    const committed = this.committed(queue);
+    if (committed !== null) return committed;
+    const row = tables.groups.get(group);
+    const readsAll =
+      topic === retryTopic(group) ||
+      row?.deliveries.has(topic) === true ||
+      row?.config.consumeFrom?.kind === 'timestamp' ||
+      (this.#isDeleted(topic, queueId, 0) && log.endPosition - log.firstPosition < recentBytes);
+    return readsAll ? this.#startOffset(topic, queueId) : null;
   }
 
   /** The group's offset, including a commit that waits for a master; null if it has none. */
   committed(queue: GroupQueue): number | null {
     const { groupOffsets } = this.#options;
-    groupOffsets.queueRow(queue.topic, queue.queueId);
+    const { epoch } = groupOffsets.queueRow(queue.topic, queue.queueId);
     const replicated = groupOffsets.committed(queue);
     const own = this.#offsets.get(keyOf(queue));
-    return own?.baseOffset === (replicated ?? -1) ? own.offset : replicated;
+    return own?.topicEpoch === epoch && own.baseOffset === (replicated ?? -1)
+      ? own.offset
+      : replicated;
   }
 
   /**
@@ -97,7 +133,8 @@ export class ReplicaReads {
         `this slave already keeps ${OFFSETS_MAX} offsets for its master; start the master, or promote the slave`,
       );
     const baseOffset = groupOffsets.committed(queue) ?? -1;
-    this.#offsets.set(keyOf(queue), { group, topic, queueId, offset, baseOffset });
+    const topicEpoch = groupOffsets.queueRow(topic, queueId).epoch;
+    this.#offsets.set(keyOf(queue), { group, topic, queueId, offset, baseOffset, topicEpoch });
   }
 
   /** Records a pull that was served without a master. */
@@ -125,6 +162,29 @@ export class ReplicaReads {
     if (!(await store(offsets))) return;
     for (const one of offsets)
       if (this.#offsets.get(keyOf(one)) === one) this.#offsets.delete(keyOf(one));
+  }
+
+  /** The first offset that is not purged. */
+  #startOffset(topic: string, queueId: number): number {
+    return this.#options.groupOffsets.queueRow(topic, queueId).queues[queueId]?.startOffset ?? 0;
+  }
+
+  /** Whether this replica has deleted a message from `fromOffset` on that is not purged. */
+  #isDeleted(topic: string, queueId: number, fromOffset: number): boolean {
+    const { consumeQueues, log } = this.#options;
+    const offset = Math.max(fromOffset, this.#startOffset(topic, queueId));
+    if (offset >= consumeQueues.maxOffset(topic, queueId)) return false;
+    if (offset < consumeQueues.minOffset(topic, queueId)) return true;
+    // A ConsumeQueue lists the messages of a deleted segment until the next checkpoint.
+    return consumeQueues.read(topic, queueId, offset, 1).positions[0]! < log.firstPosition;
+  }
+
+  #requireKept(topic: string, queueId: number, offset: number): void {
+    if (!this.#isDeleted(topic, queueId, offset)) return;
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      `this slave has deleted offset ${offset} in queue ${queueId} of topic ${topic}, and its master may still have it; start the master, or promote the slave`,
+    );
   }
 
   #checkGroup(group: string): void {

@@ -1,0 +1,60 @@
+/* Replicas of one broker group that keep different amounts of the log. */
+
+import { expect, test } from '@jest/globals';
+import { responseCode } from '@raftmq/protocol';
+import { createCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { bodiesIn, pull, QUEUE, run, send, TOPIC } from './pairs.js';
+
+const COUNT = 12;
+
+/** A pair with a backlog that exceeds the `retentionBytes` of the slave. */
+async function startPair(): Promise<[Cluster, ClusterNode, ClusterNode]> {
+  const settings = { segmentSizeBytes: '64KiB' };
+  const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings });
+  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  slave.settings = { ...slave.settings, retentionBytes: '128KiB' };
+  await cluster.start();
+  await cluster.createTopic(TOPIC);
+  for (let n = 0; n < COUNT; n++) await send(master, `${n}`.padEnd(30_000));
+  await cluster.converged();
+  return [cluster, master, slave];
+}
+
+test('a replica keeps the unconsumed messages that another one keeps, also after a failover', async () => {
+  const [cluster, master, slave] = await startPair();
+  const clean = () => cluster.remoting(slave).ok('DELETE_EXPIRED_COMMITLOG', {});
+  await clean();
+  await master.stop();
+  await cluster.eventually('promoted', async () =>
+    (await run(cluster, 'raft promote broker-a')).startsWith('0'),
+  );
+  await clean();
+  expect(bodiesIn(await pull(slave, { maxMsgNums: 1 })).map(Number)).toEqual([0]);
+});
+
+test('a slave does not move a consumer past messages that only its master has', async () => {
+  const [cluster, master, slave] = await startPair();
+  await cluster.remoting(master).ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, commitOffset: COUNT });
+  await cluster.eventually(
+    'the slave deletes consumed messages',
+    async () => (await slave.metric('raftmq_store_log_bytes')) < 200_000,
+  );
+  await master.stop();
+  const late = { ...QUEUE, consumerGroup: 'late' };
+  await cluster.eventually(
+    'the slave serves',
+    async () => (await pull(slave, { ...late, queueOffset: COUNT - 1 })).code === 0,
+  );
+  const client = cluster.remoting(slave);
+  for (const { code, remark } of [
+    await pull(slave, late),
+    await client.call('GET_MIN_OFFSET', late),
+    await client.call('SEARCH_OFFSET_BY_TIMESTAMP', { ...late, timestamp: 1 }),
+  ])
+    expect([code, remark]).toEqual([
+      responseCode.SERVICE_NOT_AVAILABLE,
+      expect.stringContaining('start the master'),
+    ]);
+  // Without an offset, the client would start at the end of the queue.
+  expect((await client.ok('QUERY_CONSUMER_OFFSET', late)).fields['offset']).toBe('0');
+});
