@@ -78,7 +78,10 @@ export interface MessagingServiceOptions {
   readonly state: BrokerStateMachine;
   readonly proposer: Proposer;
   readonly consumeQueues: ConsumeQueueStore;
-  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition' | 'endPosition'>;
+  readonly log: Pick<
+    CommitLogReader,
+    'cachedRecord' | 'readRecord' | 'firstPosition' | 'endPosition'
+  >;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: MessagingServiceSettings;
@@ -380,6 +383,7 @@ export class MessagingService implements Messaging, StateListener {
       this.transactions.start();
       this.#secret.start();
       this.fences.start();
+      this.moves.start();
       this.#cursors.start();
       this.lostOffsets.start();
     } else if (change === 'ended') {

@@ -1,5 +1,5 @@
 import { type Clock } from '@raftmq/base';
-import { type SentMessage } from '../../messaging.js';
+import { type BrokerGroupState, type SentMessage } from '../../messaging.js';
 
 /** Remoting clients refresh their routes every 30 s. */
 const GRACE_MS = 35_000;
@@ -9,8 +9,8 @@ const GRACE_MS = 35_000;
  *
  * A send to a queue chosen by the producer cannot be forwarded to another broker group, and a
  * rejected one-way send is lost. The broker group therefore accepts such sends until their
- * producers have refreshed their routes. The period is not replicated: a new leader rejects these
- * sends immediately.
+ * producers have refreshed their routes. The period is not replicated: a new leader starts it
+ * again.
  */
 export class StaleRouteGrace {
   readonly #clock: Clock;
@@ -39,6 +39,15 @@ export class StaleRouteGrace {
   /** Starts the grace period, if any producer needs it. Call just before the routes change. */
   begin(): void {
     if (this.#hasSenders) this.#untilMs = this.#clock.monotonicMs() + GRACE_MS;
+  }
+
+  /**
+   * Called when this replica begins to lead a broker group that has topics. It cannot know which
+   * producers used the previous leader, nor how much of the period is left.
+   */
+  takeOver(brokerGroupState: BrokerGroupState): void {
+    this.#hasSenders = true;
+    if (brokerGroupState === 'decommissioning') this.begin();
   }
 
   end(): void {

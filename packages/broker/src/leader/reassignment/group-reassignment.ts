@@ -65,6 +65,12 @@ export class GroupReassignment {
     this.#options = options;
   }
 
+  /** Called when leadership begins. */
+  start(): void {
+    const { placement, tables } = this.#options;
+    if (tables.topics.size > 0) placement.staleRouteGrace.takeOver(placement.brokerGroupState());
+  }
+
   /**
    * The consumer groups that read each topic here; input for decommissioning another broker group.
    */
@@ -108,7 +114,7 @@ export class GroupReassignment {
     readers: readonly TopicReader[],
     abandon: readonly RemainderKind[],
   ): Promise<MoveProgress> {
-    const { placement, tables, cluster } = this.#options;
+    const { placement, tables, cluster, leadership } = this.#options;
     const { brokerGroup } = tables.metadata;
     this.#requireJoined();
     const successors = this.#successors();
@@ -132,6 +138,7 @@ export class GroupReassignment {
     // Read the grace period before settling: if it is over, every send that it admitted is applied
     // before the remaining data is counted.
     const seconds = Math.ceil(placement.staleRouteGrace.leftMs / 1_000);
+    const { term } = leadership.role;
     await cluster.settle();
     // A topic may have been created just before this broker group stopped being active.
     const late = await this.#runYielding(
@@ -150,8 +157,10 @@ export class GroupReassignment {
       .sort((a, b) => b.count - a.count);
     if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
     remains.splice(REMAINS_MAX);
-    // Do not change the state if a concurrent join has canceled the decommission.
+    // Do not change the state if a concurrent join has canceled the decommission, or if a new term
+    // has started the grace period again.
     if (
+      term === leadership.role.term &&
       since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
       placement.brokerGroupState() !== 'active'
     )

@@ -67,7 +67,8 @@ export class DecommissionClient extends SimClient {
     readers: readonly TopicReader[],
   ): Promise<MoveProgress> {
     const before = placement.brokerGroupState();
-    const progress = await moves.decommission(readers, ['dead-letters']);
+    // No producer of this workload needs the grace period, which each new leader starts again.
+    const progress = await moves.decommission(readers, ['dead-letters', 'old-routes']);
     const hasLeft =
       before !== 'left' &&
       progress.brokerGroupState === 'left' &&
