@@ -86,6 +86,7 @@ export {
   storedNodeId,
   supersededDirectory,
 } from './superseded.js';
+export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
 export { type RetentionRequest } from './commitlog/retention.js';
 export { TermHash } from './messageindex/term-hash.js';
 export { directoryFormatVersion } from './install/stored-format.js';

@@ -8,6 +8,7 @@ export interface RegistrationLimits {
   readonly maxTopics: number;
 }
 
+const DATA_ID_LENGTH_MAX = 64;
 const NODE_ID_MAX = 31;
 const TOPIC_NAME_LENGTH_MAX = 255;
 const ADDRESS_LENGTH_MAX = 255;
@@ -38,6 +39,8 @@ export function validateRegistration(registration: BrokerRegistration): string |
   for (const name of [registration.machineName ?? '', registration.zone ?? ''])
     if (name.length > ADDRESS_LENGTH_MAX)
       return `machine or zone ${quote(name)} has more than ${ADDRESS_LENGTH_MAX} characters`;
+  if ((registration.dataId ?? '').length > DATA_ID_LENGTH_MAX)
+    return `the data ID has more than ${DATA_ID_LENGTH_MAX} characters`;
   const bad = topics.find((topic) => !isTopic(topic));
   return bad === undefined
     ? null

@@ -339,3 +339,33 @@ describe('a master-slave pair', () => {
     expect(table.absentPairs()).toEqual([]);
   });
 });
+
+describe('brokers with different data under one name', () => {
+  const owner = { dataId: 'a' };
+  const second = { startedAtMs: 2_000, grpcAddress: 'second:1', term: 9, topics: [topic('u')] };
+
+  test.each([
+    { nodeId: 0, dataId: 'b' },
+    { nodeId: 0, dataId: '' },
+    { nodeId: 1, dataId: 'b', leaderId: 1 },
+  ])('the earlier start keeps the route in any order, against %j', (change) => {
+    register({ ...second, ...change }, streams[3]);
+    expect(table.register(registration(owner), streams[0], 0).conflicts).toEqual(['second:1']);
+    expect(register({ ...second, ...change }, streams[3])).toContain('the broker at h0:8081');
+    expect([view(), table.topicNames(null)]).toEqual(['1/0: 0', ['t']]);
+  });
+
+  test('a broker that reports its data ID late leaves nothing behind', () => {
+    register(owner);
+    register({ ...second, nodeId: 1, leaderId: 1, topicsVersion: 99 });
+    register({ ...second, nodeId: 1, leaderId: 1, dataId: 'b' });
+    expect([view(), table.topicNames(null)]).toEqual(['1/0: 0', ['t']]);
+  });
+
+  test('a moved replica, a rebuilt one and one of an older version are accepted', () => {
+    register(owner);
+    expect(register({ nodeId: 1, startedAtMs: 2_000 })).toBe('');
+    expect(register({ ...second, ...owner }, streams[2])).toBe('');
+    expect(register({ ...second, startedAtMs: 3_000 }, streams[3])).toBe('');
+  });
+});

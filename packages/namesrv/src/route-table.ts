@@ -52,7 +52,9 @@ interface GroupRecord {
  * enters the routes, and its version never decreases. A closed stream removes its replica at once;
  * `expire` removes replicas that stopped registering. A group without replicas is removed. A
  * topic that has a route never loses it to `maxTopics`. The term of a master-slave pair outlasts
- * its replicas, so that an old master learns of a promotion while the new master is down.
+ * its replicas, so that an old master learns of a promotion while the new master is down. Of
+ * brokers with different data under one name, only those with the earliest start have a route,
+ * whatever the order of their registrations (ADR 0068).
  */
 export class RouteTable {
   readonly #limits: RegistrationLimits;
@@ -98,6 +100,34 @@ export class RouteTable {
     if (fault !== null) return refused(fault);
     const key = `${registration.cluster}\n${registration.brokerGroup}`;
     const group = this.#groups.get(key) ?? newGroup(registration);
+    const { nodeId, brokerGroup, grpcAddress, startedAtMs } = registration;
+    const others = [...group.replicas.values()]
+      .map((replica) => replica.registration)
+      .filter((other) => other.nodeId !== nodeId || other.grpcAddress !== grpcAddress);
+    const foreign = others.filter((other) => hasOtherData(other, registration));
+    const conflicts = others
+      .filter((other) => other.nodeId === nodeId || foreign.includes(other))
+      .map((other) => other.grpcAddress);
+    const owner = foreign.find((other) => other.startedAtMs <= startedAtMs);
+    if (owner !== undefined) {
+      // It may have registered before it knew its data ID.
+      if (group.replicas.get(nodeId)?.stream === stream) evict(group, nodeId);
+      const reason = `the name ${brokerGroup} is already used by the broker at ${owner.grpcAddress}, which has other data: choose another brokerGroup`;
+      return { ...refused(reason), conflicts };
+    }
+    for (const other of foreign) evict(group, other.nodeId);
+    if (group.replicas.size === 0) this.#groups.delete(key);
+    const ack = this.#store(key, group, registration, stream, nowMs);
+    return conflicts.length === 0 ? ack : { ...ack, conflicts };
+  }
+
+  #store(
+    key: string,
+    group: GroupRecord,
+    registration: BrokerRegistration,
+    stream: StreamToken,
+    nowMs: number,
+  ): RegistrationAck {
     const before = group.replicas.get(registration.nodeId);
     if (before !== undefined && before.registration.startedAtMs > registration.startedAtMs) {
       return refused(
@@ -230,6 +260,22 @@ function newGroup({ cluster, brokerGroup, pairRole }: BrokerRegistration): Group
     replicas: new Map(),
     isWiped: false,
   };
+}
+
+/** A broker that does not know its data ID conflicts only with one that has its node ID. */
+function hasOtherData(a: BrokerRegistration, b: BrokerRegistration): boolean {
+  const ids = [a.dataId ?? '', b.dataId ?? ''];
+  return ids[0] !== ids[1] && (a.nodeId === b.nodeId || !ids.includes(''));
+}
+
+/** Removes a replica with other data, and the term, leader and topics that it has reported. */
+function evict(group: GroupRecord, nodeId: number): void {
+  group.replicas.delete(nodeId);
+  group.term = 0;
+  group.leaderId = group.topicsVersion = -1;
+  group.topics = new Map();
+  for (const { registration } of group.replicas.values()) takeLeader(group, registration);
+  takeTopics(group);
 }
 
 function refused(reason: string): RegistrationAck {

@@ -66,7 +66,14 @@ describe('a NameServer', () => {
     expect(await client.topicRoute('t')).toEqual([]);
     const { stream, acks } = await register(namesrv);
     expect(acks).toEqual([
-      { topicsVersion: 1, refused: '', maxTopics: 50_000, omittedTopics: 0, question: null },
+      {
+        topicsVersion: 1,
+        refused: '',
+        maxTopics: 50_000,
+        omittedTopics: 0,
+        question: null,
+        conflicts: [],
+      },
     ]);
     const [route] = await client.topicRoute('t');
     expect(route).toMatchObject({

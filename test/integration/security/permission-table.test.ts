@@ -159,6 +159,7 @@ const PEER_ROWS: Record<string, Row> = {
   NoteRemotingGroups: 'B',
   AttachSlave: 'B',
   ReportDisk: 'B',
+  CompareClaims: 'B',
   GetRetention: 'B',
 };
 

@@ -44,13 +44,14 @@ import { findWaiting } from '../maintenance/waiting-messages.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { nodeIdOf } from '../cluster/replicas/first-members.js';
+import { NameGuard } from '../cluster/replicas/name-guard.js';
 import { PairChanges } from '../cluster/replicas/pair-changes.js';
 import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { replicaStatus } from './quorum-endpoints.js';
-import { openReplica, type Replica } from './replica.js';
+import { dataClaimOf, openReplica, type Replica } from './replica.js';
 import { Servers } from './servers.js';
 import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js';
 import { reportEvictions } from '../api/grpc/sync-lite-subscription.js';
@@ -61,8 +62,8 @@ export interface BrokerOptions {
   readonly settings: BrokerSettings;
   readonly logger: Logger;
   /**
-   * Called once when the process has to stop: a disk failed, or an assertion. Nothing is
-   * acknowledged afterwards.
+   * Called once when the process has to stop: a disk failed, an assertion failed, or another broker
+   * group has this name. Nothing is acknowledged afterwards.
    */
   readonly onFatal: (error: unknown) => void;
   /** The metrics port was not set explicitly, so the next free port may be used. */
@@ -112,6 +113,7 @@ export class Broker {
   readonly #peers: readonly Peer[];
   readonly #addresses: GroupAddresses;
   readonly #startedAtMs: number;
+  readonly #nameGuard: NameGuard;
   #isServing = false;
   #draining = false;
   #isRejoining = false;
@@ -165,6 +167,14 @@ export class Broker {
       () => this.#servers?.grpcPort ?? settings.grpcPort,
     );
     this.#startedAtMs = this.#clock.wallMs();
+    this.#nameGuard = new NameGuard({
+      ...this.#common,
+      startedAtMs: this.#startedAtMs,
+      secret: this.#authorizer.secret,
+      tls: this.#tls,
+      register: () => this.#registration?.changed(),
+      onRefused: (error) => void this.stop().then(() => options.onFatal(error), options.onFatal),
+    });
     this.#warnAboutPorts();
   }
 
@@ -261,6 +271,8 @@ export class Broker {
     // A self-signed certificate is created later, when the data directory is locked.
     if (settings.tlsCertFile !== '') await this.#tls.open();
     this.#replica = await this.#openReplica();
+    await this.#nameGuard.start(() => dataClaimOf(this.#replica));
+    this.#lifecycle.opened('name guard', () => this.#nameGuard.close());
     const { audit } = this.#authorizer;
     audit.keepChangesIn(`${settings.dataDir}/audit`);
     this.#lifecycle.opened('audit log', () => audit.close());
@@ -278,6 +290,7 @@ export class Broker {
     this.#servers = new Servers({
       ...this.#common,
       pairChanges,
+      nameGuard: this.#nameGuard,
       pairObstacle: () => this.#pair.obstacle,
       users,
       live: this.#live,
@@ -325,6 +338,7 @@ export class Broker {
       authorizer: this.#authorizer,
       tls: this.#tls,
       peers: this.#peers,
+      nameGuard: this.#nameGuard,
       clock: this.#groupClock,
       onFatal: this.#options.onFatal,
       onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
@@ -592,6 +606,7 @@ export class Broker {
         mode: this.#settings.accessControl,
         decide: (question) => accessVerdict(this.#authorizer, question),
       },
+      onConflicts: (addresses) => void this.#nameGuard.compareWith(addresses),
       registration: (knownVersion) =>
         brokerRegistration({
           knownVersion,
@@ -600,6 +615,7 @@ export class Broker {
           messaging: this.#messaging,
           startedAtMs: this.#startedAtMs,
           metricsPort: this.metricsPort,
+          dataId: this.#nameGuard.dataId,
           lists,
         }),
       logger: this.#logger,

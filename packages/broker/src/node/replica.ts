@@ -67,6 +67,7 @@ import {
   namedPeers,
   startsHeld,
 } from '../cluster/replicas/first-members.js';
+import { dataIdOf, type DataClaim, type NameGuard } from '../cluster/replicas/name-guard.js';
 import { openDerivedStores } from './derived-stores.js';
 
 export interface ReplicaOptions {
@@ -76,6 +77,7 @@ export interface ReplicaOptions {
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
   readonly addresses: GroupAddresses;
+  readonly nameGuard: Pick<NameGuard, 'checkFounder'>;
   /** The time of the group. */
   readonly clock: GroupClock;
   readonly logger: Logger;
@@ -137,6 +139,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     const message = `${dataDir} contains a backup, which starts a new group: remove "join", and list the replicas in "peers"`;
     throw new MqError('CONFIG_INVALID', message);
   }
+  if (!(mustExist || rejoins || settings.join || settings.brokerRole === 'SLAVE'))
+    await given.nameGuard.checkFounder();
   const faults = new StorageFaults({
     file: await FaultFile.open(dataDir, logger),
     deleteFile: (path) => rmSync(path, { force: true }),
@@ -323,6 +327,16 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     transport,
     driver,
     startsHeld: isHeld,
+  };
+}
+
+/** What {@link NameGuard} compares with other brokers of the same name. */
+export function dataClaimOf({ identity, state, peerRegistry, log }: Replica): DataClaim {
+  return {
+    dataId: dataIdOf(state.tables.shared.secret),
+    isFounder: sharedBackupIndex(identity.incarnation, identity.incarnation) > 0,
+    isAlone: peerRegistry.isAlone && (namedMembers(log.membership)?.length ?? 1) === 1,
+    isLeader: state.role.role === 'leader',
   };
 }
 

@@ -38,6 +38,7 @@ import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
+import { type NameGuard } from '../cluster/replicas/name-guard.js';
 import { type PairChanges } from '../cluster/replicas/pair-changes.js';
 import { ReplicaChanges } from '../cluster/replicas/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
@@ -106,6 +107,7 @@ interface ServedParts {
   readonly services: Apis;
   readonly metadataSync: MetadataSync;
   readonly users: Users;
+  readonly nameGuard: NameGuard;
   readonly pairChanges: PairChanges;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle: () => string | null;
@@ -226,6 +228,7 @@ export class Servers {
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
         ...admin.losses.peerHandlers(),
+        ...this.#parts.nameGuard.peerHandlers(),
         ReportDisk: {
           unary: (report: peerProto.ReportDiskRequest) => {
             groupDisks.take(report);
@@ -409,6 +412,7 @@ export class Servers {
       backups: new BackupReader({ ...replica, clock }),
       findings: async () => [
         ...replica.faults.findings(),
+        ...parts.nameGuard.findings(),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
         ...userFindings(users.store, settings),

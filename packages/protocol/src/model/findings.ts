@@ -32,6 +32,7 @@ export const FINDING_PARAMETERS = {
   'certificate-authority': ['daysLeft'],
   'tls-files': ['reason'],
   clock: ['differenceSeconds'],
+  'name-conflict': ['address'],
   nameserver: ['addresses'],
   'passwords-unreadable': ['count', 'users'],
   'no-super-user': [],

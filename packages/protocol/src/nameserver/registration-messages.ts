@@ -53,6 +53,8 @@ export interface BrokerRegistration {
   /** The broker's settings of these names; '' or absent = unknown. */
   readonly machineName?: string;
   readonly zone?: string;
+  /** Equal at all replicas of a broker group (ADR 0068); '' or absent = unknown. */
+  readonly dataId?: string;
   /** If set, the message is not a registration. */
   readonly verdict?: AccessVerdict | null;
 }
@@ -83,6 +85,8 @@ export interface RegistrationAck {
   readonly maxTopics?: number;
   /** The topics of an accepted registration that got no route because of that limit. */
   readonly omittedTopics?: number;
+  /** The gRPC addresses of the brokers that this registration has replaced, or was refused for. */
+  readonly conflicts?: readonly string[];
   /** If set, the message acknowledges nothing. */
   readonly question?: AccessQuestion | null;
 }

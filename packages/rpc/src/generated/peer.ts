@@ -94,6 +94,11 @@ export declare namespace peerProto {
     /** A topic that a damaged, unapplied entry must have deleted or resized. */ readonly changedTopic: string;
     /** The ConsumeQueues are behind `applied_index`, so `ranges` may lack offsets. */ readonly isRebuildingQueues: boolean;
   }
+  interface GetRetentionRequest { }
+  interface GetRetentionResponse {
+    readonly retentionMs: number;
+    /** 0 = no limit. */ readonly retentionBytes: number;
+  }
   interface GroupMember {
     readonly group: string;
     readonly clientId: string;
@@ -121,6 +126,19 @@ export declare namespace peerProto {
     /** docs/internals/formats/commands.md. */ readonly value: Buffer;
   }
   interface MetadataVersion { readonly counter: number; readonly brokerGroup: string; }
+  /** A broker's use of the name of a broker group. */
+  interface NameClaim {
+    readonly cluster: string;
+    readonly brokerGroup: string;
+    readonly nodeId: number;
+    /** host:port for clients. */ readonly address: string;
+    /** As in raftmq.namesrv.v1.BrokerRegistration. */ readonly dataId: string;
+    /** Random for each start. */ readonly startId: string;
+    /** 2^53 - 1 until the broker has passed its checks at startup. */ readonly startedAtMs: number;
+    /** Its data directory is new or restored, and it does not wait for a leader to admit it. */ readonly isFounder: boolean;
+    /** Its broker group has no other member. */ readonly isAlone: boolean;
+    readonly isLeader: boolean;
+  }
   interface NoteQueueOwnerRequest {
     readonly group: string;
     readonly clientId: string;
@@ -152,6 +170,8 @@ export declare namespace peerProto {
     /** The consumer groups with remoting members at the caller, if all replicas share one address. */ NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
     /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
     /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
+    /** Compares two brokers that may use one name. If they conflict, the later one stops. */ CompareClaims: { kind: 'unary'; request: NameClaim; response: NameClaim };
+    /** The limits of this replica's log. */ GetRetention: { kind: 'unary'; request: GetRetentionRequest; response: GetRetentionResponse };
     /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
     /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
   }
@@ -191,6 +211,7 @@ export declare namespace peerProto {
     readonly queueId: number;
     readonly offset: number;
     /** The replicated offset that this one follows; -1 = none. */ readonly baseOffset: number;
+    /** Identifies the topic among those that had its name; 0 = unknown. */ readonly topicEpoch: number;
   }
   interface SyncMetadataRequest {
     /** Of the caller. */ readonly cluster: string;

@@ -15,6 +15,7 @@ export interface RegistrationSource {
   readonly addresses: GroupAddresses;
   readonly messaging: Messaging;
   readonly startedAtMs: number;
+  readonly dataId: string;
   readonly metricsPort: number;
   readonly lists: TopicLists;
   /** The NameServer's topics version; topics unchanged since then are omitted. null = none. */
@@ -84,6 +85,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     brokerGroup,
     nodeId,
     startedAtMs: source.startedAtMs,
+    dataId: source.dataId,
     grpcAddress: formatHostPort(host, port),
     remotingAddress: addresses.remotingAddress,
     metricsAddress: formatHostPort(host, source.metricsPort),

@@ -36,6 +36,8 @@ export interface NameserverLinkOptions {
   readonly access?:
     | { readonly mode: string; readonly decide: (question: AccessQuestion) => AccessVerdict }
     | undefined;
+  /** Called with `RegistrationAck.conflicts`, unless that is empty. */
+  readonly onConflicts?: ((addresses: readonly string[]) => void) | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly intervalMs: number;
@@ -45,6 +47,8 @@ type RegisterStream = RpcStream<Buffer, Buffer>;
 
 const RETRY_MIN_MS = 100;
 const RETRY_MAX_MS = 5_000;
+/** The broker that a registration was refused for may stop at any time. */
+const CONFLICT_RETRY_MS = 1_000;
 const KEEPALIVE_MS = 10_000;
 const TOPICS_PER_STEP = 64;
 const LOG_INTERVAL_MS = 30_000;
@@ -200,8 +204,14 @@ export class NameserverLink {
     return Buffer.concat([...parts, request.encode({ ...registration, topics, accessControl })]);
   }
 
-  #acked({ topicsVersion, refused, maxTopics = 0, omittedTopics = 0 }: RegistrationAck): void {
-    const { address, logger } = this.#options;
+  #acked(ack: RegistrationAck): void {
+    const { topicsVersion, refused, maxTopics = 0, omittedTopics = 0, conflicts = [] } = ack;
+    const { address, logger, clock, onConflicts } = this.#options;
+    if (conflicts.length > 0 && !this.#closed) {
+      onConflicts?.(conflicts);
+      this.#cancelTimer();
+      this.#cancelTimer = clock.setTimer(CONFLICT_RETRY_MS, () => this.send());
+    }
     this.#isSilent = false;
     if (refused === '') {
       this.#release(topicsVersion);

@@ -79,6 +79,7 @@ beforeEach(async () => {
     pairRole: '',
     machineName: '',
     zone: '',
+    dataId: '',
     verdict: null,
   };
   nameservers = [new FakeNameserver(), new FakeNameserver()];

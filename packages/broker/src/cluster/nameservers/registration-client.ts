@@ -25,6 +25,7 @@ export interface RegistrationClientOptions {
   /** Default: plaintext. */
   readonly tls?: TlsDialer | null | undefined;
   readonly access?: NameserverLinkOptions['access'];
+  readonly onConflicts?: NameserverLinkOptions['onConflicts'];
   readonly logger: Logger;
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
@@ -52,6 +53,7 @@ export class RegistrationClient {
           sign: options.sign,
           tls: options.tls,
           access: options.access,
+          onConflicts: options.onConflicts,
           logger: options.logger,
           clock: this.#clock,
           intervalMs: options.intervalMs ?? INTERVAL_MS,

@@ -104,6 +104,10 @@ const PROBLEMS: Texts = {
     'The clock differs from the group clock by {{differenceSeconds}} s.',
     '本机时钟与组时钟相差 {{differenceSeconds}} 秒。',
   ],
+  'name-conflict': [
+    'The broker at {{address}} has other data, and tried to use the name of this broker group.',
+    '位于 {{address}} 的 Broker 持有不同的数据，却试图使用此 Broker 组的名称。',
+  ],
   nameserver: [
     'The replica is not registered at NameServer {{addresses}}.',
     '副本未在 NameServer {{addresses}} 注册。',
@@ -287,6 +291,10 @@ const REMEDIES: Texts = {
   clock: [
     'Synchronize the clocks of the machines, for example with NTP.',
     '请同步各机器的时钟，例如使用 NTP。',
+  ],
+  'name-conflict': [
+    'Give that broker another brokerGroup (brokerName in broker.conf) and an empty data directory.',
+    '请为该 Broker 设置其他 brokerGroup（broker.conf 中为 brokerName），并使用空的数据目录。',
   ],
   nameserver: [
     'Start that NameServer, or correct namesrvAddr. The broker’s log has the reason.',

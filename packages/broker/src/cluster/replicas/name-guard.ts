@@ -1,0 +1,235 @@
+/*
+ * Keeps a broker with other data from taking the name of a running broker group (ADR 0068).
+ *
+ * Invariants: a broker gives up its name only to a broker that it has exchanged claims with, because
+ * a registration can outlast its process. The broker group that has run longer keeps the name. A
+ * refusal is stored, so that an automatic restart does not take the name while its owner restarts.
+ */
+
+import { createHash, randomUUID } from 'node:crypto';
+import { formatHostPort, MqError, nodeDisk, type Clock, type Logger } from '@raftmq/base';
+import { type ClusterSecret } from '@raftmq/auth';
+import {
+  markedNameConflict,
+  markNameConflict,
+  NAME_CONFLICT_FILE_NAME,
+} from '@raftmq/broker-store';
+import { finding, NameserverClient, type HealthFinding } from '@raftmq/protocol';
+import { type NodeTls, type peerProto, type UnaryHandlers, type UnaryStub } from '@raftmq/rpc';
+import { type BrokerSettings } from '../../config/settings.js';
+import { type GroupAddresses } from '../nameservers/addresses.js';
+import { PEER_SERVICE, PeerChannels } from '../peers/peer-calls.js';
+import { raftStatusAt } from './pair-changes.js';
+
+type Claim = peerProto.NameClaim;
+
+/** The part of a claim that depends on the data directory. */
+export type DataClaim = Pick<Claim, 'dataId' | 'isFounder' | 'isAlone' | 'isLeader'>;
+
+interface NameGuardOptions {
+  readonly settings: BrokerSettings;
+  readonly addresses: GroupAddresses;
+  readonly startedAtMs: number;
+  readonly secret: ClusterSecret | null;
+  readonly tls: Pick<NodeTls, 'outgoing'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Registers this broker again, because a later one may have replaced it at the NameServers. */
+  readonly register: () => void;
+  /** Called at most once, when this running broker must stop. */
+  readonly onRefused: (error: unknown) => void;
+}
+
+const NO_DATA: DataClaim = { dataId: '', isFounder: false, isAlone: false, isLeader: false };
+const CALL_TIMEOUT_MS = 2_000;
+const REPORT_MS = 600_000;
+
+/**
+ * Identifies the data of a broker group.
+ * @param secret of receipt handles, which the first leader writes to the log
+ * @returns '' until the replica has applied that entry
+ */
+export function dataIdOf(secret: Buffer | null): string {
+  if (secret === null) return '';
+  return createHash('sha256').update('data ID').update(secret).digest('hex').slice(0, 16);
+}
+
+/** Compares this broker with others of its name, at startup and when a NameServer reports one. */
+export class NameGuard {
+  readonly #options: NameGuardOptions;
+  readonly #name: string;
+  readonly #startId = randomUUID();
+  /** A broker that is starting is later than all others, whatever its clock says. */
+  #startedAtMs = Number.MAX_SAFE_INTEGER;
+  #data = (): DataClaim => NO_DATA;
+  #lastConflict = { address: '', startId: '', atMs: -Infinity };
+  #isYielding = false;
+  #isClosed = false;
+
+  constructor(options: NameGuardOptions) {
+    this.#options = options;
+    this.#name = `${options.settings.cluster}/${options.settings.brokerGroup}`;
+  }
+
+  get dataId(): string {
+    return this.#data().dataId;
+  }
+
+  /**
+   * Checks a locked data directory before it gets an identity, which would tie it to the name.
+   * @throws MqError CONFIG_INVALID if the name is in use
+   */
+  checkFounder(): Promise<void> {
+    this.#data = (): DataClaim => ({ ...NO_DATA, isFounder: true });
+    return this.#check();
+  }
+
+  /**
+   * Checks the opened data, before the broker listens.
+   * @throws MqError CONFIG_INVALID if the name is in use
+   */
+  async start(data: () => DataClaim): Promise<void> {
+    this.#data = data;
+    await this.#check();
+    this.#startedAtMs = this.#options.startedAtMs;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** Exchanges claims with the brokers that a NameServer has reported. */
+  async compareWith(addresses: readonly string[]): Promise<void> {
+    for (const other of await this.#exchange(addresses)) this.#compare(other);
+  }
+
+  peerHandlers(): UnaryHandlers<peerProto.Peer> {
+    return {
+      CompareClaims: {
+        unary: (other) => {
+          if (this.#hasSameName(other)) this.#compare(other);
+          return this.#claim();
+        },
+      },
+    };
+  }
+
+  findings(): HealthFinding[] {
+    const { address, atMs } = this.#lastConflict;
+    if (this.#options.clock.monotonicMs() - atMs > REPORT_MS) return [];
+    return [
+      finding(
+        'name-conflict',
+        { address },
+        `the broker at ${address} has other data, and tried to use the name of this broker group`,
+        'give that broker another brokerGroup (brokerName in broker.conf) and an empty data directory',
+      ),
+    ];
+  }
+
+  async #check(): Promise<void> {
+    const { namesrvAddr, dataDir } = this.#options.settings;
+    if (namesrvAddr.length === 0) return;
+    const registered = await Promise.all(namesrvAddr.map((one) => this.#registeredAt(one)));
+    const others = await this.#exchange(registered.flat());
+    const owner = others.find((other) => conflicts(other, this.#claim()));
+    const address = owner?.address ?? (await markedNameConflict(nodeDisk, dataDir, this.#name));
+    if (address !== null) await this.#refuse(address);
+  }
+
+  #compare(other: Claim): void {
+    const { clock, logger, register, onRefused } = this.#options;
+    const own = this.#claim();
+    const isLater = isEarlier(other, own);
+    if (!(isLater ? conflicts(other, own) : conflicts(own, other))) return;
+    const { address, startId } = other;
+    if (startId !== this.#lastConflict.startId) {
+      logger.error({ address }, 'a broker with other data uses the name of this broker group');
+      register();
+    }
+    this.#lastConflict = { address, startId, atMs: clock.monotonicMs() };
+    if (isLater && !this.#isYielding) this.#yieldTo(other).catch(onRefused);
+  }
+
+  /** Gives up the name, unless another replica of this broker group started before `other`. */
+  async #yieldTo(other: Claim): Promise<void> {
+    this.#isYielding = true;
+    const peers = this.#options.addresses.forPeers();
+    const claims = await this.#exchange(peers.map(({ host, port }) => formatHostPort(host, port)));
+    const isOwner = claims.some((peer) => peer.dataId === this.dataId && isEarlier(peer, other));
+    if (!isOwner && !this.#isClosed) await this.#refuse(other.address);
+    this.#isYielding = false;
+  }
+
+  async #refuse(address: string): Promise<never> {
+    const { dataDir, brokerGroup } = this.#options.settings;
+    await markNameConflict(nodeDisk, dataDir, this.#name, address);
+    throw new MqError(
+      'CONFIG_INVALID',
+      `the name ${brokerGroup} is already used by the broker at ${address}, which has other data. Set another brokerGroup (brokerName in broker.conf). If this broker is to have the name, stop the other broker group permanently, and delete ${dataDir}/${NAME_CONFLICT_FILE_NAME}`,
+    );
+  }
+
+  #claim(): Claim {
+    const { settings, addresses } = this.#options;
+    const { cluster, brokerGroup, nodeId } = settings;
+    const address = formatHostPort(addresses.own.host, addresses.own.port);
+    const start = { startId: this.#startId, startedAtMs: this.#startedAtMs };
+    return { cluster, brokerGroup, nodeId, address, ...start, ...this.#data() };
+  }
+
+  /** An outdated or shared address can lead to this broker, or to another broker group. */
+  #hasSameName({ cluster, brokerGroup, startId }: Claim): boolean {
+    return `${cluster}/${brokerGroup}` === this.#name && startId !== this.#startId;
+  }
+
+  async #registeredAt(nameserver: string): Promise<string[]> {
+    const { secret, tls } = this.#options;
+    const client = new NameserverClient({
+      addresses: [nameserver],
+      sign: secret?.signCall,
+      tls: tls.outgoing,
+      timeoutMs: CALL_TIMEOUT_MS,
+    });
+    const groups = await client.cluster().catch(() => []);
+    client.close();
+    return groups
+      .filter(({ cluster, brokerGroup }) => `${cluster}/${brokerGroup}` === this.#name)
+      .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress));
+  }
+
+  /** The claims of the other brokers of this name that respond at these addresses. */
+  async #exchange(addresses: readonly string[]): Promise<Claim[]> {
+    const channels = new PeerChannels(this.#options.secret, this.#options.tls.outgoing);
+    const own = this.#claim();
+    const ask = async (address: string): Promise<Claim[]> => {
+      const stub: UnaryStub<peerProto.Peer> = channels.to(address).service(PEER_SERVICE);
+      const deadlineMs = Date.now() + CALL_TIMEOUT_MS;
+      const [claim, status] = await Promise.all([
+        stub.unary('CompareClaims', own, { deadlineMs }).catch(() => null),
+        // An older version has no claim, and its start time is unknown.
+        own.startedAtMs === Number.MAX_SAFE_INTEGER ? raftStatusAt(channels.to(address)) : null,
+      ]);
+      if (claim !== null) return [claim];
+      if (status === null) return [];
+      const { brokerGroup, nodeId } = status;
+      const isLeader = status.role === 'leader';
+      return [{ ...own, ...NO_DATA, startId: '', brokerGroup, nodeId, address, isLeader }];
+    };
+    const claims = await Promise.all([...new Set(addresses)].map(ask));
+    channels.close();
+    return claims.flat().filter((other) => this.#hasSameName(other));
+  }
+}
+
+function isEarlier(a: Claim, b: Claim): boolean {
+  return a.startedAtMs === b.startedAtMs ? a.startId < b.startId : a.startedAtMs < b.startedAtMs;
+}
+
+/** Whether two running brokers cannot be replicas of one broker group. */
+function conflicts(earlier: Claim, later: Claim): boolean {
+  if (earlier.dataId !== later.dataId && earlier.dataId !== '' && later.dataId !== '') return true;
+  // A copy has the data ID of its original. Raft resolves a replica that replaces another.
+  if (earlier.nodeId === later.nodeId) return later.isFounder || later.isAlone;
+  return later.isAlone && earlier.isLeader;
+}
