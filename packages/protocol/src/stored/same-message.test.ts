@@ -31,3 +31,10 @@ test.each([
   expect(isSentAgain(first, second)).toBe(isDuplicate);
   expect(isStoredAs(recordOf(first), second)).toBe(isDuplicate);
 });
+
+test('properties are compared as a set, because the Go SDK 5.1.4 encodes them in random order', () => {
+  const first = sendWith('a', '1', 'b', '2');
+  expect(isSentAgain(first, sendWith('b', '2', 'a', '1'))).toBe(true);
+  expect(isStoredAs(recordOf(first), sendWith('b', '2', 'a', '1'))).toBe(true);
+  expect(isSentAgain(first, sendWith('a', '2', 'b', '1'))).toBe(false);
+});

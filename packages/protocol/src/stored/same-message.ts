@@ -57,7 +57,8 @@ function isSame(a: Identity, b: Identity): boolean {
   );
 }
 
+/** The properties that a retry keeps, sorted, because protobuf does not define the order of a map. */
 function lasting(properties: string): string {
-  const pieces = properties.split(VALUE_END);
+  const pieces = properties.split(VALUE_END).sort();
   return pieces.filter((piece) => !CHANGING.some((name) => piece.startsWith(name))).join(VALUE_END);
 }

@@ -170,6 +170,13 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 }
 
 describe('half messages and decisions', () => {
+  test('a retry with its properties in another order is the same transaction', async () => {
+    await service.format.raise(4);
+    expect(await send('a', { userProperties: ['x', '1', 'y', '2'] })).toBe(1);
+    expect(await send('a', { userProperties: ['y', '2', 'x', '1'] })).toBe(1);
+    expect(await send('a', { userProperties: ['y', '1', 'x', '2'] })).toBe(2);
+  });
+
   test('a half message is in no queue until it is committed', async () => {
     expect(await send('a')).toBe(1);
     expect(visible()).toEqual([]);

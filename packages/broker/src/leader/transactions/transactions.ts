@@ -140,7 +140,8 @@ export class Transactions implements TransactionMessaging {
     assert(messages.length > 0, 'a send call has messages');
     const { tables } = this.#options;
     const halves = messages.map((message) => {
-      return { transactionId: transactionIdOf(message, clientId), number: 0, position: 0 };
+      const transactionId = transactionIdOf(message, clientId, tables.shared.formatVersion);
+      return { transactionId, number: 0, position: 0 };
     });
     const keys = halves.map(({ transactionId }) => outcomeKey(topic.name, transactionId));
     let stored: Promise<void> = Promise.resolve();

@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { type PublishMessage } from '../../messaging.js';
 
 /** The hash suffix that follows the message id in a transaction id. */
@@ -9,11 +10,24 @@ const MARK = /~[0-9a-f]{8}$/;
  *
  * Two producers may generate the same message id, and a decision carries only the transaction id,
  * so the hash keeps them apart. A duplicate send gets the same transaction id.
+ * @param formatVersion below 4, the id depends on the order of the properties, as in older builds
  */
-export function transactionIdOf(message: PublishMessage, clientId: string): string {
+export function transactionIdOf(
+  message: PublishMessage,
+  clientId: string,
+  formatVersion = FORMAT_VERSION_MAX,
+): string {
   const { messageId, body, tag, keys, messageGroup, userProperties } = message;
-  const fields = JSON.stringify([clientId, tag, keys, messageGroup, userProperties]);
+  const properties = formatVersion < 4 ? userProperties : sortedByName(userProperties);
+  const fields = JSON.stringify([clientId, tag, keys, messageGroup, properties]);
   return `${messageId}~${hash('md5', Buffer.concat([Buffer.from(fields), body]), 'hex').slice(0, 8)}`;
+}
+
+/** @param properties names and values in turn */
+function sortedByName(properties: readonly string[]): string[] {
+  const pairs: [string, string][] = [];
+  for (let i = 0; i < properties.length; i += 2) pairs.push([properties[i]!, properties[i + 1]!]);
+  return pairs.sort(([a], [b]) => Number(a > b) - Number(a < b)).flat();
 }
 
 /** The message id within a transaction id. A plain message id is returned unchanged. */
