@@ -1,4 +1,5 @@
 import { beforeAll, expect, test } from '@jest/globals';
+import { randomBytes } from 'node:crypto';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
@@ -114,3 +115,16 @@ test.each(['NORMAL', 'FIFO', 'DELAY'] as const)(
   },
   60_000 + COUNT * 1_000,
 );
+
+test('a metric shows that a restart has shortened the deduplication window', async () => {
+  const settings = { sendDedupWindowMs: '1h', sendDedupRebuildBytes: '1MiB' };
+  const own = await startCluster({ settings });
+  const windowSeconds = () => own.node().metric('raftmq_send_dedup_window_seconds{');
+  await own.createTopic('large');
+  const producer = await own.producer();
+  for (let i = 0; i < 3; i++) await producer.send({ topic: 'large', body: randomBytes(1 << 20) });
+  expect(await windowSeconds()).toBe(3600);
+  await own.node().stop();
+  await own.node().start();
+  expect(await windowSeconds()).toBeLessThan(3600);
+});

@@ -352,7 +352,7 @@ export class Servers {
       ...this.#server.grpcMetrics(),
       ...raftMetrics(driver, brokerGroup),
       ...balancerMetrics(parts.balancer, brokerGroup),
-      ...stateMetrics(state.probe, brokerGroup),
+      ...stateMetrics(state, parts.clock, brokerGroup),
       ...messagingMetrics(messaging, brokerGroup),
       ...timerMetrics(messaging.timers, state.tables.timers, settings),
       ...transactionMetrics(messaging.transactions, isLeader, settings),

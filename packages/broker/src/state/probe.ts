@@ -1,4 +1,5 @@
-import { counter, withLabels, type ProbedMetric } from '@raftmq/base';
+import { counter, gauge, withLabels, type Clock, type ProbedMetric } from '@raftmq/base';
+import { type RecentSends } from './recent-sends.js';
 
 /** Counters of the state machine. Metrics copy these plain fields on demand. */
 export interface StateProbe {
@@ -28,7 +29,11 @@ export function createStateProbe(): StateProbe {
   };
 }
 
-export function stateMetrics(probe: StateProbe, brokerGroup: string): ProbedMetric[] {
+export function stateMetrics(
+  { probe, recentSends }: { probe: StateProbe; recentSends: RecentSends | null },
+  clock: Clock,
+  brokerGroup: string,
+): ProbedMetric[] {
   return withLabels({ broker_group: brokerGroup }, [
     counter(
       'raftmq_state_messages_total',
@@ -45,6 +50,11 @@ export function stateMetrics(probe: StateProbe, brokerGroup: string): ProbedMetr
       'raftmq_state_checkpoints_early_total',
       'Checkpoints triggered by the number of changed rows (setting maxCheckpointRows).',
       () => probe.checkpointsEarly,
+    ),
+    gauge(
+      'raftmq_send_dedup_window_seconds',
+      'The effective deduplication window: sendDedupWindowMs, or less at a high send rate or after a restart.',
+      () => (recentSends?.effectiveWindowMs(clock.wallMs()) ?? 0) / 1000,
     ),
   ]);
 }

@@ -59,6 +59,7 @@ function readTail(
       entry !== undefined && entry.storeTimestampMs >= sinceMs && entry.position >= sincePosition
     );
   });
+  recent.omittedThroughMs = lastIntact(log, fromIndex - 1)?.storeTimestampMs ?? -Infinity;
   const history = new SendHistory(recent, tables);
   const scratch = Buffer.allocUnsafe(READ_BYTES);
   let damagedEntries = 0;

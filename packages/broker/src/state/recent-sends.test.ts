@@ -57,6 +57,17 @@ describe('RecentSends', () => {
     expect(places(recent, 'a', 1_062_000)).toEqual([]);
   });
 
+  test('reports the part of the window that its entries cover', () => {
+    const recent = new RecentSends({ sendDedupWindowMs: 60_000, maxSendDedupEntries: 4 }, seed);
+    for (let second = 1; second <= 10; second++) {
+      recent.add(salt, record(`m${second}`), second, second * 1000);
+      if (second === 3) expect(recent.effectiveWindowMs(3_000)).toBe(60_000);
+    }
+    expect(places(recent, 'm6', 10_000)).toEqual([]);
+    expect(recent.effectiveWindowMs(10_000)).toBe(2_000);
+    expect(recent.effectiveWindowMs(100_000)).toBe(60_000);
+  });
+
   test('grows only while the window holds many sends, and never beyond its limit', () => {
     const recent = new RecentSends(
       { sendDedupWindowMs: 60_000, maxSendDedupEntries: 10_000 },

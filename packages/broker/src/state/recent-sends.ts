@@ -50,6 +50,8 @@ export interface RecentSendsLimits {
  * as large takes the writes.
  */
 export class RecentSends {
+  /** The store timestamp through which the rebuild at startup has left out messages. */
+  omittedThroughMs = -Infinity;
   /** Newest first; the first one is written to. */
   #tables: IdTable[];
   readonly #countMax: number;
@@ -77,6 +79,15 @@ export class RecentSends {
 
   get windowMs(): number {
     return this.#windowMs;
+  }
+
+  /** How old a send can be at most, so that its duplicate is certain to be found here. */
+  effectiveWindowMs(nowMs: number): number {
+    const table = this.#tables[0]!;
+    const overwrites = table.isFull && table.capacity >= this.#countMax;
+    const overwrittenThroughMs = overwrites ? (table.oldestStamp + 1) * 1000 : -Infinity;
+    const sinceMs = Math.max(this.omittedThroughMs, overwrittenThroughMs);
+    return Math.max(0, Math.min(this.#windowMs, nowMs - sinceMs));
   }
 
   /**
