@@ -2,7 +2,7 @@
  * Measures what the background scrub costs: the CPU time of the brokers per single send of 1 KiB,
  * with the scrub reading at its default rate limit and without a scrub. The limit is 1.05 times.
  *
- * The scrub runs at that limit only with more than 42 GiB of data, so this is its highest cost. A
+ * The scrub runs at that limit only with more than 21 GiB of data, so this is its highest cost. A
  * short `scrubIntervalMs` has the same effect with little data. Both sides are the same processes
  * in alternating turns, because two processes of one build differ by a few percent. Each load has a
  * fixed rate, since the scrub costs time per second rather than per message.

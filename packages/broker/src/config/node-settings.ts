@@ -314,7 +314,7 @@ export const nodeSettings = {
       doc: 'Interval between disk usage checks. It is shorter while little space is free.',
     }),
     maxScrubBytesPerSecond: bytes({
-      default: 512 * 1024,
+      default: 256 * 1024,
       min: 0,
       max: 1024 ** 3,
       live: true,
