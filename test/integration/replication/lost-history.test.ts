@@ -106,7 +106,7 @@ test('a synchronous master confirms a decision or a recall only when its slave h
   const requests = [
     () => first.commit(),
     () => second.rollback(),
-    () => producer.recall(TOPIC, recallHandle!),
+    () => producer.recall(TOPIC, recallHandle),
   ];
   await cluster.node(1).stop();
   for (const request of [...requests, ...requests])
