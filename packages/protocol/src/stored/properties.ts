@@ -24,6 +24,8 @@ export const propertyName = {
   TIMER_DELAY_MS: 'TIMER_DELAY_MS',
   TIMER_DELAY_SEC: 'TIMER_DELAY_SEC',
   TIMER_OUT_MS: 'TIMER_OUT_MS',
+  /** In a remoting send: the delayed message to cancel, as its id or as `topic+id`. */
+  TIMER_CANCEL: 'TIMER_DEL_UNIQKEY',
   DLQ_ORIGIN_TOPIC: 'DLQ_ORIGIN_TOPIC',
   DLQ_ORIGIN_MESSAGE_ID: 'DLQ_ORIGIN_MESSAGE_ID',
   LITE_TOPIC: '__LITE_TOPIC',

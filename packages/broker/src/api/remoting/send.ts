@@ -124,6 +124,9 @@ async function storeMessages(
   header: SendHeader,
 ): Promise<FrameContent> {
   const { messaging, ownGroup } = services;
+  const parts = decodeSendParts(header, call.request.body, services.settings.maxMessageBytes);
+  if (parts.some(isCancellation) && !isGroupTopic(header.topic))
+    return cancelTimer(services, header, parts[0]!);
   // Fail immediately, with a code that makes clients retry at another broker group.
   if (
     !messaging.placement.accepts({ chosenQueueId: chosenQueueOf(header) }) &&
@@ -133,7 +136,6 @@ async function storeMessages(
       'FORBIDDEN',
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
-  const parts = decodeSendParts(header, call.request.body, services.settings.maxMessageBytes);
   const sender = senderOf(call, header.producerGroup);
   let { topic } = header;
   let messages: readonly SentMessage[] = parts.map((part, i) =>
@@ -317,6 +319,43 @@ async function recall({ messaging }: RemotingServices, { fields }: Call): Promis
     .split(' ')
     .at(-1)!;
   return fieldsResponse({ msgId: await messaging.timers.recall(fields.topic(), handle) });
+}
+
+function isCancellation({ properties }: SendPart): boolean {
+  return properties.has(propertyName.TIMER_CANCEL);
+}
+
+/** A send that recalls the delayed message which it names. It is not stored itself. */
+async function cancelTimer(
+  services: RemotingServices,
+  header: SendHeader,
+  { properties }: SendPart,
+): Promise<FrameContent> {
+  const { messaging, stored, clock, ownGroup } = services;
+  const { topic } = header;
+  const name = propertyName.TIMER_CANCEL;
+  const wait = timeWait(services, header, properties);
+  if (wait === null || header.isBatch || (header.sysFlag & sysFlag.TRANSACTION_MASK) !== 0)
+    throw new MqError(
+      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
+      `a message with ${name} needs the delivery time of the message that it cancels, and cannot be part of a batch or a transaction`,
+    );
+  const key = properties.get(name)!;
+  const messageId = key.startsWith(`${topic}+`) ? key.slice(topic.length + 1) : key;
+  const dueMs = wait.deliveryTimestampMs ?? clock.wallMs() + wait.delayMs!;
+  const timers = await stored.timersOf(topic, messageId, dueMs);
+  // With the response code of this error, the Java producer tries another broker group.
+  if (timers === null)
+    throw new MqError(
+      'RECALL_FAILED',
+      `${name} names no pending message of topic ${topic} at broker group ${ownGroup}: ${messageId}; send the cancellation to the queue of that message, before it is due`,
+    );
+  await messaging.timers.recallTimers(timers);
+  return sendResponse(services, topic, [{ messageId: properties.get(propertyName.UNIQ_KEY) ?? '' }], {
+    queueId: chosenQueueOf(header) ?? 0,
+    firstQueueOffset: 0,
+    outcomes: [{ offset: 0, position: 0, recallHandle: '', isNew: false, error: null }],
+  });
 }
 
 async function endTransaction(

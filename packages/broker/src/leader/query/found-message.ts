@@ -8,6 +8,7 @@ import {
   parseStoredHost,
   storedMessageId,
   storedPhysicalOffset,
+  storedTopic,
   type StoredMessage,
 } from '@raftmq/protocol';
 import { type LogByPosition, type ConsumeQueueStore } from '@raftmq/broker-store';
@@ -16,7 +17,7 @@ import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
 import { type PutTimer } from '../../state/commands/timers.js';
 import { type PutHalf } from '../../state/commands/transactions.js';
 import { decodeOutcome, type TransactionOutcome } from '../../state/tables/half-table.js';
-import { timerKey } from '../../state/tables/timers-row.js';
+import { timerKey, timerOfKey, type TimerName } from '../../state/tables/timers-row.js';
 import { outcomeKey } from '../../state/tables/transaction-ids.js';
 import { type Tables } from '../../state/tables/tables.js';
 
@@ -132,8 +133,8 @@ async function readAt(
   if (command.kind === 'put-timer') {
     const { dueMs, record } = command;
     const message = decodeStoredMessage(record);
-    const state = (await isPending(source, dueMs, message.messageId)) ? 'TIMER' : 'TIMER_OVER';
-    return { ...found(message), state, dueMs };
+    const { done } = await pendingTimers(source, message, dueMs).next();
+    return { ...found(message), state: done === true ? 'TIMER_OVER' : 'TIMER', dueMs };
   }
   if (command.kind !== 'put-half') return null;
   const message = decodeStoredMessage(command.message);
@@ -150,16 +151,20 @@ function containsPendingMessage(frame: Buffer, at: number): boolean {
   return isCommandOfKind(frame, at, 'put-timer', 'put-half');
 }
 
-async function isPending(
+/** The pending timers with a message id, among those that are due in an inclusive range. */
+export async function* pendingTimers(
   { tables }: MessageSource,
-  dueMs: number,
-  messageId: string,
-): Promise<boolean> {
-  const end = timerKey(dueMs + 1, 0);
-  for (let from = timerKey(dueMs, 0); ;) {
+  { topic, messageId }: Pick<StoredMessage, 'topic' | 'messageId'>,
+  fromMs: number,
+  throughMs = fromMs,
+): AsyncGenerator<TimerName> {
+  const end = timerKey(throughMs + 1, 0);
+  for (let from = timerKey(fromMs, 0); ;) {
     const rows = await tables.cold.range(from, end, TIMERS_PAGE.count, TIMERS_PAGE.sizeBytes);
-    if (rows.length === 0) return false;
-    if (rows.some(({ value }) => storedMessageId(value) === messageId)) return true;
+    if (rows.length === 0) return;
+    for (const { key, value } of rows)
+      if (storedMessageId(value) === messageId && storedTopic(value) === topic)
+        yield timerOfKey(key);
     // Sorts after the last key and before the next one.
     from = `${rows.at(-1)!.key}\0`;
     await setImmediate();

@@ -28,7 +28,8 @@ import {
 } from '@raftmq/protocol';
 import { type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
-import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
+import { type TimerName } from '../../state/tables/timers-row.js';
+import { pendingTimers, readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
 import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
 
 export interface QuerySource {
@@ -104,6 +105,9 @@ const CANDIDATES_MAX = 4_096;
 const TOPICS_PER_CALL = 2_048;
 const TOPICS_PER_TURN = 32;
 
+/** RocketMQ matches a cancellation with the timers of the same second. */
+const TIMER_PRECISION_MS = 1_000;
+
 /** Finds stored messages without consuming them. */
 export class MessageQueries {
   readonly #source: QuerySource;
@@ -146,6 +150,38 @@ export class MessageQueries {
       const delivered = await this.#deliveredCopy(found);
       const messages = delivered === null ? [found] : [found, delivered];
       return { messages, nextPosition: null, missingBytes: 0 };
+    });
+  }
+
+  /**
+   * The pending timers of a delayed message. There are several if its send was retried.
+   * @param aboutMs the delivery time, which finds a timer whose log entry retention has deleted
+   * @returns none if the message is known to be recalled; null if it may have been delivered, or is
+   *   not known here
+   */
+  timersOf(topic: string, messageId: string, aboutMs: number): Promise<TimerName[] | null> {
+    const source = this.#source;
+    return this.guarded(async () => {
+      const { messages, nextPosition, missingBytes } = await this.#search(messageIdTerm(messageId), {
+        continueAt: null,
+        ascending: false,
+        countMax: source.settings.maxQueryMessages,
+        read: (position) => readById(source, position, messageId),
+        matches: ({ message, dueMs }) => message.topic === topic && dueMs > 0,
+        over: () => false,
+      });
+      const timers = new Map<number, TimerName>();
+      const collect = async (fromMs: number, throughMs: number): Promise<void> => {
+        for await (const timer of pendingTimers(source, { topic, messageId }, fromMs, throughMs))
+          timers.set(timer.id, timer);
+      };
+      const dueTimesMs = new Set(messages.map(({ dueMs }) => dueMs));
+      for (const dueMs of dueTimesMs) await collect(dueMs, dueMs);
+      if (timers.size === 0 || nextPosition !== null || missingBytes > 0)
+        await collect(Math.max(0, aboutMs - TIMER_PRECISION_MS), aboutMs + TIMER_PRECISION_MS);
+      if (timers.size > 0) return [...timers.values()];
+      // Timers never fire early.
+      return (messages[0]?.dueMs ?? 0) > source.tables.timers.firedThroughMs ? [] : null;
     });
   }
 

@@ -262,6 +262,17 @@ describe('queries', () => {
       ['VISIBLE', 0],
     ]);
   });
+
+  test('find the timer of a message by its delivery time if the index has lost it', async () => {
+    await service.metadata.putTopic({ ...topic, name: 'D', type: 'DELAY' });
+    const dueMs = clock.nowMs + 60_000;
+    await service.sends.send('D', [{ ...message('late'), deliveryTimestampMs: dueMs }]);
+    const messageIndex = { find: () => Promise.resolve({ positions: [], missingBytes: 0 }) };
+    const source = { tables: state.tables, consumeQueues, log: node.log, messageIndex, settings };
+    const unindexed = new MessageQueries(source);
+    expect(await unindexed.timersOf('D', 'late', dueMs + 500)).toEqual([{ dueMs, id: 1 }]);
+    expect(await unindexed.timersOf('T', 'late', dueMs)).toBeNull();
+  });
 });
 
 describe('a trace', () => {

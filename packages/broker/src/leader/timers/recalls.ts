@@ -43,14 +43,19 @@ export class Recalls {
     return handles === null ? '' : handles.make(topic, timer);
   }
 
-  /** See `TimerService.recall`. */
-  async recallBy(topic: string, handle: string): Promise<string> {
+  /** @throws MqError FORBIDDEN if producers may not recall messages */
+  requireEnabled(): void {
     if (!this.#options.recallEnable) {
       throw new MqError(
         'FORBIDDEN',
         'recall failed, operation is forbidden: the setting recallEnable is off',
       );
     }
+  }
+
+  /** See `TimerService.recall`. */
+  async recallBy(topic: string, handle: string): Promise<string> {
+    this.requireEnabled();
     const timer = this.#makeHandles()?.parse(handle, topic) ?? null;
     if (timer === null) {
       this.#options.probe.recallsFailed++;

@@ -233,6 +233,14 @@ export class TimerService {
     return messageId;
   }
 
+  /** Like {@link recall}, for a producer that has named its message by id. */
+  async recallTimers(timers: readonly TimerName[]): Promise<void> {
+    const refusal = this.#options.refusal();
+    if (refusal !== null) throw refusal;
+    this.#recalls.requireEnabled();
+    for (const timer of timers) await this.#recalls.recall(timer);
+  }
+
   #prepare(topic: string, message: SentMessage, sender: number): TimedMessage {
     const { deliveryTimestampMs = null, delayMs = 0 } = message;
     const { storeHost, clock, lastStoreTimestampMs } = this.#options;
