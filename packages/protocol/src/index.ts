@@ -337,6 +337,7 @@ export {
   decodeSendHeader,
   sentTopic,
   decodeSendParts,
+  inheritTraceContext,
   encodeSendPart,
   formatProperties,
   parseProperties,

@@ -148,6 +148,41 @@ export function decodeSendParts(
   return parts;
 }
 
+/** The W3C trace context, most important first. */
+const TRACE_NAMES = ['traceparent', 'tracestate', 'baggage'] as const;
+/** The most that the copies of a trace context add to one batch. */
+const TRACE_COPIES_BYTES_MAX = 4 * 1024 * 1024;
+/** Left free in each message for the properties that the broker adds. */
+const BROKER_PROPERTIES_BYTES = 512;
+
+/**
+ * Copies the trace context of a batch to its messages that have none. OpenTelemetry's Java agent
+ * sets it only in the request header. A property that does not fit is left out, so that tracing
+ * never fails a send.
+ */
+export function inheritTraceContext(
+  batch: ReadonlyMap<string, string>,
+  parts: readonly SendPart[],
+): void {
+  if (!batch.has(TRACE_NAMES[0])) return;
+  const context = TRACE_NAMES.flatMap((name) => {
+    const value = batch.get(name);
+    return value === undefined ? [] : [{ name, value, sizeBytes: propertyBytes(name, value) }];
+  });
+  for (const { properties } of parts) {
+    if (properties.has(TRACE_NAMES[0])) continue;
+    let freeBytes = protocolLimits.storedPropertiesSizeBytesMax - BROKER_PROPERTIES_BYTES;
+    for (const [name, value] of properties) freeBytes -= propertyBytes(name, value);
+    freeBytes = Math.min(freeBytes, TRACE_COPIES_BYTES_MAX / parts.length);
+    for (const { name, value, sizeBytes } of context)
+      if (!properties.has(name) && (freeBytes -= sizeBytes) >= 0) properties.set(name, value);
+  }
+}
+
+function propertyBytes(name: string, value: string): number {
+  return Buffer.byteLength(name) + Buffer.byteLength(value) + 2;
+}
+
 /** Not kept as user properties: message fields, and leftovers in a message that is sent again. */
 const NOT_FORWARDED: ReadonlySet<string> = new Set([
   propertyName.UNIQ_KEY,

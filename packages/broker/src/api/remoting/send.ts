@@ -16,6 +16,7 @@ import {
   encodeOffsetMessageIds,
   fieldsResponse,
   formatStoredHost,
+  inheritTraceContext,
   isGroupTopic,
   messageType,
   noLightQueues,
@@ -136,6 +137,7 @@ async function storeMessages(
       'FORBIDDEN',
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
+  if (header.isBatch) inheritTraceContext(parseProperties(header.properties), parts);
   const sender = senderOf(call, header.producerGroup);
   let { topic } = header;
   let messages: readonly SentMessage[] = parts.map((part, i) =>
