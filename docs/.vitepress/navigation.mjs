@@ -35,7 +35,7 @@ const sections = [
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    mqadmin admin-fields limitations glossary`,
+    mqadmin admin-fields fields limitations glossary`,
     true,
   ),
   section(

@@ -14,6 +14,10 @@ export const code = (text: string): string => `\`${text}\``;
 export const prose = (text: string): string =>
   text.replace(/`[^`]*`|[<*[\\]/g, (part) => (part.length > 1 ? part : `\\${part}`));
 
+/** Turns a part of an error message into a sentence. */
+export const sentence = (text: string): string =>
+  `${prose(text[0]!.toUpperCase() + text.slice(1))}.`;
+
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   return [head, head.map(() => '---'), ...rows]
     .map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`)

@@ -1,11 +1,9 @@
 import { BROKER_KEYS } from '@raftmq/broker';
 import { NETWORK_KEYS, type KeyRule, type KeyRules } from '@raftmq/protocol';
 import { NAMESRV_KEYS } from '@raftmq/start-scripts';
-import { code, page, pageHead, prose, table } from './markdown.js';
+import { code, page, pageHead, sentence, table } from './markdown.js';
 
 const UNITS: Readonly<Record<number, string>> = { 1_000: 'seconds', 3_600_000: 'hours' };
-
-const sentence = (text: string): string => `${prose(text[0]!.toUpperCase() + text.slice(1))}.`;
 
 /** The cells after the keys, by the heading of the table that has the rule. */
 function cellsOf(rule: KeyRule): [heading: keyof typeof HEADS, ...cells: string[]] {

@@ -12,6 +12,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   protocol: [
     'generated',
     'model',
+    'fields',
     'stored',
     'sdk',
     'filter',

@@ -270,6 +270,8 @@ export interface ReceiveRequest {
   readonly isRemoting?: true;
   /** The caller is known to be an ordinary consumer, not a consumer of lite topics. */
   readonly isOrdinary?: boolean;
+  /** The queues whose backlog a group skips if it is new to the topic and has no start position. */
+  readonly startsAtEnd?: ((queueId: number) => boolean) | undefined;
   /** The caller's SDK processes a batch sequentially, even if it spans several lite topics. */
   readonly isSequential?: boolean;
   /** Aborted when the caller disconnects; no messages are leased to it then. */

@@ -266,7 +266,6 @@ export {
   topicNotFound,
   isMirrorGroup,
   isSystemTopic,
-  noLightQueues,
   mirrorGroup,
   TRACE_TOPIC,
 } from './model/names.js';
@@ -336,6 +335,7 @@ export {
   remotingMessage,
   decodeSendHeader,
   sentTopic,
+  checkSendFields,
   decodeSendParts,
   inheritTraceContext,
   encodeSendPart,
@@ -411,3 +411,24 @@ export {
   type BundledCall,
   type BundledResult,
 } from './grpc/call-bundle.js';
+export {
+  GROUP_ATTRIBUTES,
+  GROUP_FIELDS,
+  TOPIC_ATTRIBUTES,
+  TOPIC_FIELDS,
+} from './fields/config-fields.js';
+export { GRPC_MESSAGES } from './fields/grpc-fields.js';
+export { MESSAGE_PROPERTIES, SEND_FLAGS } from './fields/message-fields.js';
+export { CHECK_IMMUNITY_PROPERTY, parseCheckImmunityMs } from './fields/property-checks.js';
+export { COMMON_HEADER_FIELDS, PULL_FLAGS, REQUEST_HEADERS } from './fields/remoting-fields.js';
+export {
+  byFieldName,
+  checkFlags,
+  checkRefusal,
+  refusalsOf,
+  unsupportedValue,
+  valueText,
+  type FieldRule,
+  type FieldRules,
+  type Refusal,
+} from './fields/rules.js';

@@ -7,6 +7,7 @@ import { adminApiPage } from '../../../scripts/reference/admin-api-page.js';
 import { benchmarkChart } from '../../../scripts/reference/benchmark-chart.js';
 import { cliPage } from '../../../scripts/reference/cli-page.js';
 import { errorsPage } from '../../../scripts/reference/errors-page.js';
+import { fieldsPage } from '../../../scripts/reference/fields-page.js';
 import { httpApiPage, openApiDocument } from '../../../scripts/reference/http-api-page.js';
 import {
   definedMetrics,
@@ -21,6 +22,7 @@ test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/cli.md', cliPage],
   ['docs/reference/settings.md', settingsPage],
   ['docs/reference/rocketmq-keys.md', rocketMqKeysPage],
+  ['docs/reference/fields.md', fieldsPage],
   ['docs/reference/metrics.md', metricsPage],
   ['docs/reference/errors.md', errorsPage],
   ['docs/reference/admin-api.md', adminApiPage],

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { encodeSendPart, responseCode } from '@raftmq/protocol';
+import { encodeSendPart } from '@raftmq/protocol';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import { sendFields, type Fields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
@@ -39,16 +39,13 @@ describe('a send with TIMER_DEL_UNIQKEY, which cancels a timer in RocketMQ 5.5.1
     expect(await pendingIds('retried')).toEqual([]);
   });
 
-  test('fails for a delivered or unknown message, with a code that producers retry elsewhere', async () => {
+  test('fails for a delivered or unknown message', async () => {
     await client.send('late', 'x', { TIMER_DELAY_MS: 1, UNIQ_KEY: 'delivered' });
     await client.pull('late');
-    for (const TIMER_DEL_UNIQKEY of ['delivered', 'unknown']) {
-      const fields = sendFields('late', { ...LATER, TIMER_DEL_UNIQKEY });
-      expect(await client.call('SEND_MESSAGE_V2', fields, Buffer.from('x'))).toMatchObject({
-        code: responseCode.SYSTEM_ERROR,
-        remark: expect.stringContaining('TIMER_DEL_UNIQKEY names no pending message'),
-      });
-    }
+    for (const id of ['delivered', 'unknown'])
+      await expect(cancel('late', id)).rejects.toThrow(
+        'TIMER_DEL_UNIQKEY names no pending message',
+      );
   });
 
   test('is refused without a delivery time, in a transaction and in a batch', async () => {
@@ -64,4 +61,24 @@ describe('a send with TIMER_DEL_UNIQKEY, which cancels a timer in RocketMQ 5.5.1
       await expect(send()).rejects.toThrow('TIMER_DEL_UNIQKEY');
     expect(await pendingIds(topic)).toEqual(['m']);
   });
+});
+
+test('a cancellation reaches the broker group that has the message', async () => {
+  cluster = await startCluster({ groups: 2 });
+  await cluster.createTopic('spread', 'DELAY', 1);
+  const owner = cluster.remoting(await cluster.leader('broker-b'));
+  client = cluster.remoting(await cluster.leader('broker-a'));
+  for (const UNIQ_KEY of ['a', 'b']) await owner.send('spread', 'x', { ...LATER, UNIQ_KEY });
+  await cancel('spread', 'a');
+  expect(await pendingIds('spread')).toEqual(['b']);
+  await expect(cancel('spread', 'unknown')).rejects.toThrow(/broker-a.*broker-b/);
+});
+
+test('a synchronous master confirms no cancellation, nor its repetition, without its slave', async () => {
+  cluster = await startCluster({ pair: 'SYNC_MASTER' });
+  await cluster.createTopic('paired', 'DELAY', 1);
+  client = cluster.remoting(await cluster.leader());
+  await client.send('paired', 'x', { ...LATER, UNIQ_KEY: 'a' });
+  await (await cluster.follower()).stop();
+  for (let i = 0; i < 2; i++) await expect(cancel('paired', 'a')).rejects.toThrow('slave');
 });

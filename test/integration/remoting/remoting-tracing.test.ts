@@ -38,7 +38,10 @@ test('messages get the trace context that the OpenTelemetry Java agent 2.34.0 pu
 test('baggage that does not fit a message or a batch is left out, and the send succeeds', async () => {
   const context = { traceparent, baggage: 'b'.repeat(8_000) };
   const large = 'x'.repeat(30_000);
-  expect(await received('full', context, [{ large }, {}])).toEqual([{ large, traceparent }, context]);
+  expect(await received('full', context, [{ large }, {}])).toEqual([
+    { large, traceparent },
+    context,
+  ]);
   const many = Array.from({ length: 1_000 }, () => ({}));
   expect((await received('many', context, many))[0]).toEqual({ traceparent });
 });

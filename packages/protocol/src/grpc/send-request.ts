@@ -1,4 +1,5 @@
 import { MqError } from '@raftmq/base';
+import { CHECK_IMMUNITY_PROPERTY, parseCheckImmunityMs } from '../fields/property-checks.js';
 import * as tags from '../generated/tags.js';
 import { protocolLimits } from '../model/limits.js';
 import {
@@ -195,8 +196,17 @@ class MessageFields {
       deliveryTimestampMs: this.#deliveryTimestampMs,
       liteTopic: this.#liteTopic,
       priority: this.#priority,
-      transactionRecoveryMs: this.#transactionRecoveryMs,
+      transactionRecoveryMs: this.#transactionRecoveryMs ?? this.#checkImmunityMs(),
     };
+  }
+
+  /** An application can set this user property where its SDK has no option for the duration. */
+  #checkImmunityMs(): number | null {
+    if (this.#wireType !== messageType.TRANSACTION) return null;
+    const properties = this.#properties ?? NOTHING;
+    for (let i = 0; i < properties.length; i += 2)
+      if (properties[i] === CHECK_IMMUNITY_PROPERTY) return parseCheckImmunityMs(properties[i + 1]);
+    return null;
   }
 
   /** Only TRANSACTION is taken from `message_type`; the other types follow from the fields. */

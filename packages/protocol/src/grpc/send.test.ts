@@ -49,6 +49,19 @@ const full = {
 };
 
 describe('SendMessageRequest', () => {
+  test('takes the time of the first transaction check from its user property, as remoting does', () => {
+    const userProperties = {
+      a: 'CHECK_IMMUNITY_TIME_IN_SECONDS',
+      CHECK_IMMUNITY_TIME_IN_SECONDS: '90',
+    };
+    const messages = [{}, { orphanedTransactionRecoveryDuration: { seconds: 7 } }].map((own) => ({
+      userProperties,
+      systemProperties: { messageType: messageType.TRANSACTION, ...own },
+    }));
+    const decoded = decodeSendMessageRequest(request.encode({ messages }), context);
+    expect(decoded.messages.map((one) => one.transactionRecoveryMs)).toEqual([90_000, 7_000]);
+  });
+
   test('is read like the generic codec reads it', () => {
     const frame = request.encode({ messages: [full, { topic, body: Buffer.from('x') }] });
     const decoded = decodeSendMessageRequest(frame, context);

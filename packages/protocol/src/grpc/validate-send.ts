@@ -1,11 +1,11 @@
 import { MqError } from '@raftmq/base';
+import { checkProperty } from '../fields/property-checks.js';
 import { bodyMatchesDigest } from '../model/body-digest.js';
 import { reservedPropertyNames } from '../stored/properties.js';
 import { type SendRequest } from './send-request.js';
 import { deliveryDelayMs } from '../model/delivery-time.js';
 import { protocolLimits, type SendLimits } from '../model/limits.js';
 import { type DecodedMessage } from '../model/message.js';
-import { parseTtlMs, TTL_PROPERTY } from '../model/message-ttl.js';
 import {
   messageType,
   messageTypeName,
@@ -143,12 +143,7 @@ function propertySize(name: string, value: string): number {
       `the property name "${name}" is reserved; choose another one`,
     );
   }
-  if (name === TTL_PROPERTY && parseTtlMs(value) === null) {
-    throw new MqError(
-      'ILLEGAL_MESSAGE_PROPERTY_KEY',
-      `the property ${TTL_PROPERTY} is ${JSON.stringify(value)}; write a number and its unit, such as 500ms, 2s, 5m, 1h or 7d`,
-    );
-  }
+  checkProperty(name, value, 'ILLEGAL_MESSAGE_PROPERTY_KEY');
   const nameSize = measureText(name);
   const valueSize = measureText(value);
   if (nameSize < 0 || valueSize < 0 || isBlank(name)) {

@@ -59,16 +59,12 @@ export function checkTopicName(name: string): void {
       'ILLEGAL_TOPIC',
       `topic "${name}" is reserved for the system; choose another name`,
     );
-  if (name.startsWith(LIGHT_QUEUE_PREFIX)) throw noLightQueues('ILLEGAL_TOPIC', `topic "${name}"`);
+  if (name.startsWith(LIGHT_QUEUE_PREFIX))
+    throw new MqError(
+      'ILLEGAL_TOPIC',
+      `topic "${name}" needs light message queues (LMQ, MQTT), which RaftMQ does not have; use a topic of type LITE with a gRPC client`,
+    );
   lastValid.topic = name;
-}
-
-/** The error for a use of RocketMQ's light message queues (LMQ), which its MQTT proxy needs. */
-export function noLightQueues(code: ErrorCode, what: string): MqError {
-  return new MqError(
-    code,
-    `${what} needs light message queues (LMQ, MQTT), which RaftMQ does not have; use a topic of type LITE with a gRPC client`,
-  );
 }
 
 /**

@@ -24,6 +24,7 @@ import { sysFlag } from '../stored/stored-message.js';
 import {
   chosenQueueOf,
   parseProperties,
+  REFUSED_FLAG_BITS,
   REGION,
   remotingMessage,
   type SendHeader,
@@ -91,7 +92,8 @@ export function readPlainRemotingSend(
   bodySizeBytesMax: number,
 ): PlainRemotingSend | null {
   const { properties } = header;
-  const special = header.sysFlag & (sysFlag.COMPRESSED | sysFlag.TRANSACTION_MASK);
+  const special =
+    header.sysFlag & (sysFlag.COMPRESSED | sysFlag.TRANSACTION_MASK | REFUSED_FLAG_BITS);
   if (header.isBatch || (special | header.flag | header.retries) !== 0) return null;
   if (
     body.length === 0 ||

@@ -1,6 +1,9 @@
 import { hash } from 'node:crypto';
 import { MqError, readInt32, readUInt16, readUInt32 } from '@raftmq/base';
 import { type Frame } from '@raftmq/rpc';
+import { SEND_FLAGS } from '../fields/message-fields.js';
+import { CHECKED_PROPERTIES, checkProperty } from '../fields/property-checks.js';
+import { checkFlags, refusalsOf } from '../fields/rules.js';
 import { checkBody } from '../grpc/validate-send.js';
 import { protocolLimits } from '../model/limits.js';
 import { type PublishMessage } from '../model/message.js';
@@ -146,6 +149,22 @@ export function decodeSendParts(
     at = end;
   }
   return parts;
+}
+
+const REFUSED_FLAGS = refusalsOf(SEND_FLAGS);
+/** A send with none of these bits in `sysFlag` has no refused flag. */
+export const REFUSED_FLAG_BITS = REFUSED_FLAGS.reduce((all, { bits }) => all | bits!, 0);
+
+/** @throws MqError BAD_REQUEST for a refused flag; MESSAGE_PROPERTY_CONFLICT_WITH_TYPE for a property */
+export function checkSendFields(header: SendHeader, parts: readonly SendPart[]): void {
+  checkFlags(REFUSED_FLAGS, header.sysFlag);
+  // A consumer must be able to return whatever it has received.
+  if (isGroupTopic(header.topic)) return;
+  for (const name of CHECKED_PROPERTIES)
+    for (const { properties } of parts) {
+      const value = properties.get(name);
+      if (value !== undefined) checkProperty(name, value, 'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE');
+    }
 }
 
 /** The W3C trace context, most important first. */

@@ -6,8 +6,11 @@ import {
   checkTopicName,
   consumeLimits,
   defaultRetryPolicy,
+  GROUP_ATTRIBUTES,
+  GROUP_FIELDS,
   retryTopic,
   retryWaitsMs,
+  unsupportedValue,
   Values,
   type RetryPolicy,
 } from '@raftmq/protocol';
@@ -23,11 +26,10 @@ import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type RemotingServices } from './call.js';
 import {
   attributeChanges,
+  fieldNames,
   integerAttribute,
-  requireFixedValues,
+  requireAcceptedValues,
   requireKnownFields,
-  unsupportedValue,
-  type FixedValues,
 } from './request-fields.js';
 
 const POLICY = 'groupRetryPolicy';
@@ -36,31 +38,6 @@ const WILDCARD = 'lite.sub.wildcard';
 const PRIORITY_FACTOR = 'priority.factor';
 const FACTORS = { min: 0, max: 100, unset: 100 };
 const SUB_MODEL = 'lite.sub.model';
-
-const FIXED_FIELDS: FixedValues = {
-  brokerId: [
-    '0',
-    'consumers read from the leader; for those that are far behind, set slaveReadEnable',
-  ],
-  notifyConsumerIdsChangedEnable: ['true', 'the broker always tells members to rebalance'],
-  groupSysFlag: ['0', 'RaftMQ has no unit mode'],
-  consumeTimeoutMinute: ['15', 'set the consume timeout in the consumer'],
-  subscriptionDataSet: ['[]', 'set the subscriptions in the consumers'],
-};
-const FIELDS = [
-  ...['groupName', 'consumeEnable', 'consumeFromMinEnable', 'consumeBroadcastEnable'],
-  ...['consumeMessageOrderly', 'retryQueueNums', 'retryMaxTimes', POLICY],
-  ...['whichBrokerWhenConsumeSlowly', 'attributes', ...Object.keys(FIXED_FIELDS)],
-];
-const FIXED_ATTRIBUTES: FixedValues = {
-  'lite.sub.reset.offset.exclusive': ['false', 'subscribe with an offset option instead'],
-  'lite.sub.reset.offset.unsubscribe': ['false', 'subscribe again with an offset option instead'],
-  'lite.sub.client.quota': [
-    '2000',
-    'the broker setting maxLiteSubscriptions sets the limit for all groups',
-  ],
-  'lite.sub.client.max.event.cnt': ['400', 'RaftMQ has no event queue for each client'],
-};
 
 /** The values of the fields that RocketMQ's `ExponentialRetryPolicy` omits. */
 const EXPONENTIAL_DEFAULTS = { initial: 5_000, max: 7_200_000, multiplier: 2 };
@@ -78,13 +55,9 @@ export interface GroupChange {
  */
 export function groupChange(services: RemotingServices, values: Values): GroupChange {
   const old = groupBehavior(services, values.group('groupName'));
-  requireKnownFields(values, FIELDS);
-  requireFixedValues(values, FIXED_FIELDS);
-  const attributes = attributeChanges(
-    values,
-    [BIND_TOPIC, WILDCARD, SUB_MODEL, PRIORITY_FACTOR],
-    FIXED_ATTRIBUTES,
-  );
+  requireKnownFields(values, fieldNames(GROUP_FIELDS));
+  requireAcceptedValues(values, GROUP_FIELDS);
+  const attributes = attributeChanges(values, GROUP_ATTRIBUTES);
   const wildcard = attributes.get(WILDCARD);
   // In RocketMQ any value turns it on, even "false".
   if (typeof wildcard === 'string' && wildcard !== 'true')

@@ -26,11 +26,13 @@ import {
   type RemotingServices,
 } from './call.js';
 import { memberIds } from './clients.js';
-import { remotingFilter, deliver, pollingMs } from './pull.js';
+import { remotingFilter, deliver, pollingMs, RECENT_LOG_BYTES } from './pull.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
 
 /** Clients parse the first 8 fields of POP_CK. The receipt handle is appended after them. */
 const HANDLE_AT = 8;
+/** The `initMode` of a consumer that does not start at the first offset. */
+const INIT_AT_END = 1;
 
 /** Server-side rebalancing and POP consumption. POP uses the same leases as gRPC ReceiveMessage. */
 export const popMethods: Methods = {
@@ -53,7 +55,7 @@ export const popMethods: Methods = {
         fields.topic(),
         targetOf(fields),
         invisibleTime,
-        false,
+        fields.flag('suspend'),
       );
       return fieldsResponse({ popTime: clock.wallMs(), invisibleTime, reviveQid: 0 });
     },
@@ -132,7 +134,11 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     clientId: call.connectionId,
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
     filter: remotingFilter(fields.text('expType', ''), fields.text('exp', '')),
-    attemptId: null,
+    attemptId: fields.label('attemptId', '') || null,
+    startsAtEnd:
+      fields.integer('initMode', 0) === INIT_AT_END
+        ? (id: number) => !services.stored.startsWithin(topic, id, RECENT_LOG_BYTES)
+        : undefined,
     isRemoting: true as const,
   };
   const { quotas, messaging } = services;

@@ -1,6 +1,10 @@
 import { onGroup, onTopic } from '@raftmq/auth';
 import { isMqError, MqError } from '@raftmq/base';
 import {
+  checkFlags,
+  PULL_FLAGS,
+  refusalsOf,
+  unsupportedValue,
   remotingSdk,
   responseCode,
   consumeLimits,
@@ -50,11 +54,12 @@ import { recordForTool } from './tool-records.js';
 
 /** Bits of the field `sysFlag` of a pull. */
 const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
+const REFUSED_FLAGS = refusalsOf(PULL_FLAGS);
 /**
  * A new group starts at offset 0 if the queue's first message is within this distance of the end of
  * the log. RocketMQ does the same while that message is still in memory.
  */
-const RECENT_LOG_BYTES = 1024 * 1024 * 1024;
+export const RECENT_LOG_BYTES = 1024 * 1024 * 1024;
 
 /** Nothing arrives at a slave without a master, so an empty pull only pauses for this long. */
 const IDLE_PULL_MS = 2_000;
@@ -111,6 +116,8 @@ export const pullMethods: Methods = {
 
 /** @throws MqError ILLEGAL_FILTER_EXPRESSION */
 export function remotingFilter(type: string, expression: string): MessageFilter {
+  if (type !== 'TAG' && type !== 'SQL92' && type !== '')
+    throw unsupportedValue('expressionType', type, 'use TAG or SQL92', 'ILLEGAL_FILTER_EXPRESSION');
   const wireType = type === 'SQL92' ? filterType.SQL : filterType.TAG;
   return parseMessageFilter(wireType, expression || '*', true);
 }
@@ -170,6 +177,7 @@ function clientOf({ fields, connectionId }: Call, isPush = false, commits = fals
 }
 
 function beforePull(services: RemotingServices, call: Call): ReturnType<typeof subscriptionOf> {
+  checkFlags(REFUSED_FLAGS, call.fields.integer('sysFlag'));
   noteReader(services, call);
   // Only a follower may set this field.
   if (call.request.fields[FOLLOWER_READ_FIELD] !== undefined)

@@ -15,6 +15,10 @@ import {
   type GuardedRemotingHandler,
 } from '@raftmq/auth';
 import {
+  byFieldName,
+  checkRefusal,
+  refusalsOf,
+  REQUEST_HEADERS,
   responseCode,
   failureResponse,
   requestCode,
@@ -22,6 +26,7 @@ import {
   statusOf,
   unsupportedResponse,
   Values,
+  type Refusal,
 } from '@raftmq/protocol';
 import {
   decodeFrame,
@@ -84,6 +89,8 @@ const RESPONSE_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
 interface NamedMethod {
   readonly name: string;
   readonly method: Method;
+  /** The header fields that the field table refuses. */
+  readonly refusals: readonly Refusal[];
 }
 
 /** Dispatches remoting requests, and forwards those that only the leader can handle. */
@@ -94,9 +101,14 @@ export class RemotingApi {
 
   constructor(services: RemotingServices) {
     this.#services = services;
+    const headers = new Map(byFieldName(REQUEST_HEADERS));
     for (const [name, method] of Object.entries(METHODS)) {
       const code = requestCode[name as keyof Methods];
-      const known = { name: `Remoting.${name}`, method };
+      const known = {
+        name: `Remoting.${name}`,
+        method,
+        refusals: refusalsOf(headers.get(name) ?? {}),
+      };
       // The binary header format truncates the request code to 16 bits.
       this.#known.set(code, known).set(code & 0xffff, known);
     }
@@ -160,12 +172,13 @@ export class RemotingApi {
       countCall(probe.method('Remoting.unknown'), errorTable.UNSUPPORTED.status, 0);
       return unsupportedResponse(code, services.hint());
     }
-    const { name, method } = known;
+    const { name, method, refusals } = known;
     const startedMs = clock.monotonicMs();
     let status: number = statusCode.OK;
     let hasCapacity = false;
     let response: FrameContent;
     try {
+      for (const refusal of refusals) checkRefusal(refusal, call.request.fields[refusal.name]);
       if (services.quotas.isActive) method.admit?.(services, call);
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
         reserveMemory(services, sizeBytes);

@@ -1,5 +1,5 @@
 /*
- * Checks for the fields of administrative requests.
+ * Checks for the fields of administrative requests, by the field table of `@raftmq/protocol`.
  *
  * Invariant: a field takes effect, or the request is refused with the name of the field and what to
  * do. RocketMQ's default value of a field is always accepted, and so is what a read request returned.
@@ -7,21 +7,25 @@
  */
 
 import { MqError, nearest } from '@raftmq/base';
-import { Values } from '@raftmq/protocol';
+import {
+  byFieldName,
+  checkRefusal,
+  refusalsOf,
+  valueText,
+  type FieldRules,
+  Values,
+} from '@raftmq/protocol';
 
-/** Fields or attributes that RaftMQ supports only with RocketMQ's default value. */
-export type FixedValues = Readonly<Record<string, readonly [only: string, advice: string]>>;
+const NAME_LENGTH_MAX = 64;
 
-const QUOTED_LENGTH_MAX = 64;
-
-/** The error for a value that RaftMQ cannot apply. */
-export function unsupportedValue(name: string, value: unknown, advice: string): MqError {
-  return new MqError('BAD_REQUEST', `${name}=${quoted(value)} is not supported: ${advice}`);
+/** @throws MqError BAD_REQUEST for a value that the field table refuses */
+export function requireAcceptedValues(values: Values, rules: FieldRules): void {
+  for (const refusal of refusalsOf(rules)) checkRefusal(refusal, values.raw(refusal.name));
 }
 
-/** @throws MqError BAD_REQUEST for a field that has another value than its default */
-export function requireFixedValues(values: Values, fixed: FixedValues): void {
-  for (const [name, value] of values.entries()) requireFixedValue(name, textOf(value), fixed);
+/** The names in a section of the field table. */
+export function fieldNames(rules: FieldRules): string[] {
+  return byFieldName(rules).map(([name]) => name);
 }
 
 /** @throws MqError BAD_REQUEST for a field of a JSON object that is not in `known` */
@@ -33,16 +37,14 @@ export function requireKnownFields(values: Values, known: readonly string[]): vo
 /**
  * Reads the field `attributes`: the text `+name=value,-name`, or an object with such names as keys.
  * The plus sign is optional, because responses omit it.
- * @param applied the attributes that the caller applies
  * @returns the new values; null for an attribute that is to return to its default
  * @throws MqError BAD_REQUEST for an unknown or repeated attribute, or an unsupported value
  */
 export function attributeChanges(
   values: Values,
-  applied: readonly string[],
-  fixed: FixedValues,
+  rules: FieldRules,
 ): ReadonlyMap<string, string | null> {
-  const known = [...applied, ...Object.keys(fixed)];
+  const known = fieldNames(rules);
   const changes = new Map<string, string | null>();
   for (const [key, value] of attributePairs(values)) {
     const name = key.replace(/^[+-]/, '');
@@ -53,9 +55,9 @@ export function attributeChanges(
         'BAD_REQUEST',
         `write the attribute ${name} once, as +${name}=VALUE to set it or as -${name} to remove it`,
       );
-    if (!isRemoved) requireFixedValue(name, value, fixed);
     changes.set(name, isRemoved ? null : value);
   }
+  for (const refusal of refusalsOf(rules)) checkRefusal(refusal, changes.get(refusal.name));
   return changes;
 }
 
@@ -78,7 +80,7 @@ function attributePairs(values: Values): (readonly [key: string, value: string])
     return values
       .object('attributes')
       .entries()
-      .map(([key, value]) => [key, textOf(value)]);
+      .map(([key, value]) => [key, valueText(value)]);
   return given
     .split(',')
     .filter((pair) => pair.trim() !== '')
@@ -88,24 +90,10 @@ function attributePairs(values: Values): (readonly [key: string, value: string])
     });
 }
 
-function requireFixedValue(name: string, value: string, fixed: FixedValues): void {
-  if (!Object.hasOwn(fixed, name)) return;
-  const [only, advice] = fixed[name]!;
-  if (value !== only) throw unsupportedValue(name, value, `${advice}; use ${only}`);
-}
-
 function unknownName(kind: string, name: string, known: readonly string[]): MqError {
-  const shown = quoted(name);
+  const shown = name.slice(0, NAME_LENGTH_MAX);
   return new MqError(
     'BAD_REQUEST',
     `unsupported key: the ${kind} "${shown}" does not exist; did you mean "${nearest(shown, known)}"? Use one of ${known.join(', ')}`,
   );
-}
-
-function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : JSON.stringify(value);
-}
-
-function quoted(value: unknown): string {
-  return textOf(value).slice(0, QUOTED_LENGTH_MAX);
 }

@@ -1,6 +1,7 @@
 import { onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
+  checkSendFields,
   chosenQueueOf,
   readPlainRemotingSend,
   REGION,
@@ -10,8 +11,6 @@ import {
   remotingMessage,
   decodeSendHeader,
   decodeSendParts,
-  delayOfLevel,
-  deliveryDelayMs,
   encodeOffsetMessageId,
   encodeOffsetMessageIds,
   fieldsResponse,
@@ -19,10 +18,8 @@ import {
   inheritTraceContext,
   isGroupTopic,
   messageType,
-  noLightQueues,
   parseProperties,
   propertyName,
-  protocolLimits,
   requestCode,
   SUCCESS,
   sysFlag,
@@ -41,18 +38,20 @@ import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.j
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { cancelTimer, isCancellation, routeCancellation } from './cancel-timer.js';
 import { retriedMessages } from './retries.js';
 import { placementFields, routeLiteSend } from './send-placement.js';
+import { decisionWait, timeWait } from './send-waits.js';
 
 const REPLY_TIMEOUT_MS = 10_000;
-const MULTI_DISPATCH = 'INNER_MULTI_DISPATCH';
 const REPLY_TO = 'REPLY_TO_CLIENT';
 const CORRELATION_ID = 'CORRELATION_ID';
 
 const send: Method = {
   admit,
   before: noteProducer,
-  route: routeLiteSend,
+  route: (services, call, runAt) =>
+    routeCancellation(services, call, runAt) ?? routeLiteSend(services, call, runAt),
   atLeader: store,
   stores: true,
 };
@@ -126,6 +125,7 @@ async function storeMessages(
 ): Promise<FrameContent> {
   const { messaging, ownGroup } = services;
   const parts = decodeSendParts(header, call.request.body, services.settings.maxMessageBytes);
+  checkSendFields(header, parts);
   if (parts.some(isCancellation) && !isGroupTopic(header.topic))
     return cancelTimer(services, header, parts[0]!);
   // Fail immediately, with a code that makes clients retry at another broker group.
@@ -137,7 +137,11 @@ async function storeMessages(
       'FORBIDDEN',
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
-  if (header.isBatch) inheritTraceContext(parseProperties(header.properties), parts);
+  if (header.isBatch) {
+    const batch = parseProperties(header.properties);
+    if (timeWait(services, header, batch) !== null) throw waitInBatch();
+    inheritTraceContext(batch, parts);
+  }
   const sender = senderOf(call, header.producerGroup);
   let { topic } = header;
   let messages: readonly SentMessage[] = parts.map((part, i) =>
@@ -191,8 +195,9 @@ function sentMessage(
   const isHalf =
     (header.sysFlag & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED &&
     !isGroupTopic(header.topic);
-  if (properties.has(MULTI_DISPATCH) && !isGroupTopic(header.topic))
-    throw noLightQueues('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', `the property ${MULTI_DISPATCH}`);
+  const wait = isHalf
+    ? decisionWait(services, header, properties)
+    : timeWait(services, header, properties);
   properties.set(propertyName.REGION, REGION);
   // The responder derives the reply topic from the cluster name.
   if (properties.has(REPLY_TO)) properties.set('CLUSTER', services.settings.cluster);
@@ -200,7 +205,6 @@ function sentMessage(
     ? null
     : placementFields(services.messaging.metadata.topic(header.topic), properties);
   const chosenQueueId = placed?.chosenQueueId ?? chosenQueueOf(header);
-  const wait = isHalf ? decisionWait(properties) : timeWait(services, header, properties);
   const message = Object.assign(remotingMessage(part, header, peer, seed), placed, {
     chosenQueueId,
   });
@@ -210,11 +214,7 @@ function sentMessage(
       'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
       'a delayed or transactional message cannot have a lite topic; leave one of them out',
     );
-  if (header.isBatch)
-    throw new MqError(
-      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-      'a batch cannot contain delayed or transactional messages; send them individually',
-    );
+  if (header.isBatch) throw waitInBatch();
   if (chosenQueueId !== undefined)
     message.userProperties.push(propertyName.CHOSEN_QUEUE, String(chosenQueueId));
   const isTimer =
@@ -227,58 +227,11 @@ function sentMessage(
   return { ...message, ...wait };
 }
 
-function decisionWait(
-  properties: SendPart['properties'],
-): Pick<SentMessage, 'messageType' | 'fitsAnyTopic' | 'transactionRecoveryMs'> {
-  const recoveryMs = 1_000 * (numberIn(properties, 'CHECK_IMMUNITY_TIME_IN_SECONDS') ?? 0);
-  return {
-    messageType: messageType.TRANSACTION,
-    // RocketMQ checks the type of the topic in gRPC only.
-    fitsAnyTopic: true,
-    transactionRecoveryMs: Math.min(recoveryMs, protocolLimits.transactionRecoveryMsMax),
-  };
-}
-
-/**
- * The delay or delivery time of a message; null for immediate delivery. Changes `properties` to
- * match. As in RocketMQ, `TIMER_OUT_MS` marks a received message that has already waited: when the
- * application sends it on, only a delay level delays it again.
- */
-function timeWait(
-  { delayLevelsMs, settings, clock }: RemotingServices,
-  header: SendHeader,
-  properties: SendPart['properties'],
-): Pick<SentMessage, 'delayMs' | 'deliveryTimestampMs'> | null {
-  const level = numberIn(properties, propertyName.DELAY_LEVEL) ?? 0;
-  if (level > delayLevelsMs.length)
-    properties.set(propertyName.DELAY_LEVEL, String(delayLevelsMs.length));
-  if (level > 0) return { delayMs: delayOfLevel(delayLevelsMs, level) };
-  if (properties.has(propertyName.TIMER_OUT_MS)) {
-    properties.delete(propertyName.TIMER_DELAY_SEC);
-    properties.delete(propertyName.TIMER_DELAY_MS);
-    return null;
-  }
-  const seconds = numberIn(properties, propertyName.TIMER_DELAY_SEC);
-  const relativeMs =
-    seconds === null ? numberIn(properties, propertyName.TIMER_DELAY_MS) : 1_000 * seconds;
-  const atMs = relativeMs === null ? numberIn(properties, propertyName.TIMER_DELIVER_MS) : null;
-  const delayMs = atMs === null ? (relativeMs ?? 0) : deliveryDelayMs(header, atMs, clock.wallMs());
-  if (delayMs > settings.maxTimerDelayMs) {
-    throw new MqError(
-      'ILLEGAL_DELIVERY_TIME',
-      `timer message illegal: it would wait for ${delayMs} ms, and the limit is ${settings.maxTimerDelayMs} (setting maxTimerDelayMs)`,
-    );
-  }
-  if (atMs !== null) return { deliveryTimestampMs: atMs };
-  return delayMs > 0 ? { delayMs } : null;
-}
-
-/** Reads an integer property. Negative values become 0; null if the property is missing. */
-function numberIn(properties: SendPart['properties'], name: string): number | null {
-  const text = properties.get(name);
-  if (text === undefined) return null;
-  if (Number.isSafeInteger(Number(text))) return Math.max(0, Number(text));
-  throw new MqError('ILLEGAL_DELIVERY_TIME', `the property ${name} must be an integer`);
+function waitInBatch(): MqError {
+  return new MqError(
+    'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
+    'a batch cannot contain delayed or transactional messages; send them individually',
+  );
 }
 
 function sendResponse(
@@ -321,43 +274,6 @@ async function recall({ messaging }: RemotingServices, { fields }: Call): Promis
     .split(' ')
     .at(-1)!;
   return fieldsResponse({ msgId: await messaging.timers.recall(fields.topic(), handle) });
-}
-
-function isCancellation({ properties }: SendPart): boolean {
-  return properties.has(propertyName.TIMER_CANCEL);
-}
-
-/** A send that recalls the delayed message which it names. It is not stored itself. */
-async function cancelTimer(
-  services: RemotingServices,
-  header: SendHeader,
-  { properties }: SendPart,
-): Promise<FrameContent> {
-  const { messaging, stored, clock, ownGroup } = services;
-  const { topic } = header;
-  const name = propertyName.TIMER_CANCEL;
-  const wait = timeWait(services, header, properties);
-  if (wait === null || header.isBatch || (header.sysFlag & sysFlag.TRANSACTION_MASK) !== 0)
-    throw new MqError(
-      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-      `a message with ${name} needs the delivery time of the message that it cancels, and cannot be part of a batch or a transaction`,
-    );
-  const key = properties.get(name)!;
-  const messageId = key.startsWith(`${topic}+`) ? key.slice(topic.length + 1) : key;
-  const dueMs = wait.deliveryTimestampMs ?? clock.wallMs() + wait.delayMs!;
-  const timers = await stored.timersOf(topic, messageId, dueMs);
-  // With the response code of this error, the Java producer tries another broker group.
-  if (timers === null)
-    throw new MqError(
-      'RECALL_FAILED',
-      `${name} names no pending message of topic ${topic} at broker group ${ownGroup}: ${messageId}; send the cancellation to the queue of that message, before it is due`,
-    );
-  await messaging.timers.recallTimers(timers);
-  return sendResponse(services, topic, [{ messageId: properties.get(propertyName.UNIQ_KEY) ?? '' }], {
-    queueId: chosenQueueOf(header) ?? 0,
-    firstQueueOffset: 0,
-    outcomes: [{ offset: 0, position: 0, recallHandle: '', isNew: false, error: null }],
-  });
 }
 
 async function endTransaction(

@@ -1,10 +1,10 @@
 import { MqError } from '@raftmq/base';
-import { parseJsonBody, SUCCESS, Values } from '@raftmq/protocol';
+import { parseJsonBody, SUCCESS, TOPIC_FIELDS, unsupportedValue, Values } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { QUEUES_MAX } from '../common/resource-checks.js';
 import { type Call, type RemotingServices } from './call.js';
-import { requireFixedValues, unsupportedValue } from './request-fields.js';
-import { FIXED_TOPIC_FIELDS, permissionIn } from './topic-config.js';
+import { requireAcceptedValues } from './request-fields.js';
+import { permissionIn } from './topic-config.js';
 
 /** Parsing blocks the event loop. The mapping of the most queues that a topic can have fits. */
 const MAPPING_BYTES_MAX = 512 * 1024;
@@ -23,9 +23,9 @@ export async function createStaticTopic(
   const name = fields.topic();
   const queues = fields.between('writeQueueNums', 0, QUEUES_MAX);
   const permission = permissionIn(fields);
-  requireFixedValues(fields, {
-    ...FIXED_TOPIC_FIELDS,
-    order: ['false', 'set it afterwards with "mqadmin updateTopic"'],
+  requireAcceptedValues(fields, {
+    ...TOPIC_FIELDS,
+    order: { except: 'false', refused: 'set it afterwards with "mqadmin updateTopic"' },
   });
   const attributes = fields.text('attributes', '');
   if (attributes !== '')

@@ -1,5 +1,13 @@
 import { MqError } from '@raftmq/base';
-import { isGroupTopic, jsonResponse, noGroup, noTopic, SUCCESS, Values } from '@raftmq/protocol';
+import {
+  isGroupTopic,
+  jsonResponse,
+  noGroup,
+  noTopic,
+  SUCCESS,
+  unsupportedValue,
+  Values,
+} from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { putToolOptions } from '../../leader/metadata/tool-options.js';
@@ -8,7 +16,7 @@ import { requireNoMembers } from '../common/resource-checks.js';
 import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { putClusterWide, type Call, type Methods, type RemotingServices } from './call.js';
 import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
-import { requireKnownFields, unsupportedValue } from './request-fields.js';
+import { requireKnownFields } from './request-fields.js';
 import { brokerConfig, putSettings } from './tool-settings.js';
 import { applyTopicChange, topicChange, topicConfig } from './topic-config.js';
 

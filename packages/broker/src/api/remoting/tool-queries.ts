@@ -8,6 +8,7 @@ import {
   offsetTableBody,
   type OffsetTableRow,
   SUCCESS,
+  unsupportedValue,
   ZLIB_READER,
 } from '@raftmq/protocol';
 import { addressOfConnection, encodeFrame, type FrameContent } from '@raftmq/rpc';
@@ -24,7 +25,6 @@ import {
   type RemotingServices,
 } from './call.js';
 import { remotingFilter } from './pull.js';
-import { unsupportedValue } from './request-fields.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey, RESPONSE_BYTES_MAX } from './tool-records.js';
 import { readableRecord } from '../common/object-permissions.js';
@@ -271,7 +271,8 @@ async function resetOffset(services: RemotingServices, { fields }: Call): Promis
 
 async function queryMessages(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { clock, bodies } = services;
-  const search = call.fields.flag('_UNIQUE_KEY_QUERY') ? recordsById : recordsByKey;
+  const isById = call.fields.flag('_UNIQUE_KEY_QUERY') || call.fields.text('indexType', '') === 'U';
+  const search = isById ? recordsById : recordsByKey;
   const { records, missingBytes } = await search(services, call);
   const converted = await bodies.convert(records, remotingReader(call.request));
   if (converted.length < records.length)

@@ -1,6 +1,14 @@
 import { type Caller } from '@raftmq/auth';
 import { errorText } from '@raftmq/base';
-import { parseTopicType, topicTypes, Values, type TopicType } from '@raftmq/protocol';
+import {
+  parseTopicType,
+  TOPIC_ATTRIBUTES,
+  TOPIC_FIELDS,
+  topicTypes,
+  unsupportedValue,
+  Values,
+  type TopicType,
+} from '@raftmq/protocol';
 import {
   putToolOptions,
   toolOptionsOf,
@@ -12,11 +20,10 @@ import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';
 import {
   attributeChanges,
+  fieldNames,
   integerAttribute,
-  requireFixedValues,
+  requireAcceptedValues,
   requireKnownFields,
-  unsupportedValue,
-  type FixedValues,
 } from './request-fields.js';
 
 const HOUR_MS = 3_600_000;
@@ -24,22 +31,6 @@ const TYPE = 'message.type';
 const RESERVE_TIME = 'reserve.time';
 const LITE_EXPIRATION = 'lite.topic.expiration';
 const EXPIRATION_MINUTES = { min: -1, max: 30 * 24 * 60, unset: -1 };
-
-export const FIXED_TOPIC_FIELDS: FixedValues = {
-  topicFilterType: ['SINGLE_TAG', 'a message has one tag; for more, filter properties with SQL92'],
-  topicSysFlag: ['0', 'RaftMQ has no unit mode (-u, -s)'],
-};
-const JSON_FIELDS = [
-  ...['topicName', 'readQueueNums', 'writeQueueNums', 'perm', 'order', 'attributes'],
-  ...Object.keys(FIXED_TOPIC_FIELDS),
-];
-const FIXED_ATTRIBUTES: FixedValues = {
-  'cleanup.policy': [
-    'DELETE',
-    'RaftMQ has no compaction topics, and retention would delete the latest message of a key',
-  ],
-  'queue.type': ['SimpleCQ', 'RaftMQ has one kind of ConsumeQueue, which also accepts batches'],
-};
 
 /** A validated request to create or update a topic. */
 export interface TopicChange {
@@ -62,13 +53,9 @@ export function topicChange(
 ): TopicChange {
   const { metadata, cluster } = services.messaging;
   const name = values.topic(nameField);
-  if (nameField === 'topicName') requireKnownFields(values, JSON_FIELDS);
-  requireFixedValues(values, FIXED_TOPIC_FIELDS);
-  const attributes = attributeChanges(
-    values,
-    [TYPE, RESERVE_TIME, LITE_EXPIRATION],
-    FIXED_ATTRIBUTES,
-  );
+  if (nameField === 'topicName') requireKnownFields(values, fieldNames(TOPIC_FIELDS));
+  requireAcceptedValues(values, TOPIC_FIELDS);
+  const attributes = attributeChanges(values, TOPIC_ATTRIBUTES);
   const old = metadata.topic(name) ?? metadata.clusterTopic(name)?.topic;
   const type = attributes.has(TYPE) ? typeOf(attributes.get(TYPE)!) : (old?.type ?? 'MIXED');
   const queues = values.integer('writeQueueNums');

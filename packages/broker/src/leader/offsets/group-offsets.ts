@@ -156,8 +156,13 @@ export class GroupOffsets {
    * once. It then receives everything sent from now on: a queue that is added later, here or on
    * another broker group, is read from its beginning. So are the group's retry topic, and a topic
    * that was recreated while the group read it.
+   * @param startsAtEnd see `ReceiveRequest.startsAtEnd`
    */
-  async open(group: string, topic: string): Promise<void> {
+  async open(
+    group: string,
+    topic: string,
+    startsAtEnd?: (queueId: number) => boolean,
+  ): Promise<void> {
     const { tables, proposer, cursors } = this.#options;
     const row = this.queueRow(topic, 0);
     if (tables.groups.get(group)?.deliveries.readsQueues(topic) === true) return;
@@ -172,10 +177,12 @@ export class GroupOffsets {
         ? this.#startOf(group, row)
         : consumeFrom;
     // A queue without a row is read from its first message, so one row is enough.
-    const queues = beginsAtFirst ? 1 : row.readQueues;
+    const queues = beginsAtFirst && startsAtEnd === undefined ? 1 : row.readQueues;
     const places: QueuePlace[] = [];
     for (let queueId = 0; queueId < queues; queueId++) {
-      places.push({ queueId, offset: await this.#resolve(topic, queueId, query) });
+      const skips = readsAll !== true && startsAtEnd?.(queueId) === true;
+      const offset = await this.#resolve(topic, queueId, skips ? { kind: 'end' } : query);
+      places.push({ queueId, offset });
     }
     await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
   }

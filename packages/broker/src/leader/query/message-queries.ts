@@ -29,7 +29,13 @@ import {
 import { type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
-import { pendingTimers, readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
+import {
+  pendingTimers,
+  readById,
+  readFoundMessage,
+  type FoundMessage,
+  recordOf,
+} from './found-message.js';
 import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
 
 export interface QuerySource {
@@ -162,14 +168,17 @@ export class MessageQueries {
   timersOf(topic: string, messageId: string, aboutMs: number): Promise<TimerName[] | null> {
     const source = this.#source;
     return this.guarded(async () => {
-      const { messages, nextPosition, missingBytes } = await this.#search(messageIdTerm(messageId), {
-        continueAt: null,
-        ascending: false,
-        countMax: source.settings.maxQueryMessages,
-        read: (position) => readById(source, position, messageId),
-        matches: ({ message, dueMs }) => message.topic === topic && dueMs > 0,
-        over: () => false,
-      });
+      const { messages, nextPosition, missingBytes } = await this.#search(
+        messageIdTerm(messageId),
+        {
+          continueAt: null,
+          ascending: false,
+          countMax: source.settings.maxQueryMessages,
+          read: (position) => readById(source, position, messageId),
+          matches: ({ message, dueMs }) => message.topic === topic && dueMs > 0,
+          over: () => false,
+        },
+      );
       const timers = new Map<number, TimerName>();
       const collect = async (fromMs: number, throughMs: number): Promise<void> => {
         for await (const timer of pendingTimers(source, { topic, messageId }, fromMs, throughMs))

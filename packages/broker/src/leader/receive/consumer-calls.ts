@@ -83,7 +83,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     const hasBegun = group !== undefined && (isLite || group.deliveries.readsQueues(request.topic));
     if (tables.shared.secret === null || !hasBegun) {
       await secret.ensure();
-      await this.#begin(request.group, request.topic, isLite);
+      await this.#begin(request, isLite);
     }
     const { retryDrainer } = this.#options;
     if (retryDrainer.mayHaveSome(request)) {
@@ -196,12 +196,15 @@ export class ConsumerCalls implements ConsumerMessaging {
   }
 
   /** Creates the consumer group if necessary, and fixes its start offsets in the topic. */
-  async #begin(name: string, topic: string, isLite: boolean): Promise<void> {
+  async #begin(request: ReceiveRequest, isLite: boolean): Promise<void> {
+    const { group: name, topic, startsAtEnd } = request;
     const { names, leadership, groupOffsets } = this.#options;
     if (names.group(name) === null) await names.createGroup(name);
     const { consumeFrom } = names.group(name) ?? {};
     if (!isLite && consumeFrom !== undefined && consumeFrom.kind !== 'first')
       await groupOffsets.open(name, topic);
+    else if (!isLite && startsAtEnd !== undefined)
+      await groupOffsets.open(name, topic, startsAtEnd);
     leadership.requireLeader();
   }
 }

@@ -239,6 +239,7 @@ export class TimerService {
     if (refusal !== null) throw refusal;
     this.#recalls.requireEnabled();
     for (const timer of timers) await this.#recalls.recall(timer);
+    await requireSlave(this.#options.proposer, 'recall');
   }
 
   #prepare(topic: string, message: SentMessage, sender: number): TimedMessage {

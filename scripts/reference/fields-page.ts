@@ -1,0 +1,70 @@
+import {
+  COMMON_HEADER_FIELDS,
+  GROUP_ATTRIBUTES,
+  GROUP_FIELDS,
+  GRPC_MESSAGES,
+  MESSAGE_PROPERTIES,
+  PULL_FLAGS,
+  REQUEST_HEADERS,
+  SEND_FLAGS,
+  TOPIC_ATTRIBUTES,
+  TOPIC_FIELDS,
+  type FieldRule,
+  type FieldRules,
+} from '@raftmq/protocol';
+import { code, page, pageHead, sentence, table } from './markdown.js';
+
+const HEAD = ['Name', 'Treatment', 'Effect or reason'];
+
+const list = (names: string): string => names.split(' ').map(code).join(', ');
+
+function cellsOf(rule: FieldRule): string[] {
+  if ('honored' in rule) return ['Honored', rule.honored];
+  if ('noEffect' in rule) return ['No effect', rule.noEffect];
+  const except = rule.except === undefined ? '' : `, except ${code(rule.except)}`;
+  return [`Refused${except}`, sentence(rule.refused)];
+}
+
+const rowsOf = (rules: FieldRules): string[][] =>
+  Object.entries(rules).map(([names, rule]) => [list(names), ...cellsOf(rule)]);
+
+const flat = (rules: FieldRules): string => table(HEAD, rowsOf(rules));
+
+const nested = (kind: string, sections: Readonly<Record<string, FieldRules>>): string =>
+  table(
+    [kind, ...HEAD],
+    Object.entries(sections).flatMap(([names, rules]) =>
+      rowsOf(rules).map((row, i) => [i === 0 ? list(names) : '', ...row]),
+    ),
+  );
+
+export function fieldsPage(): string {
+  return page(
+    pageHead("RocketMQ's properties, fields and attributes", '`packages/protocol/src/fields`'),
+    'What RaftMQ does with each system property, request field and attribute of RocketMQ 5.5.1. A refusal fails the whole request, with an error that names the field.',
+    '## Message properties',
+    'A gRPC producer sets `SystemProperties` instead. Most of these names are reserved there, and refused as user properties.',
+    flat(MESSAGE_PROPERTIES),
+    '## Topic fields',
+    'The options are those of [`mqadmin updateTopic`](admin-fields.md#topics).',
+    flat(TOPIC_FIELDS),
+    '## Topic attributes',
+    flat(TOPIC_ATTRIBUTES),
+    '## Consumer group fields',
+    'The options are those of [`mqadmin updateSubGroup`](admin-fields.md#consumer-groups).',
+    flat(GROUP_FIELDS),
+    '## Consumer group attributes',
+    flat(GROUP_ATTRIBUTES),
+    '## Remoting request headers',
+    'The other requests that RaftMQ serves have no header fields of their own. Fields that client hooks add have no effect, except for credentials. In particular, brokers have no zones, so `__ZONE_MODE` does not restrict a route.',
+    nested('Request', REQUEST_HEADERS),
+    '### Fields of all headers',
+    flat(COMMON_HEADER_FIELDS),
+    '### Flags of a send',
+    flat(SEND_FLAGS),
+    '### Flags of a pull',
+    flat(PULL_FLAGS),
+    '## gRPC requests',
+    nested('Message', GRPC_MESSAGES),
+  );
+}
