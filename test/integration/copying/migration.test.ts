@@ -4,7 +4,13 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { Migration } from '@raftmq/cli';
-import { fieldsResponse, jsonResponse, requestCode, type StoredMessage } from '@raftmq/protocol';
+import {
+  fieldsResponse,
+  jsonResponse,
+  requestCode,
+  settingsResponse,
+  type StoredMessage,
+} from '@raftmq/protocol';
 import { RemotingClient, RpcServer, type Frame, type FrameContent } from '@raftmq/rpc';
 import { RAFTMQ, raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
 import {
@@ -164,6 +170,44 @@ test('names that cannot be copied and retries of POP consumers are obstacles, un
       expect(await obstacles('a.b', 'c d', 'orders')).toBe('');
     },
   );
+});
+
+test.each([
+  ['popConsumerKVServiceInit', 'pop'],
+  ['timerRocksDBEnable', 'timers'],
+  ['transRocksDBEnable', 'transactions'],
+])('with %s, the operator must confirm that the store is drained', (key, store) =>
+  withFakeSource(
+    async ({ code }, usual) =>
+      code === requestCode.GET_BROKER_CONFIG ? settingsResponse({ [key]: 'true' }) : usual(),
+    async (address) => {
+      expect(await obstaclesFrom(address)).toContain(`--drained ${store}`);
+      const options = { from: [address], to: [namesrv(1)], except: [], drained: [store] };
+      const migration = new Migration(options);
+      expect((await migration.round().finally(() => migration.close())).obstacles.size).toBe(0);
+    },
+  ),
+);
+
+test('a POP lease that is due, and not yet a retry, is an obstacle', async () => {
+  const topic = 'rmq_sys_REVIVE_LOG_c';
+  for (const TAGS of ['ck', 'ck', 'ack']) await old.send('revive', '{}', { TAGS });
+  let lastRevived = 0;
+  await withFakeSource(
+    async ({ code, fields }, usual) => {
+      if (code === requestCode.GET_ALL_TOPIC_CONFIG) return withNames(await usual(), [topic]);
+      if (fields['topic'] !== topic) return usual();
+      if (code === requestCode.QUERY_CONSUMER_OFFSET)
+        return fieldsResponse({ offset: lastRevived });
+      Object.assign(fields, { topic: 'revive' });
+      return usual();
+    },
+    async (address) => {
+      expect(await obstaclesFrom(address, 'revive')).toContain('1 expired POP leases');
+      lastRevived = 1;
+      expect(await obstaclesFrom(address, 'revive')).toBe('');
+    },
+  ).finally(() => old.ok('DELETE_TOPIC_IN_BROKER', { topic: 'revive' }));
 });
 
 test('the fields of groups and topics are copied, or reported', async () => {

@@ -1,10 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Migration } from '../migrate/migration.js';
-import { type Command, JSON_OPTION } from '../command.js';
+import { UNREADABLE_STORES } from '../migrate/unfinished.js';
+import { type Command, JSON_OPTION, UsageError } from '../command.js';
 import { sideOf, TWO_CLUSTER_OPTIONS } from '../connection.js';
 
 const ROUND_PAUSE_MS = 1_000;
 const OBSTACLES_SHOWN = 4;
+const STORES = Object.keys(UNREADABLE_STORES);
 
 interface Progress {
   readonly copied: number;
@@ -32,6 +34,11 @@ export const migrateCommand: Command = {
       doc: 'a topic that may lack messages which the old cluster deleted before they were copied',
       multiple: true,
     },
+    drained: {
+      value: 'STORE',
+      doc: `a RocksDB store of the old brokers that you have emptied: ${STORES.join(', ')}`,
+      multiple: true,
+    },
     'quiet-period': {
       value: 'DURATION',
       doc: 'verify the copy after this long without sends or consumption',
@@ -49,6 +56,10 @@ export const migrateCommand: Command = {
     const quietMs = options.durationMs('quiet-period', 1_000, 3_600_000);
     const ends = options.flag('until-safe');
     const except = options.list('except');
+    const drained = options.list('drained');
+    const unknown = drained.find((store) => !STORES.includes(store));
+    if (unknown !== undefined)
+      throw new UsageError(`--drained must be one of ${STORES.join(', ')}, not "${unknown}"`);
     const from = sideOf({ options, variables }, 'from', 'namesrv');
     const to = sideOf({ options, variables }, 'to', 'namesrv');
     const migration = new Migration({
@@ -56,6 +67,7 @@ export const migrateCommand: Command = {
       to: to.namesrv.split(';'),
       security: { from, to },
       except,
+      drained,
       acceptGaps: options.list('accept-gap'),
     });
     signal.addEventListener('abort', () => migration.close());

@@ -31,7 +31,7 @@ import { copiedGroup, uncopiedOfGroup, uncopiedOfTopic } from './copied-fields.j
 import { QueueCopy, type Pair } from './queue-copy.js';
 import { RemotingBroker } from './remoting-broker.js';
 import { rocketMqSource, type TopicPart } from './rocketmq-source.js';
-import { hasMembers, unfinishedAt } from './unfinished.js';
+import { hasMembers, unfinishedAt, unreadableAt } from './unfinished.js';
 
 const COPY_NAME = 'migrate';
 const QUEUES_AT_ONCE = 32;
@@ -46,6 +46,8 @@ export interface MigrationOptions {
   readonly except: readonly string[];
   /** Topics in which messages may be missing because the old cluster deleted them too early. */
   readonly acceptGaps?: readonly string[];
+  /** The `UNREADABLE_STORES` of the old cluster that the operator has declared empty. */
+  readonly drained?: readonly string[];
 }
 
 /** What one round found. */
@@ -151,6 +153,8 @@ export class Migration {
     const topics = new Map<string, Part[]>();
     const prepare = async (pair: Pair, old: Catalog): Promise<void> => {
       const { from, to } = pair;
+      for (const sentence of await unreadableAt(from, this.#options.drained ?? []))
+        round.obstacles.add(sentence);
       // Check before copying: a message that becomes due meanwhile is then in a copied queue.
       for (const sentence of await unfinishedAt(from, old, this.#isWanted, this.#oldAdmin))
         round.obstacles.add(sentence);

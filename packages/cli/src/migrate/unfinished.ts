@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type AdminClient } from '@raftmq/client';
-import { responseCode, retryTopic } from '@raftmq/protocol';
+import { responseCode, retryTopic, storedTag } from '@raftmq/protocol';
 import { requireAll } from '../verify/verifier.js';
 import { leftBehind, queuesOf, type Catalog } from './catalog.js';
 import { type RemotingBroker, type Queue } from './remoting-broker.js';
@@ -8,6 +8,48 @@ import { type RemotingBroker, type Queue } from './remoting-broker.js';
 const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
 const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
+const REVIVE_TOPIC_PREFIX = 'rmq_sys_REVIVE_LOG_';
+const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP';
+/** The tag of a lease (a POP checkpoint) in the revive topic. The other messages acknowledge one. */
+const LEASE_TAG = 'ck';
+const REVIVE_READ_MAX = 512;
+
+/** The optional RocksDB stores of RocketMQ 5, which this command cannot read, with their settings. */
+export const UNREADABLE_STORES = {
+  pop: {
+    key: 'popConsumerKVServiceInit',
+    what: 'the unacknowledged messages of POP and gRPC consumers',
+    remedy:
+      'set popConsumerKVServiceEnable=false there, stop the consumers, run "mqadmin exportPopRecord"',
+  },
+  timers: {
+    key: 'timerRocksDBEnable',
+    what: 'delayed messages and leases',
+    remedy: 'wait until the last one is due',
+  },
+  transactions: {
+    key: 'transRocksDBEnable',
+    what: 'open transactions',
+    remedy: 'wait until all are decided',
+  },
+} as const;
+
+/**
+ * Describes the {@link UNREADABLE_STORES} that a broker uses, one sentence each.
+ * @param drained the stores that the operator has declared empty
+ */
+export async function unreadableAt(
+  broker: RemotingBroker,
+  drained: readonly string[],
+): Promise<string[]> {
+  const lines = String((await broker.call('GET_BROKER_CONFIG')).body).split(/\r?\n/);
+  return Object.entries(UNREADABLE_STORES)
+    .filter(([store, { key }]) => lines.includes(`${key}=true`) && !drained.includes(store))
+    .map(
+      ([store, { key, what, remedy }]) =>
+        `${broker.name} keeps ${what} in RocksDB (${key}), where they cannot be counted: ${remedy}, then add --drained ${store}`,
+    );
+}
 
 /**
  * Describes the acknowledged messages that are not yet in any copied queue, one sentence per kind.
@@ -38,6 +80,8 @@ export async function unfinishedAt(
       { topic: LEVELS_TOPIC, queueId },
       figure(`scheduleMessageOffset_${queueId + 1}`),
     );
+  // A lease moves from the timers to the revive topic and on to a retry topic, so read in that order.
+  const expired = await expiredLeases(broker, catalog);
   const { popRetries, sentences } = await otherTopics(broker, catalog, isWanted);
   const counts = {
     'delayed messages, retries or leases that are not due yet': delayed,
@@ -45,6 +89,7 @@ export async function unfinishedAt(
       table['brokerVersionDesc'] === 'RaftMQ'
         ? await openTransactions(admin, broker.name, isWanted)
         : await backlogOf(broker, HALVES_GROUP, HALVES),
+    'expired POP leases that it has not processed yet': expired,
     'retries of POP or version 5 consumers, which have to be consumed there': popRetries,
     'bytes of messages that are in no queue yet': figure('dispatchBehindBytes'),
   };
@@ -94,6 +139,26 @@ async function otherTopics(
       sentences.push(leftBehind(`${count} messages of ${topic} at ${broker.name}`, topic, reason));
   }
   return { popRetries, sentences };
+}
+
+/** A lower bound, which is 0 only if there are none. */
+async function expiredLeases(broker: RemotingBroker, { allTopics }: Catalog): Promise<number> {
+  const topic = REVIVE_TOPIC_PREFIX + broker.cluster;
+  for (let queueId = 0; queueId < queuesOf(allTopics.get(topic)); queueId++) {
+    const queue = { topic, queueId };
+    const endOffset = await broker.offset('GET_MAX_OFFSET', queue);
+    if (endOffset === 0) continue;
+    // This group commits the offset of the last lease that it has processed.
+    let offset = ((await broker.committedOffset(REVIVE_GROUP, queue)) ?? -1) + 1;
+    while (offset < endOffset) {
+      const { records, nextOffset } = await broker.read(queue, offset, REVIVE_READ_MAX);
+      const count = records.filter((record) => storedTag(record) === LEASE_TAG).length;
+      if (count > 0) return count;
+      if (nextOffset <= offset) return endOffset - offset;
+      offset = nextOffset;
+    }
+  }
+  return 0;
 }
 
 async function openTransactions(
