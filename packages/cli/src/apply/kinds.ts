@@ -19,6 +19,7 @@ import {
   isSystemTopic,
   QUOTA_LIMITS,
 } from '@raftmq/protocol';
+import { countFailed } from '../failed-messages.js';
 import { counted } from '../output.js';
 import {
   type Fields,
@@ -194,8 +195,9 @@ function targetsOf(
 /** Delayed and transactional messages are in no queue yet, so these types never count as empty. */
 async function topicDeletionRefusal(
   { admin }: Cluster,
-  { name, messages, type }: StoredTopic,
+  { name, type }: StoredTopic,
 ): Promise<string | null> {
+  const { messages } = requireComplete(await admin.topics.inspect(name)).summary;
   if (messages > 0) return `its ${counted(messages, 'message')} would be deleted; ${LOSS_REMEDY}`;
   if (['DELAY', 'TRANSACTION', 'MIXED'].includes(type))
     return `a ${type} topic can have pending messages, which would be deleted; ${LOSS_REMEDY}`;
@@ -242,13 +244,17 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
   },
   refusal: async ({ admin, allowsLoss }, stored, changed) => {
     if (changed !== null) return null;
-    const { members, deadLetters, retrying } = requireComplete(
+    const { members, deadLetters, lag } = requireComplete(
       await admin.consumerGroups.inspect(stored!.name),
     ).summary;
     if (members > 0)
       return `it has ${counted(members, 'connected consumer')}; stop its consumers first`;
-    return deadLetters + retrying > 0 && !allowsLoss
-      ? `its ${counted(deadLetters, 'dead letter')} and ${counted(retrying, 'retrying message')} would be deleted; ${LOSS_REMEDY}`
+    if (allowsLoss) return null;
+    if (lag > 0) return `its backlog of ${counted(lag, 'message')} would be lost; ${LOSS_REMEDY}`;
+    // The retries of remoting consumers are not part of the lag until they are due.
+    const { retries } = await countFailed(admin, stored!.name);
+    return deadLetters + retries > 0
+      ? `its ${counted(deadLetters, 'dead letter')} and ${counted(retries, 'retrying message')} would be deleted; ${LOSS_REMEDY}`
       : null;
   },
   // A maxAttempts of 0 selects the brokers' default.

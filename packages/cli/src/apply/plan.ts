@@ -6,6 +6,7 @@
  * appear in no result.
  */
 import pMap from 'p-map';
+import { MqError } from '@raftmq/base';
 import { type Declared, fieldsOf, idOf, type Resource } from './declared.js';
 import { type Field, type UserSpec } from './fields.js';
 import { type Cluster, CONCURRENT_READS, type Kind, KINDS, users } from './kinds.js';
@@ -89,13 +90,13 @@ async function changeOf(
   };
   if (wanted === null) {
     const refusal = (await kind.refusal?.(cluster, stored, null)) ?? null;
-    return {
-      action: 'delete',
-      ...about,
-      fields: [],
-      refusal,
-      make: () => kind.remove(cluster, stored!),
+    const make = async (): Promise<unknown> => {
+      // Messages may have arrived while the plan waited for its confirmation.
+      const late = (await kind.refusal?.(cluster, stored, null)) ?? null;
+      if (late !== null) throw new MqError('PRECONDITION_FAILED', late);
+      return kind.remove(cluster, stored!);
     };
+    return { action: 'delete', ...about, fields: [], refusal, make };
   }
   const given: Resource = kind.normalize?.(cluster, wanted.given) ?? wanted.given;
   const values: Record<string, unknown> = {};

@@ -1,8 +1,9 @@
 import { formatDuration, isMqError } from '@raftmq/base';
-import { type AdminClient, GROUP_SORTS, type OpenMessage } from '@raftmq/client';
-import { consumeLimits, deadLetterTopic, retryTopic } from '@raftmq/protocol';
+import { GROUP_SORTS, type OpenMessage } from '@raftmq/client';
+import { consumeLimits } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, UsageError, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { countFailed } from '../failed-messages.js';
 import { printable } from '../message-text.js';
 import { amount, counted, table, warnMissing } from '../output.js';
 import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from './group-flags.js';
@@ -115,27 +116,6 @@ export const groupDeleteCommand: Command = {
     return 0;
   },
 };
-
-/** Counts a group's stored dead letters, and the unconsumed messages of its retry topic. */
-async function countFailed(
-  admin: AdminClient,
-  group: string,
-): Promise<{ readonly deadLetters: number; readonly retries: number }> {
-  const topic = retryTopic(group);
-  let [deadLetters, retries] = [0, 0];
-  for (const { queues } of await admin.topics.describe(deadLetterTopic(group)))
-    for (const { minOffset, maxOffset } of queues) deadLetters += maxOffset - minOffset;
-  const statuses = await admin.consumerGroups.describe(group);
-  for (const { brokerGroup, queues } of await admin.topics.describe(topic)) {
-    const progress = statuses.find((one) => one.brokerGroup === brokerGroup)?.progress ?? [];
-    for (const { queueId, minOffset, maxOffset } of queues) {
-      const own = progress.find((one) => one.topic === topic && one.queueId === queueId);
-      retries += own?.lag ?? maxOffset - minOffset;
-    }
-    retries += (await admin.copies.listTimers({ brokerGroup, topic })).timers.length;
-  }
-  return { deadLetters, retries };
-}
 
 /** `raftmq group list`. */
 export const groupListCommand: Command = {
