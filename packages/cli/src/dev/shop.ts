@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { isMqError, MqError } from '@raftmq/base';
 import {
   AdminClient,
   type ClientOptions,
@@ -62,6 +63,38 @@ const GROUPS = [
   { name: 'shop-mailer', topic: REMINDERS, filter: '*', listener: succeed },
 ];
 
+/**
+ * The demo limits its topics and consumes as its groups, so they must not belong to an application.
+ * It recognizes an earlier run by those limits.
+ * @throws MqError PRECONDITION_FAILED
+ */
+async function requireOwnNames({ topics, consumerGroups }: AdminClient): Promise<void> {
+  const taken: string[] = [];
+  for (const name of Object.keys(TOPIC_TYPES)) {
+    const topic = await topics.inspect(name).catch(nullIfMissing);
+    if (topic === null) continue;
+    const { retentionMs, retentionBytes } = topic.retention;
+    if (retentionMs === RETENTION.retentionMs && retentionBytes === RETENTION.retentionBytes)
+      return;
+    taken.push(`topic ${name}`);
+  }
+  for (const name of [...GROUPS.map((group) => group.name), SLOW_GROUP])
+    if ((await consumerGroups.inspect(name).catch(nullIfMissing)) !== null)
+      taken.push(`consumer group ${name}`);
+  if (taken.length === 0) return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `${taken[0]} exists and may belong to an application, whose messages the demo would drop; delete it, or use another cluster`,
+  );
+}
+
+/** While a broker group is down, a name that the others do not have fails as HA_NOT_AVAILABLE. */
+function nullIfMissing(error: unknown): null {
+  const codes = ['TOPIC_NOT_FOUND', 'CONSUMER_GROUP_NOT_FOUND', 'HA_NOT_AVAILABLE'];
+  if (isMqError(error) && codes.includes(error.code)) return null;
+  throw error;
+}
+
 /** The producers and consumers of a small shop, with every common message type and problem. */
 export class Shop {
   readonly #options: ClientOptions;
@@ -107,6 +140,7 @@ export class Shop {
     const admin = new AdminClient(this.#options);
     const retryPolicy = { kind: 'list', waitsMs: [2_000, 5_000] } as const;
     try {
+      await requireOwnNames(admin);
       for (const [name, type] of Object.entries(TOPIC_TYPES)) {
         await admin.topics.createOrUpdate({ name, type, queues: 4, permission: 6 });
         await admin.topics.setRetention(name, RETENTION);
