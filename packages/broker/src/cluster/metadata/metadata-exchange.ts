@@ -130,9 +130,9 @@ export class MetadataExchange {
   async #take(records: readonly MetadataRecord[], forgotten: number): Promise<void> {
     const { metadata, logger } = this.#options;
     const { table } = metadata;
-    const newer = records.filter(({ key, version }) =>
-      isNewer(version, table.row(key)?.record.version ?? null),
-    );
+    const newer = records
+      .filter(({ key, version }) => isNewer(version, table.row(key)?.record.version ?? null))
+      .flatMap((record) => withoutForgottenDeletion(table, record) ?? []);
     const taken = newer.filter(isReadable);
     if (taken.length < newer.length) {
       logger.warn(
@@ -142,6 +142,21 @@ export class MetadataExchange {
     }
     if (taken.length > 0 || forgotten > table.forgotten) await metadata.merge(taken, forgotten);
   }
+}
+
+/**
+ * A topic or group that is created on demand after its tombstone was discarded has the lowest
+ * version. A broker group that was offline may still know of the deletion, which must not hit it.
+ * @returns null if the record is only that deletion
+ */
+function withoutForgottenDeletion(
+  table: MetadataTable,
+  record: MetadataRecord,
+): MetadataRecord | null {
+  const deletion = record.value === null ? record.version : record.deletion;
+  const isOnDemand = table.row(record.key)?.record.version.counter === 0;
+  if (!isOnDemand || deletion === null || deletion.counter > table.forgotten) return record;
+  return record.value === null ? null : { ...record, deletion: null };
 }
 
 /** Only records that every replica can decode may enter the log. */

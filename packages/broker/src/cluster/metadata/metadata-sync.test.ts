@@ -219,3 +219,29 @@ test('a new broker group does not join a cluster with an unsupported format vers
   await until(() => b.sync.waitsFor?.includes(`needs at least ${OLDEST}`) === true);
   expect(joined(b)).toBe(false);
 });
+
+test.each([false, true])(
+  'a deletion that the cluster has forgotten does not hit a new topic (recreated then: %s)',
+  async (isRecreated) => {
+    const [a, b] = [await start('a'), await start('b')];
+    await until(() => joined(a) && joined(b));
+    for (const { sync } of [a, b]) sync.stop();
+    const exchange = (): Promise<unknown> =>
+      a.sync.exchange.run((request) => b.sync.exchange.respond(request));
+    const { metadata, cluster } = a.fixture.service;
+    await metadata.putTopic(orders);
+    await metadata.deleteTopic('orders');
+    if (isRecreated) await metadata.putTopic(orders);
+    await exchange();
+    // Broker group b is offline from here.
+    if (isRecreated) await metadata.deleteTopic('orders');
+    await cluster.merge([], cluster.table.clock);
+    await metadata.putTopic(orders, { onDemand: true });
+    await a.fixture.publish(testMessage('new'), 'orders');
+    const { record } = b.fixture.service.cluster.table.row('topic/orders')!;
+    await a.sync.exchange.respond(b.sync.exchange.pushOf([record]));
+    await exchange();
+    expect(b.fixture.service.cluster.table.checksums).toEqual(cluster.table.checksums);
+    expect(await a.fixture.receive({ topic: 'orders' })).toMatchObject([{ body: 'new' }]);
+  },
+);
