@@ -141,6 +141,7 @@ export class TopicsAndGroups implements Metadata {
     const { proposer, tables, placement } = this.#options;
     this.#requireWritable();
     const { here = false, onDemand = false } = scope;
+    if (!onDemand) this.#checkTypeChange(topic);
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
     const put: Command = {
@@ -249,6 +250,29 @@ export class TopicsAndGroups implements Metadata {
       ({ deliveries }) => deliveries.progress(name, queueId).committedOffset >= end,
     );
     return isDone && readers.length > 0;
+  }
+
+  /**
+   * A topic of type LITE has its own index and consumer offsets, so consumers would not receive the
+   * messages from before a change to or from that type.
+   * @throws MqError PRECONDITION_FAILED unless the topic is known to be empty
+   */
+  #checkTypeChange({ name, type }: TopicConfig): void {
+    const { tables, consumeQueues } = this.#options;
+    const before = (this.topic(name) ?? this.clusterTopic(name)?.topic)?.type ?? type;
+    if ((before === 'LITE') === (type === 'LITE')) return;
+    const { topics, timers, halves } = tables;
+    const mayHaveMessages =
+      this.brokerGroups().length > 1 ||
+      (before !== 'LITE' && timers.pending + halves.pendingCount + halves.parkedCount > 0) ||
+      topics
+        .get(name)
+        ?.queues.some((queue, id) => (queue?.endOffset ?? 0) > consumeQueues.minOffset(name, id));
+    if (mayHaveMessages !== true) return;
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `topic ${name} cannot change from ${before} to ${type}, because consumers would miss the messages that it may have; consume them, delete the topic, and create it again`,
+    );
   }
 
   /** Proposes a deletion, together with that of the options which RocketMQ's tools have set. */
