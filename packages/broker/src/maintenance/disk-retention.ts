@@ -213,6 +213,7 @@ export class DiskRetention {
     const appliedIndex = this.#options.appliedIndex();
     const { firstPosition, endPosition } = log;
     const isCurrent =
+      this.#retained.isVolatile !== true &&
       appliedIndex === this.#scan.appliedIndex &&
       (this.#retained.unconsumed[0]?.position ?? Infinity) >= firstPosition &&
       firstPosition === this.#scan.firstPosition;

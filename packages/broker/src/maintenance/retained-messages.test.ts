@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
-import { liteAction } from '@raftmq/protocol';
+import { ALL_MESSAGES, liteAction, mirrorGroup } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { findRetained } from './retained-messages.js';
 
@@ -12,8 +12,9 @@ afterEach(() => fixture.service.stop());
 
 /** For each topic that holds the log: the offset of its oldest unconsumed message, and the groups. */
 function holders(): string[] {
-  const { state, consumeQueues } = fixture;
-  return atOnce(findRetained(state.tables, consumeQueues)).unconsumed.map(
+  const { state, consumeQueues, service } = fixture;
+  const pulling = service.keptOffsets.uncommitted();
+  return atOnce(findRetained(state.tables, consumeQueues, pulling)).unconsumed.map(
     ({ topic, position, groups }) => {
       const { fromOffset, positions } = consumeQueues.read(topic, 0, 0, 100);
       const offset = fromOffset + [...positions].indexOf(position);
@@ -28,6 +29,35 @@ async function consume(group: string, topic: string, batchSize: number): Promise
   const targets = messages.map(({ handle }) => ({ messageId: '', receiptHandle: handle }));
   await fixture.service.receipts.ack(group, topic, targets);
 }
+
+test('a copy by a mirror is awaited, but does not make a message consumed', async () => {
+  await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  await fixture.send('a', 'b');
+  await consume(mirrorGroup('m'), 'T', 1);
+  expect(holders()).toEqual([`T@0 ${mirrorGroup('m')}`]);
+  await consume('g', 'T', 2);
+  expect(holders()).toEqual([`T@1 ${mirrorGroup('m')}`]);
+});
+
+test.each(['BROADCASTING', 'CLUSTERING'])(
+  'a running %s consumer without offsets holds what it has not pulled',
+  async (model) => {
+    const { metadata, keptOffsets } = fixture.service;
+    await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+    await fixture.send('a', 'b');
+    await consume('g', 'T', 2);
+    const { signal } = new AbortController();
+    const queue = { group: 'slow', topic: 'T', queueId: 0 };
+    await keptOffsets.pull(
+      { ...queue, offset: 0, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal },
+      { clientId: 'c', connectionId: '1', model, isPush: true, commitsPeriodically: false },
+      null,
+    );
+    expect(holders()).toEqual(['T@1 slow']);
+    await fixture.clock.advance(11 * 60_000);
+    expect(holders()).toEqual([]);
+  },
+);
 
 describe('dead letters', () => {
   beforeEach(async () => {

@@ -1,5 +1,6 @@
 import { type Steps } from '@raftmq/base';
-import { TRACE_TOPIC } from '@raftmq/protocol';
+import { isMirrorGroup, TRACE_TOPIC } from '@raftmq/protocol';
+import { type GroupQueue } from '../messaging.js';
 import { type GroupRow, type Tables, type TopicRow } from '../state/tables/tables.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
 
@@ -18,6 +19,8 @@ export interface RetainedMessages {
   readonly unconsumed: readonly UnconsumedTopic[];
   /** The log before this position has purged messages and no others; 0 if it has none. */
   readonly purgedEnd: number;
+  /** Whether the result can change without a log entry. */
+  readonly isVolatile?: boolean;
 }
 
 type Queues = Pick<ReadableQueues, 'read' | 'minOffset'>;
@@ -27,10 +30,21 @@ type Backlog = readonly [queueId: number, offset: number, group: string | null];
 /**
  * Finds the oldest unconsumed message of each topic. A message is consumed when every consumer
  * group that has read its topic has committed past it. The messages of a topic that no group reads
- * are unconsumed, except traces, and dead letters that were resent.
+ * are unconsumed, except traces, and dead letters that were resent. A mirror alone is no such group.
  * @param queues the ConsumeQueues with their purged messages
+ * @param pulling the positions of consumers that commit no offsets, which only the leader knows
  */
-export function* findRetained(tables: Tables, queues: Queues): Steps<RetainedMessages> {
+export function* findRetained(
+  tables: Tables,
+  queues: Queues,
+  pulling: Iterable<GroupQueue & { readonly offset: number }> = [],
+): Steps<RetainedMessages> {
+  const pulled = new Map<string, Backlog[]>();
+  for (const { topic, queueId, offset, group } of pulling) {
+    if (!pulled.has(topic)) pulled.set(topic, []);
+    pulled.get(topic)!.push([queueId, offset, group]);
+    yield;
+  }
   const readers = yield* readersByTopic(tables);
   const unconsumed: UnconsumedTopic[] = [];
   let hasPurged = false;
@@ -41,6 +55,7 @@ export function* findRetained(tables: Tables, queues: Queues): Steps<RetainedMes
       queues,
       topic,
       readers.get(name) ?? [],
+      pulled.get(name) ?? [],
     )) {
       const position = positionOf(queues, topic, queueId, offset);
       found.position = Math.min(found.position, position);
@@ -55,7 +70,8 @@ export function* findRetained(tables: Tables, queues: Queues): Steps<RetainedMes
     yield;
   }
   unconsumed.sort((a, b) => a.position - b.position);
-  return { unconsumed, purgedEnd: hasPurged ? yield* firstKeptPosition(tables, queues) : 0 };
+  const purgedEnd = hasPurged ? yield* firstKeptPosition(tables, queues) : 0;
+  return { unconsumed, purgedEnd, isVolatile: pulled.size > 0 };
 }
 
 /** The position of the oldest message that is not purged; Infinity if there is none. */
@@ -96,7 +112,9 @@ function* backlogs(
   queues: Queues,
   topic: TopicRow,
   readers: readonly GroupRow[],
+  pulled: readonly Backlog[],
 ): Iterable<Backlog> {
+  yield* pulled;
   const { name, type } = topic.config;
   const keptFrom = (queueId: number): number =>
     Math.max(topic.queues[queueId]?.startOffset ?? 0, queues.minOffset(name, queueId));
@@ -105,9 +123,10 @@ function* backlogs(
     readers = readers.filter(({ deliveries }) => deliveries.readsQueues(name));
     if (readers.length === 0) return;
   }
+  const isRead = readers.some(({ config }) => !isMirrorGroup(config.name));
   for (const [queueId, queue] of topic.queues.entries()) {
     if (queue === undefined) continue;
-    if (readers.length === 0 && name !== TRACE_TOPIC)
+    if (!isRead && name !== TRACE_TOPIC)
       yield [queueId, topic.resent.nextMissing(keptFrom(queueId)), null];
     for (const { config, deliveries } of readers)
       yield [queueId, deliveries.progress(name, queueId).committedOffset, config.name];

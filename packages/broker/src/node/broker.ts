@@ -505,10 +505,12 @@ export class Broker {
 
   #openRetention(disk: DiskWatermark): { retention: RetentionLoop; diskRetention: DiskRetention } {
     const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
+    const { keptOffsets } = this.#messaging;
     const diskRetention = new DiskRetention({
       log,
       disk,
-      scan: () => (state.filling ? null : findRetained(state.tables, consumeQueues)),
+      scan: () =>
+        state.filling ? null : findRetained(state.tables, consumeQueues, keptOffsets.uncommitted()),
       appliedIndex: () => state.appliedIndex,
       settings: this.#settings,
       clock: this.#clock,

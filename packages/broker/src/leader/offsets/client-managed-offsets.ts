@@ -304,6 +304,11 @@ export class ClientManagedOffsets {
     return { name, count: nextOffset - offset, heldMs: clock.monotonicMs() - firstPulledAtMs };
   }
 
+  /** See `PullCursors.uncommitted`. */
+  uncommitted(): ReturnType<PullCursors['uncommitted']> {
+    return this.#options.cursors.uncommitted();
+  }
+
   /** Whether the queue has stale cursors, and no consumer has pulled from the new position. */
   isMoving({ group, topic, queueId }: GroupQueue): boolean {
     const all = [

@@ -145,6 +145,19 @@ export class PullCursors {
     return entry;
   }
 
+  /** The next offsets of the running consumers whose progress no consumer offset records. */
+  *uncommitted(): Iterable<GroupQueue & { readonly offset: number }> {
+    const { tables, clock } = this.#options;
+    const sinceMs = clock.monotonicMs() - IDLE_MS;
+    for (const entry of this.#entries.values()) {
+      const { group, topic } = entry;
+      const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
+      for (const [{ isBroadcasting, isPush, pulledAtMs, nextOffset }, queueId] of entry.all())
+        if ((isBroadcasting || (isPush && !hasOffsets)) && pulledAtMs >= sinceMs)
+          yield { group, topic, queueId, offset: nextOffset };
+    }
+  }
+
   /** @returns false at the limit on cursors */
   add(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): boolean {
     if (this.#count >= CURSORS_MAX) {
