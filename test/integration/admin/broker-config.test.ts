@@ -22,7 +22,7 @@ const shown = async (at = client): Promise<string[]> =>
 
 test('a change applies in every broker group before it is acknowledged', async () => {
   const other = cluster.remoting(await cluster.leader('broker-b'));
-  for (const hours of [1, 2, 3, 4]) {
+  for (const hours of [81, 82, 83, 84]) {
     expect(await update(`fileReservedTime=${hours}`)).toBe('');
     expect(await shown(other)).toContain(`fileReservedTime=${hours}`);
   }
@@ -32,7 +32,7 @@ test('one request changes several settings, and may repeat values that already a
   const lines = [
     'deleteWhen=02;14',
     'diskMaxUsedSpaceRatio=88',
-    'fileReservedTime=5',
+    'fileReservedTime=85',
     'defaultTopicQueueNums=3',
     'enablePropertyFilter=true',
     'traceTopicEnable=true',
@@ -69,6 +69,6 @@ test('maxMessageSize limits the sends of both protocols', async () => {
 
 test('the response names a broker group that gets the change later', async () => {
   await (await cluster.leader('broker-b')).stop();
-  expect(await update('fileReservedTime=6')).toContain('broker group broker-b did not respond');
-  expect(await shown()).toContain('fileReservedTime=6');
+  expect(await update('fileReservedTime=86')).toContain('broker group broker-b did not respond');
+  expect(await shown()).toContain('fileReservedTime=86');
 });

@@ -6,6 +6,8 @@ import { type BrokerSettings, brokerSettings } from './settings.js';
 type Name = keyof BrokerSettings;
 
 const NAME_LENGTH_MAX = 32;
+/** Starts the value of a record that only raises a number: a higher startup value stays in effect. */
+const AT_LEAST = '>=';
 
 const NAMES = Object.keys(brokerSettings) as Name[];
 export const LIVE_SETTINGS = NAMES.filter((name) => brokerSettings[name].live);
@@ -21,7 +23,8 @@ export class LiveSettings {
   onChanged = (): void => undefined;
   readonly #started: BrokerSettings;
   readonly #logger: Logger & { level?: string };
-  readonly #overridden = new Set<string>();
+  /** The values of the records, by setting. */
+  readonly #overridden = new Map<string, string>();
 
   constructor(started: BrokerSettings, logger: Logger) {
     this.current = { ...started };
@@ -67,6 +70,36 @@ export class LiveSettings {
     return [recordKey(name), text === '' ? null : Buffer.from(String(value))];
   }
 
+  /**
+   * Like {@link recordOf}, for a request that names one broker. The record still applies to all
+   * brokers, so it must not make any of them delete unconsumed messages sooner.
+   * @returns null if there is nothing to change
+   * @throws MqError BAD_REQUEST
+   */
+  recordFromOneBroker(
+    name: string,
+    text: string,
+    formatVersion: number,
+  ): [key: string, value: Buffer | null] | null {
+    const record = this.recordOf(name, text);
+    const value = this.#parse(name, text);
+    const { current } = this;
+    if (name === 'retentionMs' && Number(value) >= current.retentionMs) {
+      // Without a value for the whole cluster, another broker may have a longer retention.
+      if (this.#overridden.get(name)?.startsWith(AT_LEAST) === false) return record;
+      if (formatVersion >= 4) return [record[0], Buffer.from(AT_LEAST + String(value))];
+    }
+    const canDelete =
+      ['retentionMs', 'retentionBytes', 'waitingMessagesBytes', 'diskRetention'].includes(name) ||
+      (name === 'diskRefusePercent' && current.diskRetention === 'all');
+    if (!canDelete) return record;
+    if (value === current[name as Name]) return null;
+    throw new MqError(
+      'BAD_REQUEST',
+      `this change of ${name} would apply to all brokers, and could delete their unconsumed messages; for one broker, change its configuration and restart it; for all, run "raftmq config set ${name} ${String(value)}"`,
+    );
+  }
+
   /** All settings, as `raftmq.admin.v1.Setting`. */
   *list(): Iterable<adminProto.Setting> {
     for (const name of NAMES) {
@@ -83,10 +116,15 @@ export class LiveSettings {
   }
 
   #take(name: string, text: string): void {
-    const value = this.#parse(name, text);
+    const value = text.startsWith(AT_LEAST)
+      ? Math.max(
+          Number(this.#parse(name, '')),
+          Number(this.#parse(name, text.slice(AT_LEAST.length))),
+        )
+      : this.#parse(name, text);
     const before = this.current[name as Name];
     if (text === '') this.#overridden.delete(name);
-    else this.#overridden.add(name);
+    else this.#overridden.set(name, text);
     if (value === before) return;
     this.#logger.info({ setting: name, before, value }, 'a setting changed');
     Object.assign(this.current, { [name]: value });

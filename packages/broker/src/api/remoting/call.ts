@@ -38,7 +38,7 @@ import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 /** The dependencies of the remoting handlers. */
 export interface RemotingServices extends ApiServices {
   readonly settings: BrokerSettings;
-  readonly live: Pick<LiveSettings, 'recordOf'>;
+  readonly live: Pick<LiveSettings, 'recordFromOneBroker'>;
   readonly messaging: MessagingService;
   readonly users: Users;
   readonly progress: ConsumerProgress;

@@ -12,11 +12,11 @@ import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { putToolOptions } from '../../leader/metadata/tool-options.js';
 import { type TopicConfig } from '../../messaging.js';
-import { requireNoMembers } from '../common/resource-checks.js';
 import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { putClusterWide, type Call, type Methods, type RemotingServices } from './call.js';
 import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
 import { requireKnownFields } from './request-fields.js';
+import { deleteGroup, deleteTopic } from './tool-deletions.js';
 import { brokerConfig, putSettings } from './tool-settings.js';
 import { applyTopicChange, topicChange, topicConfig } from './topic-config.js';
 
@@ -31,14 +31,7 @@ export const configMethods: Methods = {
       return SUCCESS;
     },
   },
-  DELETE_TOPIC_IN_BROKER: {
-    async atLeader({ messaging: { metadata }, probe }, { fields }) {
-      const name = fields.topic();
-      if (metadata.topic(name) !== null) await metadata.deleteTopic(name);
-      probe.keepTopics((topic) => topic !== name);
-      return SUCCESS;
-    },
-  },
+  DELETE_TOPIC_IN_BROKER: { atLeader: deleteTopic },
   GET_TOPIC_CONFIG: {
     atLeader: (services, call) => jsonResponse(topicConfig(services, namedTopic(services, call))),
   },
@@ -57,17 +50,7 @@ export const configMethods: Methods = {
       return SUCCESS;
     },
   },
-  DELETE_SUBSCRIPTIONGROUP: {
-    async atLeader({ messaging: { metadata }, members }, { fields }) {
-      const group = fields.group('groupName');
-      requireNoMembers(group, await members.find(group));
-      const exists = metadata.group(group) !== null;
-      if (!fields.boolean('cleanOffset', false)) {
-        if (exists) await metadata.deleteGroupConfig(group);
-      } else if (exists || metadata.hasRetainedOffsets(group)) await metadata.deleteGroup(group);
-      return SUCCESS;
-    },
-  },
+  DELETE_SUBSCRIPTIONGROUP: { atLeader: deleteGroup },
   GET_SUBSCRIPTIONGROUP_CONFIG: {
     atLeader(services, { fields }) {
       const group = services.messaging.metadata.group(fields.group('group'));

@@ -44,11 +44,16 @@ export async function putSettings(
   { request: { body } }: Call,
 ): Promise<FrameContent> {
   const shown = shownSettings(services);
+  const { version } = services.messaging.format;
+  const recordsOf = (name: string, text: string): [key: string, value: Buffer | null][] => {
+    const record = services.live.recordFromOneBroker(name, text, version);
+    return record === null ? [] : [record];
+  };
   const records = settingsIn(body).flatMap(({ name, value }) => {
     const rule = BROKER_KEYS.get(name);
-    if (rule === undefined) return [services.live.recordOf(name, value)];
+    if (rule === undefined) return recordsOf(name, value);
     if (rule.kind === 'setting' && LIVE_SETTINGS.some((live) => live === rule.setting))
-      return [services.live.recordOf(rule.setting, scaledValue(rule, value))];
+      return recordsOf(rule.setting, scaledValue(rule, value));
     if (shown[name] === value || (rule.kind === 'fixed' && acceptsValue(rule, value))) return [];
     const reason =
       rule.kind === 'unneeded'
