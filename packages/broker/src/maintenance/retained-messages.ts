@@ -1,5 +1,6 @@
 import { type Steps } from '@raftmq/base';
 import { isMirrorGroup, TRACE_TOPIC } from '@raftmq/protocol';
+import { liteOffsets } from '../leader/lite/lite-counts.js';
 import { type GroupQueue } from '../messaging.js';
 import { type GroupRow, type Tables, type TopicRow } from '../state/tables/tables.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
@@ -133,10 +134,7 @@ function* backlogs(
   }
 }
 
-/**
- * A lite topic is read by the groups that subscribe to it, to all, or have received from it.
- * @param keptFrom the first offset of a queue that is neither purged nor expired
- */
+/** @param keptFrom the first offset of a queue that is neither purged nor expired */
 function* liteBacklogs(
   tables: Tables,
   topic: string,
@@ -145,12 +143,7 @@ function* liteBacklogs(
 ): Iterable<Backlog> {
   const hasQueueReader = readers.some(({ deliveries }) => deliveries.readsQueues(topic));
   for (const lite of tables.lite.topicsOf(topic)) {
-    const offsets = new Map<string | null, number>(lite.subscribers.map(({ group }) => [group, 0]));
-    for (const { config, deliveries } of readers) {
-      const { committedOffset, open } = deliveries.progress(topic, lite.id);
-      if (config.liteWildcard === true || committedOffset + open > 0)
-        offsets.set(config.name, committedOffset);
-    }
+    const offsets: Map<string | null, number> = liteOffsets(lite, readers);
     if (offsets.size === 0 && !hasQueueReader) offsets.set(null, 0);
     for (const [group, committedOffset] of offsets) {
       const { offset } = lite.nextFrom(Math.max(committedOffset, keptFrom(lite.queueId)));

@@ -41,6 +41,10 @@ export interface RetentionLoopOptions {
   readonly oldestLimits?: () => RetentionLimits | Promise<RetentionLimits>;
   /** Whether files may be deleted for their age at this time. Default: always. */
   readonly isDue?: (wallMs: number) => boolean;
+  /** Awaited before the segment that ends at this position is deleted. */
+  readonly beforeDeletion?: (endPosition: number) => Promise<void>;
+  /** Called after each pass, whether or not it has deleted a segment. */
+  readonly afterPass?: () => void;
   /** False while the settings may be out of date. */
   readonly mayDelete: () => boolean;
   /** Tells the time of the group. */
@@ -145,6 +149,7 @@ export class RetentionLoop {
       this.#idleSinceMs = Infinity;
       try {
         if (!this.#closed) await this.#pass(isRequested);
+        if (!this.#closed) this.#options.afterPass?.();
         this.start();
       } catch (error) {
         this.#closed = true;
@@ -226,7 +231,11 @@ export class RetentionLoop {
       nowMonotonicMs: clock.monotonicMs(),
       keepFromIndex: this.#keepFromIndex(),
       earlyReason: plan?.reasonFor,
-      isNeeded: async (endPosition, livedMs) => !isForced && this.#isWaiting(endPosition, livedMs),
+      isNeeded: async (endPosition, livedMs) => {
+        if (!isForced && (await this.#isWaiting(endPosition, livedMs))) return true;
+        await this.#options.beforeDeletion?.(endPosition);
+        return false;
+      },
     });
     if (reason === 'unconsumed') space.noteLoss();
     return reason !== null;

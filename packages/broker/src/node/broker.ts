@@ -522,6 +522,7 @@ export class Broker {
       isLeader: () => driver.role.role === 'leader',
       space: diskRetention,
     });
+    const { unread } = this.#messaging.retention;
     const retention = new RetentionLoop({
       oldestLimits: () => (diskRetention.isOldestConsumed ? this.#settings : group.limits()),
       log,
@@ -534,6 +535,8 @@ export class Broker {
         findWaiting(state.tables, consumeQueues, endPosition, sinceMs),
       settings: this.#settings,
       isDue: (wallMs) => isRetentionDue(this.#settings, wallMs, disk.usedPercent),
+      beforeDeletion: (endPosition) => unread.beforeDeletion(endPosition),
+      afterPass: () => void unread.scan().catch(this.#options.onFatal),
       // Retention may have been made longer while this replica was away.
       mayDelete: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
       clock: this.#groupClock,

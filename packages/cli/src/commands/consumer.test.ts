@@ -33,7 +33,7 @@ jest.mock('../connection.js', () => {
       const [status] = await consumerGroups.describe(name);
       if (status === undefined) throw new MqError('CONSUMER_GROUP_NOT_FOUND', 'no such group');
       const queues = status.progress.map((one) => ({ brokerGroup: status.brokerGroup, ...one }));
-      return { queues, missing: [] };
+      return { queues, summary: { deletedUnread: [] }, missing: [] };
     },
     configs: async (name: string) => {
       const [status] = await consumerGroups.describe(name);

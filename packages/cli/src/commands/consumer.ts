@@ -11,6 +11,7 @@ import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import { printable } from '../message-text.js';
 import { amount, table, warnMissing } from '../output.js';
 import { timeOf } from '../times.js';
+import { deletedText } from './summary-options.js';
 
 /** `raftmq consumer progress`. */
 export const consumerProgressCommand: Command = {
@@ -23,16 +24,29 @@ export const consumerProgressCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const group = positionals[0]!;
     const topic = options.text('topic');
-    const { queues: all, missing } = await withAdmin(options, (admin) =>
-      admin.consumerGroups.inspect(group, { limit: 0 }),
-    );
+    const {
+      queues: all,
+      summary,
+      missing,
+    } = await withAdmin(options, (admin) => admin.consumerGroups.inspect(group, { limit: 0 }));
     warnMissing(output, missing);
     const queues = all.filter((entry) => topic === '' || entry.topic === topic);
+    const deletedUnread = summary.deletedUnread.filter(
+      (one) => topic === '' || one.topic === topic,
+    );
     const lag = queues.reduce((sum, queue) => sum + queue.lag, 0);
     const lagEstimated = queues.some((queue) => queue.lagEstimated);
     const inFlight = queues.reduce((sum, queue) => sum + queue.inFlight, 0);
     if (options.flag('json'))
-      return printJson(output, { group, lag, lagEstimated, inFlight, queues, missing });
+      return printJson(output, {
+        group,
+        lag,
+        lagEstimated,
+        inFlight,
+        deletedUnread,
+        queues,
+        missing,
+      });
     const rows = queues.map((queue) => [
       queue.brokerGroup,
       queue.topic,
@@ -44,6 +58,7 @@ export const consumerProgressCommand: Command = {
     ]);
     const heads = ['BROKER GROUP', 'TOPIC', 'QUEUE', 'COMMITTED', 'END', 'LAG', 'IN FLIGHT'];
     for (const line of table(heads, rows)) output.data(line);
+    for (const deleted of deletedUnread) output.data(deletedText(deleted));
     for (const line of refusals(queues)) output.data(line);
     output.data(`${group}: lag ${amount(lag, lagEstimated)}, in flight ${inFlight}`);
     return 0;

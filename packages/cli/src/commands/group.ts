@@ -9,6 +9,7 @@ import { amount, counted, table, warnMissing } from '../output.js';
 import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from './group-flags.js';
 import {
   delayCell,
+  deletedText,
   notePage,
   rateCell,
   summaryFlags,
@@ -218,6 +219,7 @@ export const groupDescribeCommand: Command = {
       `${counted(members, 'member')}, lag ${amount(lag, lagEstimated)}${lag === 0 ? '' : ` (${delayCell(lag, lagMs)})`}, ` +
         `${inFlight} in flight, ${retrying} retrying, ${counted(summary.deadLetters, 'dead letter')}`,
     );
+    for (const deleted of summary.deletedUnread) output.data(deletedText(deleted));
     output.data('');
     output.data(`${diagnosis.code}: ${printable(diagnosis.message)}`);
     if (diagnosis.remedy !== '') output.data(diagnosis.remedy);

@@ -1,7 +1,8 @@
 import { formatDuration } from '@raftmq/base';
-import { type SummaryOptions, type SummaryPage } from '@raftmq/client';
+import { type SummaryOptions, type SummaryPage, type ConsumerGroupSummary } from '@raftmq/client';
 import { type OptionTable, type ParsedOptions } from '../command.js';
-import { type Output, warnMissing } from '../output.js';
+import { timeText } from '../message-text.js';
+import { counted, type Output, warnMissing } from '../output.js';
 
 /** The flags that filter, sort and page a list. */
 export function summaryFlags(sorts: readonly string[]): OptionTable {
@@ -49,4 +50,13 @@ export function rateCell(perSecond: number): number {
 export function delayCell(lag: number, lagMs: number | null): string {
   if (lag === 0) return '-';
   return lagMs === null ? '?' : formatDuration(lagMs);
+}
+
+/** One line about the unread messages that a consumer group has lost in a topic. */
+export function deletedText({
+  topic,
+  count,
+  lastAtMs,
+}: ConsumerGroupSummary['deletedUnread'][number]): string {
+  return `retention deleted ${counted(count, 'unread message')} of topic ${topic}, most recently at ${timeText(lastAtMs)}`;
 }

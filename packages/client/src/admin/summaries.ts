@@ -239,10 +239,19 @@ export function mergeGroup(
     retrying: totalOf(subscriptions, 'retrying'),
     members,
     deadLetters: totalOf(rows, 'deadLetters'),
+    deletedUnread: mergeDeleted(rows.flatMap((row) => row.deletedUnread)),
     inRate: totalOf(subscriptions, 'inRate'),
     outRate: totalOf(subscriptions, 'outRate'),
     diagnosis: diagnoseGroup(facts),
   };
+}
+
+function mergeDeleted(rows: readonly adminProto.DeletedUnread[]): adminProto.DeletedUnread[] {
+  return [...new Set(rows.map(({ topic }) => topic))].sort().map((topic) => {
+    const own = rows.filter((row) => row.topic === topic);
+    const lastAtMs = Math.max(...own.map((row) => row.lastAtMs));
+    return { topic, count: totalOf(own, 'count'), lastAtMs };
+  });
 }
 
 function mergeSubscription(shares: readonly Share<adminProto.SubscriptionSummary>[]): Subscription {

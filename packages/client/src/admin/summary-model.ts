@@ -164,6 +164,15 @@ export interface ConsumerGroupSummary extends Pick<
   readonly members: number;
   /** The number of dead letters that were not resent. */
   readonly deadLetters: number;
+  /** The topics in which retention has deleted messages before the group acknowledged them. */
+  readonly deletedUnread: readonly {
+    /** The name of the topic. */
+    readonly topic: string;
+    /** The number of messages since the group was created. Its filter is not applied. */
+    readonly count: number;
+    /** When the last of them were deleted, in Unix milliseconds. */
+    readonly lastAtMs: number;
+  }[];
   /** Messages sent to its topics per second. */
   readonly inRate: number;
   /** Messages delivered to it per second, including retries. */

@@ -20,6 +20,7 @@ export const FINDING_PARAMETERS = {
   'disk-hanging': ['seconds'],
   'replica-disk-full': ['nodeIds'],
   'unconsumed-deleted': ['topics'],
+  'deleted-unread': ['group', 'topic', 'count', 'time'],
   'state-damaged': ['reason'],
   rebuilding: ['store'],
   'damage-resolved': ['store', 'time'],

@@ -287,6 +287,12 @@ export declare namespace adminProto {
     readonly name: string;
     /** Permits deleting the last enabled Super user. */ readonly force: boolean;
   }
+  /** The messages of a topic that retention deleted before the group acknowledged them. */
+  interface DeletedUnread {
+    readonly topic: string;
+    readonly count: number;
+    /** When the last of them were counted, in Unix milliseconds. */ readonly lastAtMs: number;
+  }
   interface DescribeQueuesRequest {
     /** Empty = all topics. */ readonly topic: string;
     /** Includes the consumer groups and their offsets. */ readonly withOffsets: boolean;
@@ -418,6 +424,7 @@ export declare namespace adminProto {
     /** Dead letters that were not resent. */ readonly deadLetters: number;
     /** A topic to which the members subscribe differently; empty = none. */ readonly conflictTopic: string;
     readonly topics: readonly SubscriptionSummary[];
+    readonly deletedUnread: readonly DeletedUnread[];
   }
   interface InspectGroupRequest {
     readonly group: string;

@@ -2,6 +2,7 @@ import { SUPER_USER, onCluster } from '@raftmq/auth';
 import { MqError, measureProcess, errorText, type DebugInfo } from '@raftmq/base';
 import { NAMESRV_SERVICE } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
+import { unreadFindings } from '../../maintenance/unread-findings.js';
 import { operations } from './operation.js';
 
 const MEASURE_MS_MAX = 10_000;
@@ -13,13 +14,19 @@ export const BROKER_OPERATIONS = operations({
     permission: () => [onCluster('Get')],
     isDiagnostic: true,
     audit: null,
-    handle: async ({ findings, faults, facts, driver, groupClock }) => ({
-      findings: await findings(),
-      notices: faults.notices(),
-      leaderChanges: driver.leaderChanges,
-      facts: facts(),
-      nowMs: Math.round(groupClock.wallMs()),
-    }),
+    handle: async ({ findings, faults, facts, driver, groupClock, messaging, state }) => {
+      const unread = (kind: 'findings' | 'notices'): ReturnType<typeof unreadFindings> =>
+        messaging.role.writable
+          ? unreadFindings(state.tables.deletedUnread, groupClock.wallMs(), kind)
+          : [];
+      return {
+        findings: [...(await findings()), ...unread('findings')],
+        notices: [...faults.notices(), ...unread('notices')],
+        leaderChanges: driver.leaderChanges,
+        facts: facts(),
+        nowMs: Math.round(groupClock.wallMs()),
+      };
+    },
   },
   GetStats: {
     runsOn: 'leader',

@@ -1,5 +1,12 @@
 import { setImmediate } from 'node:timers/promises';
-import { runYielding, type Steps, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
+import {
+  runYielding,
+  type Steps,
+  counter,
+  gauge,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
@@ -239,6 +246,18 @@ export class ConsumerProgress {
               value: messages,
             }),
           ),
+        ['consumer_group', 'topic'],
+      ),
+      counter(
+        'raftmq_consumer_deleted_unread_messages_total',
+        'Messages that retention deleted before a consumer group acknowledged them; reported by the leader, and kept across restarts.',
+        () =>
+          (this.#messaging.role.writable ? [...this.source.tables.deletedUnread.all()] : [])
+            .slice(0, LAG_ROWS_MAX)
+            .map(([group, { topic, count }]) => ({
+              labels: { consumer_group: group, topic },
+              value: count,
+            })),
         ['consumer_group', 'topic'],
       ),
     ]);

@@ -2,6 +2,22 @@ import { type Steps } from '@raftmq/base';
 import { javaStringHashCode } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
+import { type GroupRow } from '../../state/tables/tables.js';
+
+/**
+ * The consumer offsets in a lite topic, by group. It is read by the groups that subscribe to it or
+ * to all lite topics, and by those that have received from it.
+ * @param readers the groups that have read its parent
+ */
+export function liteOffsets(lite: LiteTopicRow, readers: readonly GroupRow[]): Map<string, number> {
+  const offsets = new Map(lite.subscribers.map(({ group }) => [group, 0]));
+  for (const { config, deliveries } of readers) {
+    const { committedOffset, open } = deliveries.progress(lite.topic, lite.id);
+    if (config.liteWildcard === true || committedOffset + open > 0)
+      offsets.set(config.name, committedOffset);
+  }
+  return offsets;
+}
 
 /** The stored messages of a lite topic from an offset of its parent's queue on. */
 export interface LiteCount {
@@ -28,11 +44,13 @@ const CHUNK = 1_024;
  * Counts messages with one scan of each queue of the parent, however many lite topics there are.
  * Lite topics of one queue whose names have the same hash count each other's messages.
  * @param starts lite topics of one parent, each with the offset to count from; null is skipped
+ * @param endOffsets where to stop, by queue id of the parent
  * @returns a count for each start before the end of its lite topic
  */
 export function* countLiteMessages(
   queues: QueueReader,
   starts: Iterable<readonly [LiteTopicRow, number] | null>,
+  endOffsets: readonly number[] = [],
 ): Steps<LiteCount[]> {
   const counts: LiteCount[] = [];
   const scans = new Map<number, Scan>();
@@ -46,7 +64,7 @@ export function* countLiteMessages(
     const scan: Scan = scans.get(lite.queueId) ?? { from: Infinity, end: 0, byHash: new Map() };
     scans.set(lite.queueId, scan);
     scan.from = Math.min(scan.from, fromOffset);
-    scan.end = Math.max(scan.end, lite.endOffset);
+    scan.end = Math.min(Math.max(scan.end, lite.endOffset), endOffsets[lite.queueId] ?? Infinity);
     const hash = javaStringHashCode(lite.name);
     scan.byHash.set(hash, [...(scan.byHash.get(hash) ?? []), count]);
   }

@@ -81,9 +81,7 @@ export class TopicsAndGroups implements Metadata {
 
   /** The groups that have read a topic. */
   readersOf(topic: string): string[] {
-    return [...this.#options.tables.groups].flatMap(([name, { deliveries }]) =>
-      deliveries.has(topic) ? [name] : [],
-    );
+    return this.#options.tables.readersOf(topic).map(({ config }) => config.name);
   }
 
   clusterTopic(name: string): ClusterTopic | null {
@@ -245,7 +243,7 @@ export class TopicsAndGroups implements Metadata {
     const { tables, consumeQueues } = this.#options;
     const end = queues[queueId]?.endOffset ?? 0;
     if (consumeQueues.minOffset(name, queueId) >= end) return true;
-    const readers = [...tables.groups.values()].filter(({ deliveries }) => deliveries.has(name));
+    const readers = tables.readersOf(name);
     const isDone = readers.every(
       ({ deliveries }) => deliveries.progress(name, queueId).committedOffset >= end,
     );

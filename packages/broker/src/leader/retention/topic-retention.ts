@@ -11,6 +11,7 @@
 import {
   type Clock,
   errorText,
+  isMqError,
   runYielding,
   LogRateLimiter,
   type Logger,
@@ -18,6 +19,7 @@ import {
   type Steps,
 } from '@raftmq/base';
 import { noTopic, storedStoreTimestampMs } from '@raftmq/protocol';
+import { type Command } from '../../state/commands/index.js';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -29,6 +31,7 @@ import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { checkLimits, encodeLimits, limitsOf, type TopicLimits } from './topic-limits.js';
 import { TopicSizes } from './topic-sizes.js';
+import { UnreadCounter } from './unread-counter.js';
 
 interface TopicRetentionOptions {
   readonly tables: Tables;
@@ -59,6 +62,7 @@ const QUEUES_PER_TURN = 4;
  * its oldest message expires, so idle topics cost nothing. One topic is checked at a time.
  */
 export class TopicRetention {
+  readonly unread: UnreadCounter;
   readonly #options: TopicRetentionOptions;
   readonly #sizes: TopicSizes;
   readonly #pause: () => Promise<void>;
@@ -70,6 +74,7 @@ export class TopicRetention {
 
   constructor(options: TopicRetentionOptions) {
     this.#options = options;
+    this.unread = new UnreadCounter(options);
     this.#sizes = new TopicSizes(options.consumeQueues);
     this.#pause = pauseOn(options.clock);
     this.#alarm = new Alarm(options.clock, ({ name }) => {
@@ -81,6 +86,7 @@ export class TopicRetention {
 
   /** Called when leadership begins. */
   start(): void {
+    this.unread.start();
     void runYielding(this.#watchAll(), this.#pause);
   }
 
@@ -191,9 +197,10 @@ export class TopicRetention {
             this.#sizes.startsWithin(topic, byAge.starts, retentionBytes),
             this.#pause,
           );
+    const counting = await this.unread.commandsFor(topic, starts);
     // The limits changed in the meantime, which has scheduled another check.
     if (tables.metadata.row(`retention/${name}`) !== record) return;
-    await this.#trim(topic, starts);
+    await this.#trim(topic, starts, counting);
     const leftMs = byAge.oldestMs + retentionMs - clock.wallMs();
     if (leftMs < Infinity)
       this.#checkWithin(name, Math.min(Math.max(leftMs + 1, INTERVAL_MS), SLEEP_MAX_MS));
@@ -230,19 +237,28 @@ export class TopicRetention {
       .reduce((total, start, id) => total + Math.max(0, (starts[id] ?? 0) - start), 0);
   }
 
-  async #trim(topic: TopicRow, startOffsets: readonly number[]): Promise<number> {
+  /** @param first commands that precede the trim in its entry */
+  async #trim(
+    topic: TopicRow,
+    startOffsets: readonly number[],
+    first: readonly Command[] = [],
+  ): Promise<number> {
     const { proposer, probe } = this.#options;
     // Also trim messages that this replica's log has already deleted: another replica may have
     // them.
     if (startOffsets.every((offset, id) => offset <= (topic.queues[id]?.startOffset ?? 0)))
       return 0;
     const messages = this.#countBelow(topic, startOffsets);
-    await proposer.command({
+    const trim: Command = {
       kind: 'trim-topic',
       topic: topic.config.name,
       topicEpoch: topic.epoch,
       startOffsets,
-    });
+    };
+    const result = (await proposer.propose([...first, trim].map((command) => ({ command })))).at(
+      -1,
+    );
+    if (isMqError(result)) throw result;
     probe.messagesTrimmed += messages;
     return messages;
   }

@@ -123,6 +123,13 @@ const commands: readonly Command[] = [
       { queueId: 9, offset: 300 },
     ],
   },
+  {
+    kind: 'count-unread',
+    topic: 'T',
+    topicEpoch: 4,
+    places: [{ queueId: 1, offset: 2 ** 40 }],
+    liteCounts: [{ group: 'g', count: 3 }],
+  },
   { kind: 'trim-topic', topic: 'T', topicEpoch: 4, startOffsets: [0, 2 ** 40] },
   { kind: 'set-format', version: 2 },
   { kind: 'mark-resent', topic: '%DLQ%g', topicEpoch: 4, offset: 300, toTopic: 'T' },

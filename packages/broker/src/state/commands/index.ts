@@ -79,6 +79,7 @@ import {
   type ResumeHalves,
 } from './transactions.js';
 import { trimTopicKind, type TrimTopic } from './trim.js';
+import { countUnreadKind, type CountUnread } from './unread.js';
 
 export { type ApplyContext } from './command-kind.js';
 export { type PutTimer } from './timers.js';
@@ -97,6 +98,7 @@ export type Command =
   | PutTopic
   | DeleteTopic
   | TrimTopic
+  | CountUnread
   | PutGroup
   | DeleteGroup
   | SetClusterSecret
@@ -137,6 +139,7 @@ const kinds: Kinds = {
   'put-topic': putTopicKind,
   'delete-topic': deleteTopicKind,
   'trim-topic': trimTopicKind,
+  'count-unread': countUnreadKind,
   'put-group': putGroupKind,
   'delete-group': deleteGroupKind,
   'set-cluster-secret': setClusterSecretKind,

@@ -24,6 +24,7 @@ import { openRow } from '../common/row-format.js';
 import { RetainedOffsetsRow } from './retained-offsets.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
 import { TimersRow, type TimerEffects } from './timers-row.js';
+import { UnreadTable } from './unread-table.js';
 import { UnsavedRows } from './unsaved-rows.js';
 
 export { type DeliveryRow } from '../deliveries/group-deliveries.js';
@@ -86,6 +87,7 @@ export class Tables {
   readonly lite: LiteTable;
   /** Transactional messages that wait for a decision. */
   readonly halves: HalfTable;
+  readonly deletedUnread: UnreadTable;
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
   appliedAtMs = 0;
   readonly unsaved = new UnsavedRows();
@@ -110,6 +112,7 @@ export class Tables {
       dropped: (row) => this.#drop(row),
     };
     this.metadata = new MetadataTable(tracker);
+    this.deletedUnread = new UnreadTable(tracker);
     this.lite = new LiteTable({ ...tracker, touched: (row) => this.touched(row) });
     this.halves = new HalfTable({
       cold: this.cold,
@@ -224,6 +227,7 @@ export class Tables {
       if (retained.topics.size > 0) this.changed(retained);
       else this.takeRetainedOffsets(retained.group);
     }
+    this.deletedUnread.dropTopic(row.config.name);
     this.lite.dropParent(row.config.name);
     this.halves.removeTopic(row.config.name);
   }
@@ -240,6 +244,7 @@ export class Tables {
     this.#groupsDeleted.push(row.config.name);
     this.#drop(row);
     for (const key of row.deliveries.drop()) this.#drop({ key });
+    this.deletedUnread.dropGroup(row.config.name);
     this.lite.dropGroup(row.config.name);
   }
 
@@ -294,6 +299,11 @@ export class Tables {
     return row?.deliveries.get(topic, queueId, row.config.fifo);
   }
 
+  /** The groups that have read a topic. */
+  readersOf(topic: string): GroupRow[] {
+    return [...this.groups.values()].filter(({ deliveries }) => deliveries.has(topic));
+  }
+
   /** Returns the delivery row, creating it if necessary. */
   openDelivery(group: GroupRow, topic: string, queueId: number): DeliveryRow {
     const { row, created } = group.deliveries.open(topic, queueId, group.config.fifo);
@@ -326,6 +336,7 @@ export class Tables {
       yield* group.deliveries.saved(group.config.fifo);
     }
     yield* this.retainedOffsets.values();
+    yield* this.deletedUnread.rows();
     yield* this.metadata.rows();
     yield* this.lite.rows();
     yield this.halves.numbers;
@@ -391,6 +402,7 @@ export class Tables {
     else if (this.lite.load(key, row)) return;
     else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);
     else if (table === 'half') this.halves.load(key, Number(name), row);
+    else if (table === 'unread' || table === 'counted') this.deletedUnread.load(table, name, row);
     else if (table === 'retained')
       this.retainedOffsets.set(name, RetainedOffsetsRow.decode(name, row));
     else if (table === 'topic') {

@@ -76,6 +76,7 @@ export function GroupPage(): ReactNode {
             <PartialResult unavailable={detail.missing} />
             <Diagnosis {...detail} />
             <Conflicts {...detail} />
+            <DeletedUnread {...detail} />
             <Figures {...detail} />
             <Details {...detail} />
           </>
@@ -170,6 +171,29 @@ function Conflicts({ conflicts }: GroupDetail): ReactNode {
             header: t('members'),
             numeric: true,
             cell: (row) => <Count value={row.clientCount} />,
+          },
+        ]}
+      />
+    </Panel>
+  );
+}
+
+function DeletedUnread({ summary: { deletedUnread } }: GroupDetail): ReactNode {
+  if (deletedUnread.length === 0) return null;
+  return (
+    <Panel title={t('deletedUnread')} flush>
+      <DataTable
+        label={t('deletedUnread')}
+        rows={deletedUnread}
+        rowId={(row) => row.topic}
+        columns={[
+          { id: 'topic', header: common('topic'), cell: (row) => <TopicLink name={row.topic} /> },
+          { id: 'last', header: t('lastDeleted'), cell: (row) => <Time ms={row.lastAtMs} /> },
+          {
+            id: 'count',
+            header: t('deletedCount'),
+            numeric: true,
+            cell: (row) => <Count value={row.count} />,
           },
         ]}
       />

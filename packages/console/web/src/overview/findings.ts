@@ -63,6 +63,10 @@ const PROBLEMS: Texts = {
     'Sends are refused, because the disk of replica {{nodeIds}} is full.',
     '副本 {{nodeIds}} 的磁盘已满，发送请求被拒绝。',
   ],
+  'deleted-unread': [
+    'Retention has deleted messages of {{topic}} that consumer group {{group}} had not read: {{count}} in total, most recently at {{time}}.',
+    '保留策略删除了 {{topic}} 中消费者分组 {{group}} 尚未消费的消息：共 {{count}} 条，最近一次在 {{time}}。',
+  ],
   'unconsumed-deleted': [
     'Unconsumed messages of {{topics}} were deleted in the last hour to free disk space.',
     '最近一小时内，为释放磁盘空间删除了 {{topics}} 中未消费的消息。',
@@ -257,6 +261,10 @@ const REMEDIES: Texts = {
     '请检查存储卷和内核日志，或替换该副本。在此期间不要停止其他副本。',
   ],
   'replica-disk-full': ['Enlarge that disk, or free space on it.', '请扩容该磁盘，或释放其空间。'],
+  'deleted-unread': [
+    'Start or speed up its consumers, raise the retention, or delete the group if it is unused.',
+    '请启动消费者或加快消费、放宽保留限制；如果该分组已不再使用，请将其删除。',
+  ],
   'unconsumed-deleted': [
     'Speed up the consumers, or enlarge the disk. To refuse sends instead, set diskRetention to consumed.',
     '请加快消费或扩容磁盘。如需改为拒绝发送，请将 diskRetention 设为 consumed。',
@@ -428,6 +436,7 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
 /** The page on which a finding can be examined or resolved. */
 export function findingLink({ code, parameters }: Finding): PageLink {
   if (code === 'transactions-parked') return links.transactions({ state: 'parked' });
+  if (code === 'deleted-unread' && parameters['group']) return links.group(parameters['group']);
   if (code === 'disk-held' && parameters['topic']) return links.topic(parameters['topic']);
   if ((code === 'subscriptions-differ' || code === 'consumer-stuck') && parameters['group'])
     return links.group(parameters['group']);

@@ -255,6 +255,7 @@ export class GroupSummaries {
       group: groupToWire(group.config),
       clientIds: [...new Set(pass.members.get(name)?.map(({ clientId }) => clientId))],
       deadLetters: letters === undefined ? 0 : end! - from! - letters.resent.countFrom(from!),
+      deletedUnread: progress.tables.deletedUnread.of(name),
       conflictTopic: subscriptions.conflicts(name)[0]?.topic ?? '',
       topics,
     };
