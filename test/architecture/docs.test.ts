@@ -6,8 +6,6 @@ import { isDead, linksOf, markdownFiles, readPage } from './pages.js';
 import { root } from './sources.js';
 import { readRepository } from './tiers.js';
 
-const GUARANTEES = 'docs/concepts/guarantees.md';
-
 test('no page has a link to a missing file or heading', () => {
   const dead = markdownFiles().flatMap((page) =>
     linksOf(page)
@@ -33,28 +31,6 @@ test('the pages that comments, scripts and deployment files name exist', () => {
       .map(([page]) => `${file}: ${page}`),
   );
   expect(dead).toEqual([]);
-});
-
-test('each guarantee names an existing test for each protocol, or says that it does not apply', () => {
-  const rows = readPage(GUARANTEES)
-    .split('## Tests')[1]!
-    .split('\n')
-    .filter((line) => line.startsWith('| '))
-    .slice(1);
-  const guarantees = [...readPage(GUARANTEES).matchAll(/\*\*(G\d+)\b/g)].map(([, id]) => id);
-  expect(rows.map((row) => row.split(' ')[1])).toEqual(guarantees);
-  const wrong = rows.flatMap((row) => {
-    const [id, ...cells] = row.split(' | ');
-    expect(cells).toHaveLength(2);
-    return cells.flatMap((cell) => {
-      const links = linksOf(GUARANTEES, cell).filter(({ path }) => !path.endsWith('.md'));
-      if (links.length === 0) return cell.startsWith('Not ') ? [] : [`${id}: no test`];
-      return links
-        .filter(({ text, path }) => text === '' || !readPage(path).includes(text))
-        .map(({ text, path }) => `${id}: "${text}" is not in ${path}`);
-    });
-  });
-  expect(wrong).toEqual([]);
 });
 
 test.each(markdownFiles('docs/zh'))('%s has as many sections as its English original', (page) => {

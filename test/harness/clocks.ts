@@ -16,3 +16,17 @@ export function shiftedClock(): Clock & { aheadMs: number } {
   };
   return clock;
 }
+
+/**
+ * The clock of a machine that was suspended for `suspendedMs`. Delays and leases end, but the
+ * monotonic time does not move, so no replica or client times out.
+ */
+export function suspendedClock(): Clock & { suspendedMs: number } {
+  const clock = {
+    ...systemClock,
+    suspendedMs: 0,
+    wallMs: (): number => systemClock.wallMs() + clock.suspendedMs,
+    sleptMs: (): number => clock.suspendedMs,
+  };
+  return clock;
+}

@@ -11,7 +11,7 @@ import { pullFields, sendFields, type TestRemotingClient } from './remoting-clie
 export const PROTOCOLS = ['gRPC', 'remoting'] as const;
 export type Protocol = (typeof PROTOCOLS)[number];
 
-interface TestMessage extends Pick<
+export interface TestMessage extends Pick<
   MessageInput,
   'tag' | 'messageGroup' | 'liteTopic' | 'priority'
 > {
@@ -85,14 +85,15 @@ function grpcClient(cluster: Cluster): MessagingClient {
 }
 
 /** The values of `sysFlag` and `commitOrRollback`. */
-const transactionFlag = { PREPARED: 4, COMMIT: 8, ROLLBACK: 12 };
-const PULL_RESULTS: readonly number[] = [
+export const transactionFlag = { PREPARED: 4, COMMIT: 8, ROLLBACK: 12 };
+export const PULL_RESULTS: readonly number[] = [
   responseCode.SUCCESS,
   responseCode.PULL_NOT_FOUND,
   responseCode.PULL_RETRY_IMMEDIATELY,
 ];
 
-function propertiesOf(message: TestMessage): Record<string, string> {
+/** The system properties of a remoting send, with a new message ID. */
+export function propertiesOf(message: TestMessage): Record<string, string> {
   const properties = Object.entries({
     [propertyName.UNIQ_KEY]: randomBytes(16).toString('hex').toUpperCase(),
     [propertyName.TAGS]: message.tag,

@@ -3,14 +3,14 @@ import { beforeAll, describe } from '@jest/globals';
 import { startCluster, type Cluster, type ClusterOptions } from './cluster.js';
 import { messagingClient, PROTOCOLS, type MessagingClient, type Protocol } from './messaging.js';
 
-const TOPOLOGIES = {
+export const TOPOLOGIES = {
   'a single broker': {},
   'three replicas': { replicas: 3 },
   'two broker groups': { groups: 2 },
   'a pair': { pair: 'SYNC_MASTER' },
 } as const satisfies Record<string, ClusterOptions>;
 
-type Topology = keyof typeof TOPOLOGIES;
+export type Topology = keyof typeof TOPOLOGIES;
 
 /** Each list defaults to all values. */
 interface Matrix {

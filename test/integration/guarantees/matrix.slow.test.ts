@@ -1,0 +1,4 @@
+import { pairwiseCells } from './cells.js';
+import { describeCells } from './matrix.js';
+
+describeCells(pairwiseCells());
