@@ -108,7 +108,6 @@ const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<MqError['code']>([
   'HA_NOT_AVAILABLE',
   'REQUEST_TIMEOUT',
   'NOT_IMPLEMENTED',
-  'UNSUPPORTED',
 ]);
 
 /** Discovers the broker groups and calls the admin service, with failover between replicas. */

@@ -301,6 +301,14 @@ describe('AdminClient', () => {
     });
   });
 
+  test('a broker group that refuses an unsupported request is not reported as unavailable', async () => {
+    cluster.result = { code: 50500, message: 'not for this topic' };
+    await expect(admin.topics.list()).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      message: 'not for this topic',
+    });
+  });
+
   test('knows the groups that may be named', async () => {
     await expect(admin.brokerGroups.transferLeadership('broker-x')).rejects.toThrow(
       'known are broker-a',
