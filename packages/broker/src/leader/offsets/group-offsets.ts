@@ -118,6 +118,8 @@ export class GroupOffsets {
     const epoch = this.#epoch(group, row);
     const { deliveries } = this.#options.tables.groups.get(group)!;
     if (row.config.type === 'LITE' && !deliveries.readsQueues(topic)) {
+      // Other broker groups may own all the lite topics, so that no group has an offset here.
+      if (row.queues.every((queue) => (queue?.endOffset ?? 0) === 0)) return [];
       throw new MqError(
         'UNSUPPORTED',
         `topic ${topic} is of type LITE, and the offsets of lite topics cannot be reset; unsubscribe and subscribe again with an offset option`,
