@@ -82,6 +82,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     ...options,
   });
   service.metadata.holdBack(() => sync.refusal());
+  service.metadata.spread = (records) => sync.spread(records);
   const member = { fixture, sync, responses: true };
   members.set(`${name}:1`, member);
   if (!registered.includes(name)) registered.push(name);
@@ -245,3 +246,21 @@ test.each([false, true])(
     expect(await a.fixture.receive({ topic: 'orders' })).toMatchObject([{ body: 'new' }]);
   },
 );
+
+test('the deletion of a topic at one broker group does not delete its successor at another', async () => {
+  const [a, b] = [await start('a'), await start('b')];
+  const [atA, atB] = [a.fixture.service.metadata, b.fixture.service.metadata];
+  await until(() => joined(a) && joined(b));
+  await atA.putTopic(orders);
+  await until(() => topicAt(b) !== null);
+  // No round runs from here on, so the versions of a get ahead of those of b.
+  for (const name of ['x', 'y', 'z']) await atA.putTopic({ ...orders, name });
+  await Promise.all([atA.deleteTopic('orders'), atB.deleteTopic('orders')]);
+  await atB.putTopic(orders);
+  await b.fixture.publish(testMessage('new'), 'orders');
+  const created = b.fixture.state.tables.topics.get('orders')!.epoch;
+  await atA.putTopic(orders);
+  const { exchanges } = b.sync.probe;
+  await until(() => atB.topic('z') !== null && b.sync.probe.exchanges > exchanges);
+  expect(b.fixture.state.tables.topics.get('orders')?.epoch).toBe(created);
+});

@@ -10,7 +10,7 @@ import {
   type TopicScope,
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
-import { retainsOffsets } from '../../state/tables/metadata-table.js';
+import { retainsOffsets, type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { newRecord } from '../placement/placement-records.js';
@@ -41,6 +41,8 @@ export class TopicsAndGroups implements Metadata {
   readonly topicLimit: TopicLimit;
   /** Resolves when the NameServers' routes show the current topics. Never rejects. */
   routesUpdated = (): Promise<void> => Promise.resolve();
+  /** Sends committed records to the other broker groups that are reachable. */
+  spread = (_records: readonly MetadataRecord[]): Promise<unknown> => Promise.resolve();
   readonly #options: TopicsAndGroupsOptions;
   #refusal: () => MqError | null = () => null;
   /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
@@ -281,6 +283,13 @@ export class TopicsAndGroups implements Metadata {
     if (tables.metadata.value(key) !== null)
       commands.push({ kind: 'merge-metadata', records, forgotten: 0 });
     await proposer.propose(commands.map((command) => ({ command })));
+    // A broker group that reuses the name before it has these tombstones can choose a lower version.
+    // They would then delete the new topic or group there, with its messages.
+    const owned = kind === 'group' ? topicsOfGroup(name) : [];
+    const tombstones = [`${kind}/${name}`, key, ...owned.map((topic) => `topic/${topic}`)]
+      .flatMap((deleted) => tables.metadata.row(deleted)?.record ?? [])
+      .filter(({ value }) => value === null);
+    if (tombstones.length > 0) await this.spread(tombstones);
   }
 
   #requireWritable(): void {
