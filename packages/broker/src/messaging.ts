@@ -116,6 +116,19 @@ export interface PullRequest extends GroupQueue {
   readonly isOrdered?: true;
   /** What a follower has already read for this pull. If the leader agrees, it reads nothing. */
   readonly followerRead?: FollowerRead | undefined;
+  /** Set if the caller shares its group's queues, and so must not skip other members' messages. */
+  readonly member?: PullMember | undefined;
+}
+
+/** A remoting consumer that does not broadcast. */
+export interface PullMember {
+  /** '' until its heartbeat. */
+  readonly clientId: string;
+  readonly isPush: boolean;
+  /** The client's own filter is not known yet. It applies that filter to the response. */
+  readonly isFilterAssumed: boolean;
+  /** Whether it consumes each queue in order; null if unknown. */
+  isOrderly: boolean | null;
 }
 
 /** The messages that a follower has read from its own disk, from the offset of the pull on. */
@@ -272,6 +285,8 @@ export interface ReceiveRequest {
   readonly isOrdinary?: boolean;
   /** The queues whose backlog a group skips if it is new to the topic and has no start position. */
   readonly startsAtEnd?: ((queueId: number) => boolean) | undefined;
+  /** The client id of a remoting consumer, whose `clientId` names its connection. */
+  readonly memberId?: string;
   /** The caller's SDK processes a batch sequentially, even if it spans several lite topics. */
   readonly isSequential?: boolean;
   /** Aborted when the caller disconnects; no messages are leased to it then. */

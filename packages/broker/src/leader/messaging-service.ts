@@ -8,6 +8,7 @@
  * - transactions/: half messages and the transaction check
  * - dead-letters/: the dead-letter queue
  * - offsets/: consumer offsets
+ * - subscriptions/: consumer groups whose members subscribe differently
  * - retention/: per-topic retention and purge
  * - metadata/: topics and consumer groups
  * - placement/, reassignment/: FIFO message groups across broker groups
@@ -60,6 +61,8 @@ import { Receiver } from './receive/receiver.js';
 import { LeaseRenewer } from './receive/lease-renewer.js';
 import { TopicRetention } from './retention/topic-retention.js';
 import { TrimmedQueues } from '../state/trimmed-queues.js';
+import { Overlaps } from './subscriptions/overlaps.js';
+import { SubscriptionWatch } from './subscriptions/subscription-watch.js';
 import { Sends } from './send/sends.js';
 import { FenceManager } from './reassignment/fence-manager.js';
 import { GroupReassignment } from './reassignment/group-reassignment.js';
@@ -85,6 +88,8 @@ export interface MessagingServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: MessagingServiceSettings;
+  /** The limit on members whose subscriptions are tracked; none when left out. */
+  readonly maxClients?: number;
   /** Defaults when left out. */
   readonly timerSettings?: Partial<TimerSettings>;
   /** Name of the broker group; part of every receipt handle. */
@@ -126,6 +131,9 @@ export class MessagingService implements Messaging, StateListener {
   /** The only service that also runs on followers. */
   readonly replicaReads: ReplicaReads;
   readonly shares: QueueShares;
+  /** Followers also track the members that are connected to them. */
+  readonly subscriptions: SubscriptionWatch;
+  readonly overlaps: Overlaps;
   readonly lite: LiteService;
   readonly failedCopies: FailedCopies;
   /** Lists and resends dead letters for operators. */
@@ -207,6 +215,17 @@ export class MessagingService implements Messaging, StateListener {
     const copies = (this.failedCopies = new FailedCopies(shared));
     const deadLetters = new DeadLetters({ ...shared, copies, consumeQueues: queues });
     const groupOffsets = new GroupOffsets({ ...shared, consumeQueues, cursors });
+    const { maxClients = Infinity } = options;
+    const expiryMs = settings.clientExpiryMs;
+    this.subscriptions = new SubscriptionWatch({ clock, logger, maxClients, expiryMs });
+    const overlaps = (this.overlaps = new Overlaps({
+      ...moving,
+      copies,
+      groupOffsets,
+      watch: this.subscriptions,
+      endPolls: (group) => polls.timeOutGroup(group),
+      rebalance: (group) => shares.notifyChange(group),
+    }));
     this.#state = state;
     this.#offsets = offsets;
     this.metadata = names;
@@ -267,6 +286,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#receiver = new Receiver({
       ...shared,
       shares,
+      overlaps,
       consumeQueues: queues,
       deadLetters,
       secret,
@@ -288,7 +308,8 @@ export class MessagingService implements Messaging, StateListener {
       leadership,
       secret,
       receiver: this.#receiver,
-      puller: new Puller({ ...shared, consumeQueues, polls }),
+      puller: new Puller({ ...shared, consumeQueues, polls, overlaps }),
+      subscriptions: this.subscriptions,
       shares,
       retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
       groupOffsets,
@@ -315,6 +336,7 @@ export class MessagingService implements Messaging, StateListener {
         ...shared,
         consumeQueues,
         polls,
+        overlaps,
         // The leader counts the messages.
         probe: createMessagingProbe(),
         refusal: () => null,
@@ -382,6 +404,7 @@ export class MessagingService implements Messaging, StateListener {
       this.retention.start();
       this.transactions.start();
       this.#secret.start();
+      this.overlaps.start();
       this.fences.start();
       this.moves.start();
       this.#cursors.start();
@@ -398,6 +421,7 @@ export class MessagingService implements Messaging, StateListener {
     for (const group of effects.groupsDeleted) {
       this.#receiver.forgetGroup(group);
       this.shares.forgetGroup(group);
+      this.overlaps.groupDeleted(group);
       this.#cursors.groupDeleted(group);
       this.#groupDeleted(group);
     }
@@ -426,6 +450,7 @@ export class MessagingService implements Messaging, StateListener {
   }
 
   #endTerm(): void {
+    this.overlaps.stop();
     this.fences.stop();
     this.#cursors.stop();
     this.#attempts.stop();

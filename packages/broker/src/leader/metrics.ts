@@ -41,6 +41,11 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
       'Messages redelivered.',
       () => probe.messagesRedelivered,
     ),
+    counter(
+      'raftmq_delivery_deferred_total',
+      'Messages copied to the end of a retry topic, because only another member of the consumer group subscribes to them.',
+      () => probe.messagesDeferred,
+    ),
     counter('raftmq_delivery_acked_total', 'Messages acknowledged.', () => probe.messagesAcked),
     counter(
       'raftmq_delivery_stale_receipts_total',

@@ -285,7 +285,7 @@ function* ofLeader(vitals: Vitals): Iterable<HealthFinding> {
     yield finding(
       'subscriptions-differ',
       { group: inconsistentGroup },
-      `members of consumer group ${inconsistentGroup} subscribe differently, and lose messages as a result`,
-      `give them the same topics and filters: see "raftmq client list --group ${inconsistentGroup}"`,
+      `members of consumer group ${inconsistentGroup} subscribe differently, so messages wait for a member that selects them`,
+      `finish the deployment, or give them separate groups: see "raftmq client list --group ${inconsistentGroup}"`,
     );
 }

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { Lifecycle, loadConfig, silentLogger } from '@raftmq/base';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
+import { SubscriptionWatch } from '../leader/subscriptions/subscription-watch.js';
 import { openApis } from './apis.js';
 import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
@@ -11,12 +12,18 @@ import { FakeMessaging } from '../testing/fake-messaging.js';
 test('a client that has moved to another replica keeps its in-flight messages', async () => {
   const clock = new FakeClock();
   const messaging = new FakeMessaging();
+  const subscriptions = new SubscriptionWatch({
+    clock,
+    logger: silentLogger,
+    maxClients: 1,
+    expiryMs: 1,
+  });
   const lifecycle = new Lifecycle(silentLogger);
   const { registry } = openApis({
     settings: loadConfig(brokerSettings, { flags: {} }),
     secret: null,
     addresses: { forPeers: () => [] } as unknown as GroupAddresses,
-    messaging,
+    messaging: Object.assign(messaging, { subscriptions }),
     disk: {} as DiskWatermark,
     memory: {} as MemoryWatermark,
     clock,

@@ -20,7 +20,6 @@ import { ApiProbe } from '../api/common/api-probe.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
-import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
 import { type QueueShares } from '../leader/receive/queue-shares.js';
@@ -38,6 +37,7 @@ export interface ApisOptions {
   readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers'>;
   readonly messaging: ApiServices['messaging'] & {
     readonly keptOffsets: ResetNotifierOptions['offsets'];
+    readonly subscriptions: ApiServices['subscriptions'];
     readonly shares: Pick<QueueShares, 'setRemoting'>;
     readonly cluster: QuotasOptions['cluster'];
   };
@@ -103,12 +103,7 @@ export function openApis(options: ApisOptions): Apis {
     forwarder.close();
     watch.close();
   });
-  const subscriptions = new SubscriptionWatch({
-    clock,
-    logger,
-    maxClients: settings.maxClients,
-    expiryMs: settings.clientExpiryMs,
-  });
+  const { subscriptions } = messaging;
   const registry = new ClientRegistry({
     clock,
     maxClients: settings.maxClients,
@@ -117,7 +112,7 @@ export function openApis(options: ApisOptions): Apis {
     scanIntervalMs: settings.clientScanIntervalMs,
     // Its leases are left to the leader: the client may only have moved to another replica.
     expired: (clientId, group) => {
-      if (group !== null) subscriptions.gone(clientId, group);
+      if (group !== null) subscriptions.unregistered(clientId, group);
     },
     lost: (clientId) => lostClients.add(clientId),
   });

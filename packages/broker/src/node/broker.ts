@@ -479,6 +479,7 @@ export class Broker {
       clock: this.#groupClock,
       logger: this.#logger,
       settings: this.#settings,
+      maxClients: this.#settings.maxClients,
       timerSettings: this.#settings,
       brokerGroup: this.#settings.brokerGroup,
       storeHost: this.#addresses.storeHost,

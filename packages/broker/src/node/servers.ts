@@ -426,9 +426,9 @@ export class Servers {
     const { services, groupClock, settings, clock, replica, messaging, disk, memory } = this.#parts;
     const { tls, diskRetention, groupDisks, scrub } = this.#parts;
     return {
-      inconsistentGroup: await runYielding(services.subscriptions.findInconsistentGroup(), () =>
-        setImmediate(),
-      ),
+      inconsistentGroup:
+        messaging.overlaps.waitingGroup() ??
+        (await runYielding(services.subscriptions.findInconsistentGroup(), () => setImmediate())),
       unready: this.readiness.reasons(),
       pairObstacle: this.#parts.pairObstacle(),
       supersededDirectory: await supersededDirectory(nodeDisk, settings.dataDir),

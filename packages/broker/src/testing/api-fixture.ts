@@ -17,7 +17,7 @@ import { Quotas } from '../api/quota/quotas.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
-import { SubscriptionWatch } from '../cluster/clients/subscription-watch.js';
+import { SubscriptionWatch } from '../leader/subscriptions/subscription-watch.js';
 import { type ApiServices } from '../api/common/services.js';
 import { FakeMessaging } from './fake-messaging.js';
 import { BodyConverter } from '../leader/common/body-converter.js';

@@ -248,7 +248,7 @@ export const groupDescribeCommand: Command = {
     for (const { group, topic, choices } of conflicts) {
       output.data('');
       output.data(
-        `Members subscribe differently to topic ${topic} (broker group ${group}); each misses the messages that another one skips:`,
+        `Members subscribe differently to topic ${topic} (broker group ${group}); messages wait for a member that selects them:`,
       );
       for (const { subscribed, filter, clientCount, clientIds } of choices) {
         const more = clientCount > clientIds.length ? ', …' : '';

@@ -43,7 +43,8 @@ export interface OpenMessage {
  * - `paused`: delivery is paused. Parameters: `lag`.
  * - `no-members`: no consumer is connected. Parameters: `lag`.
  * - `unreadable-topic`: the permission of a topic forbids reading. Parameters: `topic`.
- * - `inconsistent-subscriptions`: members use different filters. Parameters: `topic`.
+ * - `inconsistent-subscriptions`: members use different topics or filters, or messages still wait
+ *   for a member that did. Parameters: `topic`, `lag`.
  * - `blocked-queue`: a message blocks a FIFO queue. Parameters: `topic`, `queueId`, `message`,
  *   `clientId`, `openMs`, `behind`.
  * - `stuck-consumer`: a client holds a message and does not acknowledge it. Parameters: `topic`,
@@ -164,10 +165,11 @@ function stopped(facts: GroupFacts): Cause | undefined {
   if (conflictTopic === '') return undefined;
   return {
     code: 'inconsistent-subscriptions',
-    severity: 'error',
-    params: { topic: conflictTopic },
-    message: `The members subscribe differently to topic ${conflictTopic}, so each one skips messages that another one needs.`,
-    remedy: 'Give all members the same topics and filters, or move them to separate groups.',
+    severity: 'warning',
+    params: { topic: conflictTopic, lag },
+    message: `The members subscribe differently to topic ${conflictTopic}, so messages wait for a member that selects them. The lag is ${lag}.`,
+    remedy:
+      'Finish the deployment, or move the members to separate groups. A message that waits for 30 minutes becomes a dead letter.',
   };
 }
 

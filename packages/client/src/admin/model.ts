@@ -129,8 +129,8 @@ export interface ConsumerGroupStatus {
 }
 
 /**
- * A topic to which the members of a consumer group subscribe differently. Each member then loses
- * the messages that another member's filter skips.
+ * A topic to which the members of a consumer group subscribe differently. A message then waits for
+ * a member that selects it.
  */
 export interface SubscriptionConflict {
   /** The topic. */

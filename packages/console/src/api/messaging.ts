@@ -163,7 +163,7 @@ export const messagingRoutes = area('Send and receive', {
   'POST /groups/:group/receive': route({
     summary: 'Receive messages as a member of a consumer group.',
     description:
-      'A message that you do not acknowledge within `invisibleMs` is delivered again. Use the same filter as the other members: the group skips the messages that a filter excludes.',
+      'A message that you do not acknowledge within `invisibleMs` is delivered again. Use the same filter as the other members: the group skips the messages that no member selects.',
     params: { group },
     body: {
       topic: Type.String({ description: 'The topic.' }),

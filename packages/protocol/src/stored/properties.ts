@@ -34,6 +34,8 @@ export const propertyName = {
   EXACT_KEYS: '__RAFTMQ_KEYS',
   /** Ours: the origin of a retry or a dead letter whose properties are full, in 25 bytes. */
   SHORT_ORIGIN: '__RAFTMQ_AT',
+  /** Ours: since when a copy in a retry topic waits for a member that selects it, in Unix ms. */
+  DEFERRED_AT: '__RAFTMQ_DEFERRED',
   /** The broker adds it to every remoting send. */
   REGION: 'MSG_REGION',
 } as const;
@@ -61,6 +63,7 @@ export const DEAD_LETTER_REASON_HEADER = 'x-mq-dead-letter-reason';
 export const deadLetterReason = {
   ATTEMPTS_USED_UP: 'attempts used up',
   REJECTED: 'rejected by the consumer',
+  SUBSCRIPTIONS_DIFFER: 'subscriptions differ',
 } as const;
 
 /**
@@ -75,7 +78,7 @@ export const reservedPropertyNames: ReadonlySet<string> = new Set(
   CORRELATION_ID REPLY_TO_CLIENT TTL ARRIVE_TIME PUSH_REPLY_TIME CLUSTER MSG_TYPE INNER_MULTI_QUEUE_OFFSET
   TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES TIMER_OUT_MS
   TIMER_DEL_UNIQKEY TIMER_DELAY_LEVEL __BORNHOST BORN_TIMESTAMP DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32#
-  __LITE_TOPIC _SYS_MSG_PRIORITY_ __RAFTMQ_KEYS __RAFTMQ_AT`.split(/\s+/),
+  __LITE_TOPIC _SYS_MSG_PRIORITY_ __RAFTMQ_KEYS __RAFTMQ_AT __RAFTMQ_DEFERRED`.split(/\s+/),
 );
 
 /** The size limit of the properties of a record. */

@@ -21,7 +21,7 @@ import { newGroup } from '../../leader/metadata/group-behavior.js';
 import { type ApiProbe } from './api-probe.js';
 import { type ClientCommands } from '../../cluster/clients/client-commands.js';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
-import { type SubscriptionWatch } from '../../cluster/clients/subscription-watch.js';
+import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type BodyConverter } from '../../leader/common/body-converter.js';
 import { type Quotas } from '../quota/quotas.js';

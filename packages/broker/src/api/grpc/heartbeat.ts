@@ -33,6 +33,7 @@ export function heartbeat(
     });
     if (groupName !== null && services.messaging.role.writable)
       watchRenewals(services, call, groupName, null);
+    if (groupName !== null) services.subscriptions.seen(call.clientId, groupName);
     if (consumer) notifyLeader(services, call, request);
     pushSettings(call.clientId);
     return encodeStatusResponse(OK_STATUS);

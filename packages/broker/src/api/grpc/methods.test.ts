@@ -360,15 +360,8 @@ describe('ReceiveMessage', () => {
     expect(api.probe.traffic.received.messages).toBe(2);
   });
 
-  it('records the subscription of the group', async () => {
-    api.services.subscriptions.used('other', 'workers', 'orders', 'TAG a');
+  it('passes on an SQL filter', async () => {
     await receive({ filterType: 2, filterExpression: ' a > 5 ' });
-    expect(api.services.subscriptions.conflicts('workers')).toMatchObject([
-      {
-        topic: 'orders',
-        choices: [{ filter: 'TAG a' }, { filter: 'SQL a > 5', clientIds: ['c1'] }],
-      },
-    ]);
     expect(api.messaging.received[0]?.filter.sql?.expression).toBe('a > 5');
   });
 

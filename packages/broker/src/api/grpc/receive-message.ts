@@ -269,7 +269,6 @@ function poll(
 ): Promise<readonly DeliveredMessage[]> {
   const { messaging, clock } = services;
   const pollingMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
-  services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
   return messaging.consumers.receive({
     group: checked.group,
     topic: checked.topic,

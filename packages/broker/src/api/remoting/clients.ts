@@ -4,6 +4,7 @@ import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type QueueClaim } from '../../cluster/peers/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+import { remotingFilter } from './pull.js';
 
 /** Heartbeats, consumer group membership, and queue locks for orderly consumption. */
 export const clientMethods: Methods = {
@@ -13,6 +14,7 @@ export const clientMethods: Methods = {
       const group = fields.text('consumerGroup', '');
       registry.remoting.unregister(connectionId, fields.text('producerGroup', ''), group);
       subscriptions.gone(connectionId, group);
+      subscriptions.gone(registry.remoting.clientId(connectionId), group);
       return SUCCESS;
     },
   },
@@ -44,20 +46,44 @@ export const clientMethods: Methods = {
 /**
  * The member list for client-side rebalancing: the remoting members, plus one placeholder per gRPC
  * member that reads all their topics. Placeholders sort after real ids, so the retry topic's only
- * queue is always assigned to a remoting member.
+ * queue is always assigned to a remoting member. Members that would stop an ordered queue are left
+ * out, and so get no queues; see `Overlaps.yielding`.
  */
-export async function memberIds(
-  { remoting, messaging }: RemotingServices,
-  group: string,
-): Promise<string[]> {
+export async function memberIds(services: RemotingServices, group: string): Promise<string[]> {
+  const { remoting, messaging } = services;
   const members = await remoting.members(group);
+  // If the replicas share an address, the leader does not get the heartbeats of all members.
+  for (const member of members)
+    if (member.nodeId !== services.settings.nodeId)
+      declare(services, member.clientId, member, 'report');
   const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
   topics.delete(retryTopic(group));
-  const length = messaging.shares.receivers(group, [...topics]);
-  return [
-    ...members.map(({ clientId }) => clientId),
-    ...Array.from({ length }, (_, i) => `~v5-${i}`),
-  ];
+  const yields = messaging.overlaps.yielding(group);
+  const length = messaging.shares.receivers(group, [...topics], yields);
+  const all = members.map(({ clientId }) => clientId);
+  const ids = [...all.filter((id) => !yields(id)), ...Array.from({ length }, (_, i) => `~v5-${i}`)];
+  return ids.length > 0 ? ids : all;
+}
+
+/** Records the subscriptions of a member that shares its group's queues. */
+function declare(
+  services: RemotingServices,
+  clientId: string,
+  { group, messageModel, subscriptions }: Membership,
+  source: 'heartbeat' | 'report',
+): void {
+  if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) return;
+  const filters = new Map<string, string>();
+  for (const { topic, expressionType, subString } of subscriptions) {
+    try {
+      if (!topic.startsWith(retryTopic(group)))
+        filters.set(topic, remotingFilter(expressionType, subString).key);
+    } catch (error) {
+      // The member's pulls report an invalid filter.
+      if (!isMqError(error)) throw error;
+    }
+  }
+  if (filters.size > 0) services.subscriptions.declared(clientId, group, filters, source);
 }
 
 function memberList(group: string, consumerIdList: readonly string[]): FrameContent {
@@ -86,6 +112,7 @@ async function heartbeat(
     { consumers, producers, sizeBytes },
     caller,
   );
+  for (const consumer of consumers) declare(services, identity.clientId, consumer, 'heartbeat');
   // Admin tools discover a group through its retry topic. If the leader gets no heartbeats, because
   // the replicas share an address, the first pull creates the topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {

@@ -26,7 +26,7 @@ import {
   type RemotingServices,
 } from './call.js';
 import { memberIds } from './clients.js';
-import { remotingFilter, deliver, pollingMs, RECENT_LOG_BYTES } from './pull.js';
+import { remotingFilter, deliver, identify, pollingMs, RECENT_LOG_BYTES } from './pull.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
 
 /** Clients parse the first 8 fields of POP_CK. The receipt handle is appended after them. */
@@ -37,7 +37,14 @@ const INIT_AT_END = 1;
 /** Server-side rebalancing and POP consumption. POP uses the same leases as gRPC ReceiveMessage. */
 export const popMethods: Methods = {
   QUERY_ASSIGNMENT: { atLeader: assignment },
-  POP_MESSAGE: { admit: admitConsumer, before: noteReader, atLeader: pop },
+  POP_MESSAGE: {
+    admit: admitConsumer,
+    before(services, call) {
+      noteReader(services, call);
+      identify(services, call);
+    },
+    atLeader: pop,
+  },
   ACK_MESSAGE: {
     async atLeader({ messaging }, { fields }) {
       const [error] = await messaging.receipts.ack(fields.group(), fields.topic(), [
@@ -85,6 +92,8 @@ async function assignment(services: RemotingServices, { request }: Call): Promis
   });
   if (isShared && !popsAll) {
     const place = members.indexOf(body.text('clientId'));
+    if (place < 0 && messaging.overlaps.yielding(body.group())(body.text('clientId')))
+      return jsonResponse({ messageQueueAssignments: [] });
     // The client is not a known member yet. An empty response keeps its current assignment.
     if (place < 0) return jsonResponse({});
     const [all, strategy] = [queues, body.text('strategyName', 'AVG')];
@@ -132,6 +141,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     invisibleMs: invisibleTime,
     autoRenew: false,
     clientId: call.connectionId,
+    memberId: fields.text('clientId', '') || call.connectionId,
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
     filter: remotingFilter(fields.text('expType', ''), fields.text('exp', '')),
     attemptId: fields.label('attemptId', '') || null,

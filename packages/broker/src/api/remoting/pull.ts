@@ -26,6 +26,7 @@ import { type PullClient } from '../../leader/offsets/client-managed-offsets.js'
 import {
   type GroupQueue,
   type OffsetQuery,
+  type PullMember,
   type PullRequest,
   type PullResult,
 } from '../../messaging.js';
@@ -155,13 +156,17 @@ function bodyBytesOf(records: readonly Buffer[]): number {
 }
 
 /** Adds to a request what only the client's own replica knows about the client. */
-function identify({ registry }: RemotingServices, { request, fields, connectionId }: Call): void {
+export function identify(
+  { registry }: RemotingServices,
+  { request, fields, connectionId }: Call,
+): void {
   const group = fields.text('consumerGroup', '');
   const membership = registry.remoting.membership(connectionId, group);
   Object.assign(request.fields, {
     clientId: membership === undefined ? '' : registry.remoting.clientId(connectionId),
     messageModel: membership?.messageModel ?? '',
     consumeType: membership?.consumeType ?? '',
+    consumeFromWhere: membership?.consumeFromWhere ?? '',
   });
 }
 
@@ -201,10 +206,9 @@ function subscriptionOf(
   const fieldsOf = (found: Subscription): Frame['fields'] => ({
     subscription: found.subString,
     expressionType: found.expressionType,
-    isSubscribed: 'true',
   });
   const own = membership?.subscriptions.find(fits);
-  if (own !== undefined) return fieldsOf(own);
+  if (own !== undefined) return { ...fieldsOf(own), isSubscribed: 'true' };
   if (remotingSdk.filtersByTag(request) && fields.text('expressionType', 'TAG') === 'TAG')
     return { subscription: '*' };
   return remoting.members(group).then((members) => {
@@ -230,15 +234,16 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   if (group === TOOLS_GROUP && metadata.group(group) === null)
     await metadata.putGroup(groupBehavior(services, group));
   const commits = (flags & pullFlag.COMMITS) !== 0;
-  // Pull consumers always name their filter; push consumers do so only if configured to.
-  const isPush =
-    commits ||
-    (flags & pullFlag.NAMES_FILTER) === 0 ||
-    fields.text('consumeType', '') === 'CONSUME_PASSIVELY';
+  const isPush = isPushPull(call);
   const client = clientOf(call, isPush, commits);
   if (group !== TOOLS_GROUP) checkPull(services, queue, client);
-  if (fields.flag('isSubscribed') && client.model === 'CLUSTERING')
-    services.subscriptions.used(call.connectionId, group, topic, filter.key);
+  if (
+    isPush &&
+    request.member?.isFilterAssumed === false &&
+    client.model === 'CLUSTERING' &&
+    !isGroupTopic(topic)
+  )
+    services.subscriptions.used(client.clientId, group, topic, filter.key);
   const committed = commits ? fields.integer('commitOffset') : null;
   const { quotas } = services;
   const admitted = quotas.isActive ? await quotas.admitPoll(call.caller, request, signal) : request;
@@ -295,11 +300,13 @@ async function pullAtFollower(
   const request = pullRequest(services, call, namedQueue(services, call));
   if (request.group === TOOLS_GROUP || !isFarBehind(services, request, request.offset))
     return forward();
-  const found = await services.messaging.replicaReads.pull(request).catch((error: unknown) => {
-    // This replica may lack the message, the group or a change of the topic, so the leader decides.
-    if (isMqError(error)) return null;
-    throw error;
-  });
+  const found = await services.messaging.replicaReads
+    .pull({ ...request, member: undefined })
+    .catch((error: unknown) => {
+      // This replica may lack the message, the group or a change of the topic, so the leader decides.
+      if (isMqError(error)) return null;
+      throw error;
+    });
   if (found === null || found.records.length === 0) return forward();
   const { records, nextOffset } = await readablePull(services, found, remotingReader(call.request));
   const shown = shownRecords(services, request, records);
@@ -360,6 +367,29 @@ function pullRequest(services: RemotingServices, call: Call, queue: GroupQueue):
         ? 0
         : pollingMs(services, call, fields.integer('suspendTimeoutMillis')),
     followerRead: followerReadOf(call),
+    member: memberOf(call, queue.group),
+  };
+}
+
+/** Pull consumers always name their filter; push consumers do so only if configured to. */
+function isPushPull({ fields }: Call): boolean {
+  const flags = fields.integer('sysFlag');
+  return (
+    (flags & pullFlag.COMMITS) !== 0 ||
+    (flags & pullFlag.NAMES_FILTER) === 0 ||
+    fields.text('consumeType', '') === 'CONSUME_PASSIVELY'
+  );
+}
+
+function memberOf(call: Call, group: string): PullMember | undefined {
+  const { fields } = call;
+  if (group === TOOLS_GROUP || fields.text('messageModel', '') === 'BROADCASTING') return undefined;
+  return {
+    clientId: fields.text('clientId', ''),
+    isPush: isPushPull(call),
+    isFilterAssumed:
+      (fields.integer('sysFlag') & pullFlag.NAMES_FILTER) === 0 && !fields.flag('isSubscribed'),
+    isOrderly: null,
   };
 }
 
@@ -396,7 +426,7 @@ function pullResponse(
 }
 
 async function committedOffset(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { keptOffsets, consumers } = services.messaging;
+  const { keptOffsets, consumers, overlaps } = services.messaging;
   const { caller, fields } = call;
   const [group, topic] = [fields.group(), fields.topic()];
   // The query of a consumer can create its group and fix where it starts. Get changes nothing.
@@ -408,7 +438,15 @@ async function committedOffset(services: RemotingServices, call: Call): Promise<
   const offset = await (isConsumer
     ? keptOffsets.start(queue, clientOf(call))
     : consumers.committedOffset(queue));
-  return offsetResponse(services, call, queue, offset);
+  const response = offsetResponse(services, call, queue, offset);
+  const startsAtLast =
+    response.code === responseCode.QUERY_NOT_FOUND &&
+    fields.text('consumeFromWhere', '') === 'CONSUME_FROM_LAST_OFFSET';
+  // Until now, the queue may have belonged to a member that does not subscribe to the topic.
+  const timestampMs = startsAtLast ? overlaps.subscribedSinceMs(group, topic) : null;
+  if (timestampMs === null) return response;
+  const since = { kind: 'timestamp', timestampMs } as const;
+  return fieldsResponse({ offset: await consumers.queryOffset(topic, queue.queueId, since) });
 }
 
 function offsetResponse(

@@ -50,6 +50,7 @@ const FIRST_LEVEL = 3;
 const ADDED_NAMES: ReadonlySet<string> = new Set([
   propertyName.RETRY_TOPIC,
   propertyName.SHORT_ORIGIN,
+  propertyName.DEFERRED_AT,
   propertyName.ORIGIN_MESSAGE_ID,
   propertyName.DLQ_ORIGIN_TOPIC,
   propertyName.REGION,

@@ -4,7 +4,7 @@ import { addressOfConnection } from '@raftmq/rpc';
 import { type DeliveryRow } from '../../state/tables/tables.js';
 import { type ClientRegistry } from './client-registry.js';
 import { type ConnectedClient } from './connected-client.js';
-import { type SubscriptionWatch } from './subscription-watch.js';
+import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 
 /** `ListClientsRequest`; '' = any. */
 export interface ClientQuery {

@@ -14,6 +14,8 @@ export interface MessagingProbe {
   messagesTrimmed: number;
   messagesAcked: number;
   staleReceipts: number;
+  /** Copies in a retry topic for a member with another subscription. */
+  messagesDeferred: number;
   deadLetters: number;
   /** Dead letters resent to their consumer group or topic. */
   deadLettersResent: number;
@@ -57,6 +59,7 @@ export function createMessagingProbe(): MessagingProbe {
     messagesTrimmed: 0,
     messagesAcked: 0,
     staleReceipts: 0,
+    messagesDeferred: 0,
     deadLetters: 0,
     deadLettersResent: 0,
     invisibleChanges: 0,

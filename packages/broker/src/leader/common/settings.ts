@@ -59,7 +59,7 @@ export const messagingSettings = {
       doc:
         'Maximum unacknowledged messages per consumer group and queue. At the limit, receive ' +
         'calls fail with TOO_MANY_REQUESTS until messages are acknowledged or become visible ' +
-        'again.',
+        'again. Also limits the messages that wait for a member with another subscription.',
     }),
     maxPollersPerQueue: count({
       default: consumeLimits.maxPollersPerQueue,

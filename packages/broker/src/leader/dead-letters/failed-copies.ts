@@ -143,8 +143,17 @@ export class FailedCopies {
     return topic === '' ? record : copyStoredMessage(record, { topic });
   }
 
-  /** A copy for the retry topic of `group`. */
-  retry(record: Buffer, group: string, origin: Origin, reconsumeTimes: number): Buffer {
+  /**
+   * A copy for the retry topic of `group`.
+   * @param deferredAtMs for a message that has not failed, but waits for a member that selects it
+   */
+  retry(
+    record: Buffer,
+    group: string,
+    origin: Origin,
+    reconsumeTimes: number,
+    deferredAtMs?: number,
+  ): Buffer {
     const isLetter = storedTopic(record) === deadLetterTopic(group);
     return this.#copy(record, retryTopic(group), reconsumeTimes, origin, {
       ...(isLetter && NO_DEAD_LETTER),
@@ -152,6 +161,7 @@ export class FailedCopies {
       [propertyName.REAL_TOPIC]: null,
       [propertyName.CHOSEN_QUEUE]: textOf(origin.queueId),
       [propertyName.ORIGIN_MESSAGE_ID]: origin.offsetMessageId,
+      [propertyName.DEFERRED_AT]: textOf(deferredAtMs),
     });
   }
 
@@ -177,6 +187,7 @@ export class FailedCopies {
       [deadLetterProperty.ORIGIN_QUEUE_ID]: textOf(origin.queueId),
       [deadLetterProperty.ORIGIN_QUEUE_OFFSET]: textOf(origin.queueOffset),
       [propertyName.ORIGIN_MESSAGE_ID]: origin.offsetMessageId,
+      [propertyName.DEFERRED_AT]: null,
     });
   }
 

@@ -98,6 +98,7 @@ export class ClientManagedOffsets {
     // A reset may have changed the offset in the meantime.
     offset = groupOffsets.committed(queue);
     const cursor = this.#find(entry, queueId, client) ?? this.#add(entry, queueId, client, false);
+    cursor.hasStartedHere = true;
     // gRPC members read a shared queue from its start, so the client must not skip to its end.
     const readsAll = entry.startsAtFirst || topic === retryTopic(group) || shares.isShared(queue);
     if (hasStart || readsAll) offset ??= consumeQueues.minOffset(topic, queueId);
@@ -147,6 +148,7 @@ export class ClientManagedOffsets {
     cursor.nextOffset = offset;
     if (commitOffset !== null) this.#commitInBackground(request, commitOffset, client);
     const isOrdered = this.#isOrdered(request, client);
+    if (request.member !== undefined) request.member.isOrderly = this.#isOrderly(request, cursor);
     const result = await consumers.pull(isOrdered ? { ...request, isOrdered } : request);
     if (request.signal.aborted) return result;
     if (isStale(cursor)) return entry.settled().then(() => this.#redirect(entry, request, cursor));
@@ -384,6 +386,14 @@ export class ClientManagedOffsets {
     if (model === 'BROADCASTING') return false;
     if (shares.isOrderly(group, topic) || (isPush && shares.mayMissLocks)) return true;
     return (isPush || model === 'CLUSTERING') && names.group(group)?.fifo === true;
+  }
+
+  /** See `PullMember.isOrderly`. */
+  #isOrderly({ group, topic }: GroupQueue, { hasStartedHere }: Cursor): boolean | null {
+    const { shares } = this.#options;
+    return (
+      shares.isOrderly(group, topic) || (shares.mayMissLocks && !hasStartedHere ? null : false)
+    );
   }
 
   #commitInBackground(queue: GroupQueue, offset: number, client: PullClient): void {

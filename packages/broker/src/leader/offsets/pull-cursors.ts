@@ -59,6 +59,8 @@ export class Cursor {
   isBroadcasting = false;
   /** Whether the last pull came from a push consumer. */
   isPush = false;
+  /** Whether the consumer got its offset from this leader. An orderly one locks the queue first. */
+  hasStartedHere = false;
   /** The offset of the consumer's next pull. */
   nextOffset = -1;
   /** The last offset that the consumer tried to commit. */

@@ -25,6 +25,7 @@ import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Receiver } from './receiver.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
+import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 export interface ConsumerCallsOptions {
@@ -36,6 +37,7 @@ export interface ConsumerCallsOptions {
   readonly receiver: Receiver;
   readonly puller: Puller;
   readonly shares: QueueShares;
+  readonly subscriptions: SubscriptionWatch;
   readonly retryDrainer: RetryTopicDrainer;
   readonly groupOffsets: GroupOffsets;
   readonly lite: LiteService;
@@ -72,6 +74,8 @@ export class ConsumerCalls implements ConsumerMessaging {
       throw new MqError('FORBIDDEN', `topic ${request.topic} has no queue ${request.queueId}`);
     }
     assert(request.batchSize > 0, 'a receive call asks for messages');
+    const { memberId = request.clientId, filter } = request;
+    this.#options.subscriptions.used(memberId, request.group, request.topic, filter.key);
     renewals.seen(request.clientId);
     lite.clientSeen(request.clientId);
     const group = tables.groups.get(request.group);

@@ -152,7 +152,7 @@ export class Planner {
         call.sawLocked = true;
         continue;
       }
-      const end = group.config.fifo ? this.#openEnd(call, topic, group, own, lock) : Infinity;
+      const end = this.#openEnd(call, topic, group, own, lock);
       if (end !== Infinity) {
         const checkAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_CHECK_MS;
         recheckAtMs = Math.min(recheckAtMs, checkAtMs);
@@ -239,10 +239,12 @@ export class Planner {
     own: GroupQueues,
     { lite, queueId }: QueueLock,
   ): number {
-    if (lite) return Infinity;
+    const stop = call.view?.stopOffset(queueId) ?? Infinity;
+    if (lite || !group.config.fifo) return stop;
     const { consumeQueues, placement } = this.#options;
-    const { filter } = call.request;
-    return openEnd({ topic, group, consumeQueues, placement, filter, locks: own.queues }, queueId);
+    const { filter } = call;
+    const request = { topic, group, consumeQueues, placement, filter, locks: own.queues };
+    return Math.min(stop, openEnd(request, queueId));
   }
 
   #planQueue(
@@ -259,7 +261,7 @@ export class Planner {
     if (epoch !== lock.epoch) lock.scanFrom = 0;
     lock.epoch = epoch;
     const state = row?.state ?? null;
-    const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite;
+    const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite && call.view === null;
     const request = this.#request(call, topic, group, lock, totals);
     const selection = select(request, state, lock.scanFrom);
     return { lock, topic, group, epoch, shareable, openEnd: totals.openEnd, selection };
@@ -273,7 +275,8 @@ export class Planner {
     totals: ScanTotals,
   ): SelectRequest {
     const { tables, consumeQueues, clock, settings, placement } = this.#options;
-    const { filter, attemptId } = call.request;
+    const { filter } = call;
+    const { attemptId } = call.request;
     const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
     return {
       consumeQueues,

@@ -8,6 +8,8 @@ import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Placement } from '../placement/placement.js';
+import { STOP_CHECK_MS, type MemberView } from '../subscriptions/member-view.js';
+import { type Overlaps } from '../subscriptions/overlaps.js';
 import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
 import { scanQueue, type Candidate } from './selection.js';
@@ -20,6 +22,7 @@ export interface PullerOptions {
   readonly log: RecordLog;
   readonly polls: PollRegistry;
   readonly placement: Placement;
+  readonly overlaps: Overlaps;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: MessagingProbe;
@@ -76,6 +79,7 @@ export class Puller {
       group !== undefined &&
       !isPaused(group.config) &&
       request.isOrdered !== true &&
+      this.#options.overlaps.ofPull(request) === null &&
       tables.topics.get(request.topic)?.epoch === read.topicEpoch &&
       read.nextOffset <= maxOffset &&
       read.count <= request.batchSize
@@ -104,7 +108,13 @@ export class Puller {
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (group !== undefined && isPaused(group.config)) return Infinity;
     const { topic, queueId, request } = call;
-    const filter = filterFor(tables.topics.get(topic)?.config.type, request.filter);
+    const view = this.#options.overlaps.ofPull(request);
+    if (isMqError(view)) {
+      call.failed(view);
+      return null;
+    }
+    if (view?.stopOffset(queueId) === call.nextOffset) return clock.wallMs() + STOP_CHECK_MS;
+    const filter = view?.filter ?? filterFor(tables.topics.get(topic)?.config.type, request.filter);
     const row = request.isOrdered === true ? tables.topics.get(topic) : undefined;
     const end =
       row === undefined || group === undefined
@@ -128,7 +138,7 @@ export class Puller {
       // The scan has a budget. If it ran out, continue after other calls have been served.
       return found.more || endOffset === end ? 0 : Infinity;
     }
-    void this.#respond(call, candidates, endOffset);
+    void this.#respond(call, candidates, endOffset, view);
     return null;
   }
 
@@ -152,21 +162,36 @@ export class Puller {
     call: PullCall,
     candidates: readonly Candidate[],
     endOffset: number,
+    view: MemberView | null,
   ): Promise<void> {
     const { log, clock, polls, probe, logger } = this.#options;
     try {
       const read = readRecords(log, candidates);
       const records = Array.isArray(read) ? read : await read;
       const nowMs = clock.wallMs();
+      const { filter } = view ?? call.request;
+      const fromOffset = call.nextOffset;
       const isDeliverable = (record: Buffer): boolean =>
-        passesFilter(call.request.filter, record) && !isExpired(record, call.topic, nowMs, probe);
-      const wanted = pick(call, candidates, records, endOffset, isDeliverable);
+        passesFilter(filter, record) && !isExpired(record, call.topic, nowMs, probe);
+      let wanted: readonly Buffer[] = pick(call, candidates, records, endOffset, isDeliverable);
+      let recheckAtMs = 0;
+      if (view !== null) {
+        // A call that ends before the copies are stored must not pass their originals.
+        const pickedEnd = call.nextOffset;
+        call.nextOffset = fromOffset;
+        const division = await view.divide(call.queueId, wanted);
+        call.nextOffset = Math.min(pickedEnd, division.endOffset);
+        wanted = division.own;
+        // The consumer commits its new offset, so that the messages are not copied again.
+        if (wanted.length === 0 && division.copied > 0) return call.timedOut();
+        if (division.endOffset < Infinity) recheckAtMs = clock.wallMs() + STOP_CHECK_MS;
+      }
       if (wanted.length > 0) {
         probe.messagesPulled += wanted.length;
         call.found(wanted);
       } else if (call.deadlineMs <= clock.monotonicMs()) call.timedOut();
       // A filter may reject a long run of messages, so let other calls run in between.
-      else if (!call.settled) polls.park(call, call.deadlineMs, 0);
+      else if (!call.settled) polls.park(call, call.deadlineMs, recheckAtMs);
     } catch (error) {
       if (!isMqError(error)) logger.error({ error: String(error) }, 'pull failed');
       call.failed(error);

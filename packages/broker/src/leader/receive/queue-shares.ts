@@ -105,18 +105,22 @@ export class QueueShares {
     for (const name of group === null ? this.#groups.keys() : [group]) {
       const topics = [...(this.#groups.get(name)?.values() ?? [])];
       if (topics.filter(({ receivers }) => receivers.delete(clientId)).length > 0)
-        this.#notifyChange(name);
+        this.notifyChange(name);
     }
   }
 
   /** The number of gRPC consumers that receive from all the given topics that exist here. */
-  receivers(group: string, topics: readonly string[]): number {
+  receivers(
+    group: string,
+    topics: readonly string[],
+    isLeftOut?: (clientId: string) => boolean,
+  ): number {
     const nowMs = this.#options.clock.monotonicMs();
     const [first, ...others] = topics.flatMap((topic) => this.#of(group, topic)?.receivers ?? []);
     if (first === undefined) return 0;
     const isEverywhere = (clientId: string): boolean =>
       [first, ...others].every((receivers) => (receivers.get(clientId) ?? 0) > nowMs);
-    return [...first.keys()].filter(isEverywhere).length;
+    return [...first.keys()].filter((id) => isEverywhere(id) && isLeftOut?.(id) !== true).length;
   }
 
   /**
@@ -253,10 +257,11 @@ export class QueueShares {
       if (receivers.size >= RECEIVERS_MAX) return;
     }
     receivers.set(clientId, Math.max(knownUntilMs, untilMs));
-    if (knownUntilMs <= nowMs) this.#notifyChange(group);
+    if (knownUntilMs <= nowMs) this.notifyChange(group);
   }
 
-  #notifyChange(group: string): void {
+  /** Makes the group's remoting members divide the queues again. */
+  notifyChange(group: string): void {
     this.#options.probe.sharesChanged++;
     this.#changed(group);
   }

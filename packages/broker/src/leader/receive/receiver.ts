@@ -13,6 +13,7 @@
 
 import { isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
+import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -23,6 +24,8 @@ import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
+import { type MemberView } from '../subscriptions/member-view.js';
+import { type Overlaps } from '../subscriptions/overlaps.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
 import { type ReceiveDeduplicator } from './receive-deduplicator.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
@@ -48,6 +51,7 @@ export interface ReceiverOptions {
   readonly renewals: LeaseRenewer;
   readonly placement: Placement;
   readonly shares: QueueShares;
+  readonly overlaps: Overlaps;
   readonly polls: PollRegistry;
   readonly leadership: Leadership;
   readonly clock: Clock;
@@ -166,6 +170,7 @@ export class Receiver implements ReceiveServer {
     call.sawLimit = false;
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
+    call.view = this.#options.overlaps.ofReceive(call.request);
     const queues = this.#locks.of(call.group, call.topic, topic.readQueues);
     const plans = this.#planner.plan(call, topic, group, queues, this.#cached);
     if (typeof plans === 'number') return plans;
@@ -294,11 +299,13 @@ export class Receiver implements ReceiveServer {
       const wanted = {
         topic: call.topic,
         lite: lock.lite ? tables.lite.byId(call.topic, lock.queueId)?.name : null,
-        filter: call.request.filter,
+        filter: call.filter,
         nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
       };
       const { records: found, dropped } = await records.load(selection, wanted);
-      loaded.push({ lock, selection, epoch: plan.epoch, records: found, dropped });
+      const all = { lock, selection, epoch: plan.epoch, records: found, dropped };
+      const own = call.view === null ? all : await ownPart(call.view, all);
+      if (own !== null) loaded.push(own);
     }
     return { call, plans: loaded };
   }
@@ -311,6 +318,7 @@ export class Receiver implements ReceiveServer {
       const { unread, hasWork } = plan.selection;
       if (unread.length === 0 || hasWork || call.settled) return;
       await records.read(unread);
+      call.view = this.#options.overlaps.ofReceive(call.request);
       this.#planner.planAgain(call, plan, records.lookUpCached);
     }
   }
@@ -322,6 +330,25 @@ export class Receiver implements ReceiveServer {
       await this.#options.deadLetters.move(from, selection.exhausted);
     }
   }
+}
+
+/** Removes other members' messages from a plan; null if it stops before it has any effect. */
+async function ownPart(view: MemberView, plan: LoadedPlan): Promise<LoadedPlan | null> {
+  const { lock, selection } = plan;
+  const leased = new Set(selection.retries.map(({ offset }) => offset));
+  const found = [...plan.records].sort(([a], [b]) => a - b).map(([, record]) => record);
+  const { own, endOffset, copied } = await view.divide(lock.queueId, found, leased);
+  if (endOffset < Infinity && own.length + copied === 0) return null;
+  const records = new Map(own.map((record) => [storedQueueOffset(record), record]));
+  const passed = [...leased].filter(
+    (at) => at < endOffset && plan.records.has(at) && !records.has(at),
+  );
+  return {
+    ...plan,
+    records,
+    dropped: [...plan.dropped, ...passed],
+    selection: { ...selection, endOffset: Math.min(selection.endOffset, endOffset) },
+  };
 }
 
 function goneError(call: ReceiveCall, topic: boolean): MqError {

@@ -1,6 +1,8 @@
 import { LayoutKeeper, MqError, type CancelSignal } from '@raftmq/base';
+import { type MessageFilter } from '@raftmq/protocol';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
+import { type MemberView } from '../subscriptions/member-view.js';
 
 /**
  * How long a call without long polling keeps scanning if its scans make progress but find no
@@ -126,6 +128,8 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   sawLocked = false;
   /** The last attempt was held back by too many unacknowledged messages. */
   sawLimit = false;
+  /** Set if, at the last attempt, other members selected messages that this call does not. */
+  view: MemberView | null = null;
   /** The number of in-flight proposals that grant or return this call's leases. */
   inFlight = 0;
   readonly #server: ReceiveServer;
@@ -153,6 +157,11 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
     this.filterKey = `${request.queueId ?? ''}/${request.filter.key}`;
     this.workUntilMs = sinceMs + Math.max(request.pollingMs, WORK_MS_MIN);
     this.#server = server;
+  }
+
+  /** The filter to scan with. */
+  get filter(): MessageFilter {
+    return (this.view ?? this.request).filter;
   }
 
   attempt(): number | null {

@@ -48,7 +48,12 @@ const REASONS_SHOWN = 5;
 
 /** The broker's own reasons are translated. Any other text comes from the consumer. */
 function reasonText(reason: string): string {
-  if (reason === 'attempts used up' || reason === 'rejected by the consumer') return t(reason);
+  if (
+    reason === 'attempts used up' ||
+    reason === 'rejected by the consumer' ||
+    reason === 'subscriptions differ'
+  )
+    return t(reason);
   return reason || t('noReason');
 }
 

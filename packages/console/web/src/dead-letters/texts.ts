@@ -25,6 +25,7 @@ export const t = defineTexts('deadLetters', {
   share: ['Share', '占比'],
   noReason: ['Not recorded', '未记录'],
   'attempts used up': ['Attempts used up', '重试次数用尽'],
+  'subscriptions differ': ['Subscriptions differ', '订阅不一致'],
   'rejected by the consumer': ['Rejected by the consumer', '被消费者拒绝'],
   uncounted: [
     '{{count}} more dead letters are not included in these counts.',

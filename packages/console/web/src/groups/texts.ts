@@ -196,12 +196,12 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   'unreadable-topic-remedy': ['Edit the topic, and allow reading.', '请编辑该主题，允许读取。'],
   'inconsistent-subscriptions': ['Subscriptions differ', '订阅不一致'],
   'inconsistent-subscriptions-text': [
-    'The members subscribe differently to topic {{topic}}, so each one skips messages that another one needs.',
-    '各成员对主题 {{topic}} 的订阅关系不一致，因此会互相跳过对方需要的消息。',
+    'The members subscribe differently to topic {{topic}}, so messages wait for a member that selects them. The lag is {{lag}}.',
+    '各成员对主题 {{topic}} 的订阅关系不一致，因此消息要等待订阅了它的成员。当前堆积 {{lag}} 条。',
   ],
   'inconsistent-subscriptions-remedy': [
-    'Give all members the same topics and filters, or move them to separate groups.',
-    '请让所有成员使用相同的主题和过滤表达式，或将它们分到不同的分组。',
+    'Finish the deployment, or move the members to separate groups. A message that waits for 30 minutes becomes a dead letter.',
+    '请完成发布，或将这些成员分到不同的分组。等待 30 分钟的消息会成为死信。',
   ],
   'blocked-queue': ['Blocked FIFO queue', '顺序队列阻塞'],
   'blocked-queue-text': [

@@ -170,8 +170,8 @@ const PROBLEMS: Texts = {
     '有 {{count}} 个挂起的事务等待处理。',
   ],
   'subscriptions-differ': [
-    'Members of consumer group {{group}} subscribe differently, and lose messages as a result.',
-    '消费者分组 {{group}} 的成员订阅关系不一致，会因此丢失消息。',
+    'Members of consumer group {{group}} subscribe differently, so messages wait for a member that selects them.',
+    '消费者分组 {{group}} 的成员订阅关系不一致，因此消息要等待订阅了它的成员。',
   ],
   'group-down': [
     'The broker group has no leader and accepts no messages; {{responding}} of {{replicas}} replicas respond.',
@@ -356,8 +356,8 @@ const REMEDIES: Texts = {
     '请提交、回滚这些事务，或恢复事务回查。',
   ],
   'subscriptions-differ': [
-    'Give all members the same topics and filters.',
-    '请让所有成员使用相同的主题和过滤表达式。',
+    'Finish the deployment, or move the members to separate groups. A message that waits for 30 minutes becomes a dead letter.',
+    '请完成发布，或将这些成员分到不同的分组。等待 30 分钟的消息会成为死信。',
   ],
   'group-down': [
     'Start the replicas that are down, and check that they reach each other at their Raft ports.',

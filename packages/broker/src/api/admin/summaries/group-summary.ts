@@ -19,7 +19,7 @@ import {
 import { groupToWire, wireConflicts } from '../wire/group.js';
 import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { type GroupMember } from '../../../cluster/clients/connected-client.js';
-import { type SubscriptionWatch } from '../../../cluster/clients/subscription-watch.js';
+import { type SubscriptionWatch } from '../../../leader/subscriptions/subscription-watch.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { READABLE } from '../../../messaging.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
@@ -47,7 +47,7 @@ export interface GroupSummarySource {
   /** Separate from the backlog of `progress`, which remembers one range per queue. */
   readonly samples: FilteredBacklog;
   readonly messages: QueueMessages;
-  readonly messaging: Pick<MessagingService, 'keptOffsets' | 'shares'>;
+  readonly messaging: Pick<MessagingService, 'keptOffsets' | 'shares' | 'overlaps'>;
   readonly subscriptions: Pick<SubscriptionWatch, 'conflicts'>;
   readonly traffic: Traffic;
   /** The clock of `traffic`. */
@@ -235,7 +235,7 @@ export class GroupSummaries {
   }
 
   async #summarize(group: GroupRow, queues: readonly Queue[], pass: Pass): Promise<GroupSummary> {
-    const { subscriptions, progress } = this.#source;
+    const { subscriptions, progress, messaging } = this.#source;
     const { name } = group.config;
     const heads = queues.flatMap(({ head }) => head ?? []);
     const kinds = classifyHeads(heads, pass.stalledAfterMs);
@@ -256,7 +256,8 @@ export class GroupSummaries {
       clientIds: [...new Set(pass.members.get(name)?.map(({ clientId }) => clientId))],
       deadLetters: letters === undefined ? 0 : end! - from! - letters.resent.countFrom(from!),
       deletedUnread: progress.tables.deletedUnread.of(name),
-      conflictTopic: subscriptions.conflicts(name)[0]?.topic ?? '',
+      conflictTopic:
+        subscriptions.conflicts(name)[0]?.topic ?? messaging.overlaps.waitingTopic(name) ?? '',
       topics,
     };
   }

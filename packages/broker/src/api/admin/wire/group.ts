@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { MqError } from '@raftmq/base';
 import { checkRetryPolicy, type RetryPolicy } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
-import { type SubscriptionConflict } from '../../../cluster/clients/subscription-watch.js';
+import { type SubscriptionConflict } from '../../../leader/subscriptions/subscription-watch.js';
 import { type ConsumeFrom, type GroupConfig } from '../../../messaging.js';
 
 /** @throws MqError BAD_REQUEST for a policy or a start that cannot be used */

@@ -25,12 +25,15 @@ export interface SubscriptionConflict {
   readonly choices: readonly SubscriptionChoice[];
 }
 
+/** The number of members by topic, then by filter key. */
+export type FilterCounts = ReadonlyMap<string, ReadonlyMap<string, number>>;
+
 export interface SubscriptionWatchOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The limit on tracked members; further ones are not compared. */
   readonly maxClients: number;
-  /** A member that only polls is forgotten when it did not poll for this long. */
+  /** A member that is not registered here is forgotten when it is silent for this long. */
   readonly expiryMs: number;
 }
 
@@ -38,13 +41,17 @@ interface Member {
   readonly clientId: string;
   /** Key of the filter by topic. */
   readonly topics: Map<string, string>;
-  /** `topics` is complete, because the client declared it in its Settings. */
+  /** `topics` is complete, because the client declared it in its Settings or a heartbeat. */
   declared: boolean;
+  /** A gRPC client of this replica, which the client registry expires. */
+  isRegistered: boolean;
   lastSeenMs: number;
 }
 
 interface Group {
   readonly members: Map<string, Member>;
+  /** See {@link FilterCounts}. */
+  readonly counts: Map<string, Map<string, number>>;
   readonly logLimiter: LogRateLimiter;
   /** When expired members were last removed. */
   sweptAtMs: number;
@@ -61,12 +68,15 @@ const WARNING_INTERVAL_MS = 60_000;
 const ASKED_MAX = 32;
 const MEMBERS_PER_STEP = 64;
 const SILENT_INTERVAL_MS = 1_000;
+/** For this long, other replicas may still report a member that has left. */
+const GONE_MS = 10_000;
+const GONE_MAX = 1_024;
+const NONE: ReadonlyMap<string, never> = new Map<string, never>();
 
 /**
- * Detects inconsistent subscriptions within a consumer group: a message that one member's filter
- * skips is lost to the others, and RocketMQ does not report it. Sees the Settings of local clients
- * and, on the leader, the filter of every receive and pull. Nothing is rejected, because filters
- * legitimately differ during a rolling deployment.
+ * The members of each consumer group and their subscriptions. Sees the Settings and heartbeats of
+ * local clients and, on the leader, the filter of every receive and pull. It reports members that
+ * differ, and rejects none, because they legitimately differ during a rolling deployment.
  */
 export class SubscriptionWatch {
   /** How often a subscription mismatch was detected. */
@@ -77,7 +87,10 @@ export class SubscriptionWatch {
   readonly #inconsistent = new Set<string>();
   /** The filter of the last member that left, by group and topic; `*` is not stored. */
   readonly #left = new Map<string, Map<string, string>>();
+  /** When members left, by `group/clientId`. */
+  readonly #goneAtMs = new Map<string, number>();
   #size = 0;
+  #changed: (group: string, differs: boolean) => void = () => undefined;
 
   constructor(options: SubscriptionWatchOptions) {
     this.#options = options;
@@ -90,8 +103,26 @@ export class SubscriptionWatch {
 
   /** Groups whose members disagree now. */
   get inconsistentGroups(): number {
-    for (const group of [...this.#inconsistent]) this.conflicts(group);
-    return this.#inconsistent.size;
+    return this.inconsistentGroupNames().length;
+  }
+
+  inconsistentGroupNames(): string[] {
+    return [...this.#inconsistent].filter((group) => this.conflicts(group).length > 0);
+  }
+
+  /** Whether the group's members disagreed at their last check. */
+  mayDiffer(group: string): boolean {
+    return this.#inconsistent.has(group);
+  }
+
+  /** Sets the listener for a member that joins, leaves or changes. It may differ from another one. */
+  onChange(changed: (group: string, differs: boolean) => void): void {
+    this.#changed = changed;
+  }
+
+  /** A live view, which may include silent members. */
+  filterCounts(group: string): FilterCounts {
+    return this.#groups.get(group)?.counts ?? NONE;
   }
 
   /** One group whose members disagree now; null = there is none. */
@@ -101,11 +132,12 @@ export class SubscriptionWatch {
       const filters = new Map<string, string>();
       let declaredMin = Infinity;
       let scanned = 0;
-      for (const { topics, declared, lastSeenMs } of this.#groups.get(group)?.members.values() ??
-        []) {
+      for (const { topics, declared, isRegistered, lastSeenMs } of this.#groups
+        .get(group)
+        ?.members.values() ?? []) {
         if (scanned++ % MEMBERS_PER_STEP === 0) yield;
+        if (!isRegistered && lastSeenMs < oldestMs) continue;
         if (declared) declaredMin = Math.min(declaredMin, topics.size);
-        else if (lastSeenMs < oldestMs) continue;
         for (const [topic, filter] of topics) {
           if ((filters.get(topic) ?? filter) !== filter) return group;
           filters.set(topic, filter);
@@ -118,20 +150,32 @@ export class SubscriptionWatch {
 
   /** Key of the filter by topic, as far as known here. */
   ofMember(clientId: string, group: string): ReadonlyMap<string, string> {
-    return this.#groups.get(group)?.members.get(clientId)?.topics ?? new Map();
+    return this.#groups.get(group)?.members.get(clientId)?.topics ?? NONE;
   }
 
-  /** Records the subscriptions from a client's Settings: the filter key by topic. */
-  declared(clientId: string, group: string, topics: ReadonlyMap<string, string>): void {
+  /**
+   * Records all subscriptions of a client: the filter key by topic.
+   * @param source gRPC Settings, a remoting heartbeat, or a replica's report of such a heartbeat
+   */
+  declared(
+    clientId: string,
+    group: string,
+    topics: ReadonlyMap<string, string>,
+    source: 'settings' | 'heartbeat' | 'report' = 'settings',
+  ): void {
+    const goneAtMs = this.#goneAtMs.get(`${group}/${clientId}`) ?? -Infinity;
+    if (source === 'report' && this.#options.clock.monotonicMs() < goneAtMs + GONE_MS) return;
     const member = this.#member(clientId, group);
     if (member === null) return;
+    const isKnown = member.declared && sameTopics(member.topics, topics);
     member.declared = true;
-    const before = new Map(member.topics);
-    member.topics.clear();
+    member.isRegistered = source === 'settings';
+    if (isKnown) return;
+    for (const topic of member.topics.keys()) this.#setFilter(group, member, topic, null);
     for (const [topic, filter] of topics) {
-      if (member.topics.size < TOPICS_MAX) member.topics.set(topic, filter);
+      if (member.topics.size < TOPICS_MAX) this.#setFilter(group, member, topic, filter);
     }
-    if (!sameTopics(before, member.topics)) this.#compare(group, member, [...topics.keys()]);
+    this.#changed(group, this.#compare(group, member, [...topics.keys()]));
   }
 
   /** A client received or pulled with this filter. Cheap while nothing changes. */
@@ -139,12 +183,25 @@ export class SubscriptionWatch {
     const member = this.#member(clientId, group);
     if (member === null || member.topics.get(topic) === filter) return;
     if (!member.topics.has(topic) && member.topics.size >= TOPICS_MAX) return;
-    member.topics.set(topic, filter);
-    this.#compare(group, member, [topic]);
+    this.#setFilter(group, member, topic, filter);
+    this.#changed(group, this.#compare(group, member, [topic]));
   }
 
-  /** Removes a client that terminated or expired. */
+  /** Keeps a member that sends heartbeats, but may be too busy to poll. */
+  seen(clientId: string, group: string): void {
+    if (this.#groups.get(group)?.members.has(clientId) === true) this.#member(clientId, group);
+  }
+
+  /** The client registry has expired a client, which may still poll through another replica. */
+  unregistered(clientId: string, group: string): void {
+    const member = this.#groups.get(group)?.members.get(clientId);
+    if (member !== undefined) member.isRegistered = false;
+  }
+
+  /** Removes a client that terminated. */
   gone(clientId: string, group: string): void {
+    this.#goneAtMs.set(`${group}/${clientId}`, this.#options.clock.monotonicMs());
+    dropOldest(this.#goneAtMs, GONE_MAX);
     this.#forget(clientId, group);
   }
 
@@ -169,12 +226,8 @@ export class SubscriptionWatch {
    */
   filtersOf(group: string, topic: string): readonly string[] {
     this.#dropSilent(group);
-    const filters = new Set<string>();
-    for (const { topics } of this.#groups.get(group)?.members.values() ?? []) {
-      const filter = topics.get(topic);
-      if (filter !== undefined) filters.add(filter);
-    }
-    if (filters.size > 0) return [...filters];
+    const filters = this.filterCounts(group).get(topic);
+    if (filters !== undefined) return [...filters.keys()];
     const left = this.#left.get(group)?.get(topic);
     return left === undefined ? [] : [left];
   }
@@ -202,15 +255,24 @@ export class SubscriptionWatch {
     if (member === undefined) {
       if (this.#size >= this.#options.maxClients) this.#dropAllSilent();
       if (this.#size >= this.#options.maxClients) return null;
+      // Making space may have removed the group.
+      group = this.#groups.get(groupName);
       if (group === undefined) {
         group = {
           members: new Map(),
+          counts: new Map(),
           logLimiter: new LogRateLimiter(WARNING_INTERVAL_MS),
           sweptAtMs: -Infinity,
         };
         this.#groups.set(groupName, group);
       }
-      member = { clientId, topics: new Map(), declared: false, lastSeenMs: nowMs };
+      member = {
+        clientId,
+        topics: new Map(),
+        declared: false,
+        isRegistered: false,
+        lastSeenMs: nowMs,
+      };
       group.members.set(clientId, member);
       this.#size++;
     }
@@ -218,10 +280,26 @@ export class SubscriptionWatch {
     return member;
   }
 
+  /** @param filter null removes the topic */
+  #setFilter(group: string, { topics }: Member, topic: string, filter: string | null): void {
+    const { counts } = this.#groups.get(group)!;
+    const filters = counts.get(topic) ?? new Map<string, number>();
+    const before = topics.get(topic);
+    if (filter === null) topics.delete(topic);
+    else {
+      topics.set(topic, filter);
+      filters.set(filter, (filters.get(filter) ?? 0) + 1);
+    }
+    if (before !== undefined && filters.set(before, filters.get(before)! - 1).get(before) === 0)
+      filters.delete(before);
+    if (filters.size === 0) counts.delete(topic);
+    else counts.set(topic, filters);
+  }
+
   /**
-   * Looks for a member that disagrees about one of the topics. A sample suffices while all agree.
+   * Whether another member disagrees about one of the topics. A sample suffices while all agree.
    */
-  #compare(groupName: string, member: Member, topics: readonly string[]): void {
+  #compare(groupName: string, member: Member, topics: readonly string[]): boolean {
     const group = this.#groups.get(groupName);
     const nowMs = this.#options.clock.monotonicMs();
     if (group !== undefined && nowMs - group.sweptAtMs >= SILENT_INTERVAL_MS) {
@@ -231,7 +309,7 @@ export class SubscriptionWatch {
     let asked = 0;
     for (const other of group?.members.values() ?? []) {
       if (other === member) continue;
-      if (++asked > ASKED_MAX) return;
+      if (++asked > ASKED_MAX) break;
       const topic =
         topics.find((name) => disagree(member, other, name)) ??
         (member.declared
@@ -241,8 +319,9 @@ export class SubscriptionWatch {
       this.mismatches++;
       this.#inconsistent.add(groupName);
       this.#warn(groupName, group!.logLimiter, topic, member, other);
-      return;
+      return true;
     }
+    return false;
   }
 
   #warn(
@@ -264,8 +343,8 @@ export class SubscriptionWatch {
         otherFilter: shown(other.topics.get(topic)),
         suppressed,
       },
-      'members of a consumer group subscribe differently and lose the messages that the others skip; ' +
-        'give them the same topics and filters, or separate groups',
+      'members of a consumer group subscribe differently, which delays messages; ' +
+        'finish the deployment, or give them separate groups',
     );
   }
 
@@ -276,6 +355,8 @@ export class SubscriptionWatch {
     group.members.delete(clientId);
     this.#size--;
     this.#keepFilters(groupName, member);
+    for (const topic of member.topics.keys()) this.#setFilter(groupName, member, topic, null);
+    this.#changed(groupName, false);
     if (group.members.size > 0) return;
     this.#groups.delete(groupName);
     this.#inconsistent.delete(groupName);
@@ -297,7 +378,7 @@ export class SubscriptionWatch {
   #dropSilent(groupName: string): void {
     const oldestMs = this.#options.clock.monotonicMs() - this.#options.expiryMs;
     for (const member of this.#groups.get(groupName)?.members.values() ?? []) {
-      if (!member.declared && member.lastSeenMs < oldestMs)
+      if (!member.isRegistered && member.lastSeenMs < oldestMs)
         this.#forget(member.clientId, groupName);
     }
   }

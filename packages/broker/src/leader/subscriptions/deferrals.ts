@@ -1,0 +1,119 @@
+import { isMqError } from '@raftmq/base';
+import {
+  deadLetterReason,
+  deadLetterTopic,
+  retryTopic,
+  storedReconsumeTimes,
+  storedTopic,
+} from '@raftmq/protocol';
+import { READ_WRITE } from '../../messaging.js';
+import { type Tables } from '../../state/tables/tables.js';
+import { type Leadership } from '../common/leadership.js';
+import { type MessagingProbe } from '../common/probe.js';
+import { type RecordsProposer } from '../common/proposals.js';
+import { type MessagingSettings } from '../common/settings.js';
+import { proposedCopy, type FailedCopies } from '../dead-letters/failed-copies.js';
+import { groupGone } from '../metadata/group-behavior.js';
+
+export interface DeferralOptions {
+  readonly tables: Tables;
+  readonly proposer: RecordsProposer;
+  readonly leadership: Leadership;
+  readonly copies: FailedCopies;
+  readonly settings: Pick<MessagingSettings, 'maxOpenMessages' | 'clientExpiryMs'>;
+  readonly probe: MessagingProbe;
+  /** See `GroupOffsets`. */
+  readonly groupOffsets: { open(group: string, topic: string): Promise<void> };
+  /** Ends the group's long polls. They do not wait for the retry topic while it is empty. */
+  readonly endPolls: (group: string) => void;
+}
+
+/** A message that a reader passes, although another member selects it. */
+export interface PassedMessage {
+  readonly record: Buffer;
+  /** Since when it waits, in Unix milliseconds; `expired` makes it a dead letter. */
+  readonly sinceMs: number | 'expired';
+  /** Its deliveries under a lease. */
+  readonly attempts: number;
+}
+
+/** The size limit per proposal. The first message may exceed it. */
+const PROPOSAL_BYTES_MAX = 1024 * 1024;
+
+/**
+ * Copies messages to the group's retry topic. A message that has expired, or that finds
+ * `maxOpenMessages` waiting there, becomes a dead letter.
+ * @throws MqError if a copy may not have been stored
+ */
+export async function storeCopies(
+  options: DeferralOptions,
+  group: string,
+  groupEpoch: number,
+  messages: readonly PassedMessage[],
+): Promise<void> {
+  const { tables, copies, settings, probe, groupOffsets, endPolls } = options;
+  const topic = retryTopic(group);
+  const committedOffset = (): number =>
+    tables.delivery(group, topic, 0)?.state.committedOffset ?? 0;
+  const endOffset = tables.topics.get(topic)?.queues[0]?.endOffset ?? 0;
+  const state = tables.delivery(group, topic, 0)?.state;
+  let waiting = endOffset - (state?.nextOffset ?? 0) + (state?.openCount ?? 0);
+  const deferred: Buffer[] = [];
+  const letters: Buffer[] = [];
+  for (const { record, sinceMs, attempts: leases } of messages) {
+    const origin = copies.originOf(record, group);
+    const attempts = storedReconsumeTimes(record) + leases;
+    const cause = { reason: deadLetterReason.SUBSCRIPTIONS_DIFFER, attempts };
+    if (
+      sinceMs !== 'expired' &&
+      (storedTopic(record) === topic || waiting++ < settings.maxOpenMessages)
+    )
+      deferred.push(copies.retry(record, group, origin, attempts, Math.floor(sinceMs)));
+    else letters.push(copies.deadLetter(record, group, origin, cause, attempts));
+  }
+  if (deferred.length > 0) {
+    const firstOffset = await append(options, group, groupEpoch, topic, deferred);
+    probe.messagesDeferred += deferred.length;
+    // Only a topic that the group has opened counts toward its lag.
+    await groupOffsets.open(group, topic);
+    if (firstOffset <= committedOffset()) endPolls(group);
+  }
+  if (letters.length > 0) {
+    await append(options, group, groupEpoch, deadLetterTopic(group), letters);
+    probe.deadLetters += letters.length;
+  }
+}
+
+/** @returns the offset of the first record */
+async function append(
+  { tables, proposer, leadership }: DeferralOptions,
+  group: string,
+  groupEpoch: number,
+  name: string,
+  records: readonly Buffer[],
+): Promise<number> {
+  const requireGroup = (): void => {
+    leadership.requireLeader();
+    if (tables.groups.get(group)?.epoch !== groupEpoch) throw groupGone(group);
+  };
+  // A separate entry, so that a group that is being deleted leaves no copy to its successor.
+  if (!tables.topics.has(name)) {
+    requireGroup();
+    const topic = { name, type: 'NORMAL', queues: 1, permission: READ_WRITE } as const;
+    await proposer.command({ kind: 'put-topic', ifMissing: true, topic });
+  }
+  let firstOffset = Infinity;
+  for (let from = 0; from < records.length;) {
+    let sizeBytes = 0;
+    const batch = records
+      .slice(from)
+      .filter(({ length }, i) => (sizeBytes += length) <= PROPOSAL_BYTES_MAX || i === 0);
+    requireGroup();
+    for (const result of await proposer.propose(batch.map((record) => proposedCopy(record)))) {
+      if (isMqError(result)) throw result;
+      firstOffset = Math.min(firstOffset, result as number);
+    }
+    from += batch.length;
+  }
+  return firstOffset;
+}

@@ -1,0 +1,258 @@
+import { type Clock } from '@raftmq/base';
+import { type CommitLogReader } from '@raftmq/broker-store';
+import {
+  ALL_MESSAGES,
+  filterOfKey,
+  passesFilter,
+  propertyName,
+  storedQueueOffset,
+  storedStoreTimestampMs,
+  tagFilter,
+  type MessageFilter,
+} from '@raftmq/protocol';
+import { type ReceiveRequest } from '../../messaging.js';
+import { type Delivery } from '../../state/deliveries/rows.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { namedTopic, numberIn } from '../dead-letters/failed-copies.js';
+import { storeCopies, type DeferralOptions, type PassedMessage } from './deferrals.js';
+import { WAIT_MS_MAX, type Overlap, type Stop } from './overlap.js';
+
+export interface MemberViewOptions extends DeferralOptions {
+  readonly consumeQueues: ReadableQueues;
+  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+  readonly clock: Clock;
+}
+
+/** A member that reads a topic. */
+export type Reader = Pick<ReceiveRequest, 'group' | 'topic' | 'filter' | 'clientId'>;
+
+interface ViewParts {
+  readonly overlap: Overlap;
+  readonly reader: Reader;
+  /**
+   * What the reader does with another member's message: copy it to the retry topic, stop before it,
+   * or stop and also leave its queues to the other members.
+   */
+  readonly mode: 'defer' | 'stop' | 'yield';
+  /** The filters that may select more than the reader's. */
+  readonly others: readonly MessageFilter[];
+  /** When reading the retry topic: the member's filter key by topic. */
+  readonly retryFilters: ReadonlyMap<string, string> | null;
+  readonly yielded: () => void;
+}
+
+/** What a reader takes of the messages that it has scanned. */
+interface Division {
+  readonly own: readonly Buffer[];
+  /** The reader must not pass this offset; Infinity if it may pass all of them. */
+  readonly endOffset: number;
+  /** The number of messages that were copied to the retry or dead-letter topic. */
+  readonly copied: number;
+}
+
+/** How often a reader examines the message at which it has stopped. */
+export const STOP_CHECK_MS = 500;
+/** A waiting message moves to the end of the retry queue at intervals that double up to this. */
+const MOVE_INTERVAL_MS_MAX = 10_000;
+/** The limits of one search for the reader's next retry. */
+const SEARCH_MAX = 1_024;
+const SEARCH_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Separates a member's messages from those that only other members of its group select. */
+export class MemberView {
+  /** The filter to scan with. It selects the messages of all members. */
+  readonly filter: MessageFilter;
+  readonly mode: ViewParts['mode'];
+  readonly #options: MemberViewOptions;
+  readonly #parts: ViewParts;
+
+  constructor(options: MemberViewOptions, parts: ViewParts) {
+    this.#options = options;
+    this.#parts = parts;
+    this.mode = parts.mode;
+    this.filter = anyOf([parts.reader.filter, ...parts.others]);
+  }
+
+  /** The offset at which the reader has just stopped, so that a scan need not read it; or Infinity. */
+  stopOffset(queueId: number): number {
+    const stop = this.#parts.overlap.stops.get(this.#key(queueId));
+    if (stop === undefined || stop.isPassed) return Infinity;
+    if (this.#options.clock.wallMs() >= stop.checkedAtMs + STOP_CHECK_MS) return Infinity;
+    const state = this.#state(queueId);
+    const isTaken =
+      state?.kind === 'concurrent'
+        ? stop.offset < state.nextOffset
+        : state?.isConsumed(stop.offset);
+    return isTaken === true ? Infinity : stop.offset;
+  }
+
+  /**
+   * Resolves when the reader may pass all messages below the result's `endOffset`.
+   * @param records messages of one queue that {@link filter} selects, by ascending offset
+   * @param leased the offsets among them that are delivered again, at which a reader cannot stop
+   * @throws MqError if the copies may not have been stored
+   */
+  async divide(
+    queueId: number,
+    records: readonly Buffer[],
+    leased?: ReadonlySet<number>,
+  ): Promise<Division> {
+    const { tables, leadership } = this.#options;
+    const { group } = this.#parts.reader;
+    const groupEpoch = tables.groups.get(group)?.epoch ?? 0;
+    const state = this.#state(queueId);
+    const own: Buffer[] = [];
+    const passed: PassedMessage[] = [];
+    let endOffset = Infinity;
+    for (const record of records) {
+      const offset = storedQueueOffset(record);
+      const isLeased = leased?.has(offset) === true;
+      const wanted = this.#wantedUntilMs(record);
+      if (wanted === 'none') continue;
+      // A FIFO batch that is repeated for a lost response stays with its client.
+      if (wanted === 'own' || (isLeased && state?.kind === 'ordered')) {
+        own.push(record);
+        continue;
+      }
+      if (state?.isConsumed(offset) === true) continue;
+      let sinceMs: number | 'expired' | 'stop';
+      if (!leadership.serves) sinceMs = 'stop';
+      else if (this.mode === 'defer' || isLeased)
+        sinceMs = await this.#defer(queueId, record, wanted, isLeased);
+      else sinceMs = own.length > 0 ? 'stop' : this.#waitInOrder(queueId, record, wanted);
+      if (sinceMs === 'stop') {
+        endOffset = offset;
+        break;
+      }
+      passed.push({ record, sinceMs, attempts: state?.history(offset)?.attempts ?? 0 });
+    }
+    await storeCopies(this.#options, group, groupEpoch, passed);
+    return { own, endOffset, copied: passed.length };
+  }
+
+  /** For another member's message: when the last subscription to it ended, or Infinity. */
+  #wantedUntilMs(record: Buffer): number | 'own' | 'none' {
+    const { overlap, reader, retryFilters } = this.#parts;
+    const topic = this.#topicOf(record);
+    const key = retryFilters?.get(topic);
+    const own = retryFilters === null ? reader.filter : key === undefined ? null : filterOfKey(key);
+    if (own !== null && passesFilter(own, record)) return 'own';
+    const storedAtMs = this.#waitsSinceMs(record);
+    let untilMs = -1;
+    for (const { filter, endedAtMs } of overlap.topics.get(topic)?.values() ?? [])
+      if (storedAtMs <= endedAtMs && passesFilter(filter, record))
+        untilMs = Math.max(untilMs, endedAtMs);
+    if (untilMs >= 0) return untilMs;
+    // A retry that no member selects goes to any member.
+    return retryFilters === null ? 'none' : 'own';
+  }
+
+  /** @returns the start of the message's wait, if it goes to the end of the retry queue now */
+  async #defer(
+    queueId: number,
+    record: Buffer,
+    untilMs: number,
+    isLeased: boolean,
+  ): Promise<number | 'expired' | 'stop'> {
+    const { overlap, retryFilters } = this.#parts;
+    const nowMs = this.#options.clock.wallMs();
+    const sinceMs = retryFilters === null ? Math.min(nowMs, untilMs) : this.#waitsSinceMs(record);
+    if (nowMs >= sinceMs + WAIT_MS_MAX) return 'expired';
+    if (retryFilters === null || isLeased) return sinceMs;
+    // A message in the retry queue moves only to let one of the reader's own pass.
+    const offset = storedQueueOffset(record);
+    const before = overlap.stops.get(this.#key(queueId));
+    const known = before !== undefined && before.offset <= offset ? before.searchedOffset : 0;
+    const { searchedOffset, isFound } = await this.#search(queueId, Math.max(offset + 1, known));
+    const storedAtMs = storedStoreTimestampMs(record);
+    const moves =
+      isFound && nowMs >= storedAtMs + Math.min(MOVE_INTERVAL_MS_MAX, storedAtMs - sinceMs);
+    this.#noteStop(queueId, record, { sinceMs, searchedOffset, isPassed: moves });
+    return moves ? sinceMs : 'stop';
+  }
+
+  async #search(
+    queueId: number,
+    fromOffset: number,
+  ): Promise<{ readonly searchedOffset: number; readonly isFound: boolean }> {
+    const { consumeQueues, log } = this.#options;
+    let searchedOffset = fromOffset;
+    for (
+      let count = 0, readBytes = 0;
+      count < SEARCH_MAX && readBytes < SEARCH_BYTES_MAX;
+      count++
+    ) {
+      const slice = consumeQueues.read(this.#parts.reader.topic, queueId, searchedOffset, 1);
+      if (slice.count === 0) break;
+      const [position, sizeBytes] = [slice.positions[0]!, slice.sizesBytes[0]!];
+      searchedOffset = slice.fromOffset;
+      const record =
+        log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
+      if (record !== null && this.#wantedUntilMs(record) === 'own')
+        return { searchedOffset, isFound: true };
+      searchedOffset++;
+      readBytes += sizeBytes;
+    }
+    return { searchedOffset, isFound: false };
+  }
+
+  #waitInOrder(queueId: number, record: Buffer, untilMs: number): 'expired' | 'stop' {
+    const { overlap, reader, yielded } = this.#parts;
+    // The whole queue would wait for a member that may never return.
+    if (untilMs < Infinity && this.mode === 'yield') return 'expired';
+    const nowMs = this.#options.clock.wallMs();
+    const before = overlap.stops.get(this.#key(queueId));
+    let sinceMs = nowMs;
+    if (before?.offset === storedQueueOffset(record)) sinceMs = before.sinceMs;
+    // The messages behind an expired one have waited with it.
+    else if (before?.isPassed) sinceMs = Math.max(before.sinceMs, storedStoreTimestampMs(record));
+    const isPassed = nowMs >= sinceMs + WAIT_MS_MAX;
+    this.#noteStop(queueId, record, { sinceMs, isPassed, searchedOffset: 0 });
+    const own = overlap.topics.get(reader.topic)?.get(reader.filter.key);
+    if (this.mode === 'yield' && own?.isBlocking === false) {
+      own.isBlocking = true;
+      yielded();
+    }
+    return isPassed ? 'expired' : 'stop';
+  }
+
+  #noteStop(
+    queueId: number,
+    record: Buffer,
+    wait: Pick<Stop, 'sinceMs' | 'isPassed' | 'searchedOffset'>,
+  ): void {
+    const message = { topic: this.#topicOf(record), offset: storedQueueOffset(record) };
+    const checkedAtMs = this.#options.clock.wallMs();
+    this.#parts.overlap.stops.set(this.#key(queueId), { ...message, ...wait, checkedAtMs });
+  }
+
+  #waitsSinceMs(record: Buffer): number {
+    const deferredAtMs = this.#parts.retryFilters && numberIn(record, propertyName.DEFERRED_AT);
+    return deferredAtMs ?? storedStoreTimestampMs(record);
+  }
+
+  #topicOf(record: Buffer): string {
+    const { reader, retryFilters } = this.#parts;
+    return retryFilters === null ? reader.topic : namedTopic(record, this.#options.tables);
+  }
+
+  #state(queueId: number): Delivery | undefined {
+    const { group, topic } = this.#parts.reader;
+    return this.#options.tables.delivery(group, topic, queueId)?.state;
+  }
+
+  #key(queueId: number): string {
+    const { reader, retryFilters } = this.#parts;
+    const filters = retryFilters === null ? reader.filter.key : [...retryFilters].join();
+    return `${reader.topic}/${queueId}/${filters}`;
+  }
+}
+
+/** A filter for scans only: it cannot be rebuilt from its key. */
+function anyOf(filters: readonly MessageFilter[]): MessageFilter {
+  if (filters.includes(ALL_MESSAGES)) return ALL_MESSAGES;
+  if (filters.every(({ sql }) => sql === null))
+    return tagFilter(filters.flatMap(({ tags }) => tags ?? []));
+  const matches = (record: Buffer): boolean => filters.some((one) => passesFilter(one, record));
+  return { key: '', tags: null, tagHashes: null, sql: { expression: '', matches } };
+}

@@ -1,0 +1,248 @@
+import { describe, expect, test } from '@jest/globals';
+import { filterOfKey, storedBody } from '@raftmq/protocol';
+import { type PullMember, type PullRequest, type ReceiveRequest } from '../../messaging.js';
+import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
+import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
+import { settle } from '../../testing/single-node.js';
+import { WAIT_MS_MAX } from './overlap.js';
+
+const RETRY = '%RETRY%g';
+const RECORD = 'subscriptions/g/broker-a';
+const FILTERS = [
+  ['TAG a', 'TAG a || b'],
+  ['TAG a', 'TAG b'],
+  ["SQL TAGS = 'a'", "SQL TAGS <> 'c'"],
+];
+
+let f: ServiceFixture;
+
+/** Starts a broker group whose group `g` has the members `old` and `new`. */
+async function start({
+  fifo = false,
+  filters = FILTERS[0]!,
+  name = 'broker-a',
+  settings = {},
+} = {}) {
+  f = await ServiceFixture.start(settings);
+  await f.service.cluster.open(name, true);
+  await f.service.cluster.put(`broker/${name}`, encodeBrokerGroup([]));
+  await f.service.metadata.putTopic({ name: 'T', type: 'MIXED', queues: 1, permission: 6 });
+  await f.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 5 });
+  join('old', filters[0]!);
+  join('new', filters[1]!);
+  await settle();
+  return f;
+}
+
+const join = (id: string, filter: string, topic = 'T'): void =>
+  f.service.subscriptions.declared(id, 'g', new Map([[topic, filter]]));
+const leave = (id: string): void => f.service.subscriptions.gone(id, 'g');
+const filterOf = (id: string, topic = 'T') =>
+  filterOfKey(f.service.subscriptions.ofMember(id, 'g').get(topic) ?? '*');
+/** The first letter of a body is its tag. */
+const send = (bodies: string) =>
+  f.sendTagged(...bodies.split(' ').map((body) => [body, body[0]!] as const));
+const textOf = (records: readonly Buffer[]): string =>
+  records.map((one) => storedBody(one)).join(' ');
+
+async function consume(clientId: string, more: Partial<ReceiveRequest> = {}): Promise<string> {
+  const messages = await f.receive({ clientId, filter: filterOf(clientId, more.topic), ...more });
+  if (messages.length > 0) await f.ack('g', ...messages.map(({ handle }) => handle));
+  return messages.map(({ body }) => body).join(' ');
+}
+
+function pullOf(clientId: string, topic = 'T', more: Partial<PullMember> = {}): PullRequest {
+  return {
+    ...{ group: 'g', topic, queueId: 0, batchSize: 64, pollingMs: 0 },
+    offset: f.state.tables.delivery('g', topic, 0)?.state.committedOffset ?? 0,
+    filter: filterOf(clientId, topic),
+    signal: new AbortController().signal,
+    member: { clientId, isPush: true, isFilterAssumed: false, isOrderly: false, ...more },
+  };
+}
+
+/** Pulls from the committed offset, and commits. */
+async function pull(...args: Parameters<typeof pullOf>): Promise<string> {
+  const request = pullOf(...args);
+  const { records, nextOffset } = await f.service.consumers.pull(request);
+  await f.service.consumers.updateOffset(request, nextOffset);
+  return textOf(records);
+}
+
+const letters = async (): Promise<string[]> =>
+  (await f.service.deadLetterResend.page('g', 0, 100)).letters.map(({ reason }) => reason);
+
+function setRole(role: 'leader' | 'follower'): void {
+  const term = f.service.role.term + 1;
+  f.state.roleChanged({ role, term, leaderId: 0, writable: role === 'leader' });
+}
+
+describe.each(FILTERS)('members with %s and %s', (...filters) => {
+  test('each receive their messages, and do not wait for each other', async () => {
+    await start({ filters });
+    await send('b1 a1 c1 b2 a2');
+    expect(await consume('old')).toBe('a1 a2');
+    await send('a3');
+    expect(await consume('old')).toBe('a3');
+    expect(await consume('new')).toBe('b1 b2');
+    expect([await consume('old'), await consume('new')]).toEqual(['', '']);
+  });
+
+  test('take turns in a FIFO queue', async () => {
+    await start({ filters, fifo: true });
+    await send('a1 c1 b1 a2');
+    expect([await consume('old'), await consume('old')]).toEqual(['a1', '']);
+    expect(f.service.overlaps.waitingTopic('g')).toBe('T');
+    expect(await consume('new', { batchSize: 1 })).toBe('b1');
+    expect(f.service.overlaps.waitingTopic('g')).toBeNull();
+    expect(await consume('old')).toBe('a2');
+  });
+
+  test('leave a redelivery to the member that selects it', async () => {
+    await start({ filters });
+    await send('b1');
+    const receive = () => f.receive({ clientId: 'new', filter: filterOf('new') });
+    await receive();
+    await f.clock.advance(10_000);
+    expect(await consume('old')).toBe('');
+    expect(await receive()).toMatchObject([{ body: 'b1', attempt: 2 }]);
+    await f.clock.advance(10_000);
+    expect(await consume('old')).toBe('');
+    expect(await receive()).toMatchObject([{ body: 'b1', attempt: 3 }]);
+  });
+
+  test('pull only their own messages, also from the retry topic', async () => {
+    await start({ filters });
+    await send('b1 a1 c1 b2');
+    expect([await pull('old'), await pull('old', RETRY)]).toEqual(['a1', '']);
+    expect(f.service.probe.messagesDeferred).toBe(2);
+    expect(await pull('new', RETRY)).toBe('b1 b2');
+  });
+});
+
+test('members that agree write nothing, and neither does a restart with another filter', async () => {
+  await start({ filters: ['TAG a', 'TAG a'] });
+  await send('a1 b1');
+  leave('old');
+  leave('new');
+  join('new', 'TAG b');
+  expect(await consume('new')).toBe('b1');
+  expect(f.service.cluster.table.row(RECORD)).toBeUndefined();
+  expect(f.state.tables.topics.has(RETRY)).toBe(false);
+});
+
+test('a long poll from before the new member skips nothing, and ends the poll of that member', async () => {
+  await start({ filters: ['TAG a', 'TAG a'] });
+  void consume('old', { pollingMs: 20_000 });
+  await settle();
+  const waiting = consume('new', { pollingMs: 20_000, filter: filterOfKey('TAG b') });
+  await send('b1');
+  expect((await waiting) + (await consume('new'))).toBe('b1');
+});
+
+test('a retry passes the messages that wait for another member', async () => {
+  await start({ filters: ['TAG a', 'TAG b'] });
+  await send('b1');
+  await pull('old');
+  await send('a1');
+  await pull('new');
+  expect([await pull('old', RETRY), await pull('new', RETRY)]).toEqual(['a1', 'b1']);
+});
+
+test('a member does not get the retries of a topic to which it does not subscribe', async () => {
+  await start();
+  await send('b1');
+  await pull('old');
+  join('old', '*', 'U');
+  expect([await pull('old', RETRY), await pull('new', RETRY)]).toEqual(['', 'b1']);
+});
+
+describe('a message becomes a dead letter', () => {
+  test('if its member does not return, and a resend reaches any member', async () => {
+    await start();
+    await send('b1');
+    leave('new');
+    await f.clock.advance(1);
+    await send('b2');
+    expect([await consume('old'), await consume('old')]).toEqual(['', '']);
+    expect([f.service.overlaps.waitingGroup(), await letters()]).toEqual(['g', []]);
+    f.clock.nowMs += WAIT_MS_MAX;
+    expect([await consume('old'), await letters()]).toEqual(['', ['subscriptions differ']]);
+    await f.service.deadLetterResend.resend('g', [0]);
+    expect(await consume('old')).toBe('b1');
+    f.clock.nowMs += WAIT_MS_MAX;
+    await f.clock.advance(5_000);
+    expect(f.service.cluster.table.value(RECORD)).toBeNull();
+  });
+
+  test('if too many wait', async () => {
+    await start({ settings: { maxOpenMessages: 2 } });
+    await send('b1 b2 b3 a1');
+    expect([await pull('old'), await letters()]).toEqual(['a1', ['subscriptions differ']]);
+    expect(await consume('new')).toBe('b1 b2');
+  });
+
+  test.each(['leaves', 'does not receive'])('in a FIFO queue if its member %s', async (cause) => {
+    await start({ fifo: true });
+    await send('b1 b2 a1');
+    expect(await consume('old')).toBe('');
+    // The first empty receive opens the queue in the background, which voids a delivery in flight.
+    await settle();
+    if (cause === 'leaves') leave('new');
+    f.clock.nowMs += cause === 'leaves' ? 1_000 : WAIT_MS_MAX;
+    expect(await consume('old')).toBe('a1');
+    expect(await letters()).toHaveLength(2);
+  });
+});
+
+test('a member that stops an ordered queue yields at all broker groups, while another can continue', async () => {
+  const filters = ['TAG a', 'TAG b'];
+  const other = await start({ filters, name: 'broker-b' });
+  await start({ filters });
+  const yielding = (at = f) => ['old', 'new'].filter(at.service.overlaps.yielding('g'));
+  await send('b1 a1');
+  expect(yielding()).toEqual([]);
+  expect(await pull('old', 'T', { isOrderly: true })).toBe('');
+  await settle();
+  const { table } = f.service.cluster;
+  await other.service.cluster.merge([...table.records('broker'), table.row(RECORD)!.record], 0);
+  expect([yielding(), yielding(other)]).toEqual([['old'], ['old']]);
+  expect(await pull('new', 'T', { isPush: false })).toBe('b1');
+  expect(await pull('new', 'T', { isPush: false })).toBe('');
+  expect(yielding()).toEqual([]);
+});
+
+test.each([
+  ['its filter', 'TAG b'],
+  ['a filter too long to record', `TAG b || ${'x'.repeat(70_000)}`],
+])(
+  'the next leader and a slave respect a member that they have not seen, with %s',
+  async (_, filter) => {
+    await start({ filters: ['TAG a', filter] });
+    await send('a1 b1 a2');
+    setRole('follower');
+    leave('new');
+    const read = await f.service.replicaReads.pull(pullOf('old'));
+    expect([textOf(read.records), read.nextOffset]).toEqual(['a1', 1]);
+    setRole('leader');
+    expect(await consume('old')).toBe('a1 a2');
+    expect(await consume('new', { filter: filterOfKey('TAG b') })).toBe('b1');
+  },
+);
+
+test('format version 3 defers messages, but records no subscriptions', async () => {
+  await start({ settings: { initialFormatVersion: 3 } });
+  await send('b1');
+  expect([await consume('old'), await consume('new')]).toEqual(['', 'b1']);
+  expect(f.service.cluster.table.row(RECORD)).toBeUndefined();
+});
+
+test('a follower read, and a client whose filter is unknown, skip nothing', async () => {
+  await start();
+  await send('b1 a1');
+  expect(await codeOf(pull('', 'T', { isFilterAssumed: true }))).toBe('PRECONDITION_FAILED');
+  const topicEpoch = f.state.tables.topics.get('T')!.epoch;
+  const followerRead = { topicEpoch, nextOffset: 2, count: 1, sizeBytes: 2 };
+  const { records } = await f.service.consumers.pull({ ...pullOf('old'), followerRead });
+  expect([textOf(records), await consume('new')]).toEqual(['a1', 'b1']);
+});
