@@ -30,6 +30,8 @@ export interface SeenDelivery {
 interface CheckerOptions {
   readonly violate: (invariant: string, message: string) => never;
   readonly wants: (group: string, message: LoggedMessage) => boolean;
+  /** Whether the group may pass a message that it wants, because a copy waits for another member. */
+  readonly wasDeferred?: (group: string, message: LoggedMessage) => boolean;
   /** See {@link OracleOptions.renewalMissed}. */
   readonly renewalMissed?: (group: string, message: LoggedMessage) => void;
   /** Retention deletes nothing, so a group must consume all messages again after a reset. */
@@ -72,8 +74,11 @@ export class BrokerChecker {
 
   constructor(options: CheckerOptions) {
     this.#options = options;
+    const wants = (group: string, message: LoggedMessage): boolean =>
+      options.wants(group, message) && options.wasDeferred?.(group, message) !== true;
     this.oracle = new LogOracle({
       ...options,
+      wants,
       wasReset: (name) => {
         if (options.keepsLog === true) this.listeners.wasReset(name);
       },
@@ -84,7 +89,7 @@ export class BrokerChecker {
         this.listeners.moving(name, offset, isReset || isStart);
       },
     });
-    this.listeners = new ListenerLedger(this.oracle, options);
+    this.listeners = new ListenerLedger(this.oracle, { ...options, wants });
   }
 
   /** Checks a send response. `before` holds the offsets acknowledged when the call started. */

@@ -16,6 +16,7 @@ import { Administrator } from './administrator.js';
 import { BrokerHost, type BrokerApplication, type Neighbors } from './broker-application.js';
 import { type BrokerScenario, type SimGroup } from './broker-scenario.js';
 import { BrokerChecker } from '../../model/broker-checker.js';
+import { wasDeferred } from './changing-subscriptions.js';
 import { ClientNetwork, type BrokerNode } from './client-network.js';
 import { type ClientTools, type SimClient } from './clients.js';
 import { Consumer } from './consumer.js';
@@ -86,6 +87,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
+      wasDeferred: (name, message) => {
+        const group = this.#groups.get(name);
+        return group !== undefined && wasDeferred(this.watch.oracle, group, message);
+      },
       keepsLog: scenario.cluster.compactEveryMs === Infinity,
       stored: (index) => {
         // A node that has applied the index holds the committed entry, not a replaced one.

@@ -20,6 +20,8 @@ export interface SimGroup {
   readonly filter: MessageFilter;
   /** The number of gRPC members. */
   readonly consumers: number;
+  /** If set, only this member keeps `filter`, and the others change theirs. */
+  readonly steadyMember?: string;
   /** Absent if the group has no remoting members. */
   readonly remoting?: {
     readonly members: number;

@@ -1,8 +1,9 @@
 import { type AckTarget } from '@raftmq/broker/internal';
-import { consumeLimits, liteAction } from '@raftmq/protocol';
+import { consumeLimits, liteAction, passesFilter, storedTopic } from '@raftmq/protocol';
 import { type SimGroup } from './broker-scenario.js';
 import { type SeenDelivery } from '../../model/broker-checker.js';
 import { type CallOutcome } from './client-network.js';
+import { nextSubscription } from './changing-subscriptions.js';
 import { SimClient, type ClientTools } from './clients.js';
 
 /**
@@ -16,6 +17,8 @@ export class Consumer extends SimClient {
   /** From now on everything is acknowledged. */
   #wellBehaved = false;
   #attempts = 0;
+  /** The group with this member's subscription. */
+  #own!: SimGroup;
 
   constructor(name: string, tools: ClientTools, group: SimGroup) {
     super(name, tools);
@@ -131,7 +134,7 @@ export class Consumer extends SimClient {
   /** @returns null when the outcome is unknown */
   async #receive(attemptId: string): Promise<readonly SeenDelivery[] | null> {
     const { scenario, watch } = this.tools;
-    const { config, topic, filter } = this.#group;
+    const { config, topic, filter } = this.#own;
     const pollingMs = Math.round(this.random.next() * scenario.pollingMaxMs);
     const queues = scenario.topics.find((one) => one.name === topic)!.queues;
     const oneQueue = this.random.withProbability(0.3) ? this.random.integer(0, queues - 1) : null;
@@ -162,6 +165,15 @@ export class Consumer extends SimClient {
           attemptId,
           signal,
         });
+        if (
+          messages.some(
+            ({ record }) => storedTopic(record) === topic && !passesFilter(filter, record),
+          )
+        )
+          this.tools.world.report(
+            'filter',
+            `${this.name} received a message that ${filter.key} excludes`,
+          );
         return messages.map((message) => watch.received(config.name, message, sinceIndex));
       },
     });
@@ -277,6 +289,14 @@ export class Consumer extends SimClient {
   }
 
   #nextAttempt(): string {
+    if (this.#attempts % 4 === 0 || this.#wellBehaved)
+      this.#own = nextSubscription(
+        this.tools,
+        this.#group,
+        this.name,
+        this.random,
+        this.#wellBehaved,
+      );
     return `${this.name}/${this.#attempts++}`;
   }
 }

@@ -1,4 +1,5 @@
 import { type SimGroup } from './broker-scenario.js';
+import { nextSubscription } from './changing-subscriptions.js';
 import { SimClient, type ClientTools } from './clients.js';
 import { RemotingListener } from './remoting-listener.js';
 import { RemotingPushConsumer } from './remoting-push-consumer.js';
@@ -29,19 +30,24 @@ export class RemotingConsumer extends SimClient {
     while (!this.stopping && !watch.oracle.groups.has(this.#group.config.name))
       await this.sleep(unitMs / 2);
     for (let runs = 0; !this.stopping; runs++) {
+      const { wellBehaved } = this.#listener;
+      const own = nextSubscription(this.tools, this.#group, this.name, this.random, wellBehaved);
       const consumer = new RemotingPushConsumer(
         `${this.name}@${runs}`,
         this.tools,
-        this.#group,
+        own,
         this.#listener,
       );
       this.session = consumer.session;
       const restarts = (): boolean =>
-        !this.#listener.wellBehaved &&
-        this.random.withProbability(unitMs / remoting!.restartEveryMs);
+        this.#listener.wellBehaved
+          ? own.tags !== this.#group.tags
+          : this.random.withProbability(unitMs / remoting!.restartEveryMs);
       do await this.sleep(unitMs);
       while (!this.stopping && !restarts());
-      if (!this.stopping && this.random.withProbability(0.5)) consumer.shutDown();
+      // A killed member still counts as live when its successor starts.
+      const mayLeave = !this.stopping && this.name !== own.steadyMember;
+      if (mayLeave && this.random.withProbability(0.5)) consumer.shutDown();
       else consumer.session.close();
       this.session = null;
       if (!this.stopping) await this.pause(unitMs);

@@ -18,6 +18,8 @@ const inWorkload =
 const mutation = inWorkload('raft');
 const inBroker = inWorkload('broker');
 const inReplicas = inWorkload('replicas');
+const inSubscriptions = inWorkload('subscriptions');
+const OVERLAPS = 'broker/src/leader/subscriptions/overlaps.ts';
 const inDisks = inWorkload('disks');
 const inPairs = inWorkload('pairs');
 const withRemoting = (what: string, ...edits: Edit[]) =>
@@ -367,6 +369,15 @@ export const sourceMutations = {
     'an orderly remoting consumer reads a new queue before it has finished the old queues',
     [PULLS, 'if (model === "BROADCASTING") return false;', 'return false;'],
   ),
+  'other-filters-ignored': inSubscriptions(
+    'a member skips the messages that only another member selects',
+    [OVERLAPS, '&& others.length === 0', ''],
+  ),
+  'overlap-forgotten': inSubscriptions('a new leader knows only the members that have called it', [
+    OVERLAPS,
+    'value === null || key !==',
+    'true || key !==',
+  ]),
   'retries-inherited': withRemoting("a deleted group's retries go to the next group of that name", [
     'broker/src/leader/metadata/group-behavior.ts',
     'return [retryTopic(group), ...;',

@@ -197,6 +197,8 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'slow-leader-stays': 87,
   'slow-leaders-alternate': 7,
   'slow-successor': 507,
+  'other-filters-ignored': 0,
+  'overlap-forgotten': 2,
   'stale-offsets-trusted': 11,
   'stale-segment-kept': 12,
   'stale-tail-kept': 30,

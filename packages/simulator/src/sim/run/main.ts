@@ -19,6 +19,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'replicas',
   'pairs',
   'disks',
+  'subscriptions',
 ];
 
 const COMMAND = {
@@ -29,7 +30,7 @@ const COMMAND = {
       doc:
         'raft (replication only), broker (messaging and clients on top of it), groups (two ' +
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
-        'reads), disks (damaged and slow disks), or all',
+        'reads), disks (damaged and slow disks), subscriptions (members that change their filters), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

@@ -9,6 +9,7 @@ import { createPrng, errorText, type Prng } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
+import { withChangingSubscriptions } from '../broker/changing-subscriptions.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -27,9 +28,11 @@ import { type Violation, World } from '../world.js';
  * the broker with its clients. `groups`: two broker groups of one cluster. `replicas`: membership
  * changes, with the broker for every fourth seed. `pairs`: a master-slave pair; every fourth seed
  * instead runs the broker with remoting consumers that read from followers. `disks`: storage faults
- * in every seed, under the `raft`, `broker` and `pairs` workloads.
+ * in every seed, under the `raft`, `broker` and `pairs` workloads. `subscriptions`: the broker with
+ * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
  */
-export type WorkloadName = 'raft' | 'broker' | 'groups' | 'replicas' | 'pairs' | 'disks';
+export type WorkloadName =
+  'raft' | 'broker' | 'groups' | 'replicas' | 'pairs' | 'disks' | 'subscriptions';
 
 export interface RunOptions {
   readonly seed: number;
@@ -103,6 +106,7 @@ const runners: Readonly<
 > = {
   raft: runRaft,
   broker: runBroker,
+  subscriptions: runBroker,
   groups: runGroups,
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
   pairs: (options, world) => (options.seed % 4 === 3 ? runBroker : runPair)(options, world),
@@ -120,6 +124,12 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
 function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng): BrokerScenario {
   const scenario = drawBrokerScenario(seed, random.fork('broker scenario'));
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
+  const changes = random.fork('changing subscriptions');
+  const mayChange = workload === 'broker' && remoting === undefined;
+  if (workload === 'subscriptions' || (mayChange && changes.withProbability(0.2))) {
+    const withClients = changes.withProbability(0.25) ? withFollowerReads : withRemoting;
+    return withChangingSubscriptions(withClients(scenario, changes), changes);
+  }
   const hasRemoting =
     workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
   return hasRemoting ? withRemoting(scenario, random.fork('remoting scenario')) : scenario;

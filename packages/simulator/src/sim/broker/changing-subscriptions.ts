@@ -1,0 +1,84 @@
+import { type Prng } from '@raftmq/base';
+import {
+  deadLetterProperty,
+  deadLetterReason,
+  deadLetterTopic,
+  propertyName,
+  retryTopic,
+  tagFilter,
+} from '@raftmq/protocol';
+import { type LogOracle } from '../../model/log-oracle.js';
+import { type LoggedMessage } from '../../model/logged-message.js';
+import { sqlFilter, type BrokerScenario, type SimGroup } from './broker-scenario.js';
+import { type ClientTools } from './clients.js';
+
+const TAGS = ['a', 'b'];
+
+/**
+ * Gives a scenario with remoting clients a concurrent and an ordered group whose members change
+ * their filters. One member of each always selects {@link TAGS}, so the group may skip none of them.
+ */
+export function withChangingSubscriptions(scenario: BrokerScenario, random: Prng): BrokerScenario {
+  const { config } = scenario.groups[0]!;
+  const changing = ['normal', 'fifo'].map((topic): SimGroup => {
+    const name = `changing-${topic}`;
+    const [consumers, members] = random.pick([
+      [3, 0],
+      [0, 2],
+      [0, 3],
+      [1, 1],
+      [2, 1],
+    ] as const);
+    const orderly = topic === 'fifo';
+    const steady = random.integer(0, consumers + members - 1);
+    return {
+      config: { ...config, name, fifo: orderly && (consumers > 0 || random.withProbability(0.5)) },
+      topic,
+      tags: TAGS,
+      filter: tagFilter(TAGS),
+      consumers,
+      remoting: { members, orderly, retriesMax: random.integer(0, 2) },
+      steadyMember: `${name}-${steady < consumers ? steady : `r${steady - consumers}`}`,
+    };
+  });
+  const kept = scenario.groups.filter(({ topic }) => topic !== 'normal' && topic !== 'fifo');
+  const restartEveryMs = scenario.unitMs * random.pick([3, 8]);
+  return {
+    ...scenario,
+    groups: [...kept.filter(({ remoting }) => remoting === undefined), ...changing],
+    remoting: { ...scenario.remoting!, restartEveryMs },
+  };
+}
+
+/**
+ * The group with the next subscription of a member. It selects fewer tags only after the log has
+ * the steady member's subscription, which is when the guarantee begins, and not after the faults.
+ */
+export function nextSubscription(
+  { nodes, brokerGroup }: ClientTools,
+  group: SimGroup,
+  member: string,
+  random: Prng,
+  isFinal: boolean,
+): SimGroup {
+  if ((group.steadyMember ?? member) === member) return group;
+  const key = `subscriptions/${group.config.name}/${brokerGroup}`;
+  const isRecorded = nodes.some(({ application }) =>
+    application?.messaging.cluster.table.value(key)?.includes(group.filter.key),
+  );
+  if (isFinal || !isRecorded) return { ...group, filter: sqlFilter(TAGS) };
+  const tags = [random.pick(TAGS)];
+  return { ...group, tags, filter: random.pick([tagFilter, sqlFilter])(tags) };
+}
+
+/** Whether a later copy stands for the message. An ordered queue must wait for the steady member. */
+export function wasDeferred(oracle: LogOracle, group: SimGroup, message: LoggedMessage): boolean {
+  if (group.steadyMember === undefined || message.topic === 'fifo') return false;
+  const { name } = group.config;
+  return oracle.places(message.messageId).some(({ topic, index, properties }) => {
+    if (index <= message.index) return false;
+    if (topic === retryTopic(name)) return properties.has(propertyName.DEFERRED_AT);
+    const reason = properties.get(deadLetterProperty.REASON);
+    return topic === deadLetterTopic(name) && reason === deadLetterReason.SUBSCRIPTIONS_DIFFER;
+  });
+}
