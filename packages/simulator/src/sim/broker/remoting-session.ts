@@ -139,6 +139,8 @@ export class RemotingSession {
       connection.pending.add(settle);
       const request = framed(content, ++this.#opaque, options.oneWay ? frameFlag.ONE_WAY : 0);
       this.#transmit(connection, 'broker', request, () => {
+        // If a pause ends early, the close overtakes the frames that the pause has delayed.
+        if (connection.closed.aborted) return;
         if (!node.serving) return this.#break(connection);
         const responded = async (): Promise<void> => {
           const { handler } = node.application!.remoting!;
