@@ -64,8 +64,8 @@ test('client list counts unacknowledged POP messages for their consumer', async 
     ['at-follower', await cluster.follower()],
   ] as const) {
     const client = await consumer(replica, `popper-${replica.id}`, consumerGroup);
-    await client.send('orders', 'm');
-    const pop = { queueId: -1, maxMsgNums: 1, invisibleTime: 60_000, pollTime: 5_000 };
+    await client.send('orders', 'm', { TAGS: 'a' });
+    const pop = { queueId: -1, maxMsgNums: 1, invisibleTime: 60_000, pollTime: 5_000, exp: 'a' };
     const response = await client.ok('POP_MESSAGE', { ...pop, consumerGroup, topic: 'orders' });
     expect(await list(`--group ${consumerGroup}`)).toMatchObject([
       { clientId: `popper-${replica.id}`, topics: [{ topic: 'orders', filter: 'TAG a', held: 1 }] },
