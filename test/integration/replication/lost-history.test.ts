@@ -115,3 +115,22 @@ test('a synchronous master confirms a decision or a recall only when its slave h
   for (const request of requests)
     await cluster.eventually('it is confirmed', () => request().then(() => true));
 });
+
+test('a synchronous master confirms a copy only when its slave has it', async () => {
+  const cluster = await startCluster({ pair: 'SYNC_MASTER' });
+  await cluster.createTopic(TOPIC);
+  await cluster.converged();
+  const { copies } = cluster.admin;
+  const { topics } = (await copies.describe({ topic: TOPIC }))[0]!;
+  const target = {
+    brokerGroup: 'broker-a',
+    topic: TOPIC,
+    generation: topics[0]!.generation,
+    queues: 1,
+  };
+  const cursor = { name: 'mirror', key: 'source', version: 0, nextOffset: 1, note: '' };
+  await cluster.node(1).stop();
+  await expect(
+    copies.append({ ...target, ...cursor, copies: [], messageGroups: [] }),
+  ).rejects.toThrow('a promotion could undo it');
+});

@@ -35,6 +35,7 @@ import {
   type ProposedRecord,
   type Proposer,
 } from '../common/proposals.js';
+import { requireSlave } from '../common/slave-confirmation.js';
 import { type Placement } from '../placement/placement.js';
 import { type QueueSelector } from '../send/queue-selector.js';
 import { skipRecord } from '../timers/timer-proposals.js';
@@ -145,6 +146,7 @@ export class RecordAppender {
     this.#open.add([[openKey(request), outcome]], outcome);
     const cursor = (await outcome).at(-1) as CursorRow | null;
     if (cursor === null) throw topicChanged(topic);
+    await requireSlave(proposer, 'copy');
     return cursor;
   }
 
