@@ -235,6 +235,7 @@ test.each([false, true])(
     if (isRecreated) await metadata.putTopic(orders);
     await exchange();
     // Broker group b is offline from here.
+    b.responses = false;
     if (isRecreated) await metadata.deleteTopic('orders');
     await cluster.merge([], cluster.table.clock);
     await metadata.putTopic(orders, { onDemand: true });
