@@ -123,9 +123,12 @@ describe('as in RocketMQ 5.5.1, an offset option', () => {
     expect(await consume('one')).toEqual([]);
   });
 
-  test('replays only from format version 4 on', async () => {
+  test('is refused below format version 4 if it would move an offset', async () => {
     await start(3);
-    expect(await subscribeAgain({ kind: 'min' })).toBe('a5');
+    await expect(subscribeAgain({ kind: 'min' })).rejects.toThrow(/replay a lite topic/);
+    await leader.subscribe('one', ['a'], PARTIAL_ADD, { kind: 'last' });
+    await leader.subscribe('one', ['a', 'b'], PARTIAL_ADD, { kind: 'max' });
+    expect(await consume('one')).toEqual(['a5']);
   });
 
   test('replays for the other subscribers too', async () => {

@@ -126,10 +126,12 @@ export class LiteService {
     if (kind !== 'remove' && change.start !== null)
       for (const name of names)
         starts.push(await this.#start(group, tables.lite.byName(topic, name), change.start));
+    // An older format version refuses `resets`, so it is set there only if it has an effect.
     const resets =
       kind === 'add' &&
       starts.length > 0 &&
-      tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION;
+      (tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION ||
+        this.#movesOffset(change, starts));
     await proposer.command({
       kind: 'lite-subscribe',
       topic,
@@ -159,6 +161,18 @@ export class LiteService {
     if (kind === 'add') return has === names.length;
     if (kind === 'remove') return has === 0;
     return has === names.length && client.ids.size === new Set(names).size;
+  }
+
+  /** Whether one of `starts` replaces an offset that the group already has. */
+  #movesOffset(change: LiteSubscriptionChange, starts: readonly number[]): boolean {
+    const { topic, group, clientId, names } = change;
+    const { tables } = this.#options;
+    const client = tables.lite.client(topic, group, clientId);
+    return names.some((name, i) => {
+      const id = tables.lite.byName(topic, name)?.id;
+      if (id === undefined || starts[i] === LITE_START_BEGINNING) return false;
+      return client?.ids.has(id) !== true && tables.delivery(group, topic, id) !== undefined;
+    });
   }
 
   /** Whether the group has several subscribers in one of the lite topics. */
