@@ -82,12 +82,12 @@ export class Leader {
     return this.#checkpoints.save();
   }
 
-  async send(liteTopic: string, body: string): Promise<void> {
+  async send(liteTopic: string, body: string, tag: string | null = null): Promise<void> {
     await this.service.sends.send('L', [
       {
         messageId: `id-${body}`,
         body: Buffer.from(body),
-        tag: null,
+        tag,
         keys: [],
         userProperties: [],
         messageGroup: null,

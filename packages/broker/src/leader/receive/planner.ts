@@ -156,6 +156,8 @@ export class Planner {
       if (end !== Infinity) {
         const checkAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_CHECK_MS;
         recheckAtMs = Math.min(recheckAtMs, checkAtMs);
+        // A lite topic can also stop at a redelivery, which `openEnd` does not hold back.
+        if (lock.lite) continue;
       }
       const totals = { scanBudget, messages, sizeBytes, behind, cachedRecordLookup, openEnd: end };
       const plan = this.#planQueue(call, topic, group, lock, totals);

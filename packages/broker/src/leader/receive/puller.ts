@@ -114,7 +114,7 @@ export class Puller {
       return null;
     }
     if (view?.stopOffset(queueId) === call.nextOffset) return clock.wallMs() + STOP_CHECK_MS;
-    const filter = view?.filter ?? filterFor(tables.topics.get(topic)?.config.type, request.filter);
+    const filter = filterFor(tables.topics.get(topic)?.config.type, (view ?? request).filter);
     const row = request.isOrdered === true ? tables.topics.get(topic) : undefined;
     const end =
       row === undefined || group === undefined

@@ -11,7 +11,7 @@
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
 
-import { isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
+import { isMqError, MqError, pauseOn, type Clock, type Logger } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
@@ -307,6 +307,8 @@ export class Receiver implements ReceiveServer {
       const own = call.view === null ? all : await ownPart(call.view, all);
       if (own !== null) loaded.push(own);
     }
+    // The call may stop in thousands of lite topics in a row, so let other calls run in between.
+    if (call.view !== null && loaded.length === 0 && plans[0]!.lock.lite) await pauseOn(clock)();
     return { call, plans: loaded };
   }
 

@@ -12,15 +12,18 @@ import {
 } from '@raftmq/protocol';
 import { type ReceiveRequest } from '../../messaging.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
+import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { namedTopic, numberIn } from '../dead-letters/failed-copies.js';
 import { storeCopies, type DeferralOptions, type PassedMessage } from './deferrals.js';
 import { WAIT_MS_MAX, type Overlap, type Stop } from './overlap.js';
+import { type SubscriptionWatch } from './subscription-watch.js';
 
 export interface MemberViewOptions extends DeferralOptions {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
   readonly clock: Clock;
+  readonly watch: SubscriptionWatch;
 }
 
 /** A member that reads a topic. */
@@ -80,7 +83,7 @@ export class MemberView {
     if (this.#options.clock.wallMs() >= stop.checkedAtMs + STOP_CHECK_MS) return Infinity;
     const state = this.#state(queueId);
     const isTaken =
-      state?.kind === 'concurrent'
+      state?.kind === 'concurrent' && !isLiteQueueId(queueId)
         ? stop.offset < state.nextOffset
         : state?.isConsumed(stop.offset);
     return isTaken === true ? Infinity : stop.offset;
@@ -89,7 +92,7 @@ export class MemberView {
   /**
    * Resolves when the reader may pass all messages below the result's `endOffset`.
    * @param records messages of one queue that {@link filter} selects, by ascending offset
-   * @param leased the offsets among them that are delivered again, at which a reader cannot stop
+   * @param leased the offsets among them that are delivered again; only a lite topic stops at them
    * @throws MqError if the copies may not have been stored
    */
   async divide(
@@ -101,13 +104,15 @@ export class MemberView {
     const { group } = this.#parts.reader;
     const groupEpoch = tables.groups.get(group)?.epoch ?? 0;
     const state = this.#state(queueId);
+    const isLite = isLiteQueueId(queueId);
+    const among = isLite ? this.#subscriberFilters(queueId) : null;
     const own: Buffer[] = [];
     const passed: PassedMessage[] = [];
     let endOffset = Infinity;
     for (const record of records) {
       const offset = storedQueueOffset(record);
       const isLeased = leased?.has(offset) === true;
-      const wanted = this.#wantedUntilMs(record);
+      const wanted = this.#wantedUntilMs(record, among);
       if (wanted === 'none') continue;
       // A FIFO batch that is repeated for a lost response stays with its client.
       if (wanted === 'own' || (isLeased && state?.kind === 'ordered')) {
@@ -117,7 +122,7 @@ export class MemberView {
       if (state?.isConsumed(offset) === true) continue;
       let sinceMs: number | 'expired' | 'stop';
       if (!leadership.serves) sinceMs = 'stop';
-      else if (this.mode === 'defer' || isLeased)
+      else if (!isLite && (this.mode === 'defer' || isLeased))
         sinceMs = await this.#defer(queueId, record, wanted, isLeased);
       else sinceMs = own.length > 0 ? 'stop' : this.#waitInOrder(queueId, record, wanted);
       if (sinceMs === 'stop') {
@@ -130,8 +135,29 @@ export class MemberView {
     return { own, endOffset, copied: passed.length };
   }
 
-  /** For another member's message: when the last subscription to it ended, or Infinity. */
-  #wantedUntilMs(record: Buffer): number | 'own' | 'none' {
+  /** The filter keys of a lite topic's subscribers; null if they may have any of the group's. */
+  #subscriberFilters(queueId: number): ReadonlySet<string> | null {
+    const { tables, watch } = this.#options;
+    const { group, topic } = this.#parts.reader;
+    if (tables.groups.get(group)?.config.liteWildcard === true) return null;
+    const keys = new Set<string>();
+    for (const { clientId } of tables.lite.subscribers({ topic, group, queueId })) {
+      const key = watch.ofMember(clientId, group).get(topic);
+      if (key === undefined || this.#parts.overlap.topics.get(topic)?.has(key) !== true)
+        return null;
+      keys.add(key);
+    }
+    return keys;
+  }
+
+  /**
+   * For another member's message: when the last subscription to it ended, or Infinity.
+   * @param among the keys of the live filters that count; null for all
+   */
+  #wantedUntilMs(
+    record: Buffer,
+    among: ReadonlySet<string> | null = null,
+  ): number | 'own' | 'none' {
     const { overlap, reader, retryFilters } = this.#parts;
     const topic = this.#topicOf(record);
     const key = retryFilters?.get(topic);
@@ -139,9 +165,11 @@ export class MemberView {
     if (own !== null && passesFilter(own, record)) return 'own';
     const storedAtMs = this.#waitsSinceMs(record);
     let untilMs = -1;
-    for (const { filter, endedAtMs } of overlap.topics.get(topic)?.values() ?? [])
+    for (const { filter, endedAtMs } of overlap.topics.get(topic)?.values() ?? []) {
+      if (endedAtMs === Infinity && among?.has(filter.key) === false) continue;
       if (storedAtMs <= endedAtMs && passesFilter(filter, record))
         untilMs = Math.max(untilMs, endedAtMs);
+    }
     if (untilMs >= 0) return untilMs;
     // A retry that no member selects goes to any member.
     return retryFilters === null ? 'none' : 'own';
@@ -199,7 +227,7 @@ export class MemberView {
   #waitInOrder(queueId: number, record: Buffer, untilMs: number): 'expired' | 'stop' {
     const { overlap, reader, yielded } = this.#parts;
     // The whole queue would wait for a member that may never return.
-    if (untilMs < Infinity && this.mode === 'yield') return 'expired';
+    if (untilMs < Infinity && (this.mode === 'yield' || isLiteQueueId(queueId))) return 'expired';
     const nowMs = this.#options.clock.wallMs();
     const before = overlap.stops.get(this.#key(queueId));
     let sinceMs = nowMs;

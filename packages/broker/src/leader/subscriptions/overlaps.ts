@@ -4,7 +4,7 @@
  *
  * Invariant: a group passes a message that a live member selects only after it was delivered to a
  * member that selects it, or after a copy is committed in the group's retry or dead-letter topic.
- * An ordered queue makes no copy in the retry topic.
+ * An ordered queue or a lite topic makes no copy in the retry topic.
  *
  * subscription-watch.ts knows the members. This file keeps their distinct subscriptions and
  * replicates them, and member-view.ts applies them to messages. A group whose members agree has no
@@ -18,10 +18,8 @@ import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raf
 import { type PullRequest } from '../../messaging.js';
 import { MemberView, type MemberViewOptions, type Reader } from './member-view.js';
 import { isLive, Overlap } from './overlap.js';
-import { type SubscriptionWatch } from './subscription-watch.js';
 
 export interface OverlapsOptions extends MemberViewOptions {
-  readonly watch: SubscriptionWatch;
   /** See `ClusterMetadata`. */
   readonly cluster: { put(key: string, value: Buffer | null): Promise<unknown> };
   /** Makes the group's remoting members divide the queues again. */
@@ -184,14 +182,15 @@ export class Overlaps {
     const isRetry = topic === retryTopic(group) && !own.has(topic);
     const others = overlap.subscriptions(topic).filter((one) => !covers(filter, one.filter));
     if (!isRetry && others.length === 0) return null;
-    // A lite topic belongs to the clients that subscribe to it, not to the whole group.
-    if (tables.topics.get(topic)?.config.type === 'LITE') return null;
+    // The retry topic mixes all lite topics, so their subscribers do not take from it.
+    const readsQueues = ([name]: [string, string]): boolean =>
+      tables.lite.client(name, group, clientId) === undefined;
     return new MemberView(this.#options, {
       overlap,
       reader,
       mode: tables.groups.get(group)?.config.fifo === true ? 'yield' : mode,
       others: others.map((one) => one.filter),
-      retryFilters: isRetry ? own : null,
+      retryFilters: isRetry ? new Map([...own].filter(readsQueues)) : null,
       yielded: () => {
         this.#save(group);
         rebalance(group);
