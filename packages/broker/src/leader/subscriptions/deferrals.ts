@@ -41,8 +41,8 @@ export interface PassedMessage {
 const PROPOSAL_BYTES_MAX = 1024 * 1024;
 
 /**
- * Copies messages to the group's retry topic. A message that has expired, or that finds
- * `maxOpenMessages` waiting there, becomes a dead letter.
+ * Copies messages to the group's retry topic. A message that has expired, has used up its attempts,
+ * or finds `maxOpenMessages` waiting there, becomes a dead letter.
  * @throws MqError if a copy may not have been stored
  */
 export async function storeCopies(
@@ -58,13 +58,18 @@ export async function storeCopies(
   const endOffset = tables.topics.get(topic)?.queues[0]?.endOffset ?? 0;
   const state = tables.delivery(group, topic, 0)?.state;
   let waiting = endOffset - (state?.nextOffset ?? 0) + (state?.openCount ?? 0);
+  const maxAttempts = tables.groups.get(group)?.config.maxAttempts ?? Infinity;
   const deferred: Buffer[] = [];
   const letters: Buffer[] = [];
   for (const { record, sinceMs, attempts: leases } of messages) {
     const origin = copies.originOf(record, group);
     const attempts = storedReconsumeTimes(record) + leases;
-    const cause = { reason: deadLetterReason.SUBSCRIPTIONS_DIFFER, attempts };
+    // A copy starts with no leases, so its queue would never find it exhausted.
+    const isExhausted = leases > 0 && attempts >= maxAttempts;
+    const reason = deadLetterReason[isExhausted ? 'ATTEMPTS_USED_UP' : 'SUBSCRIPTIONS_DIFFER'];
+    const cause = { reason, attempts };
     if (
+      !isExhausted &&
       sinceMs !== 'expired' &&
       (storedTopic(record) === topic || waiting++ < settings.maxOpenMessages)
     )

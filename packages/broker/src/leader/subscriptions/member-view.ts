@@ -184,7 +184,11 @@ export class MemberView {
   ): Promise<number | 'expired' | 'stop'> {
     const { overlap, retryFilters } = this.#parts;
     const nowMs = this.#options.clock.wallMs();
-    const sinceMs = retryFilters === null ? Math.min(nowMs, untilMs) : this.#waitsSinceMs(record);
+    // A retry from before the overlap has not waited for a member until then.
+    const sinceMs =
+      retryFilters === null
+        ? Math.min(nowMs, untilMs)
+        : Math.max(this.#waitsSinceMs(record), overlap.sinceMs(this.#topicOf(record)) ?? 0);
     if (nowMs >= sinceMs + WAIT_MS_MAX) return 'expired';
     if (retryFilters === null || isLeased) return sinceMs;
     // A message in the retry queue moves only to let one of the reader's own pass.

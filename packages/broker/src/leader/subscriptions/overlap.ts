@@ -70,6 +70,12 @@ export class Overlap {
     return [...this.topics.values()].flatMap((filters) => [...filters.values()]);
   }
 
+  /** When the first subscription to a topic was added; null if there is none. */
+  sinceMs(topic: string): number | null {
+    const all = this.subscriptions(topic);
+    return all.length === 0 ? null : Math.min(...all.map(({ sinceMs }) => sinceMs));
+  }
+
   /** Adds the filters of the live members, and ends those that no member has. */
   update(counts: FilterCounts, nowMs: number): void {
     const live = new Set<Subscription>();

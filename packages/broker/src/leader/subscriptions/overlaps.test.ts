@@ -131,6 +131,17 @@ test('members that agree write nothing, and neither does a restart with another 
   expect(f.state.tables.topics.has(RETRY)).toBe(false);
 });
 
+test('a consumer group that does not exist has no record, and no state after its members', async () => {
+  await start();
+  const { subscriptions, overlaps, cluster } = f.service;
+  for (const id of 'ab') subscriptions.declared(id, 'none', new Map([['T', `TAG ${id}`]]));
+  await settle();
+  expect(cluster.table.row('subscriptions/none/broker-a')).toBeUndefined();
+  for (const id of 'ab') subscriptions.gone(id, 'none');
+  await f.clock.advance(5_000);
+  expect(overlaps.subscribedSinceMs('none', 'T')).toBeNull();
+});
+
 test('a long poll from before the new member skips nothing, and ends the poll of that member', async () => {
   await start({ filters: ['TAG a', 'TAG a'] });
   void consume('old', { pollingMs: 20_000 });
@@ -157,6 +168,29 @@ test('a member does not get the retries of a topic to which it does not subscrib
   expect([await pull('old', RETRY), await pull('new', RETRY)]).toEqual(['', 'b1']);
 });
 
+test('a retry that is older than the overlap waits for its member', async () => {
+  await start({ filters: ['TAG b', 'TAG b'] });
+  await send('b1');
+  const [failed] = await f.receive({ clientId: 'new', filter: filterOf('new') });
+  const target = { messageId: 'b1', receiptHandle: failed!.handle };
+  await f.service.receipts.forwardToDeadLetterQueue('g', 'T', target);
+  await f.service.deadLetterResend.resend('g', [0]);
+  f.clock.nowMs += WAIT_MS_MAX;
+  join('old', 'TAG a');
+  expect([await consume('old'), await consume('new')]).toEqual(['', 'b1']);
+});
+
+test('a slave does not wait for a member that has expired', async () => {
+  await start({ filters: ['TAG a', 'TAG a'] });
+  await send('b1 a1');
+  setRole('follower');
+  f.service.subscriptions.declared('killed', 'g', new Map([['T', 'TAG b']]), 'heartbeat');
+  const read = async () => textOf((await f.service.replicaReads.pull(pullOf('old'))).records);
+  expect(await read()).toBe('');
+  await f.clock.advance(121_000);
+  expect(await read()).toBe('a1');
+});
+
 describe('a message becomes a dead letter', () => {
   test('if its member does not return, and a resend reaches any member', async () => {
     await start();
@@ -173,6 +207,19 @@ describe('a message becomes a dead letter', () => {
     f.clock.nowMs += WAIT_MS_MAX;
     await f.clock.advance(5_000);
     expect(f.service.cluster.table.value(RECORD)).toBeNull();
+  });
+
+  test('if it has used up its attempts, although it was deferred after each one', async () => {
+    await start();
+    await send('b1');
+    const attempts: number[] = [];
+    for (let round = 0; round < 6; round++) {
+      const messages = await f.receive({ clientId: 'new', filter: filterOf('new') });
+      attempts.push(...messages.map(({ attempt }) => attempt));
+      await f.clock.advance(10_000);
+      await consume('old');
+    }
+    expect([attempts, await letters()]).toEqual([[1, 2, 3, 4, 5], ['attempts used up']]);
   });
 
   test('if too many wait', async () => {

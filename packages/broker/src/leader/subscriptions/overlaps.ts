@@ -126,8 +126,7 @@ export class Overlaps {
 
   /** Since when, in Unix milliseconds, a group with an overlap subscribes to a topic; or null. */
   subscribedSinceMs(group: string, topic: string): number | null {
-    const all = this.#groups.get(group)?.subscriptions(topic) ?? [];
-    return all.length === 0 ? null : Math.min(...all.map(({ sinceMs }) => sinceMs));
+    return this.#groups.get(group)?.sinceMs(topic) ?? null;
   }
 
   /** A topic whose messages wait for a member, which may have left; null if there is none. */
@@ -164,7 +163,10 @@ export class Overlaps {
   #known(group: string): Overlap | null {
     const { leadership, tables, watch } = this.#options;
     if (leadership.serves) return this.#groups.get(group) ?? null;
-    const differs = tables.metadata.value(this.#key(group)) !== null || watch.mayDiffer(group);
+    // A slave has no sweep, so `conflicts` must expire the silent members here.
+    const differs =
+      (watch.mayDiffer(group) && watch.conflicts(group).length > 0) ||
+      tables.metadata.value(this.#key(group)) !== null;
     return differs ? this.#atSlave(group) : null;
   }
 
@@ -210,11 +212,12 @@ export class Overlaps {
 
   /** Expires members and stops, repeats failed writes, and ends overlaps. */
   #sweep(): void {
-    const { watch, settings } = this.#options;
+    const { tables, watch, settings } = this.#options;
     const nowMs = this.#nowMs();
     this.#cancelSweep = null;
     for (const [group, overlap] of this.#groups) {
       const agrees = watch.conflicts(group).length === 0;
+      if (!tables.groups.has(group)) overlap.forgetEnded(Infinity);
       this.#update(group);
       for (const [key, { checkedAtMs }] of overlap.stops)
         if (nowMs > checkedAtMs + settings.clientExpiryMs) overlap.stops.delete(key);
@@ -244,6 +247,8 @@ export class Overlaps {
       ) {
         const value = this.#groups.get(group)?.encode() ?? null;
         const saved = metadata.value(this.#key(group));
+        // A heartbeat can name any group. If the group is created, the sweep writes its record.
+        if (saved === null && !tables.groups.has(group)) return;
         if (value === null ? saved === null : saved?.equals(value) === true) return;
         await cluster.put(this.#key(group), value);
       }

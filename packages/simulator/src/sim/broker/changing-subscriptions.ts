@@ -79,6 +79,8 @@ export function wasDeferred(oracle: LogOracle, group: SimGroup, message: LoggedM
     if (index <= message.index) return false;
     if (topic === retryTopic(name)) return properties.has(propertyName.DEFERRED_AT);
     const reason = properties.get(deadLetterProperty.REASON);
-    return topic === deadLetterTopic(name) && reason === deadLetterReason.SUBSCRIPTIONS_DIFFER;
+    const { SUBSCRIPTIONS_DIFFER, ATTEMPTS_USED_UP } = deadLetterReason;
+    const isByBroker = reason === SUBSCRIPTIONS_DIFFER || reason === ATTEMPTS_USED_UP;
+    return topic === deadLetterTopic(name) && isByBroker;
   });
 }
