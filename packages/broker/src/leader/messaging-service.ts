@@ -194,7 +194,7 @@ export class MessagingService implements Messaging, StateListener {
     this.cluster = new ClusterMetadata(shared);
     const names = new TopicsAndGroups({ ...shared, consumeQueues });
     const moving = { ...shared, consumeQueues, names, cluster: this.cluster };
-    this.moves = new GroupReassignment(moving);
+    this.moves = new GroupReassignment({ ...moving, cursors });
     this.fences = new FenceManager({
       ...moving,
       wake: (topic) => polls.wake(topic, null),

@@ -147,16 +147,20 @@ export class PullCursors {
     return entry;
   }
 
-  /** The next offsets of the running consumers whose progress no consumer offset records. */
+  /** For each group and queue, the lowest next offset of the running consumers that commit none. */
   *uncommitted(): Iterable<GroupQueue & { readonly offset: number }> {
     const { tables, clock } = this.#options;
     const sinceMs = clock.monotonicMs() - IDLE_MS;
     for (const entry of this.#entries.values()) {
       const { group, topic } = entry;
       const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
-      for (const [{ isBroadcasting, isPush, pulledAtMs, nextOffset }, queueId] of entry.all())
-        if ((isBroadcasting || (isPush && !hasOffsets)) && pulledAtMs >= sinceMs)
-          yield { group, topic, queueId, offset: nextOffset };
+      for (const [queueId, cursors] of entry.queues) {
+        let offset = Infinity;
+        for (const { isBroadcasting, isPush, pulledAtMs, nextOffset } of cursors.values())
+          if ((isBroadcasting || (isPush && !hasOffsets)) && pulledAtMs >= sinceMs)
+            offset = Math.min(offset, nextOffset);
+        if (offset < Infinity) yield { group, topic, queueId, offset };
+      }
     }
   }
 

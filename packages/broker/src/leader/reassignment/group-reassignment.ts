@@ -24,6 +24,7 @@ import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
+import { type PullCursors } from '../offsets/pull-cursors.js';
 import {
   encodeBrokerGroupState,
   newRecord,
@@ -39,6 +40,7 @@ interface GroupReassignmentOptions {
   readonly names: Pick<Metadata, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
+  readonly cursors: Pick<PullCursors, 'uncommitted'>;
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -8,10 +8,12 @@ import {
   type TopicReader,
 } from '@raftmq/protocol';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type PullCursors } from '../offsets/pull-cursors.js';
 
 interface Store {
   readonly tables: Tables;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
+  readonly cursors: Pick<PullCursors, 'uncommitted'>;
 }
 
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
@@ -50,12 +52,13 @@ export function* countRemainingData(
   yield* addLiteTopics(store, readers, remains);
   for (const isDead of [false, true]) {
     for (const [topic, row] of tables.topics) {
-      if (topic.startsWith(DEAD_LETTER_PREFIX) !== isDead || row.config.type === 'LITE') continue;
+      if (topic.startsWith(DEAD_LETTER_PREFIX) !== isDead) continue;
       // This topic holds copies of half messages that are already counted as transactions.
       if (topic === PARKED_TRANSACTIONS_TOPIC) continue;
-      const groups = [...(readers.get(topic) ?? [])];
+      const isLite = row.config.type === 'LITE';
+      const groups = [...(readers.get(topic) ?? [])].filter((one) => !isLite || isMirrorGroup(one));
       // A copy at a standby does not make a message dispensable in this cluster.
-      if (groups.every(isMirrorGroup)) groups.push('');
+      if (!isLite && groups.every(isMirrorGroup)) groups.push('');
       for (const group of groups) {
         const kind =
           isDead && !isMirrorGroup(group) ? 'dead-letters' : group === '' ? 'unread' : 'backlog';
@@ -63,7 +66,24 @@ export function* countRemainingData(
       }
     }
   }
-  return remains.filter(({ count }) => count > 0);
+  const counted = remains.filter(({ count }) => count > 0);
+  const unpulled = yield* countUnpulled(store);
+  for (const { topic, group } of counted) unpulled.delete(`${topic}/${group}`);
+  return [...counted, ...unpulled.values()];
+}
+
+/** The backlog of running consumers that commit no offsets, by `topic/group`. */
+function* countUnpulled({ tables, consumeQueues, cursors }: Store): Steps<Map<string, Remainder>> {
+  const remains = new Map<string, Remainder>();
+  for (const { topic, group, queueId, offset } of cursors.uncommitted()) {
+    const endOffset = tables.topics.get(topic)?.queues[queueId]?.endOffset ?? 0;
+    const left = endOffset - Math.max(offset, consumeQueues.minOffset(topic, queueId));
+    const key = `${topic}/${group}`;
+    const count = left + (remains.get(key)?.count ?? 0);
+    if (left > 0) remains.set(key, { kind: 'backlog', topic, group, count });
+    yield;
+  }
+  return remains;
 }
 
 /** Counts the messages from the committed offset on, except dead letters that were resent. */
@@ -105,6 +125,7 @@ function* addLiteTopics(
     if (endOffset <= consumeQueues.minOffset(topic, queueId)) continue;
     const subscribed = new Set(subscribers.map(({ group }) => group));
     const offsets = [...subscribed, ...(readers.get(topic) ?? [])].flatMap((group) => {
+      if (isMirrorGroup(group)) return [];
       const row = tables.groups.get(group);
       const { committedOffset = 0, open = 0 } = row?.deliveries.progress(topic, id) ?? {};
       const isSubscribed = subscribed.has(group) || row?.config.liteWildcard === true;
