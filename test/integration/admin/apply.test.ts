@@ -278,3 +278,29 @@ test('export prints the sections of every --only', async () => {
   const { stdout } = await cluster.cli('export --json --only topics,quotas --only users');
   expect(Object.keys(JSON.parse(stdout) as object)).toEqual(['topics', 'users', 'quotas']);
 });
+
+test('--prune keeps a consumer group that may have a backlog in an idle lite topic', async () => {
+  const to = await startCluster({ secure: true });
+  await to.createTopic('chat', 'LITE');
+  const producer = await to.producer();
+  const send = () => producer.send({ topic: 'chat', liteTopic: 'a', body: 'x' });
+  const subscriptions = { chat: '*' };
+  const consumer = await to.simpleConsumer({ group: 'idle', subscriptions, liteTopics: true });
+  await consumer.lite.subscribe(['a']);
+  await send();
+  await consumer.ackAll(await consumer.receive(1, 60_000));
+  await consumer.close();
+  await send();
+  const groups = to.admin.consumerGroups;
+  await groups.createOrUpdate({ name: 'unrelated', fifo: false, maxAttempts: 1 });
+  await to.eventually(
+    'the consumer has left',
+    async () => (await groups.inspect('idle')).summary.members === 0,
+  );
+  expect(await apply('consumerGroups: []', '--prune --yes', { to })).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/idle: .*lite topics of chat/),
+  });
+  const { stdout } = await apply('consumerGroups: [{ name: idle }]', '--prune --yes', { to });
+  expect(stdout).toContain('1 deleted');
+});

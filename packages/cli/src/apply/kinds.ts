@@ -251,6 +251,9 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
       return `it has ${counted(members, 'connected consumer')}; stop its consumers first`;
     if (allowsLoss) return null;
     if (lag > 0) return `its backlog of ${counted(lag, 'message')} would be lost; ${LOSS_REMEDY}`;
+    const parent = await liteParentOf(admin, stored!);
+    if (parent !== null)
+      return `it may have a backlog in the lite topics of ${parent}, which would be lost; ${LOSS_REMEDY}`;
     // The retries of remoting consumers are not part of the lag until they are due.
     const { retries } = await countFailed(admin, stored!.name);
     return deadLetters + retries > 0
@@ -262,6 +265,22 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
     admin.consumerGroups.createOrUpdate({ fifo: false, maxAttempts: 0, ...stored, ...changed }),
   remove: ({ admin }, { name }) => admin.consumerGroups.delete(name),
 };
+
+/** A LITE topic with messages that the group may read. Its lag omits idle lite topics. */
+async function liteParentOf(admin: AdminClient, group: ConsumerGroupInfo): Promise<string | null> {
+  const filled = (await admin.topics.list()).filter(
+    ({ topic, queues }) =>
+      topic.type === 'LITE' && queues.some((one) => one.maxOffset > one.minOffset),
+  );
+  for (const topic of new Set(filled.map((one) => one.topic.name))) {
+    if (group.liteWildcard === true) return topic;
+    for (const part of await admin.copies.describe({ topic, withOffsets: true })) {
+      const isReader = part.topics[0]?.readers.some((one) => one.group === group.name) === true;
+      if (isReader || (part.isDown && part.state !== 'left')) return topic;
+    }
+  }
+  return null;
+}
 
 function isReserved(group: string): boolean {
   try {
