@@ -196,6 +196,10 @@ test('priorities are kept, and the subscriptions of a LITE topic are named', asy
   }
   expect(await expectNamed(/topic l is of type LITE/)).toMatchObject({ skipped: ['l'] });
   for (const topic of ['p', 'l']) await expectSame(topic, 3);
+  // Disk retention waits for these offsets.
+  const parts = await active.admin.copies.describe({ topic: 'l', withOffsets: true });
+  const offsets = parts.flatMap(({ topics }) => topics[0]?.readers[0]?.offsets ?? []);
+  expect(offsets.reduce((total, { offset }) => total + offset, 0)).toBe(3);
   await catchUp({ topics: ['p'] });
 });
 

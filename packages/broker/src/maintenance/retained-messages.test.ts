@@ -116,6 +116,16 @@ describe('the messages of a lite topic', () => {
     expect(holders()).toEqual(['T@1']);
   });
 
+  test('wait for a mirror, whose copy does not make them consumed', async () => {
+    const queue = { group: mirrorGroup('m'), topic: 'T', queueId: 0 };
+    await send('a', 'a');
+    await fixture.service.consumers.updateOffset(queue, 1);
+    expect(holders()).toEqual([`T@0 ${queue.group}`]);
+    await subscribe('g', 'a');
+    await consume('g', 'T', 2);
+    expect(holders()).toEqual([`T@1 ${queue.group}`]);
+  });
+
   test('are unconsumed until every subscribed group has acknowledged them', async () => {
     await subscribe('fast', 'a');
     await subscribe('slow', 'a');

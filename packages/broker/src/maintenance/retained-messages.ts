@@ -33,7 +33,7 @@ type Backlog = readonly [queueId: number, offset: number, group: string | null];
  * group that has read its topic has committed past it. The messages of a topic that no group reads
  * are unconsumed, except traces, and dead letters that were resent. A mirror alone is no such group.
  * @param queues the ConsumeQueues with their purged messages
- * @param pulling the positions of consumers that commit no offsets, which only the leader knows
+ * @param pulling the positions of consumers that have no offsets here; see `RemoteReaders`
  */
 export function* findRetained(
   tables: Tables,
@@ -124,7 +124,7 @@ function* backlogs(
     readers = readers.filter(({ deliveries }) => deliveries.readsQueues(name));
     if (readers.length === 0) return;
   }
-  const isRead = readers.some(({ config }) => !isMirrorGroup(config.name));
+  const isRead = type === 'LITE' || readers.some(({ config }) => !isMirrorGroup(config.name));
   for (const [queueId, queue] of topic.queues.entries()) {
     if (queue === undefined) continue;
     if (!isRead && name !== TRACE_TOPIC)
@@ -141,7 +141,9 @@ function* liteBacklogs(
   readers: readonly GroupRow[],
   keptFrom: (queueId: number) => number,
 ): Iterable<Backlog> {
-  const hasQueueReader = readers.some(({ deliveries }) => deliveries.readsQueues(topic));
+  const hasQueueReader = readers.some(
+    ({ config, deliveries }) => deliveries.readsQueues(topic) && !isMirrorGroup(config.name),
+  );
   for (const lite of tables.lite.topicsOf(topic)) {
     const offsets: Map<string | null, number> = liteOffsets(lite, readers);
     if (offsets.size === 0 && !hasQueueReader) offsets.set(null, 0);

@@ -295,7 +295,7 @@ export class Mirror {
       await changeNote(mirror.copy!, sourceOf(part, queueId), { end });
       const offset = mirror.nextOffset(part, queueId);
       const committed = committedOffset(part, consumerGroup, queueId) ?? -1;
-      if (group.state === 'left' || part.topic.type === 'LITE') continue;
+      if (group.state === 'left') continue;
       if (committed < offset) offsets.push({ queueId, offset });
       // The standby has lost the topic, so the decommission must wait for the new copies.
       if (committed > offset)
