@@ -161,6 +161,8 @@ const PEER_ROWS: Record<string, Row> = {
   ReportDisk: 'B',
   CompareClaims: 'B',
   GetRetention: 'B',
+  ListPullPositions: 'B',
+  ListReaders: 'B',
 };
 
 /** `*` = everybody, even with wrong credentials. */

@@ -22,6 +22,7 @@ import { type CommitLog, type RetentionRequest } from '@raftmq/broker-store';
 import { type BrokerSettings } from '../config/settings.js';
 import { DiskForecast } from './disk-forecast.js';
 import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
+import { type RemoteReaders } from './remote-readers.js';
 import { type RetainedMessages, type UnconsumedTopic } from './retained-messages.js';
 
 type Thresholds = Pick<BrokerSettings, 'retentionDiskPercent' | 'diskRefusePercent'>;
@@ -30,7 +31,9 @@ interface DiskRetentionOptions {
   readonly log: Pick<CommitLog, 'firstPosition' | 'endPosition' | 'oldestSegment'>;
   readonly disk: Pick<DiskWatermark, 'usedPercent' | 'totalBytes' | 'freeBytes' | 'check'>;
   /** See `findRetained`; null while the ConsumeQueues are incomplete. */
-  readonly scan: () => Steps<RetainedMessages> | null;
+  readonly scan: (withRemoteReaders: boolean) => Steps<RetainedMessages> | null;
+  /** Other brokers are asked only while space is short. */
+  readonly remoteReaders: Pick<RemoteReaders, 'refresh'>;
   readonly appliedIndex: () => number;
   /** May change at any time. */
   readonly settings: Thresholds &
@@ -142,11 +145,13 @@ export class DiskRetention {
 
   /** Scans the queues if that is due. @returns null if nothing is to be deleted early */
   async plan(): Promise<DiskPlan | null> {
-    const { log, settings } = this.#options;
-    if (!(await this.#scanIfDue())) return null;
+    const { log, settings, remoteReaders } = this.#options;
+    const wasShort = this.isShort;
+    if (wasShort) await remoteReaders.refresh();
+    if (!(await this.#scanIfDue(wasShort))) return null;
     const { appliedIndex } = this.#scan;
     const { unconsumed, purgedEnd } = this.#retained;
-    const frees = this.isShort && settings.diskRetention !== 'off';
+    const frees = wasShort && this.isShort && settings.diskRetention !== 'off';
     const endAt = (percent: number): number =>
       frees ? log.firstPosition + this.#bytesAbove(percent) : 0;
     const wantedEnd = endAt(cleanupPercent(settings));
@@ -201,18 +206,20 @@ export class DiskRetention {
     ];
   }
 
-  async #scanIfDue(): Promise<boolean> {
+  async #scanIfDue(isShort: boolean): Promise<boolean> {
     const { log, clock, settings } = this.#options;
     const { endedAtMs, tookMs } = this.#scan;
     const startedAtMs = clock.monotonicMs();
-    const pauseMs = this.isShort
+    const pauseMs = isShort
       ? tookMs * URGENT_SCAN_PAUSE
       : Math.max(SCAN_INTERVAL_MS, tookMs * SCAN_PAUSE);
-    const steps = startedAtMs - endedAtMs < pauseMs ? null : this.#options.scan();
+    const steps = startedAtMs - endedAtMs < pauseMs ? null : this.#options.scan(isShort);
     if (steps === null) return false;
     const appliedIndex = this.#options.appliedIndex();
     const { firstPosition, endPosition } = log;
     const isCurrent =
+      // Remote readers appear without a log entry.
+      !isShort &&
       this.#retained.isVolatile !== true &&
       appliedIndex === this.#scan.appliedIndex &&
       (this.#retained.unconsumed[0]?.position ?? Infinity) >= firstPosition &&

@@ -33,6 +33,7 @@ import { DiskWatermark } from '../maintenance/disk-watermark.js';
 import { DiskRetention } from '../maintenance/disk-retention.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
 import { GroupRetention } from '../maintenance/group-retention.js';
+import { RemoteReaders } from '../maintenance/remote-readers.js';
 import { findRetained } from '../maintenance/retained-messages.js';
 import { LogFreshness } from '../maintenance/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/memory-watermark.js';
@@ -280,7 +281,8 @@ export class Broker {
     this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
     const groupDisks = this.#newGroupDisks(disk);
-    const { retention, diskRetention } = this.#openRetention(disk);
+    const remoteReaders = this.#newRemoteReaders();
+    const { retention, diskRetention } = this.#openRetention(disk, remoteReaders);
     const memory = this.#openMemoryWatermark();
     this.#services = this.#openApis(groupDisks, memory);
     const { metadataSync, users } = this.#openMetadata();
@@ -306,6 +308,7 @@ export class Broker {
       groupDisks,
       retention,
       diskRetention,
+      remoteReaders,
       memory,
       scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
@@ -504,14 +507,31 @@ export class Broker {
     this.#lifecycle.opened('retention', () => retention.close());
   }
 
-  #openRetention(disk: DiskWatermark): { retention: RetentionLoop; diskRetention: DiskRetention } {
+  #newRemoteReaders(): RemoteReaders {
+    return new RemoteReaders({
+      tables: this.#replica.state.tables,
+      metadata: this.#messaging.metadata,
+      cursors: this.#messaging.keptOffsets,
+      peers: () => this.#services.peers,
+      role: () => this.#replica.driver.role,
+      clock: this.#clock,
+    });
+  }
+
+  #openRetention(
+    disk: DiskWatermark,
+    remoteReaders: RemoteReaders,
+  ): { retention: RetentionLoop; diskRetention: DiskRetention } {
     const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
     const { keptOffsets } = this.#messaging;
     const diskRetention = new DiskRetention({
       log,
       disk,
-      scan: () =>
-        state.filling ? null : findRetained(state.tables, consumeQueues, keptOffsets.uncommitted()),
+      remoteReaders,
+      scan: (withRemoteReaders) => {
+        const pulling = withRemoteReaders ? remoteReaders.positions() : keptOffsets.uncommitted();
+        return state.filling ? null : findRetained(state.tables, consumeQueues, pulling);
+      },
       appliedIndex: () => state.appliedIndex,
       settings: this.#settings,
       clock: this.#clock,

@@ -51,6 +51,7 @@ import { type MessagingService } from '../leader/messaging-service.js';
 import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
+import { type RemoteReaders } from '../maintenance/remote-readers.js';
 import { type RetentionLoop } from '../maintenance/retention-loop.js';
 import { type Scrub } from '../maintenance/scrub.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
@@ -115,6 +116,7 @@ interface ServedParts {
   readonly groupDisks: GroupDisks;
   readonly retention: RetentionLoop;
   readonly diskRetention: DiskRetention;
+  readonly remoteReaders: RemoteReaders;
   readonly memory: MemoryWatermark;
   readonly scrub: Scrub;
   readonly anyMetricsPort: boolean;
@@ -241,6 +243,8 @@ export class Servers {
             return { retentionMs, retentionBytes };
           },
         },
+        ListPullPositions: { unary: () => this.#parts.remoteReaders.ownPositions() },
+        ListReaders: { unary: () => this.#parts.remoteReaders.ownReaders() },
         AttachSlave: {
           unary: async (request: peerProto.AttachSlaveRequest) => ({
             refused: await pairChanges.attach(request),

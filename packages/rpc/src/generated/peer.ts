@@ -104,6 +104,7 @@ export declare namespace peerProto {
     readonly clientId: string;
     /** Of a remoting member, which holds leases under this name. */ readonly connectionId: string;
   }
+  interface GroupTopics { readonly group: string; readonly topics: readonly string[]; }
   interface HandCommandRequest {
     readonly clientId: string;
     /** An encoded apache.rocketmq.v2.TelemetryCommand. */ readonly command: Buffer;
@@ -113,6 +114,13 @@ export declare namespace peerProto {
   }
   interface ListMembersRequest { }
   interface ListMembersResponse { readonly members: readonly GroupMember[]; }
+  interface ListPullPositionsRequest { }
+  interface ListPullPositionsResponse {
+    /** 0 = this replica is not the leader. */ readonly term: number;
+    readonly positions: readonly PullPosition[];
+  }
+  interface ListReadersRequest { }
+  interface ListReadersResponse { readonly readers: readonly GroupTopics[]; }
   interface Member {
     readonly clientId: string;
     /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
@@ -172,9 +180,12 @@ export declare namespace peerProto {
     /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
     /** Compares two brokers that may use one name. If they conflict, the later one stops. */ CompareClaims: { kind: 'unary'; request: NameClaim; response: NameClaim };
     /** The limits of this replica's log. */ GetRetention: { kind: 'unary'; request: GetRetentionRequest; response: GetRetentionResponse };
+    /** To the leader: the positions of the running consumers that commit no offsets. */ ListPullPositions: { kind: 'unary'; request: ListPullPositionsRequest; response: ListPullPositionsResponse };
+    /** From another broker group: the consumer groups that read whole topics here. */ ListReaders: { kind: 'unary'; request: ListReadersRequest; response: ListReadersResponse };
     /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
     /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
   }
+  interface PullPosition { readonly group: string; readonly topic: string; readonly queueId: number; readonly offset: number; }
   /** A client as the member of one group. */
   interface RemotingClientInfo {
     /** Identifies its connection: host:port/suffix. */ readonly connectionId: string;

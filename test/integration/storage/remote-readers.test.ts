@@ -1,0 +1,55 @@
+/* Disk retention waits for consumers that only another broker knows. */
+
+import { expect, test } from '@jest/globals';
+import { type Cluster } from '../../harness/index.js';
+import { heartbeatOf, pullFields, sendFields } from '../../harness/remoting-client.js';
+import { MIB, startWithDisks } from './full-disk-fixture.js';
+
+const QUEUE = { topic: 'orders', queueId: 0 };
+
+/** Writes 8 MiB to the first broker group, and commits them for one consumer group. */
+async function writeConsumed(cluster: Cluster): Promise<void> {
+  const client = cluster.remoting(await cluster.leader());
+  for (let n = 0; n < 8; n++)
+    await client.ok('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(MIB));
+  await client.ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, consumerGroup: 'fast', commitOffset: 8 });
+  await cluster.converged();
+}
+
+const SHORT_DISK = { totalBytes: 64 * MIB, otherBytes: 44 * MIB };
+
+test('a follower keeps the backlog of a running broadcasting consumer', async () => {
+  const { cluster, filler } = await startWithDisks(64 * MIB, { replicas: 3 });
+  await writeConsumed(cluster);
+  const member = cluster.remoting(await cluster.leader());
+  const heartbeat = JSON.stringify(heartbeatOf('a', 'orders')).replace(
+    'CLUSTERING',
+    'BROADCASTING',
+  );
+  await member.ok('HEART_BEAT', {}, Buffer.from(heartbeat));
+  const pull = (queueOffset: number) =>
+    member.ok('PULL_MESSAGE', { ...pullFields('orders'), sysFlag: 0, maxMsgNums: 1, queueOffset });
+  await pull(0);
+  const follower = await cluster.follower();
+  follower.disk = SHORT_DISK;
+  expect((await filler.finding('disk-held')).parameters['groups']).toBe('orders');
+  const logBytes = () => follower.metric('raftmq_store_log_bytes');
+  expect(await logBytes()).toBeGreaterThan(7 * MIB);
+  await pull(7);
+  await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
+});
+
+test('a consumer group that has read only at another broker group holds the log until it is deleted', async () => {
+  const { cluster, broker, filler } = await startWithDisks(64 * MIB, { groups: 2 });
+  await writeConsumed(cluster);
+  await cluster.admin.consumerGroups.createOrUpdate({ name: 'far', fifo: false, maxAttempts: 1 });
+  await cluster
+    .remoting(await cluster.leader('broker-b'))
+    .ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, consumerGroup: 'far', commitOffset: 0 });
+  broker.disk = SHORT_DISK;
+  expect((await filler.finding('disk-held')).parameters['groups']).toBe('far');
+  const logBytes = () => broker.metric('raftmq_store_log_bytes');
+  expect(await logBytes()).toBeGreaterThan(8 * MIB);
+  await cluster.admin.consumerGroups.delete('far');
+  await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
+});
