@@ -142,6 +142,16 @@ test('a consumer group that does not exist has no record, and no state after its
   expect(overlaps.subscribedSinceMs('none', 'T')).toBeNull();
 });
 
+test('a consumer group that its first receive creates has its record at once', async () => {
+  await start();
+  const { subscriptions, cluster } = f.service;
+  for (const id of 'ab') subscriptions.declared(id, 'late', new Map([['T', `TAG ${id}`]]));
+  await settle();
+  await f.receive({ group: 'late', clientId: 'a', filter: filterOfKey('TAG a') });
+  await settle();
+  expect(cluster.table.value('subscriptions/late/broker-a')).not.toBeNull();
+});
+
 test('a long poll from before the new member skips nothing, and ends the poll of that member', async () => {
   await start({ filters: ['TAG a', 'TAG a'] });
   void consume('old', { pollingMs: 20_000 });

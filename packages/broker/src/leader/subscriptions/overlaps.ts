@@ -162,7 +162,11 @@ export class Overlaps {
 
   #known(group: string): Overlap | null {
     const { leadership, tables, watch } = this.#options;
-    if (leadership.serves) return this.#groups.get(group) ?? null;
+    if (leadership.serves) {
+      const overlap = this.#groups.get(group) ?? null;
+      if (overlap !== null && tables.metadata.value(this.#key(group)) === null) this.#save(group);
+      return overlap;
+    }
     // A slave has no sweep, so `conflicts` must expire the silent members here.
     const differs =
       (watch.mayDiffer(group) && watch.conflicts(group).length > 0) ||
@@ -247,7 +251,7 @@ export class Overlaps {
       ) {
         const value = this.#groups.get(group)?.encode() ?? null;
         const saved = metadata.value(this.#key(group));
-        // A heartbeat can name any group. If the group is created, the sweep writes its record.
+        // A heartbeat can name any group. Once the group exists, its first read writes the record.
         if (saved === null && !tables.groups.has(group)) return;
         if (value === null ? saved === null : saved?.equals(value) === true) return;
         await cluster.put(this.#key(group), value);
