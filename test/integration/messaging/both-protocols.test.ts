@@ -152,12 +152,17 @@ test('retries left by the last remoting member are delivered to gRPC members as 
   for (const { physicalOffset: offset } of failed)
     await remoting.client.ok('CONSUMER_SEND_MSG_BACK', { group: 'left', offset });
   await remoting.commit(0, 2);
+  await remoting.commit(0, 1, { topic: 'other' });
   await waitFor(async () => (await remoting.pull(0, retries)).length === 3, 'they are due');
   const grpc = await grpcMember('left');
   expect(await grpc.receive(32, 600_000)).toEqual([]);
 
   remoting.leave();
-  const [a, b, c] = await receive(grpc, 3);
+  const [a, b] = await receive(grpc, 2);
+  // The retry of the other topic waits for a member that subscribes to it.
+  const subscriptions = { other: '*' };
+  const subscriber = await cluster.simpleConsumer({ group: 'left', subscriptions, awaitMs: 50 });
+  const [c] = await receive(subscriber, 1);
   expect([a, b, c]).toMatchObject(
     ['left', 'left', 'other'].map((topic, i) => ({
       topic,
@@ -166,7 +171,7 @@ test('retries left by the last remoting member are delivered to gRPC members as 
     })),
   );
   await grpc.ack(a!);
-  await grpc.ack(c!);
+  await subscriber.ack(c!);
   await grpc.changeInvisible(b!, 10);
   const [again] = await receive(grpc, 1);
   expect(again).toMatchObject({ messageId: b!.messageId, deliveryAttempt: 3 });
