@@ -40,7 +40,7 @@ function summariesOf({
     'topics.inspect': { config, queues, missing: [] },
     'consumerGroups.summarize': { items: [summary], total: 1, missing: [] },
     'consumerGroups.inspect': {
-      summary,
+      summary: { ...summary, deletedUnread: [] },
       config: group,
       queues: inBrokerGroup(progress),
       conflicts: inBrokerGroup(conflicts),
