@@ -115,7 +115,8 @@ export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
   CONSUMER_SEND_MSG_BACK: {
     'group offset': SUBJECT,
     'delayLevel maxReconsumeTimes': { honored: 'Select the delay of the retry, or a dead letter.' },
-    'originMsgId originTopic': { noEffect: 'The broker reads both from the stored message.' },
+    originMsgId: { honored: 'Identifies the message after a promotion or a restore.' },
+    originTopic: { noEffect: 'The broker reads it from the stored message.' },
     unitMode: UNIT_MODE,
   },
   QUERY_CONSUMER_OFFSET: {
