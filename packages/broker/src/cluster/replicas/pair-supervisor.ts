@@ -181,6 +181,8 @@ export class PairSupervisor {
 
   async #asMaster(): Promise<void> {
     const { replica, changes, messaging } = this.#options;
+    // A promoted slave may have failed to attach to the old master.
+    this.#report(null);
     const slave = slaveOf(replica.driver.status().members);
     // This master may have restarted with another address or brokerRole.
     if (slave !== null) await changes.record(slave.id, slave.address);
