@@ -20,3 +20,26 @@ test('a promoted slave no longer reports what kept it from attaching', async () 
   supervisor.close();
   expect(supervisor.obstacle).toBeNull();
 });
+
+test.each([
+  ['leads beside the longer log of the old master', 1, true],
+  ['waits if its slave has entries from after the promotion', 1_000_000, false],
+])('a promoted slave that restarts %s', async (_, term, leads) => {
+  const clock = new ManualClock();
+  const status = { id: 1, slaveId: 0, term: 1_000_000, lastIndex: 10, recovery: 'none' };
+  const other = { brokerGroup: 'a', nodeId: 0, term, lastIndex: 20 };
+  let isHeld = true;
+  const driver = { status: () => status, role: {}, hold: (held: boolean) => (isHeld = held) };
+  const supervisor = new PairSupervisor({
+    settings: { brokerRole: 'SLAVE', brokerGroup: 'a' },
+    replica: { driver, startsHeld: true },
+    addresses: { voters: [1], forPeers: () => [{ nodeId: 0, host: 'old', port: 8081 }] },
+    channel: () => ({ service: () => ({ unary: () => Promise.resolve(other) }) }),
+    clock,
+    logger: silentLogger,
+  } as never);
+  supervisor.start();
+  await clock.advance(1_000);
+  supervisor.close();
+  expect([!isHeld, supervisor.obstacle === null]).toEqual([leads, leads]);
+});

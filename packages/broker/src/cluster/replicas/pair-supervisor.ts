@@ -150,7 +150,10 @@ export class PairSupervisor {
       return this.#setHeld(true, this.#withoutMaster(status));
     }
     if (!this.#isHeld) return;
-    const obstacle = this.#startObstacle(status, slave?.lastIndex ?? null, group !== undefined);
+    // An old master that has not rejoined may have a longer log, but none of this master's entries.
+    const isOldMaster = slave !== null && isPromotedSince(slave.term, term);
+    const slaveLastIndex = isOldMaster ? 0 : (slave?.lastIndex ?? null);
+    const obstacle = this.#startObstacle(status, slaveLastIndex, group !== undefined);
     this.#setHeld(obstacle !== null, obstacle);
   }
 
