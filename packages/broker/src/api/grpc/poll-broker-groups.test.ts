@@ -1,5 +1,7 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import {
+  decodeChangeInvisibleDurationRequest,
   decodeReceiveMessageRequest,
   decodeReceiveMessageResponse,
   encodeReceiveMessagePart,
@@ -26,14 +28,17 @@ const NOTHING: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new m
 let api: ApiFixture;
 /** Requests that other broker groups got, as `group waited`. */
 let polled: string[];
-/** The deadlines that other broker groups were given. */
-let latestMs: number;
+/** How long other broker groups take to respond. */
+let delayMs: number;
+/** The ChangeInvisibleDuration requests that they got. */
+let released: unknown[];
 /** A broker group's response. */
 let responses: Record<string, () => readonly Buffer[]>;
 
 beforeEach(() => {
   polled = [];
-  latestMs = 0;
+  delayMs = 0;
+  released = [];
   const nothing = (): readonly Buffer[] => [encodeStatusResponse(NOTHING)];
   responses = { 'broker-b': nothing, 'broker-c': nothing };
   const group = (name: string, host: string) => ({
@@ -52,13 +57,19 @@ beforeEach(() => {
         request: Buffer,
         { deadlineMs }: { readonly deadlineMs: number },
       ): AsyncGenerator<Buffer> {
-        latestMs = Math.max(latestMs, deadlineMs);
         const { brokerName, longPollingMs } = decodeReceiveMessageRequest(request);
         expect(brokerName).toBe(name);
         polled.push(`${name} ${longPollingMs}`);
+        const waitMs = Math.min(delayMs, deadlineMs - api.clock.wallMs());
+        if (waitMs > 0) await new Promise<void>((resolve) => api.clock.setTimer(waitMs, resolve));
+        if (waitMs < delayMs) throw new RpcError('DEADLINE_EXCEEDED', 'no response');
         yield* responses[name]!();
       }
-      return { serverStream } as unknown as RpcChannel;
+      function unary(_: string, request: Buffer): Promise<Buffer> {
+        released.push(decodeChangeInvisibleDurationRequest(request));
+        return Promise.resolve(encodeStatusResponse(OK_STATUS));
+      }
+      return { serverStream, unary } as unknown as RpcChannel;
     },
     holdMs: 0,
   });
@@ -110,6 +121,13 @@ async function receive(
     .filter((part) => part !== undefined);
 }
 
+async function advance(totalMs: number): Promise<void> {
+  for (let passedMs = 0; passedMs < totalMs; passedMs += 10) {
+    await setImmediate();
+    await api.clock.advance(10);
+  }
+}
+
 test('a message in another broker group is found at once', async () => {
   responses['broker-c'] = withMessage;
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
@@ -142,8 +160,19 @@ test('a broker group that fails is left out', async () => {
 
 test('an unresponsive broker group leaves time to respond to the client', async () => {
   const deadlineMs = api.clock.wallMs() + 800;
-  await receive({ longPollingMs: 800 }, deadlineMs);
-  expect(latestMs).toBeLessThanOrEqual(deadlineMs - 300);
+  delayMs = Infinity;
+  const respondedAtMs = receive({ longPollingMs: 800 }, deadlineMs).then(() => api.clock.wallMs());
+  await advance(800);
+  expect(await respondedAtMs).toBeLessThanOrEqual(deadlineMs - 200);
+});
+
+test('the messages of a late broker group are released, and use up no attempt', async () => {
+  delayMs = 3_000;
+  responses['broker-b'] = withMessage;
+  const response = receive({ longPollingMs: 0 });
+  await advance(4_000);
+  expect(await response).toEqual([statusCode.MESSAGE_NOT_FOUND]);
+  expect(released).toMatchObject([{ receiptHandle: 'h', invisibleMs: 0, suspend: true }]);
 });
 
 test('a PushConsumer polls each broker group by itself', async () => {

@@ -1,23 +1,33 @@
-import { isMqError } from '@raftmq/base';
+import { isMqError, type Clock } from '@raftmq/base';
 import { peekStatusCode, statusCode } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
 
 /** How long to poll one broker group before moving to the next. */
 const POLL_SLICE_MS = 1_000;
+/** How long past its polling time the client waits for a broker group that it did not address. */
+const LATE_MS = 1_000;
+
+interface PollTimes {
+  readonly clock: Clock;
+  /** The total long polling time. */
+  readonly waitMs: number;
+  /** The time until the client needs its response. */
+  readonly timeLeftMs: () => number;
+}
 
 /**
  * Polls broker groups round-robin until one has messages: first without waiting, then for one
  * second each. A SimpleConsumer addresses one broker group per call and would otherwise miss
  * messages at the others until its next call.
  * @param groups the addressed broker group first; its failure fails the call, while others that
- *   fail are skipped
- * @param waitMs the total long polling time
- * @param receive polls one broker group and writes its response
+ *   fail or are late are skipped
+ * @param receive polls one broker group and writes its response. A late poll is not canceled, since
+ *   it may have leased messages: it finds its writer closed, and must release them.
  * @returns the status code that was written; null if there was no message and nothing was written
  */
 export async function pollBrokerGroups(
   groups: readonly string[],
-  waitMs: number,
+  { clock, waitMs, timeLeftMs }: PollTimes,
   writer: StreamWriter<Buffer>,
   receive: (group: string, pollingMs: number, writer: StreamWriter<Buffer>) => Promise<number>,
 ): Promise<number | null> {
@@ -31,7 +41,11 @@ export async function pollBrokerGroups(
     leftMs -= pollingMs;
     const response = new NonEmptyResponseWriter(writer, group === first);
     try {
-      const code = await receive(group, pollingMs, response);
+      const allowedMs = Math.min(pollingMs + LATE_MS, timeLeftMs());
+      if (group !== first && allowedMs === 0) continue;
+      const polled = receive(group, Math.min(pollingMs, allowedMs), response);
+      const code = await (group === first ? polled : response.within(clock, allowedMs, polled));
+      if (code === null) continue;
       // No response at all means that the client disconnected.
       if (response.passes || response.isSilent) return code;
       if (response.isEmpty) turns.push(group);
@@ -47,10 +61,22 @@ class NonEmptyResponseWriter implements StreamWriter<Buffer> {
   readonly #writer: StreamWriter<Buffer>;
   readonly #reportsFailure: boolean;
   #code: number | null = null;
+  #isLate = false;
 
   constructor(writer: StreamWriter<Buffer>, reportsFailure: boolean) {
     this.#writer = writer;
     this.#reportsFailure = reportsFailure;
+  }
+
+  /** Resolves with null, and closes this writer, if the response does not begin in time. */
+  within(clock: Clock, timeoutMs: number, polled: Promise<number>): Promise<number | null> {
+    return new Promise((resolve, reject) => {
+      const cancel = clock.setTimer(timeoutMs, () => {
+        this.#isLate = !this.passes;
+        if (this.#isLate) resolve(null);
+      });
+      polled.finally(cancel).then(resolve, reject);
+    });
   }
 
   get isSilent(): boolean {
@@ -62,7 +88,7 @@ class NonEmptyResponseWriter implements StreamWriter<Buffer> {
   }
 
   get passes(): boolean {
-    if (this.#code === null || this.isEmpty) return false;
+    if (this.#code === null || this.isEmpty || this.#isLate) return false;
     return this.#code === statusCode.OK || this.#reportsFailure;
   }
 
@@ -84,6 +110,6 @@ class NonEmptyResponseWriter implements StreamWriter<Buffer> {
   }
 
   get closed(): boolean {
-    return this.#writer.closed;
+    return this.#isLate || this.#writer.closed;
   }
 }

@@ -30,10 +30,8 @@ import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
 
-/**
- * How long past its polling time another broker group may respond, within the client's deadline.
- */
-const LATE_MS = 1_000;
+/** The request timeout, past its polling time, at a broker group that the client did not address. */
+const OTHER_GROUP_TIMEOUT_MS = 10_000;
 /** Half of the SDKs' default request timeout, which is what RocketMQ reserves for the response. */
 const IMPLIED_MARGIN_MS = 1_500;
 /** At this many forwarded requests, receives stop polling other broker groups. */
@@ -74,16 +72,16 @@ export function receiveMessage(services: ApiServices): RawMethod {
       const others = await otherGroups(services, call, checked, group);
       if (others.length === 0)
         return receiveFrom(services, call, request, checked, bytes, group, writer);
-      const waitMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
+      const { clock } = services;
+      const timeLeftMs = (): number => timeToWaitMs(services, call);
       const code = await pollBrokerGroups(
         [group, ...others],
-        waitMs,
+        { clock, waitMs: Math.min(checked.pollingMs, timeLeftMs()), timeLeftMs },
         writer,
         (at, pollingMs, response) => {
           const part = { ...request, brokerName: at, longPollingMs: pollingMs };
-          const lateMs = Math.min(pollingMs + LATE_MS, timeToWaitMs(services, call));
-          const own =
-            at === group ? call : { ...call, deadlineMs: services.clock.wallMs() + lateMs };
+          const deadlineMs = clock.wallMs() + pollingMs + OTHER_GROUP_TIMEOUT_MS;
+          const own = at === group ? call : { ...call, deadlineMs };
           const encoded = encodeReceiveMessageRequest(part);
           return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, response);
         },
