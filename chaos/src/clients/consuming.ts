@@ -110,6 +110,9 @@ export async function useOffset(
     // Reassign each time: a consumer that remembers its last commit may skip the call.
     consumer.assign([]);
     consumer.assign([queue]);
+    // After a promotion, a client may commit only an offset at which it has pulled.
+    consumer.seek(queue, offset);
+    await timed(() => consumer.poll(PAUSE_MS));
     consumer.seek(queue, offset);
     const [call] = await timed(() => consumer.commit());
     history.add({ op, client, offset, ...call });

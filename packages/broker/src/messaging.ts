@@ -347,8 +347,6 @@ export interface LostOffsetChecks {
   admitsCommit(queue: GroupQueue, offset: number, client: OffsetHolder): boolean;
   /** Records the next offset of an admitted pull. */
   pulled(queue: GroupQueue, offset: number, client: OffsetHolder): void;
-  /** Records the response to a query, so that the client can start at the end or at a time. */
-  queried(topic: string, queueId: number, offset: number, connectionId: string): void;
 }
 
 /** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */

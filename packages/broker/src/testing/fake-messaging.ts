@@ -214,7 +214,6 @@ export class FakeMessaging
     admitPull: (): null => null,
     admitsCommit: (): boolean => true,
     pulled: (): void => undefined,
-    queried: (): void => undefined,
   };
 
   /** No remoting consumer pulls here. */

@@ -76,7 +76,6 @@ export function queryOffset(services: ApiServices): RawMethod {
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
       const offset = await services.messaging.consumers.queryOffset(topic, request.queueId, query);
-      services.messaging.lostOffsets.queried(topic, request.queueId, offset, call.clientId);
       return encodeOffsetResponse({ status: OK_STATUS, offset });
     });
   });

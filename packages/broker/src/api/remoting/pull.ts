@@ -504,18 +504,12 @@ function offsetMethod(
     async (services: RemotingServices, call: Call): Promise<FrameContent> => {
       const topic = await consumedTopic(services, call);
       const queueId = call.fields.integer('queueId');
-      const find: FindOffset = async (query) => {
-        const { messaging } = services;
-        const offset = await messaging[source]
-          .queryOffset(topic, queueId, query)
-          .catch((error: unknown) => {
-            // As in RocketMQ, a queue that the topic does not have is empty.
-            if (isMqError(error) && error.code === 'FORBIDDEN') return 0;
-            throw error;
-          });
-        messaging.lostOffsets.queried(topic, queueId, offset, call.connectionId);
-        return offset;
-      };
+      const find: FindOffset = (query) =>
+        services.messaging[source].queryOffset(topic, queueId, query).catch((error: unknown) => {
+          // As in RocketMQ, a queue that the topic does not have is empty.
+          if (isMqError(error) && error.code === 'FORBIDDEN') return 0;
+          throw error;
+        });
       return respond(find, call, services);
     };
   return { atLeader: from('consumers'), withoutMaster: from('replicaReads') };

@@ -131,11 +131,8 @@ export class ClientManagedOffsets {
     }
     cursor.pulledAtMs = clock.monotonicMs();
     cursor.isPush = client.isPush;
-    const limit = isStale(cursor) ? null : lostOffsets.admitPull(request, offset, assumed);
-    if (limit !== null) {
-      if (!assumed.commitsPeriodically) return leadBack(request, client, limit);
-      this.#invalidate(entry, request, cursor);
-    }
+    const limit = this.#checkHistory(entry, request, assumed, cursor);
+    if (limit !== null) return leadBack(request, client, limit);
     if (cursor.phase === 'stale') {
       if (!this.#hasMoved(entry, request, cursor, client, commitOffset))
         return this.#redirect(entry, request, cursor);
@@ -317,6 +314,27 @@ export class ClientManagedOffsets {
       ...(this.#options.cursors.find(group, topic)?.queues.get(queueId)?.values() ?? []),
     ];
     return all.length > 0 && all.every(isStale);
+  }
+
+  /**
+   * Checks a pull whose offset may be from a lost history. A clustering member becomes stale.
+   * @returns the offset to which any other consumer must return, or null
+   */
+  #checkHistory(
+    entry: TopicCursors,
+    request: PullRequest,
+    client: PullClient,
+    cursor: Cursor,
+  ): number | null {
+    const { lostOffsets, groupOffsets } = this.#options;
+    if (isStale(cursor) || !lostOffsets.isActive) return null;
+    // A member that has just chosen its start needs no message from before the divergence.
+    const isNew = cursor.hasStartedHere && groupOffsets.committed(request) === null;
+    const holder = isNew ? { ...client, commitsPeriodically: false } : client;
+    const limit = lostOffsets.admitPull(request, request.offset, holder);
+    if (limit === null || !holder.commitsPeriodically) return limit;
+    this.#invalidate(entry, request, cursor);
+    return null;
   }
 
   /** Whether a commit may be from a lost history. A member that does not pull becomes stale. */

@@ -81,6 +81,14 @@ test('a broadcasting consumer returns once, to the first divergence that it has 
   expect(await pull(other, 6)).toBe('w');
 });
 
+test('a group without an offset that starts at the end returns only to the divergence', async () => {
+  await diverge();
+  expect(await a.service.keptOffsets.start(QUEUE, PUSH)).toBeNull();
+  expect(await pull(PUSH, 5)).toBe('continue at 2');
+  expect(await pull(PUSH, 2)).toBe('xyz');
+  expect(await a.service.keptOffsets.commit(QUEUE, 5, PUSH)).toBe(true);
+});
+
 test('a connector commits again once it has read the offset, and a tool at any time', async () => {
   await diverge();
   const { keptOffsets } = a.service;

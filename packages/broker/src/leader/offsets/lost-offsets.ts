@@ -16,7 +16,7 @@ export interface LostOffsetsOptions {
   readonly probe: MessagingProbe;
 }
 
-/** The limit of each table. A consumer that is evicted gets messages again. */
+/** The limit of tracked offsets. A consumer that is evicted gets messages again. */
 const OFFSETS_MAX = 200_000;
 
 /**
@@ -29,8 +29,6 @@ export class LostOffsets implements LostOffsetChecks {
   readonly #options: LostOffsetsOptions;
   /** The highest offset that the pulls of a client have reached at this leader. */
   readonly #pulled = new Map<string, number>();
-  /** The last response to a client's query for an offset of a queue. */
-  readonly #queried = new Map<string, number>();
 
   constructor(options: LostOffsetsOptions) {
     this.#options = options;
@@ -76,21 +74,15 @@ export class LostOffsets implements LostOffsetChecks {
     const { clientId, connectionId, commitsPeriodically } = client;
     const valid = Math.min(offset, consumeQueues.maxOffset(queue.topic, queue.queueId));
     const reached = Math.max(valid, this.#reached(queue, client) ?? 0);
-    this.#put(this.#pulled, keyOf(queue, clientId || connectionId), reached);
+    this.#put(keyOf(queue, clientId || connectionId), reached);
     // The next leader has the committed offset of the other consumers.
     if (clientId !== '' && commitsPeriodically !== true)
       cursors.verified(queue, clientId, tables.divergences.list.at(-1)!.atMs);
   }
 
-  queried(topic: string, queueId: number, offset: number, connectionId: string): void {
-    if (!this.isActive) return;
-    this.#put(this.#queried, keyOf({ group: '', topic, queueId }, connectionId), offset);
-  }
-
   /** Called when leadership begins. */
   start(): void {
     this.#pulled.clear();
-    this.#queried.clear();
   }
 
   #reached(queue: GroupQueue, { clientId, connectionId }: OffsetHolder): number | undefined {
@@ -109,8 +101,6 @@ export class LostOffsets implements LostOffsetChecks {
     const committed = client.model === 'BROADCASTING' ? null : groupOffsets.committed(queue);
     const known = Math.max(reached ?? 0, committed ?? 0, consumeQueues.minOffset(topic, queueId));
     if (offset <= known) return known;
-    const queried = this.#queried.get(keyOf({ group: '', topic, queueId }, client.connectionId));
-    if (offset === queried) return offset;
     // A member may have passed a message that survived, while the retry that it requested is lost.
     if (reached !== undefined || client.commitsPeriodically === true) return known;
     return Math.max(known, this.#divergedAt(queue, client));
@@ -134,7 +124,8 @@ export class LostOffsets implements LostOffsetChecks {
     return low;
   }
 
-  #put(table: Map<string, number>, key: string, offset: number): void {
+  #put(key: string, offset: number): void {
+    const table = this.#pulled;
     if (table.set(key, offset).size <= OFFSETS_MAX) return;
     table.delete(table.keys().next().value!);
     this.#options.probe.cursorsDropped++;
