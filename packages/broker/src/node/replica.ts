@@ -50,7 +50,7 @@ import {
 } from '@raftmq/raft';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
-import { type BrokerSettings } from '../config/settings.js';
+import { acceptsLoss, type BrokerSettings } from '../config/settings.js';
 import { DiskLatency } from '../maintenance/disk-latency.js';
 import { type SmallFile } from '../maintenance/scrub-targets.js';
 import { StorageFaults } from '../maintenance/storage-faults.js';
@@ -279,6 +279,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const reopen = (): void => options.reopen?.();
   const driver = new RaftDriver({
     isHeld,
+    acceptsLoss: acceptsLoss(settings),
     onSuperseded: options.superseded,
     onPossibleLoss: faults.lossPossible,
     leaderChangeStore: elections,
@@ -350,10 +351,13 @@ async function openManifest(options: ReplicaOptions, isKnown: boolean): Promise<
     isKnown,
     bootId: await readBootId(settings.bootIdFile, logger),
     unsynced: settings.flushDiskType === 'ASYNC_FLUSH',
-    trustLog: settings.trustLogAfterPowerLoss,
     mark: (path, text) => writeFileSync(path, text),
   });
   lifecycle.opened('boot manifest', () => manifest.close());
+  // A copy lacks the end of the log, so the election must record a divergence.
+  if (isKnown && settings.trustDataCopy) await manifest.markLogUnverified(null);
+  if (settings.trustLogAfterPowerLoss)
+    logger.error({}, 'trustLogAfterPowerLoss is set; remove it once the broker group has a leader');
   return manifest;
 }
 

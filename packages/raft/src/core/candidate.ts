@@ -58,7 +58,7 @@ function ownVote(replica: Replica): Vote {
 function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): void {
   const votes = pre ? replica.preVotes : replica.votes;
   votes.set(from, vote);
-  const result = voteResult(votes.values(), replica.voters.length);
+  const result = voteResult(votes.values(), replica.voters.length, replica.acceptsLoss);
   if (result === 'pending') return;
   votes.clear();
   // Losing does not reset the randomized election deadline.

@@ -35,8 +35,13 @@ export type VoteResult = 'won' | 'won-by-all' | 'lost' | 'pending';
  *
  * A candidate wins with a majority of voters whose logs are verified. It also wins with all votes,
  * because then no log in the group is more up to date than its own (R23).
+ * @param acceptsLoss any majority wins, whether or not its logs are verified
  */
-export function voteResult(votes: Iterable<Vote>, voterCount: number): VoteResult {
+export function voteResult(
+  votes: Iterable<Vote>,
+  voterCount: number,
+  acceptsLoss: boolean,
+): VoteResult {
   let [yes, logUnverified, no] = [0, 0, 0];
   for (const vote of votes) {
     if (vote === 'yes') yes++;
@@ -45,7 +50,8 @@ export function voteResult(votes: Iterable<Vote>, voterCount: number): VoteResul
   }
   assert(yes + logUnverified + no <= voterCount, 'each voter votes at most once');
   if (yes >= majority(voterCount)) return 'won';
-  if (yes + logUnverified === voterCount) return 'won-by-all';
-  if (no === 0) return 'pending';
+  const needed = acceptsLoss ? majority(voterCount) : voterCount;
+  if (yes + logUnverified >= needed) return 'won-by-all';
+  if (voterCount - no >= needed) return 'pending';
   return voterCount - no - logUnverified < majority(voterCount) ? 'lost' : 'pending';
 }

@@ -44,6 +44,8 @@ export interface RaftCoreOptions {
   readonly logUnverified?: boolean;
   /** With an unverified log: the last entry that can be missing, if that is known (R40). */
   readonly lastLostEntry?: EntryId | null;
+  /** Operator override of R23: unverified logs count toward its election. Default: false. */
+  readonly acceptsLoss?: boolean;
   /** See the input 'hold'. Default: false. */
   readonly isHeld?: boolean;
 }
@@ -77,6 +79,8 @@ export class Replica {
   isHeld: boolean;
   /** See `RaftCoreOptions.lastLostEntry`. */
   readonly lastLostEntry: EntryId | null;
+  /** See `RaftCoreOptions.acceptsLoss`. */
+  readonly acceptsLoss: boolean;
   role: Role = 'follower';
   term: number;
   votedFor: NodeId | null;
@@ -132,6 +136,7 @@ export class Replica {
     this.log = new LogView(options.log);
     this.#random = options.random;
     this.isHeld = options.isHeld ?? false;
+    this.acceptsLoss = options.acceptsLoss ?? false;
     this.lastLostEntry = options.lastLostEntry ?? null;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();

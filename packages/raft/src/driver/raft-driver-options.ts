@@ -30,6 +30,8 @@ export interface RaftDriverOptions {
   readonly onMembers?: (members: readonly Member[]) => void;
   /** Whether the replica starts held; see `RaftDriver.hold`. Default: false. */
   readonly isHeld?: boolean;
+  /** See `RaftCoreOptions.acceptsLoss`. */
+  readonly acceptsLoss?: boolean;
   /**
    * Called when a promoted slave has taken over from this replica (R35). The log and the state may
    * have entries that the group lost: the callee must discard both, and join again.

@@ -208,6 +208,7 @@ export class RaftDriver {
       hardState,
       random,
       isHeld: this.#options.isHeld ?? false,
+      acceptsLoss: this.#options.acceptsLoss === true,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
       lastLostEntry: logVerification?.lastLostEntry ?? null,

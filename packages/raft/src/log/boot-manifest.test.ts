@@ -19,7 +19,6 @@ const open = (changes: Partial<BootManifestOptions> = {}): Promise<BootManifest>
     isKnown: true,
     bootId: 'boot-1',
     unsynced: true,
-    trustLog: false,
     mark: (path, text) => writeFileSync(path, text),
     ...changes,
   });
@@ -121,12 +120,6 @@ describe('a log that may have lost entries', () => {
     await manifest.markLogVerified();
     expect(manifest.logUnverified).toBe(false);
     await manifest.close();
-    expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);
-  });
-
-  it('needs no verification when the operator trusts it', async () => {
-    await run({ isKnown: false }, 'kill');
-    expect(await run({ bootId: 'boot-2', trustLog: true }, 'kill')).toEqual(['power-loss', false]);
     expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(['same-boot', false]);
   });
 

@@ -67,8 +67,6 @@ export interface BootManifestOptions {
   readonly bootId: string | null;
   /** Whether this run acknowledges entries before fsync (ASYNC_FLUSH). */
   readonly unsynced: boolean;
-  /** The setting `trustLogAfterPowerLoss`: treat the log as complete even if it may not be. */
-  readonly trustLog: boolean;
   /** Writes a small file synchronously, just before the process exits. Best effort; may throw. */
   readonly mark: (path: string, text: string) => void;
 }
@@ -131,9 +129,9 @@ export class BootManifest implements LogVerificationStore {
    */
   async markLogUnverified(last: EntryId | null): Promise<void> {
     this.#lastLostEntry = this.#logUnverified ? null : last;
-    this.#logUnverified = !this.#options.trustLog;
+    this.#logUnverified = true;
     await this.#save(false);
-    this.#report(true);
+    this.#report();
   }
 
   markLogVerified(): Promise<void> {
@@ -184,7 +182,7 @@ export class BootManifest implements LogVerificationStore {
   }
 
   async #begin(last: Run | null): Promise<void> {
-    const { disk, directory, unsynced, trustLog } = this.#options;
+    const { disk, directory, unsynced } = this.#options;
     const marker = `${directory}/${MARKER_NAME}`;
     const hasMarker = await disk.exists(marker);
     this.#lastRun = classifyLastRun(last, hasMarker, this.#options);
@@ -193,8 +191,7 @@ export class BootManifest implements LogVerificationStore {
       this.#lastRun === 'power-loss' ||
       this.#lastRun === 'disk-failed' ||
       (this.#lastRun === 'unknown' && unsynced);
-    const suspect = mayHaveLostWrites || last?.logUnverified === true;
-    this.#logUnverified = suspect && !trustLog;
+    this.#logUnverified = mayHaveLostWrites || last?.logUnverified === true;
     // After a crash, the previous run's writes may still be only in the page cache. The flag is
     // therefore inherited until the next clean shutdown.
     this.#unsynced = unsynced || (last !== null && last.unsynced && !last.clean);
@@ -203,20 +200,13 @@ export class BootManifest implements LogVerificationStore {
       await disk.unlink(marker);
       await disk.syncDirectory(directory);
     }
-    this.#report(suspect);
+    this.#report();
   }
 
-  #report(suspect: boolean): void {
+  #report(): void {
     const { logger } = this.#options;
     const fields = { lastRun: this.#lastRun };
-    if (!suspect) return logger.info(fields, 'the last run lost no acknowledged write');
-    if (!this.#logUnverified) {
-      return logger.error(
-        fields,
-        'log verification skipped because trustLogAfterPowerLoss is set; the end of the log ' +
-          'may be missing. Remove the setting now.',
-      );
-    }
+    if (!this.#logUnverified) return logger.info(fields, 'the last run lost no acknowledged write');
     logger.warn(
       fields,
       'log unverified: acknowledged entries may be missing at the end of the log. This ' +

@@ -13,7 +13,7 @@ import { raftStatusAt, type PairChanges } from './pair-changes.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { PEER_SERVICE } from '../peers/peer-calls.js';
 import { memberAddress } from '../../config/node-settings.js';
-import { type BrokerSettings } from '../../config/settings.js';
+import { acceptsLoss, type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 
 export interface PairSupervisorOptions {
@@ -175,7 +175,7 @@ export class PairSupervisor {
       return slaveLastIndex > lastIndex
         ? `this master lost the end of its log, and its slave has those entries: ${recovery === 'log-unverified' ? 'it is copying them. If this lasts, ' : ''}${promote}`
         : null;
-    if (recovery === 'log-unverified')
+    if (recovery === 'log-unverified' && !acceptsLoss(this.#options.settings))
       return 'this master may have lost the end of its log: start its slave, or accept the loss by starting once with trustLogAfterPowerLoss';
     return hasNameserver
       ? null

@@ -202,8 +202,9 @@ export class Cluster<A extends Application = Application> {
         ),
       );
       if (this.#leader() !== null || voters.every((node) => node.driver && node.takesPart)) return;
+      if (!voters.some((node) => node.driver?.status().recovery === 'log-unverified')) return;
       for (const node of voters) {
-        if (node.driver?.status().recovery !== 'log-unverified') continue;
+        if (node.trustsLog || !node.driver || !node.takesPart) continue;
         node.trustsLog = true;
         node.kill();
       }

@@ -98,7 +98,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   hasFollowed = false;
   /** How often a process has opened the log and truncated what it had to. */
   starts = 0;
-  /** Like the broker setting `trustLogAfterPowerLoss`, for the next start. */
+  /** Like the broker setting `trustLogAfterPowerLoss`, from the next start on. */
   trustsLog = false;
   /**
    * In scenarios that damage logs: see `CommittedHistory.appended`. The checks
@@ -457,7 +457,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       : null;
     this.#opened(log);
     this.#manifest = manifest;
-    this.trustsLog = false;
     this.#peerRegistry = peerRegistry;
     const application = await this.#host.open({
       simProcess,
@@ -515,6 +514,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         },
         reopen: () => this.#restartProcess(),
       },
+      acceptsLoss: this.trustsLog,
       // As in the broker, a master that may have lost entries waits for its slave.
       isHeld:
         damagesLogs(scenario) &&
@@ -584,7 +584,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #openManifest(disk: Disk): Promise<BootManifest> {
-    const trustLog = this.trustsLog;
     return BootManifest.open({
       disk,
       directory: `${this.#directory}/raft`,
@@ -592,7 +591,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       isKnown: this.chain.lastIndex > 0,
       bootId: this.#power.bootId,
       unsynced: this.#acknowledgesUnsynced,
-      trustLog,
       mark: (path, text) => this.disk.writeAtOnce(path, text),
     });
   }
