@@ -1,4 +1,4 @@
-import { ENTRY_HEADER_SIZE_BYTES, entryType } from './entry.js';
+import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
 import { ADDRESS_LENGTH_MAX, encodeMembership, MEMBERS_MAX, type Member } from './membership.js';
 import { appendOwn, sealOwn } from './own-entries.js';
@@ -158,13 +158,22 @@ function isCaughtUp(replica: Replica, leader: LeaderState, id: NodeId): boolean 
   return recovery === 0 && matchIndex >= replica.membership!.index;
 }
 
-/** @param leader null for a slave that is about to become the leader */
-export function appendMembership(
+function appendMembership(
   replica: Replica,
-  leader: LeaderState | null,
+  leader: LeaderState,
   members: readonly Member[],
   removed: readonly NodeId[],
 ): void {
+  appendOwn(replica, leader, sealMembership(replica, members, removed, { followsLoss: false }));
+}
+
+/** Seals the next entry of this term as a membership entry. */
+export function sealMembership(
+  replica: Replica,
+  members: readonly Member[],
+  removed: readonly NodeId[],
+  { followsLoss }: { readonly followsLoss: boolean },
+): Entry {
   const { membership } = replica;
   const before =
     membership === null
@@ -173,9 +182,7 @@ export function appendMembership(
   const inOrder = [...members].sort((a, b) => a.id - b.id);
   const payload = encodeMembership({ members: inOrder, removed, before });
   const frame = Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), payload]);
-  const entry = sealOwn(replica, frame, entryType.membership, leader === null);
-  if (leader === null) replica.append(entry);
-  else appendOwn(replica, leader, entry);
+  return sealOwn(replica, frame, entryType.membership, followsLoss);
 }
 
 /** Whether this replica and the available peers form a majority of `voters`. */

@@ -13,7 +13,7 @@
  *   (`changes.ts`).
  */
 
-import { appendMembership } from './changes.js';
+import { sealMembership } from './changes.js';
 import { becomeLeader } from './leader.js';
 import { type Member } from './membership.js';
 import { type Replica } from './replica.js';
@@ -58,7 +58,7 @@ export function promote(replica: Replica): void {
   const term = (Math.floor(log.lastTerm / PROMOTION_TERMS) + 1) * PROMOTION_TERMS;
   replica.enterTerm(Math.max(term, replica.term + 1));
   replica.vote(id);
-  appendMembership(replica, null, swapped, membership!.removed);
+  replica.append(sealMembership(replica, swapped, membership!.removed, { followsLoss: true }));
   becomeLeader(replica, false);
 }
 
