@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce, isMqError, loadConfig, silentLogger } from '@raftmq/base';
+import { atOnce, FORMAT_VERSION_MAX, isMqError, loadConfig, silentLogger } from '@raftmq/base';
 import {
   decodeRecoverOrphanedTransaction,
   decodeStoredMessage,
@@ -136,7 +136,7 @@ const begun = new Map<string, string>();
 
 async function send(id: string, fields: Partial<SentMessage> = {}): Promise<number> {
   const message = half(id, fields);
-  begun.set(id, transactionIdOf(message, 'client-1'));
+  begun.set(id, transactionIdOf(message, 'client-1', FORMAT_VERSION_MAX));
   const [stored] = await transactions.send(topic, [message], 'client-1');
   return stored!.number;
 }

@@ -1,5 +1,4 @@
 import { hash } from 'node:crypto';
-import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { type PublishMessage } from '../../messaging.js';
 
 /** The hash suffix that follows the message id in a transaction id. */
@@ -15,7 +14,7 @@ const MARK = /~[0-9a-f]{8}$/;
 export function transactionIdOf(
   message: PublishMessage,
   clientId: string,
-  formatVersion = FORMAT_VERSION_MAX,
+  formatVersion: number,
 ): string {
   const { messageId, body, tag, keys, messageGroup, userProperties } = message;
   const properties = formatVersion < 4 ? userProperties : sortedByName(userProperties);
