@@ -115,10 +115,11 @@ export class TopicCopy {
     admin: AdminClient,
     names: { name: string; topic: string },
   ): Promise<TopicCopy> {
-    return new TopicCopy(admin, names, await admin.copies.describe({ topic: names.topic }));
+    const groups = await admin.copies.describe({ topic: names.topic, confirmed: true });
+    return new TopicCopy(admin, names, groups);
   }
 
-  /** As {@link open}, from a description that the caller already has. */
+  /** As {@link open}, from a description that the caller has. To copy, it must be `confirmed`. */
   constructor(
     admin: AdminClient,
     { name, topic }: { name: string; topic: string },

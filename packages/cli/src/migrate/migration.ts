@@ -97,7 +97,7 @@ export class Migration {
     const round = newRound();
     await attempt(round, async () => {
       const topics = await this.#prepare(round);
-      const groups = await this.#admin.copies.describe({ withOffsets: true });
+      const groups = await this.#admin.copies.describe({ withOffsets: true, confirmed: true });
       const tasks: (() => Promise<void>)[] = [];
       for (const [topic, parts] of topics)
         await attempt(round, () => {

@@ -58,9 +58,11 @@ export class MirrorSide {
   /** The given addresses, and those of all brokers that were seen. */
   addresses: readonly string[];
   readonly #options: ClientOptions;
+  readonly #isTarget: boolean;
 
-  constructor(title: string, options: ClientOptions) {
-    this.title = title;
+  constructor(side: 'source' | 'target', options: ClientOptions) {
+    this.#isTarget = side === 'target';
+    this.title = this.#isTarget ? 'the standby' : 'the active cluster';
     this.#options = options;
     this.addresses = options.endpoints.split(';');
     this.admin = new AdminClient(options);
@@ -72,10 +74,12 @@ export class MirrorSide {
    */
   async fetchView(withOffsets: boolean): Promise<ClusterView> {
     try {
-      return new ClusterView(await this.admin.copies.describe({ withOffsets }));
+      const confirmed = this.#isTarget;
+      return new ClusterView(await this.admin.copies.describe({ withOffsets, confirmed }));
     } catch (error) {
       const { code, message } = callFailure(error);
-      throw new MqError(code, `${this.title} does not respond: ${message}`, { cause: error });
+      const problem = code === 'PRECONDITION_FAILED' ? 'is not ready' : 'does not respond';
+      throw new MqError(code, `${this.title} ${problem}: ${message}`, { cause: error });
     }
   }
 

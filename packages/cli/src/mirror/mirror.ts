@@ -83,8 +83,8 @@ export class Mirror {
         `the name of a mirror has up to 64 letters, digits and "_"; "${name}" is invalid`,
       );
     this.#options = options;
-    this.#from = new MirrorSide('the active cluster', from);
-    this.#to = new MirrorSide('the standby', to);
+    this.#from = new MirrorSide('source', from);
+    this.#to = new MirrorSide('target', to);
     this.#toAccept = new Set(options.acceptLoss);
   }
 

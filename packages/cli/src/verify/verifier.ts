@@ -48,7 +48,7 @@ export class Verifier {
     try {
       // Timers first: one that fires later is then found in its queue.
       const timers = await this.#readTimers(topic);
-      const groups = await admin.copies.describe({ topic, withOffsets: true });
+      const groups = await admin.copies.describe({ topic, withOffsets: true, confirmed: true });
       requireAll(groups, 'the target');
       if (groups.every(({ topics }) => topics.length === 0))
         return report.add(topic, 'missing-topic', {});

@@ -44,10 +44,16 @@ export class CopiesApi {
   /**
    * Describes all topics, or one, on every broker group of the cluster. The result reflects every
    * change that was acknowledged before the call.
+   * @param options set `confirmed` for the target of a copy: a `SYNC_MASTER` then refuses with
+   * `PRECONDITION_FAILED` unless its slave has everything in the result
    * @throws MqError if no broker group responds, or one refuses the request
    */
   async describe(
-    options: { readonly topic?: string; readonly withOffsets?: boolean } = {},
+    options: {
+      readonly topic?: string;
+      readonly withOffsets?: boolean;
+      readonly confirmed?: boolean;
+    } = {},
   ): Promise<readonly BrokerGroupQueues[]> {
     const known = await this.#brokerGroups();
     const gathered = await this.#calls

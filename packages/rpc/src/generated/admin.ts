@@ -296,6 +296,7 @@ export declare namespace adminProto {
   interface DescribeQueuesRequest {
     /** Empty = all topics. */ readonly topic: string;
     /** Includes the consumer groups and their offsets. */ readonly withOffsets: boolean;
+    /** For the target of a copy: a SYNC_MASTER fails unless its slave has everything in the response. */ readonly confirmed: boolean;
   }
   interface DescribeQueuesResponse {
     readonly result: AdminResult | null;

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { onGroup, onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
@@ -6,6 +7,7 @@ import { checkDiskSpace } from '../common/send-admission.js';
 import { operations } from './operation.js';
 
 const TIMER_NAMES_MAX = 1_024;
+const TOPICS_PER_TURN = 256;
 
 /** Reads and appends messages exactly as they are stored, for mirror, migrate and restore. */
 export const RECORD_OPERATIONS = operations({
@@ -13,10 +15,16 @@ export const RECORD_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get'), onGroup('', 'Get')],
     audit: null,
-    handle: async ({ messaging }, { topic, withOffsets }) => {
-      const { snapshots } = messaging.records;
+    handle: async ({ messaging }, { topic, withOffsets, confirmed }) => {
+      const { snapshots, appender } = messaging.records;
+      let topics = await snapshots.topics(topic, withOffsets);
+      if (confirmed) {
+        // Read first: the confirmation does not cover a later append.
+        topics = await readAll(topics);
+        await appender.confirm();
+      }
       return {
-        topics: await snapshots.topics(topic, withOffsets),
+        topics,
         brokerGroups: snapshots.brokerGroups().map(({ name, state }) => ({ name, state })),
         groups: withOffsets ? snapshots.groups() : [],
       };
@@ -112,6 +120,12 @@ export const RECORD_OPERATIONS = operations({
     },
   },
 });
+
+async function readAll<T>(topics: Iterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for (const topic of topics) if (all.push(topic) % TOPICS_PER_TURN === 0) await nextTurn();
+  return all;
+}
 
 function limited<T>(timers: readonly T[]): readonly T[] {
   if (timers.length <= TIMER_NAMES_MAX) return timers;

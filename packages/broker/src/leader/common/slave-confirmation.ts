@@ -5,18 +5,19 @@ import { type Proposer } from './proposals.js';
  * On a synchronous master, waits until the slave has stored all committed entries. Call it also for
  * a repeated request, whose original may not be confirmed.
  * @param change names the request in the error
- * @throws MqError REQUEST_TIMEOUT if the slave does not confirm; the request is safe to repeat
+ * @throws MqError with `code` if the slave does not confirm; the request is safe to repeat
  */
 export async function requireSlave(
   replication: Pick<Proposer, 'awaitSlave'>,
   change: string,
+  code: MqError['code'] = 'REQUEST_TIMEOUT',
 ): Promise<void> {
   const outcome = (await replication.awaitSlave?.()) ?? 'stored';
   if (outcome === 'stored') return;
   const cause =
     outcome === 'timeout' ? 'did not confirm it within slaveTimeoutMs' : 'is not available';
   throw new MqError(
-    'REQUEST_TIMEOUT',
+    code,
     `the master has stored the ${change}, but its slave ${cause}, so a promotion could undo it; repeat the request, and see "raftmq raft status"`,
   );
 }

@@ -109,6 +109,15 @@ export class RecordAppender {
     return this.#propose(next, created.id);
   }
 
+  /**
+   * Waits until the slave of a synchronous master has everything that was copied. An append that the
+   * slave did not confirm has still advanced its cursor.
+   * @throws MqError PRECONDITION_FAILED; with a timeout, the broker group would count as down
+   */
+  confirm(): Promise<void> {
+    return requireSlave(this.#options.proposer, 'copy', 'PRECONDITION_FAILED');
+  }
+
   #expectedCursor(request: AppendRequest): CursorRow | undefined {
     const { leadership, tables } = this.#options;
     leadership.requireLeader();
