@@ -1,8 +1,9 @@
 /* What clients keep from the log entries that a promotion, a restore or `forgetPeers` loses. */
 
-import { rmSync } from 'node:fs';
+import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import { TopicCopy } from '@raftmq/cli';
 import { responseCode } from '@raftmq/protocol';
 import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { pullFields } from '../../harness/remoting-client.js';
@@ -47,10 +48,34 @@ const forgetPeers: Loss = async (cluster, work) => {
   return survivor.start({ forgetPeers: true, peers: undefined });
 };
 
+/** Writes nothing, which to the survivors is the same as a write that they have lost. */
+const trustLog: Loss = async (cluster) => {
+  await Promise.all(cluster.brokers().map((node) => node.stop()));
+  const survivors = cluster.brokers().slice(1);
+  // Without its boot manifest, a replica with ASYNC_FLUSH assumes a power loss.
+  for (const name of ['boot-a', 'boot-b']) rmSync(join(survivors[0]!.dataDir, 'raft', name));
+  const settings = { flushDiskType: 'ASYNC_FLUSH', trustLogAfterPowerLoss: true } as const;
+  await Promise.all(survivors.map((node) => node.start(settings)));
+  return cluster.leader();
+};
+
+/** As {@link trustLog}. */
+const trustCopy: Loss = async (cluster) => {
+  await Promise.all(cluster.brokers().map((node) => node.stop()));
+  for (const { dataDir } of cluster.brokers()) {
+    renameSync(dataDir, `${dataDir}.lost`);
+    cpSync(`${dataDir}.lost`, dataDir, { recursive: true });
+  }
+  await Promise.all(cluster.brokers().map((node) => node.start({ trustDataCopy: true })));
+  return cluster.leader();
+};
+
 test.each([
   ['a promotion', { pair: 'ASYNC_MASTER' }, promote],
   ['a restore', {}, restore],
   ['forgetPeers', { replicas: 3 }, forgetPeers],
+  ['trustLogAfterPowerLoss', { replicas: 3 }, trustLog],
+  ['trustDataCopy', { replicas: 3 }, trustCopy],
 ] as const)(
   'after %s, an old offset or position names no new message',
   async (_, options, loss) => {
@@ -80,11 +105,11 @@ test.each([
     expect((await consumer.poll(30_000)).map(({ body }) => body.toString())).toEqual(['x', 'y']);
     await consumer.commit();
 
-    // A new consumer can still start at the end.
+    // A lite pull consumer queries the end before it seeks to an offset from its own storage.
     const late = cluster.remoting(node);
     await late.ok('GET_MAX_OFFSET', { topic: TOPIC, queueId: 0 });
     const atEnd = await late.call('PULL_MESSAGE', { ...pullFields(TOPIC), queueOffset: 3 });
-    expect(atEnd.code).toBe(responseCode.PULL_NOT_FOUND);
+    expect(atEnd.fields['nextBeginOffset']).toBe('1');
   },
 );
 
@@ -133,4 +158,10 @@ test('a synchronous master confirms a copy only when its slave has it', async ()
   await expect(
     copies.append({ ...target, ...cursor, copies: [], messageGroups: [] }),
   ).rejects.toThrow('a promotion could undo it');
+  // A tool must not continue from that cursor, but the master can still be the source of a copy.
+  const open = () => TopicCopy.open(cluster.admin, { name: 'mirror', topic: TOPIC });
+  await expect(open()).rejects.toThrow('a promotion could undo it');
+  expect((await copies.describe())[0]!.isDown).toBe(false);
+  await cluster.node(1).start();
+  await cluster.eventually('it is confirmed', open);
 });
