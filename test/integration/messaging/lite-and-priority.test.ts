@@ -179,17 +179,33 @@ test('a remoting batch fails if a later message exceeds the limit on lite topics
   await expect(client.sendBatch('full', batch)).rejects.toThrow('maxLiteTopics');
 });
 
-test('the lite topics of a decommissioned broker group get a new owner', async () => {
+test('the lite topics of a decommissioned broker group get a new owner, in order', async () => {
   const shrinking = await startCluster({ groups: 2 });
   await shrinking.createTopic('chats', 'LITE');
   const producer = await shrinking.producer();
   const consumer = await liteConsumer('chats', NAMES, shrinking);
-  const roundTrip = async () => {
-    for (const body of NAMES) await producer.send({ topic: 'chats', body, liteTopic: body });
-    expect(await consume(consumer, NAMES.length)).toEqual(NAMES);
+  const send = async (n: number) => {
+    for (const liteTopic of NAMES)
+      await producer.send({ topic: 'chats', body: liteTopic + n, liteTopic });
   };
-  await roundTrip();
+  await send(0);
+  const held: Awaited<ReturnType<SimpleConsumer['receive']>>[number][] = [];
+  await waitFor(async () => held.push(...(await consumer.receive(32, 600_000))) === NAMES.length);
   const flags = ['--linger', '0', '--abandon', 'old-routes'];
-  await shrinking.run('cluster', 'decommission', 'broker-b', ...flags);
-  await roundTrip();
+  const leaving = shrinking.run('cluster', 'decommission', 'broker-b', ...flags);
+  const moved = NAMES.find((name) => fifoBrokerGroup(name, shrinking.groups) === 'broker-b')!;
+  const sent: string[] = [];
+  await waitFor(async () => {
+    const body = moved + sent.length;
+    await producer.send({ topic: 'chats', body, liteTopic: moved });
+    sent.push(body);
+    const { liteTopics } = await shrinking.admin.liteTopics.list({ topic: 'chats' });
+    return liteTopics.some((one) => one.name === moved && one.brokerGroup === 'broker-a' && one.messages > 0);
+  });
+  for (const _ of shrinking.groups) expect(await consumer.receive(32, 600_000)).toEqual([]);
+  for (const message of held) await consumer.ack(message);
+  expect(await consume(consumer, sent.length)).toEqual(sent);
+  await leaving;
+  await send(1);
+  expect(await consume(consumer, NAMES.length)).toEqual(NAMES.map((name) => `${name}1`));
 });

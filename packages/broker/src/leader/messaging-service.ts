@@ -168,7 +168,7 @@ export class MessagingService implements Messaging, StateListener {
     const proposer = new RecordsProposer(options.proposer, offsets, tables);
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
-    this.placement = new Placement(tables.metadata, clock);
+    this.placement = new Placement(tables, clock);
     /** The dependencies that most services share. */
     const shared = {
       state,

@@ -1,7 +1,7 @@
 /*
  * Placement of FIFO message groups: which broker group owns a message group, and what this broker
  * group may store and deliver while ownership changes. A "move" is one reassignment of a topic's
- * message groups.
+ * message groups. Lite topics are placed in the same way.
  *
  * Invariant: FIFO order survives a move (see the two rules in topic-moves.ts). All decisions are
  * derived from replicated metadata records; this folder only reads and caches them, and
@@ -18,13 +18,14 @@ import {
   type BrokerGroupState,
   type TopicConfig,
 } from '../../messaging.js';
+import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isSameVersion,
   type MetadataRecord,
   type MetadataTable,
 } from '../../state/tables/metadata-table.js';
-import { type TopicRow } from '../../state/tables/tables.js';
+import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import {
   encodePlacement,
   placementKey,
@@ -46,9 +47,12 @@ export const PLACEMENT_RECORD_KINDS = [
   'finished',
 ] as const;
 
-/** Whether messages of the topic can have a message group. */
-export function hasPlacement({ type }: TopicConfig): boolean {
-  return type === 'FIFO' || type === 'MIXED';
+/** The first format version that moves lite topics with fences. */
+const LITE_MOVES_VERSION = 4;
+
+/** Whether messages of the topic can have a message group or a lite topic. */
+function hasPlacement({ type }: TopicConfig): boolean {
+  return type === 'FIFO' || type === 'MIXED' || type === 'LITE';
 }
 
 /** Decides what this broker group may store and deliver while message groups are reassigned. */
@@ -59,6 +63,7 @@ export class Placement {
    */
   readonly proposedOwners = new Map<string, readonly string[]>();
   readonly staleRouteGrace: StaleRouteGrace;
+  readonly #tables: Tables;
   readonly #table: MetadataTable;
   /** Cache by topic; null if the topic's message groups never moved. */
   readonly #moves = new Map<string, TopicMoves | null>();
@@ -66,9 +71,16 @@ export class Placement {
   #named = new WeakMap<Buffer, readonly string[] | null>();
   #brokerGroupState: BrokerGroupState | null = null;
 
-  constructor(table: MetadataTable, clock: Clock) {
+  constructor(tables: Tables, clock: Clock) {
     this.staleRouteGrace = new StaleRouteGrace(clock);
-    this.#table = table;
+    this.#tables = tables;
+    this.#table = tables.metadata;
+  }
+
+  /** Whether the owners of the topic change by moves. */
+  isMovable(topic: TopicConfig): boolean {
+    if (topic.type !== 'LITE') return hasPlacement(topic);
+    return this.#tables.shared.formatVersion >= LITE_MOVES_VERSION || this.of(topic.name) !== null;
   }
 
   /**
@@ -112,7 +124,7 @@ export class Placement {
     return this.#named.get(value)!;
   }
 
-  /** Lite topics have no moves, so they leave a broker group as soon as it is not active. */
+  /** Without a move, lite topics leave a broker group as soon as it is not active. */
   #owners({ topic, brokerGroups }: ClusterTopic): readonly string[] | null {
     if (topic.type !== 'LITE' || brokerGroups === null) return brokerGroups;
     const active = brokerGroups.filter((name) => this.isActive(name));
@@ -153,17 +165,18 @@ export class Placement {
    */
   refusal(
     topic: TopicConfig,
-    messages: readonly Pick<SentMessage, 'messageGroup' | 'chosenQueueId'>[],
+    messages: readonly Pick<SentMessage, 'messageGroup' | 'liteTopic' | 'chosenQueueId'>[],
   ): MqError | null {
     const brokerGroupState = this.brokerGroupState();
     this.staleRouteGrace.recordSend(messages[0]!);
-    if (!hasPlacement(topic) && brokerGroupState === 'active') return null;
+    if (!this.isMovable(topic) && brokerGroupState === 'active') return null;
     const moves = this.of(topic.name);
     const wanted = this.wanted(topic.name);
     const { brokerGroup } = this.#table;
     const proposedOwners = this.proposedOwners.get(topic.name);
+    const isLite = topic.type === 'LITE';
     for (const message of messages) {
-      const { messageGroup } = message;
+      const messageGroup = isLite ? (message.liteTopic ?? null) : message.messageGroup;
       if (messageGroup === null || brokerGroupState === 'left') {
         if (this.accepts(message) || groupOfGroupTopic(topic.name) !== null) continue;
         return new MqError(
@@ -180,7 +193,7 @@ export class Placement {
       if (owner === brokerGroup && !isFencedOff && moves?.accepts(messageGroup) !== false) continue;
       return new MqError(
         'HA_NOT_AVAILABLE',
-        `message group ${messageGroup} belongs to broker group ${owner}, or is being reassigned; try again`,
+        `${isLite ? 'lite topic' : 'message group'} ${messageGroup} belongs to broker group ${owner}, or is being reassigned; try again`,
       );
     }
     return null;
@@ -189,17 +202,21 @@ export class Placement {
   /**
    * The first offset of a queue that a FIFO consumer group may not receive until it has consumed
    * the earlier messages at other broker groups; Infinity if there is no such limit.
+   * In a lite topic, the limit applies to any consumer group.
    */
   openEnd(topic: TopicRow, group: string, queueId: number): number {
     const moves = this.of(topic.config.name);
-    const barrier = moves?.barrier(group) ?? null;
+    if (moves === null) return Infinity;
+    const lite = isLiteQueueId(queueId) ? this.#tables.lite.byId(topic.config.name, queueId) : undefined;
+    const barrier = lite === undefined ? moves.barrier(group) : moves.liteBarrier(group, lite.name);
     if (barrier === null) return Infinity;
-    return moves!.own.topicEpoch === topic.epoch ? (barrier.ends[queueId] ?? 0) : 0;
+    return moves.own.topicEpoch === topic.epoch ? (barrier.ends[lite?.queueId ?? queueId] ?? 0) : 0;
   }
 
   /** Whether a reassignment or decommission waits for consumer groups to pass this offset. */
   isAwaited(topic: TopicRow, queueId: number, offset: number): boolean {
-    if (this.brokerGroupState() !== 'active') return true;
+    // Skips in a lite topic are not written later, and its next owner or its expiry may need them.
+    if (this.brokerGroupState() !== 'active' || isLiteQueueId(queueId)) return true;
     if (!hasPlacement(topic.config)) return false;
     return offset < (this.of(topic.config.name)?.own.list.at(-1)?.ends[queueId] ?? 0);
   }
@@ -219,7 +236,7 @@ export class Placement {
    * @returns null if no move is needed
    */
   moveForPut(topic: TopicConfig, known: ClusterTopic | null, here: boolean): MetadataRecord | null {
-    if (!hasPlacement(topic) || !this.#table.isOpen) return null;
+    if (!this.isMovable(topic) || !this.#table.isOpen) return null;
     const now = this.wanted(topic.name);
     const isHere = here && known?.brokerGroups !== null;
     const added = [this.#table.brokerGroup, ...(isHere ? [] : this.brokerGroups)];

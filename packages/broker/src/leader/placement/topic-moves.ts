@@ -6,6 +6,7 @@ import {
   type MetadataTable,
   type MetadataVersion,
 } from '../../state/tables/metadata-table.js';
+import { decodeLitePart, liteMark, litePartName, type LitePart } from './lite-progress.js';
 import {
   decodeFences,
   decodePlacement,
@@ -25,6 +26,8 @@ const NO_FENCES: Fences = { topicEpoch: 0, isTruncated: false, list: [] };
 interface Arrival {
   readonly fence: Fence;
   readonly from: readonly string[];
+  /** The owner lists that applied until this move; null if they are no longer known. */
+  readonly before: readonly (readonly string[])[] | null;
 }
 
 /**
@@ -76,7 +79,7 @@ export class TopicMoves {
         continue;
       }
       if (binding?.some((before) => gains(brokerGroup, before, fence.owners)) ?? true)
-        this.#arrivals.push({ fence, from });
+        this.#arrivals.push({ fence, from, before: binding });
       binding = [fence.owners];
     }
     const move = record.version;
@@ -109,6 +112,33 @@ export class TopicMoves {
     barrier = this.#arrivals.find(waits)?.fence ?? null;
     this.#barriers.set(group, barrier);
     return barrier;
+  }
+
+  /** Rule 2 for a lite topic, which waits only for its own messages, but in any consumer group. */
+  liteBarrier(group: string, liteTopic: string): Fence | null {
+    const isOwner = (owners: readonly string[]): boolean =>
+      fifoBrokerGroup(liteTopic, owners) === this.#table.brokerGroup;
+    const waits = ({ fence: { move }, from, before }: Arrival): boolean =>
+      before?.every(isOwner) !== true &&
+      from.some(
+        (other) =>
+          isNewer(move, this.finished(other, ALL_GROUPS)) &&
+          this.#hasMark(other, move, ALL_GROUPS, liteTopic) !== false &&
+          this.#hasMark(other, move, group, liteTopic) !== true,
+      );
+    return this.#arrivals.find(waits)?.fence ?? null;
+  }
+
+  /** See lite-progress.ts. Returns null while the record that would hold the mark is missing. */
+  #hasMark(other: string, move: MetadataVersion, group: string, liteTopic: string): boolean | null {
+    const partAt = (index: number): LitePart | null => {
+      const record = this.#recordOf(finishedKey(this.#topic, other, litePartName(index)));
+      return record === null ? null : decodeLitePart(record.value!);
+    };
+    const mark = liteMark(move, group, liteTopic);
+    const parts = partAt(0)?.parts ?? 1;
+    const part = partAt(mark % parts);
+    return part?.parts !== parts || isNewer(move, part.move) ? null : part.marks.has(mark);
   }
 
   /** The newest move whose fence the consumer group has reached at a broker group, or null. */

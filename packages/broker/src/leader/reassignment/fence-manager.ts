@@ -1,5 +1,4 @@
-import { errorText, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
-import { type ConsumeQueueStore } from '@raftmq/broker-store';
+import { errorText, type CancelTimer } from '@raftmq/base';
 import { decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isNewer,
@@ -7,9 +6,8 @@ import {
   type MetadataRecord,
   VALUE_BYTES_MAX,
 } from '../../state/tables/metadata-table.js';
-import { type ApplyEffects, type Tables } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
-import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
+import { type ApplyEffects } from '../../state/tables/tables.js';
+import { alsoAt } from '../metadata/cluster-metadata.js';
 import {
   encodeFences,
   encodeMove,
@@ -21,21 +19,14 @@ import {
   PLACEMENT_KIND,
   placementTopicOf,
 } from '../placement/placement-records.js';
-import { type Placement } from '../placement/placement.js';
 import { type TopicMoves } from '../placement/topic-moves.js';
+import { MovedLiteTopics, type MovedLiteTopicsOptions } from './moved-lite-topics.js';
 
-interface FenceManagerOptions {
-  readonly tables: Tables;
-  readonly placement: Placement;
-  readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
-  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
-  readonly leadership: Leadership;
+interface FenceManagerOptions extends MovedLiteTopicsOptions {
   /** Wakes the long polls that wait on the topic. */
   readonly wake: (topic: string) => void;
   /** Whether a group consumes the topic in order by locking its queues. */
   readonly isOrderly: (group: string, topic: string) => boolean;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** Fences kept per topic. Beyond this limit the oldest fence is dropped. */
@@ -51,6 +42,7 @@ const RECORDS_PER_SWEEP = 500;
  */
 export class FenceManager {
   readonly #options: FenceManagerOptions;
+  readonly #lite: MovedLiteTopics;
   /** Topics that need to be checked. */
   readonly #due = new Set<string>();
   /** The due topics in which another broker group may have lifted a barrier. */
@@ -61,6 +53,7 @@ export class FenceManager {
 
   constructor(options: FenceManagerOptions) {
     this.#options = options;
+    this.#lite = new MovedLiteTopics(options);
     this.#sweep = this.#records();
   }
 
@@ -159,6 +152,7 @@ export class FenceManager {
     for (const topic of this.#due) {
       this.#due.delete(topic);
       if (this.#opened.delete(topic)) wake(topic);
+      this.#lite.check(topic);
       if (topics.push(topic) === TOPICS_PER_ENTRY) break;
     }
     let pauseMs = 0;

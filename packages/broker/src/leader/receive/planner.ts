@@ -157,7 +157,7 @@ export class Planner {
         const checkAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_CHECK_MS;
         recheckAtMs = Math.min(recheckAtMs, checkAtMs);
         // A lite topic can also stop at a redelivery, which `openEnd` does not hold back.
-        if (lock.lite) continue;
+        if (lock.lite && (call.view?.stopOffset(lock.queueId) ?? Infinity) !== Infinity) continue;
       }
       const totals = { scanBudget, messages, sizeBytes, behind, cachedRecordLookup, openEnd: end };
       const plan = this.#planQueue(call, topic, group, lock, totals);
@@ -242,8 +242,9 @@ export class Planner {
     { lite, queueId }: QueueLock,
   ): number {
     const stop = call.view?.stopOffset(queueId) ?? Infinity;
-    if (lite || !group.config.fifo) return stop;
     const { consumeQueues, placement } = this.#options;
+    if (lite) return Math.min(stop, placement.openEnd(topic, call.group, queueId));
+    if (!group.config.fifo) return stop;
     const { filter } = call;
     const request = { topic, group, consumeQueues, placement, filter, locks: own.queues };
     return Math.min(stop, openEnd(request, queueId));
