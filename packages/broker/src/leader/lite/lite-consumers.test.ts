@@ -170,6 +170,39 @@ test('as in RocketMQ 5.5.1, the newest exclusive subscriber evicts the previous 
   expect(await consume('other', { group: 'h' })).toEqual(['a0']);
 });
 
+describe('the start position of the group', () => {
+  const group = { name: 'g', fifo: false, maxAttempts: 5 };
+  const fromLast = { ...group, consumeFrom: { kind: 'last' } } as const;
+  beforeEach(async () => {
+    await send('a0', 'b0', 'c0');
+    await leader.clock.advance(1_000);
+  });
+
+  test.each(['last', 'timestamp'] as const)('%s applies without an offset option', async (kind) => {
+    const consumeFrom = { kind, timestampMs: leader.clock.wallMs() };
+    await leader.service.metadata.putGroup({ ...group, consumeFrom });
+    await leader.subscribe('one', ['a']);
+    await send('a1', 'b1');
+    await leader.clock.advance(1_000);
+    await leader.failOver();
+    await leader.subscribe('one', ['b'], PARTIAL_ADD, { kind: 'last' });
+    await leader.subscribe('one', ['c'], PARTIAL_ADD, { kind: 'min' });
+    expect((await consume('one')).sort()).toEqual(['a1', 'b1', 'c0']);
+  });
+
+  test('last skips nothing for a group that has subscribed before', async () => {
+    await leader.subscribe('one', ['a']);
+    await leader.service.metadata.putGroup(fromLast);
+    await leader.subscribe('two', ['a', 'b']);
+    expect(await consume('two')).toEqual(['a0', 'b0']);
+  });
+
+  test('is refused for a wildcard group', async () => {
+    await leader.service.metadata.putGroup({ ...fromLast, liteWildcard: true });
+    await expect(consume('one')).rejects.toThrow('--consume-from first');
+  });
+});
+
 describe('expiration', () => {
   const names = (): string[] => [...leader.state.tables.lite.topics()].map(({ name }) => name);
   async function finish(name: string, group = 'g'): Promise<string[]> {

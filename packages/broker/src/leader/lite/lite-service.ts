@@ -27,9 +27,11 @@ import {
   LITE_START_OFFSET,
   type LiteSubscribe,
 } from '../../state/commands/lite.js';
+import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
 import { type GroupRow, type Tables } from '../../state/tables/tables.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
+import { newRecord } from '../placement/placement-records.js';
 import { offsetBefore, type LiteOffsetSource } from './lite-offsets.js';
 import { type LiteSettings } from './settings.js';
 
@@ -121,14 +123,14 @@ export class LiteService {
       );
     this.#seen.set(clientId, clock.monotonicMs());
     const exclusive = toolOptionsOf(tables.metadata, 'group', group).liteExclusive;
+    if (tables.groups.get(group)?.config.consumeFrom?.kind === 'last') await this.#recordStart(change);
     if (this.#isKnown(change, kind) && !(exclusive && this.#isShared(change))) return;
-    const starts: number[] = [];
-    if (kind !== 'remove' && change.start !== null)
-      for (const name of names)
-        starts.push(await this.#start(group, tables.lite.byName(topic, name), change.start));
+    const option = change.start?.kind === 'last' ? null : change.start;
+    const starts = kind === 'remove' ? [] : await this.#starts(change, option);
     // An older format version refuses `resets`, so it is set there only if it has an effect.
     const resets =
       kind === 'add' &&
+      option !== null &&
       starts.length > 0 &&
       (tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION ||
         this.#movesOffset(change, starts));
@@ -182,6 +184,46 @@ export class LiteService {
       const queueId = lite.byName(topic, name)?.id;
       return queueId !== undefined && lite.subscribers({ topic, group, queueId }).length > 1;
     });
+  }
+
+  /**
+   * Records when a group that consumes from the last message first subscribed. A lite topic that it
+   * subscribes to later, or at another broker group, then starts at the same time.
+   */
+  async #recordStart({ group, topic }: LiteSubscriptionChange): Promise<void> {
+    const { tables, proposer, clock } = this.#options;
+    const key = startKey(group, topic);
+    if (!tables.metadata.isOpen || tables.metadata.value(key) !== null) return;
+    const hasBegun =
+      tables.groups.get(group)!.deliveries.has(topic) ||
+      [...tables.lite.clientsOf(topic)].some((client) => client.group === group);
+    const records = [newRecord(tables.metadata, key, encodeStart(hasBegun ? 0 : clock.wallMs()))];
+    await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
+  }
+
+  /** The group's start position as an offset option; null for the first message. */
+  #groupStart({ group, topic }: LiteSubscriptionChange): LiteStart | null {
+    const { groups, metadata } = this.#options.tables;
+    const from = groups.get(group)?.config.consumeFrom;
+    if (from?.kind === 'timestamp') return { kind: 'time', timestampMs: from.timestampMs };
+    const value = from?.kind === 'last' ? metadata.value(startKey(group, topic)) : null;
+    return value === null ? null : { kind: 'time', timestampMs: decodeStart(value) };
+  }
+
+  /** See {@link LiteSubscribe.starts}. */
+  async #starts(change: LiteSubscriptionChange, option: LiteStart | null): Promise<number[]> {
+    const { topic, group, names } = change;
+    const { tables } = this.#options;
+    const groupStart = this.#groupStart(change);
+    const starts: number[] = [];
+    for (const name of change.action === liteAction.COMPLETE_REMOVE ? [] : names) {
+      const lite = tables.lite.byName(topic, name);
+      const hasOffset = lite !== undefined && tables.groups.get(group)?.deliveries.hasOffset(topic, lite.id) === true;
+      const hasBegun = hasOffset || lite?.subscribers.some((one) => one.group === group) === true;
+      const wanted = option ?? (hasBegun ? null : groupStart);
+      starts.push(wanted === null ? LITE_START_BEGINNING : await this.#start(group, lite, wanted));
+    }
+    return starts.every((start) => start === LITE_START_BEGINNING) ? [] : starts;
   }
 
   /** Resolves an offset option to a `LITE_START_*` value. */

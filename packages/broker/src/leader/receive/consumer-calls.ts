@@ -18,7 +18,7 @@ import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type Leadership } from '../common/leadership.js';
 import { type RetryTopicDrainer } from './retry-topic-drainer.js';
-import { readsLiteTopics } from './lite-readers.js';
+import { readsLiteTopics, requireLiteStart } from './lite-readers.js';
 import { type Puller } from './puller.js';
 import { type QueueShares } from './queue-shares.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
@@ -85,6 +85,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     // For lite topics, the subscriptions hold the group's start position.
     const isLite = readsLiteTopics(tables, request);
     const hasBegun = group !== undefined && (isLite || group.deliveries.readsQueues(request.topic));
+    if (isLite && group !== undefined) requireLiteStart(group.config);
     if (tables.shared.secret === null || !hasBegun) {
       await secret.ensure();
       await this.#begin(request, isLite);

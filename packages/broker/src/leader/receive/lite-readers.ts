@@ -1,4 +1,5 @@
-import { type ReceiveRequest } from '../../messaging.js';
+import { MqError } from '@raftmq/base';
+import { type GroupConfig, type ReceiveRequest } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 /**
@@ -16,5 +17,17 @@ export function readsLiteTopics(
     request.isOrdinary !== true ||
     groups.get(group)?.config.liteWildcard === true ||
     lite.client(topic, group, clientId) !== undefined
+  );
+}
+
+/**
+ * A subscription applies the group's start position, and a wildcard group has no subscriptions.
+ * @throws MqError BAD_REQUEST if the start position would be ignored
+ */
+export function requireLiteStart({ name, liteWildcard, consumeFrom }: GroupConfig): void {
+  if (liteWildcard !== true || (consumeFrom?.kind ?? 'first') === 'first') return;
+  throw new MqError(
+    'BAD_REQUEST',
+    `group ${name} receives all lite topics, so it can only start at the first message; run "raftmq group update ${name} --consume-from first"`,
   );
 }

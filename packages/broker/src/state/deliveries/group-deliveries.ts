@@ -186,6 +186,12 @@ export class GroupDeliveries {
     return this.#topics.get(topic)?.rows.get(queueId)?.state.epoch ?? 0;
   }
 
+  /** Whether the group has a row for the queue. Restores no compacted row. */
+  hasOffset(topic: string, queueId: number): boolean {
+    const places = this.#topics.get(topic);
+    return places !== undefined && (places.rows.has(queueId) || places.compacted.has(queueId));
+  }
+
   /** Whether the group has ever read the topic. */
   has(topic: string): boolean {
     return this.#topics.has(topic);
