@@ -222,6 +222,20 @@ describe('expiration', () => {
     expect(names()).toEqual([]);
   });
 
+  test('waits for a former subscriber, but not for groups that read other lite topics', async () => {
+    await leader.subscribe('offline', ['c'], COMPLETE_ADD, null, 'h');
+    await configure('group', 'h', { liteBindTopic: 'L' });
+    await send('a0', 'b0', 'c0');
+    await finish('a');
+    await finish('b', 'h');
+    await finish('c');
+    await leader.checkpoint();
+    await leader.failOver();
+    await leader.clock.advance(2 * settings.liteTopicIdleMs);
+    expect(names()).toEqual(['c']);
+    expect(await finish('c', 'h')).toEqual(['c0']);
+  });
+
   test('waits for unread messages, also those of a bound group that has not subscribed', async () => {
     await send('a0', 'b0');
     await leader.clock.advance(2 * settings.liteTopicIdleMs);

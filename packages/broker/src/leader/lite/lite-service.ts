@@ -151,14 +151,17 @@ export class LiteService {
 
   /** Whether the change would have no effect, so that nothing needs to be written. */
   #isKnown(change: LiteSubscriptionChange, kind: LiteSubscribe['change']): boolean {
-    const { lite } = this.#options.tables;
+    const { lite, groups } = this.#options.tables;
     const client = lite.client(change.topic, change.group, change.clientId);
     if (client === undefined) return false;
     const names = change.action === liteAction.COMPLETE_REMOVE ? [] : change.names;
     let has = 0;
     for (const name of names) {
       const id = lite.byName(change.topic, name)?.id;
-      if (id !== undefined && client.ids.has(id)) has++;
+      if (id === undefined || !client.ids.has(id)) continue;
+      // A subscription from an older format version gets its offset when it is renewed.
+      if (this.#recordsReaders && !groups.get(change.group)!.deliveries.hasOffset(change.topic, id)) return false;
+      has++;
     }
     if (kind === 'add') return has === names.length;
     if (kind === 'remove') return has === 0;
@@ -210,6 +213,11 @@ export class LiteService {
     return value === null ? null : { kind: 'time', timestampMs: decodeStart(value) };
   }
 
+  /** Whether a subscription gives its group an offset, which outlasts the subscription. */
+  get #recordsReaders(): boolean {
+    return this.#options.tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION;
+  }
+
   /** See {@link LiteSubscribe.starts}. */
   async #starts(change: LiteSubscriptionChange, option: LiteStart | null): Promise<number[]> {
     const { topic, group, names } = change;
@@ -221,7 +229,9 @@ export class LiteService {
       const hasOffset = lite !== undefined && tables.groups.get(group)?.deliveries.hasOffset(topic, lite.id) === true;
       const hasBegun = hasOffset || lite?.subscribers.some((one) => one.group === group) === true;
       const wanted = option ?? (hasBegun ? null : groupStart);
-      starts.push(wanted === null ? LITE_START_BEGINNING : await this.#start(group, lite, wanted));
+      const start = wanted === null ? LITE_START_BEGINNING : await this.#start(group, lite, wanted);
+      const needsOffset = start === LITE_START_BEGINNING && !hasOffset && this.#recordsReaders;
+      starts.push(needsOffset ? LITE_START_OFFSET : start);
     }
     return starts.every((start) => start === LITE_START_BEGINNING) ? [] : starts;
   }
@@ -312,9 +322,15 @@ export class LiteService {
     return readers;
   }
 
+  /** Whether a reader of the parent may need a lite topic. One without offsets may need any. */
+  #mayNeed({ config, deliveries }: GroupRow, topic: string, id: number): boolean {
+    if (!this.#recordsReaders || config.liteWildcard === true) return true;
+    return deliveries.hasOffset(topic, id) || !deliveries.readsLiteTopics(topic);
+  }
+
   /**
    * The idle lite topics that may expire. Expiry makes the stored messages unreachable, so it waits
-   * until every reader has finished them, or retention has deleted them.
+   * until each of its readers has finished them, or retention has deleted them.
    */
   *#expirable(topic: string, beforeMs: number): Steps<number[]> {
     const { tables, queues } = this.#options;
@@ -326,9 +342,10 @@ export class LiteService {
     for (const { id, queueId, lastMs, endOffset } of tables.lite.topicsOf(topic)) {
       if (++scanned % ITEMS_PER_STEP === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
-      let isUnread = readers.length === 0;
+      const own = readers.filter((group) => this.#mayNeed(group, topic, id));
+      let isUnread = own.length === 0;
       let isRecord = false;
-      for (const group of readers) {
+      for (const group of own) {
         const { committedOffset, open } = group.deliveries.progress(topic, id);
         if (committedOffset < endOffset) isUnread = true;
         if (committedOffset + open > 0 && unrecorded.delete(group)) isRecord = true;
