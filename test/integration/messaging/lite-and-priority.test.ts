@@ -200,7 +200,9 @@ test('the lite topics of a decommissioned broker group get a new owner, in order
     await producer.send({ topic: 'chats', body, liteTopic: moved });
     sent.push(body);
     const { liteTopics } = await shrinking.admin.liteTopics.list({ topic: 'chats' });
-    return liteTopics.some((one) => one.name === moved && one.brokerGroup === 'broker-a' && one.messages > 0);
+    return liteTopics.some(
+      (one) => one.name === moved && one.brokerGroup === 'broker-a' && one.messages > 0,
+    );
   });
   for (const _ of shrinking.groups) expect(await consumer.receive(32, 600_000)).toEqual([]);
   for (const message of held) await consumer.ack(message);

@@ -123,7 +123,8 @@ export class LiteService {
       );
     this.#seen.set(clientId, clock.monotonicMs());
     const exclusive = toolOptionsOf(tables.metadata, 'group', group).liteExclusive;
-    if (tables.groups.get(group)?.config.consumeFrom?.kind === 'last') await this.#recordStart(change);
+    if (tables.groups.get(group)?.config.consumeFrom?.kind === 'last')
+      await this.#recordStart(change);
     if (this.#isKnown(change, kind) && !(exclusive && this.#isShared(change))) return;
     const option = change.start?.kind === 'last' ? null : change.start;
     const starts = kind === 'remove' ? [] : await this.#starts(change, option);
@@ -160,7 +161,8 @@ export class LiteService {
       const id = lite.byName(change.topic, name)?.id;
       if (id === undefined || !client.ids.has(id)) continue;
       // A subscription from an older format version gets its offset when it is renewed.
-      if (this.#recordsReaders && !groups.get(change.group)!.deliveries.hasOffset(change.topic, id)) return false;
+      if (this.#recordsReaders && !groups.get(change.group)!.deliveries.hasOffset(change.topic, id))
+        return false;
       has++;
     }
     if (kind === 'add') return has === names.length;
@@ -226,7 +228,9 @@ export class LiteService {
     const starts: number[] = [];
     for (const name of change.action === liteAction.COMPLETE_REMOVE ? [] : names) {
       const lite = tables.lite.byName(topic, name);
-      const hasOffset = lite !== undefined && tables.groups.get(group)?.deliveries.hasOffset(topic, lite.id) === true;
+      const hasOffset =
+        lite !== undefined &&
+        tables.groups.get(group)?.deliveries.hasOffset(topic, lite.id) === true;
       const hasBegun = hasOffset || lite?.subscribers.some((one) => one.group === group) === true;
       const wanted = option ?? (hasBegun ? null : groupStart);
       const start = wanted === null ? LITE_START_BEGINNING : await this.#start(group, lite, wanted);

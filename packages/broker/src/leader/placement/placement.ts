@@ -207,7 +207,9 @@ export class Placement {
   openEnd(topic: TopicRow, group: string, queueId: number): number {
     const moves = this.of(topic.config.name);
     if (moves === null) return Infinity;
-    const lite = isLiteQueueId(queueId) ? this.#tables.lite.byId(topic.config.name, queueId) : undefined;
+    const lite = isLiteQueueId(queueId)
+      ? this.#tables.lite.byId(topic.config.name, queueId)
+      : undefined;
     const barrier = lite === undefined ? moves.barrier(group) : moves.liteBarrier(group, lite.name);
     if (barrier === null) return Infinity;
     return moves.own.topicEpoch === topic.epoch ? (barrier.ends[lite?.queueId ?? queueId] ?? 0) : 0;

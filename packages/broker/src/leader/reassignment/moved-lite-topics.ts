@@ -7,7 +7,12 @@ import { isSameVersion } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { encodeLitePart, LITE_PARTS_MAX, liteMark, litePartName } from '../placement/lite-progress.js';
+import {
+  encodeLitePart,
+  LITE_PARTS_MAX,
+  liteMark,
+  litePartName,
+} from '../placement/lite-progress.js';
 import { ALL_GROUPS, finishedKey, newRecord, type Fence } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
 
@@ -54,7 +59,10 @@ export class MovedLiteTopics {
     try {
       await this.#publish(topic);
     } catch (error) {
-      this.#options.logger.debug({ error: errorText(error) }, 'failed to publish lite topic progress; will retry');
+      this.#options.logger.debug(
+        { error: errorText(error) },
+        'failed to publish lite topic progress; will retry',
+      );
       this.#pending.set(topic, true);
     }
     const isDue = this.#pending.get(topic) === true;
@@ -70,7 +78,9 @@ export class MovedLiteTopics {
     if (!leadership.serves || moves?.isFenced !== true) return;
     const { version: move, deletion } = moves.record;
     const isGone = isSameVersion(moves.finished(metadata.brokerGroup, ALL_GROUPS), move);
-    const buckets = isGone ? [] : await runYielding(this.#marks(topic, moves.own.list), pauseOn(clock));
+    const buckets = isGone
+      ? []
+      : await runYielding(this.#marks(topic, moves.own.list), pauseOn(clock));
     const total = buckets.reduce((count, { length }) => count + length, 0);
     let parts = 1;
     while (parts < LITE_PARTS_MAX && parts * MARKS_PER_PART < total) parts *= 2;
