@@ -9,19 +9,23 @@ export const WAIT_MS_MAX = 30 * 60_000;
 const ENDED_KEPT_MS = 2 * WAIT_MS_MAX;
 /** The limit on filters per topic. A further filter counts as `*`, which skips nothing. */
 const FILTERS_MAX = 32;
-const RECORD_VERSION = 1;
+/** The first byte of a record. A truncated record has `*` in place of filters that did not fit. */
+const recordState = { ACTIVE: 1, AGREED: 2, TRUNCATED: 3 } as const;
 
 /** A filter with which members read a topic. Times are Unix milliseconds. */
 export interface Subscription {
   readonly topic: string;
   readonly filter: MessageFilter;
-  readonly sinceMs: number;
+  /** When it was added; in an active overlap, at most 1 ms before the activation. */
+  sinceMs: number;
   /** When its last member left; Infinity until then. It selects no message stored later. */
   endedAtMs: number;
   /** It came from the previous leader, and needs no known member until this time. */
-  readonly assumedUntilMs: number;
+  assumedUntilMs: number;
   /** A member with this filter has stopped an ordered queue at another member's message. */
   isBlocking: boolean;
+  /** Only another broker group knows a member with this filter. */
+  isRemote?: boolean;
 }
 
 /** Where a reader has stopped in a queue, because the message is for another member. */
@@ -37,8 +41,10 @@ export interface Stop {
   readonly searchedOffset: number;
 }
 
-/** The subscriptions of a consumer group whose members differ, or have differed recently. */
+/** The distinct subscriptions of a consumer group. */
 export class Overlap {
+  /** The members differ, or have differed recently. Otherwise no ended subscription is kept. */
+  isActive = false;
   /** By topic, then by filter key. */
   readonly topics = new Map<string, Map<string, Subscription>>();
   /** By queue and reader. Not replicated. */
@@ -47,7 +53,8 @@ export class Overlap {
   /** Reads what {@link encode} wrote. Anything else gives an empty overlap. */
   static decode(value: Buffer | null, assumedUntilMs: number): Overlap {
     const overlap = new Overlap();
-    if (value?.[0] !== RECORD_VERSION) return overlap;
+    if (value === null || !Object.values<number>(recordState).includes(value[0]!)) return overlap;
+    overlap.isActive = value[0] !== recordState.AGREED;
     const reader = new BinaryReader(value, 1, value.length, 'subscriptions');
     while (reader.remainingBytes > 0) {
       const [topic, filter] = [reader.text(), filterOfKey(reader.bytes().toString())];
@@ -64,6 +71,17 @@ export class Overlap {
     return overlap;
   }
 
+  /** The subscriptions that have members according to the record of another broker group. */
+  static liveIn(value: Buffer | null): Subscription[] {
+    if (value?.[0] === recordState.TRUNCATED) return [];
+    return Overlap.decode(value, 0).subscriptions().filter(isLive);
+  }
+
+  /** Whether a topic has several live filters. */
+  get differs(): boolean {
+    return [...this.topics.keys()].some((name) => this.subscriptions(name).filter(isLive).length > 1);
+  }
+
   /** The subscriptions to one topic, or to all. */
   subscriptions(topic?: string): Subscription[] {
     if (topic !== undefined) return [...(this.topics.get(topic)?.values() ?? [])];
@@ -76,28 +94,34 @@ export class Overlap {
     return all.length === 0 ? null : Math.min(...all.map(({ sinceMs }) => sinceMs));
   }
 
-  /** Adds the filters of the live members, and ends those that no member has. */
-  update(counts: FilterCounts, nowMs: number): void {
-    const live = new Set<Subscription>();
-    for (const [topic, keys] of counts) {
-      const filters = this.#filters(topic);
-      for (const own of keys.keys()) {
-        const key = filters.has(own) || filters.size < FILTERS_MAX ? own : ALL_MESSAGES.key;
-        if (!filters.has(key)) {
-          const times = { sinceMs: nowMs, endedAtMs: Infinity, assumedUntilMs: 0 };
-          filters.set(key, { topic, filter: filterOfKey(key), ...times, isBlocking: false });
-        }
-        live.add(filters.get(key)!);
-      }
-    }
+  /**
+   * Adds the filters of the live members, and ends those that no member has.
+   * @param remote see {@link liveIn}
+   */
+  update(counts: FilterCounts, remote: readonly Subscription[], nowMs: number): void {
+    const here = new Set(this.subscriptions().filter((one) => nowMs < one.assumedUntilMs));
+    for (const [topic, keys] of counts)
+      for (const key of keys.keys()) here.add(this.#add(topic, key, nowMs));
+    const elsewhere = new Set<Subscription>();
+    for (const { topic, filter } of remote)
+      if (counts.has(topic)) elsewhere.add(this.#add(topic, filter.key, nowMs));
     for (const one of this.subscriptions()) {
-      if (live.has(one) || nowMs < one.assumedUntilMs) one.endedAtMs = Infinity;
+      one.isRemote = elsewhere.has(one) && !here.has(one);
+      if (here.has(one) || one.isRemote) one.endedAtMs = Infinity;
       else if (isLive(one)) {
         one.endedAtMs = nowMs;
         for (const other of this.subscriptions(one.topic)) other.isBlocking = false;
       }
     }
-    this.forgetEnded(nowMs - ENDED_KEPT_MS);
+    if (this.differs) this.activate(nowMs);
+    this.forgetEnded(this.isActive ? nowMs - ENDED_KEPT_MS : Infinity);
+  }
+
+  /** Messages wait from now on. The existing subscriptions remain older than one that is added now. */
+  activate(nowMs: number): void {
+    if (this.isActive) return;
+    this.isActive = true;
+    for (const one of this.subscriptions()) one.sinceMs = Math.max(one.sinceMs, nowMs - 1);
   }
 
   /** Removes the subscriptions that ended before a time. */
@@ -110,15 +134,28 @@ export class Overlap {
 
   /** See `docs/internals/formats/commands.md`. If the filters do not fit, each topic gets `*`. */
   encode(): Buffer {
-    let parts = this.subscriptions().map(encodeSubscription);
+    let state: number = this.isActive ? recordState.ACTIVE : recordState.AGREED;
+    // Otherwise two broker groups would keep a filter live for each other.
+    let parts = this.subscriptions().filter((one) => one.isRemote !== true).map(encodeSubscription);
     if (parts.reduce((sum, part) => sum + part.length, 1) > VALUE_BYTES_MAX) {
       const all = { filter: ALL_MESSAGES, endedAtMs: Infinity, isBlocking: false };
+      state = recordState.TRUNCATED;
       let freeBytes = VALUE_BYTES_MAX - 1;
       parts = [...this.topics.keys()]
         .map((topic) => encodeSubscription({ ...this.subscriptions(topic)[0]!, ...all }))
         .filter((part) => (freeBytes -= part.length) >= 0);
     }
-    return Buffer.concat([Buffer.of(RECORD_VERSION), ...parts]);
+    return Buffer.concat([Buffer.of(state), ...parts]);
+  }
+
+  #add(topic: string, wanted: string, sinceMs: number): Subscription {
+    const filters = this.#filters(topic);
+    const key = filters.has(wanted) || filters.size < FILTERS_MAX ? wanted : ALL_MESSAGES.key;
+    if (!filters.has(key)) {
+      const times = { sinceMs, endedAtMs: Infinity, assumedUntilMs: 0 };
+      filters.set(key, { topic, filter: filterOfKey(key), ...times, isBlocking: false });
+    }
+    return filters.get(key)!;
   }
 
   #filters(topic: string): Map<string, Subscription> {

@@ -120,14 +120,13 @@ describe.each(FILTERS)('members with %s and %s', (...filters) => {
   });
 });
 
-test('members that agree write nothing, and neither does a restart with another filter', async () => {
+test('a restart with another filter defers nothing', async () => {
   await start({ filters: ['TAG a', 'TAG a'] });
   await send('a1 b1');
   leave('old');
   leave('new');
   join('new', 'TAG b');
   expect(await consume('new')).toBe('b1');
-  expect(f.service.cluster.table.row(RECORD)).toBeUndefined();
   expect(f.state.tables.topics.has(RETRY)).toBe(false);
 });
 
@@ -216,7 +215,7 @@ describe('a message becomes a dead letter', () => {
     expect(await consume('old')).toBe('b1');
     f.clock.nowMs += WAIT_MS_MAX;
     await f.clock.advance(5_000);
-    expect(f.service.cluster.table.value(RECORD)).toBeNull();
+    expect(f.service.overlaps.subscribedSinceMs('g', 'T')).toBeNull();
   });
 
   test('if it has used up its attempts, although it was deferred after each one', async () => {
@@ -302,4 +301,69 @@ test('a follower read, and a client whose filter is unknown, skip nothing', asyn
   const followerRead = { topicEpoch, nextOffset: 2, count: 1, sizeBytes: 2 };
   const { records } = await f.service.consumers.pull({ ...pullOf('old'), followerRead });
   expect([textOf(records), await consume('new')]).toEqual(['a1', 'b1']);
+});
+
+describe('a group whose members agree', () => {
+  const filters = ['TAG a', 'TAG a'];
+
+  test.each([false, true])('keeps its filter across a failover (FIFO: %s)', async (fifo) => {
+    await start({ filters, fifo });
+    await send('b1 a1');
+    f = await f.successor();
+    join('new', 'TAG b');
+    expect([await consume('new'), await consume('new')]).toEqual(['b1', '']);
+    join('old', 'TAG a');
+    expect(await consume('old')).toBe('a1');
+  });
+
+  test('keeps its filter at a slave', async () => {
+    await start({ filters });
+    await send('a1 b1');
+    setRole('follower');
+    leave('old');
+    join('new', 'TAG b');
+    expect((await f.service.replicaReads.pull(pullOf('new'))).nextOffset).toBe(0);
+  });
+
+  test('has its filter respected at another broker group, until its members leave', async () => {
+    const first = await start({ filters });
+    const second = await start({ filters: ['TAG b', 'TAG b'], name: 'broker-b' });
+    const sync = async (from: ServiceFixture, to: ServiceFixture) => {
+      await settle();
+      const { table } = from.service.cluster;
+      await to.service.cluster.merge([...table.records('broker'), ...table.records('subscriptions')], 0);
+    };
+    await sync(first, second);
+    await f.clock.advance(5_000);
+    await send('a1 b1');
+    expect([await pull('new'), f.service.probe.messagesDeferred]).toEqual(['b1', 1]);
+    await sync(second, first);
+    for (const id of ['old', 'new']) first.service.subscriptions.declared(id, 'g', new Map([['T', 'TAG b']]));
+    await sync(first, second);
+    await f.clock.advance(1);
+    await send('a2 b2');
+    expect([await pull('new'), f.service.probe.messagesDeferred]).toEqual(['b2', 1]);
+  });
+
+  test('is recorded once, and serves a pull before its heartbeat after a failover', async () => {
+    await start({ filters });
+    const { index } = f.service.cluster.table.row(RECORD)!;
+    await send('a1');
+    f = await f.successor();
+    expect(await pull('', 'T', { isFilterAssumed: true })).toBe('a1');
+    join('third', 'TAG a');
+    await consume('third');
+    await f.clock.advance(130_000);
+    expect(f.service.cluster.table.row(RECORD)!.index).toBe(index);
+  });
+
+  test('loses a filter whose members do not return, and its record when it is deleted', async () => {
+    await start({ filters });
+    f = await f.successor();
+    await f.clock.advance(130_000);
+    expect(f.service.cluster.table.value(RECORD)).toHaveLength(1);
+    await f.service.metadata.deleteGroup('g');
+    await settle();
+    expect(f.service.cluster.table.value(RECORD)).toBeNull();
+  });
 });

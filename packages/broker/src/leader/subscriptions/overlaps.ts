@@ -7,8 +7,8 @@
  * An ordered queue or a lite topic makes no copy in the retry topic.
  *
  * subscription-watch.ts knows the members. This file keeps their distinct subscriptions and
- * replicates them, and member-view.ts applies them to messages. A group whose members agree has no
- * state here.
+ * replicates them, and member-view.ts applies them to messages. A group whose members agree is
+ * recorded too, because the next leader or another broker group may meet a different member first.
  *
  * Callers: the planner of receive calls and the puller, before every scan.
  */
@@ -16,12 +16,14 @@
 import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
+import { type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../placement/placement-records.js';
 import { MemberView, type MemberViewOptions, type Reader } from './member-view.js';
 import { isLive, Overlap } from './overlap.js';
 
 export interface OverlapsOptions extends MemberViewOptions {
   /** See `ClusterMetadata`. */
-  readonly cluster: { put(key: string, value: Buffer | null): Promise<unknown> };
+  readonly cluster: { publish(records: readonly MetadataRecord[]): Promise<unknown> };
   /** Makes the group's remoting members divide the queues again. */
   readonly rebalance: (group: string) => void;
 }
@@ -30,36 +32,45 @@ const RECORD_KIND = 'subscriptions';
 const RECORD_FORMAT_VERSION = 4;
 const SWEEP_INTERVAL_MS = 5_000;
 
-/** The {@link Overlap} of each consumer group that has one. */
+/** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
   readonly #options: OverlapsOptions;
   /** Only on the leader. */
   readonly #groups = new Map<string, Overlap>();
+  /** The groups whose record may be out of date. */
+  readonly #unsaved = new Set<string>();
   readonly #saving = new Set<string>();
   #cancelSweep: CancelTimer | null = null;
 
   constructor(options: OverlapsOptions) {
     this.#options = options;
     options.watch.onChange((group, differs) => {
-      if (options.leadership.serves && (differs || this.#groups.has(group))) this.#update(group);
+      if (options.leadership.serves) this.#update(group, differs);
+    });
+    options.tables.metadata.watchKind(RECORD_KIND, (name) => {
+      const group = name.split('/')[0]!;
+      if (this.#groups.has(group)) this.#update(group);
     });
   }
 
   /** Called when leadership begins. */
   start(): void {
     const { tables, watch } = this.#options;
+    const present = watch.expire();
     this.stop();
     for (const { key, value } of tables.metadata.records(RECORD_KIND)) {
       const group = key.split('/')[1]!;
       if (value === null || key !== this.#key(group)) continue;
       this.#groups.set(group, this.#saved(key));
-      this.#update(group);
     }
-    for (const group of watch.inconsistentGroupNames()) this.#update(group);
+    const differing = new Set(watch.inconsistentGroupNames());
+    for (const group of new Set([...this.#groups.keys(), ...present]))
+      this.#update(group, differing.has(group));
   }
 
   stop(): void {
     this.#groups.clear();
+    this.#unsaved.clear();
     this.#cancelSweep?.();
     this.#cancelSweep = null;
   }
@@ -68,6 +79,7 @@ export class Overlaps {
   groupDeleted(group: string): void {
     this.#groups.get(group)?.forgetEnded(Infinity);
     this.#groups.get(group)?.stops.clear();
+    if (this.#options.leadership.serves) this.#update(group);
   }
 
   /** @returns null if the call's own filter decides, because no other member selects more */
@@ -87,7 +99,7 @@ export class Overlaps {
     const { clientId, isPush, isFilterAssumed, isOrderly } = member;
     // Such a filter does not show that the members differ.
     const overlap = isFilterAssumed || !isPush ? this.#known(group) : this.#find(request, clientId);
-    if (overlap === null) return null;
+    if (overlap?.isActive !== true) return null;
     // The application chooses the filter of each pull, and the offset too.
     if (!isPush && overlap.topics.get(topic)?.has(filter.key) !== true) return null;
     if (topic === retryTopic(group) ? watch.ofMember(clientId, group).size === 0 : isFilterAssumed)
@@ -106,14 +118,10 @@ export class Overlaps {
    * records of all broker groups count.
    */
   yielding(group: string): (clientId: string) => boolean {
-    const { tables, watch } = this.#options;
+    const { watch } = this.#options;
     const overlap = this.#groups.get(group);
-    if (overlap === undefined) return () => false;
-    const all = [overlap];
-    for (const { key, value } of tables.metadata.records('broker')) {
-      const other = this.#key(group, key.slice('broker/'.length));
-      if (value !== null && other !== this.#key(group)) all.push(this.#saved(other));
-    }
+    if (overlap?.isActive !== true) return () => false;
+    const all = [overlap, ...this.#remoteRecords(group).map((value) => Overlap.decode(value, 0))];
     const blocks = (topic: string, key: string): boolean =>
       all.some(({ topics }) => topics.get(topic)?.get(key)?.isBlocking === true);
     return (clientId) =>
@@ -126,7 +134,8 @@ export class Overlaps {
 
   /** Since when, in Unix milliseconds, a group with an overlap subscribes to a topic; or null. */
   subscribedSinceMs(group: string, topic: string): number | null {
-    return this.#groups.get(group)?.sinceMs(topic) ?? null;
+    const overlap = this.#groups.get(group);
+    return overlap?.isActive === true ? overlap.sinceMs(topic) : null;
   }
 
   /** A topic whose messages wait for a member, which may have left; null if there is none. */
@@ -144,40 +153,31 @@ export class Overlaps {
     return [...this.#groups.keys()].find((group) => this.waitingTopic(group) !== null) ?? null;
   }
 
-  /** The group's overlap. A reader that differs from a live member starts one. */
+  /** The group's overlap if it is active. A reader that differs from a live member activates it. */
   #find({ group, topic, filter }: Omit<Reader, 'clientId'>, clientId: string): Overlap | null {
     const known = this.#known(group);
-    if (known !== null) return known;
+    if (known === null || known.isActive) return known;
     const { watch, leadership } = this.#options;
-    const counts = watch.filterCounts(group);
-    const filters = counts.get(topic);
+    const filters = known.topics.get(topic);
     // For example, a long poll that its client started before it changed its filter.
-    const differs =
-      filters === undefined
-        ? isGroupTopic(topic) && (watch.ofMember(clientId, group).size || Infinity) < counts.size
-        : filters.size > 1 || !filters.has(filter.key);
-    if (!differs) return null;
-    return leadership.serves ? this.#update(group) : this.#atSlave(group);
+    if (filters === undefined ? !isGroupTopic(topic) : filters.has(filter.key)) return null;
+    if (filters === undefined) {
+      const all = watch.isDeclared(clientId, group) ? known.topics : watch.filterCounts(group);
+      if ((watch.ofMember(clientId, group).size || Infinity) >= all.size) return null;
+    }
+    known.activate(this.#nowMs());
+    if (leadership.serves) this.#save(group);
+    return known;
   }
 
   #known(group: string): Overlap | null {
-    const { leadership, tables, watch } = this.#options;
+    const { leadership, watch } = this.#options;
     if (leadership.serves) {
-      const overlap = this.#groups.get(group) ?? null;
-      if (overlap !== null && tables.metadata.value(this.#key(group)) === null) this.#save(group);
-      return overlap;
+      if (this.#unsaved.has(group)) this.#save(group);
+      return this.#groups.get(group) ?? null;
     }
     // A slave has no sweep, so `conflicts` must expire the silent members here.
-    const differs =
-      (watch.mayDiffer(group) && watch.conflicts(group).length > 0) ||
-      tables.metadata.value(this.#key(group)) !== null;
-    return differs ? this.#atSlave(group) : null;
-  }
-
-  #atSlave(group: string): Overlap {
-    const overlap = this.#saved(this.#key(group));
-    overlap.update(this.#options.watch.filterCounts(group), this.#nowMs());
-    return overlap;
+    return this.#refresh(group, this.#saved(this.#key(group)), watch.conflicts(group).length > 0);
   }
 
   #view(overlap: Overlap, reader: Reader, mode: MemberView['mode']): MemberView | null {
@@ -204,63 +204,103 @@ export class Overlaps {
     });
   }
 
-  #update(group: string): Overlap {
-    const { clock, watch } = this.#options;
-    const overlap = this.#groups.get(group) ?? new Overlap();
-    this.#groups.set(group, overlap);
-    overlap.update(watch.filterCounts(group), this.#nowMs());
-    this.#save(group);
-    this.#cancelSweep ??= clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
+  /** @param differs whether the members are known to differ, if only in their topics */
+  #refresh(group: string, overlap: Overlap, differs: boolean): Overlap {
+    const remote = this.#remoteRecords(group).flatMap((value) => Overlap.liveIn(value));
+    if (differs) overlap.activate(this.#nowMs());
+    overlap.update(this.#options.watch.filterCounts(group), remote, this.#nowMs());
     return overlap;
   }
 
-  /** Expires members and stops, repeats failed writes, and ends overlaps. */
+  #update(group: string, differs = false): void {
+    this.#groups.set(group, this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs));
+    this.#save(group);
+    this.#scheduleSweep();
+  }
+
+  #scheduleSweep(): void {
+    this.#cancelSweep ??= this.#options.clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
+  }
+
+  /** Expires members and assumed filters, repeats failed writes, and ends overlaps. */
   #sweep(): void {
+    const { tables, watch } = this.#options;
+    this.#cancelSweep = null;
+    watch.expire();
+    for (const [group, overlap] of this.#groups) {
+      if (overlap.isActive) this.#sweepActive(group, overlap);
+      else if (overlap.topics.size > watch.filterCounts(group).size) this.#update(group);
+      else if (this.#unsaved.has(group)) this.#save(group);
+      if (overlap.isActive || overlap.topics.size > 0) continue;
+      if (this.#unsaved.has(group) && tables.metadata.value(this.#key(group)) !== null) continue;
+      this.#groups.delete(group);
+      this.#unsaved.delete(group);
+    }
+    if (this.#groups.size > 0) this.#scheduleSweep();
+  }
+
+  #sweepActive(group: string, overlap: Overlap): void {
     const { tables, watch, settings } = this.#options;
     const nowMs = this.#nowMs();
-    this.#cancelSweep = null;
-    for (const [group, overlap] of this.#groups) {
-      const agrees = watch.conflicts(group).length === 0;
-      if (!tables.groups.has(group)) overlap.forgetEnded(Infinity);
-      this.#update(group);
-      for (const [key, { checkedAtMs }] of overlap.stops)
-        if (nowMs > checkedAtMs + settings.clientExpiryMs) overlap.stops.delete(key);
-      const isOver =
-        agrees &&
-        overlap.stops.size === 0 &&
-        overlap.subscriptions().every((one) => isLive(one) && nowMs >= one.assumedUntilMs);
-      if (isOver) this.#groups.delete(group);
-    }
+    const hasConflicts = watch.conflicts(group).length > 0;
+    if (!tables.groups.has(group)) overlap.forgetEnded(Infinity);
+    this.#update(group);
+    for (const [key, { checkedAtMs }] of overlap.stops)
+      if (nowMs > checkedAtMs + settings.clientExpiryMs) overlap.stops.delete(key);
+    overlap.isActive =
+      hasConflicts ||
+      overlap.differs ||
+      overlap.stops.size > 0 ||
+      overlap.subscriptions().some((one) => !isLive(one) || nowMs < one.assumedUntilMs);
   }
 
   #save(group: string): void {
-    if (this.#saving.has(group)) return;
+    this.#unsaved.add(group);
+    if (this.#saving.has(group) || !this.#mayWrite()) return;
     this.#saving.add(group);
     // This may run during apply, which must not propose.
     queueMicrotask(() => void this.#write(group));
   }
 
+  #mayWrite(): boolean {
+    const { metadata, shared } = this.#options.tables;
+    const { serves } = this.#options.leadership;
+    return serves && metadata.joined && shared.formatVersion >= RECORD_FORMAT_VERSION;
+  }
+
   async #write(group: string): Promise<void> {
-    const { tables, cluster, leadership } = this.#options;
-    const { metadata, shared } = tables;
+    const { tables, cluster } = this.#options;
+    const key = this.#key(group);
     try {
-      while (
-        leadership.serves &&
-        metadata.joined &&
-        shared.formatVersion >= RECORD_FORMAT_VERSION
-      ) {
-        const value = this.#groups.get(group)?.encode() ?? null;
-        const saved = metadata.value(this.#key(group));
+      while (this.#mayWrite()) {
+        const overlap = this.#groups.get(group) ?? new Overlap();
+        const saved = tables.metadata.value(key);
+        const exists = tables.groups.has(group);
         // A heartbeat can name any group. Once the group exists, its first read writes the record.
-        if (saved === null && !tables.groups.has(group)) return;
-        if (value === null ? saved === null : saved?.equals(value) === true) return;
-        await cluster.put(this.#key(group), value);
+        if (saved === null && !exists) return;
+        // An idle group keeps an empty record, because the number of tombstones is limited.
+        const value = exists || overlap.topics.size > 0 ? overlap.encode() : null;
+        if (value !== null && saved?.equals(value) === true) {
+          this.#unsaved.delete(group);
+          return;
+        }
+        await cluster.publish([newRecord(tables.metadata, key, value)]);
+        // The next read or sweep repeats a write that had no effect.
+        if (tables.metadata.value(key) === saved) return;
       }
     } catch (error) {
       if (!isMqError(error)) throw error;
     } finally {
       this.#saving.delete(group);
     }
+  }
+
+  /** The group's records from the other broker groups of the cluster. */
+  #remoteRecords(group: string): (Buffer | null)[] {
+    const { metadata } = this.#options.tables;
+    return [...metadata.records('broker')]
+      .filter(({ key, value }) => value !== null && key !== `broker/${metadata.brokerGroup}`)
+      .map(({ key }) => metadata.value(this.#key(group, key.slice('broker/'.length))));
   }
 
   #saved(key: string): Overlap {

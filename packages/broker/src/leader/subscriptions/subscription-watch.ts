@@ -110,9 +110,15 @@ export class SubscriptionWatch {
     return [...this.#inconsistent].filter((group) => this.conflicts(group).length > 0);
   }
 
-  /** Whether the group's members disagreed at their last check. */
-  mayDiffer(group: string): boolean {
-    return this.#inconsistent.has(group);
+  /** Removes the silent members of all groups. @returns the groups that still have members */
+  expire(): string[] {
+    for (const group of [...this.#groups.keys()]) this.#dropSilent(group);
+    return [...this.#groups.keys()];
+  }
+
+  /** Whether {@link ofMember} has all of a member's topics. */
+  isDeclared(clientId: string, group: string): boolean {
+    return this.#groups.get(group)?.members.get(clientId)?.declared === true;
   }
 
   /** Sets the listener for a member that joins, leaves or changes. It may differ from another one. */
@@ -253,7 +259,7 @@ export class SubscriptionWatch {
     let group = this.#groups.get(groupName);
     let member = group?.members.get(clientId);
     if (member === undefined) {
-      if (this.#size >= this.#options.maxClients) this.#dropAllSilent();
+      if (this.#size >= this.#options.maxClients) this.expire();
       if (this.#size >= this.#options.maxClients) return null;
       // Making space may have removed the group.
       group = this.#groups.get(groupName);
@@ -381,10 +387,6 @@ export class SubscriptionWatch {
       if (!member.isRegistered && member.lastSeenMs < oldestMs)
         this.#forget(member.clientId, groupName);
     }
-  }
-
-  #dropAllSilent(): void {
-    for (const group of [...this.#groups.keys()]) this.#dropSilent(group);
   }
 }
 
