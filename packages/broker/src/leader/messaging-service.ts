@@ -144,6 +144,8 @@ export class MessagingService implements Messaging, StateListener {
     readonly reader: RecordReader;
     readonly appender: RecordAppender;
   };
+  /** Whether sends are refused for lack of disk space. The node sets it. */
+  isDiskFull = (): boolean => false;
   readonly #state: BrokerStateMachine;
   readonly #leadership = new Leadership();
   readonly #offsets: NextOffsets;
@@ -223,6 +225,7 @@ export class MessagingService implements Messaging, StateListener {
       copies,
       groupOffsets,
       watch: this.subscriptions,
+      isDiskFull: () => this.isDiskFull(),
       endPolls: (group) => polls.timeOutGroup(group),
       rebalance: (group) => shares.notifyChange(group),
     }));

@@ -281,6 +281,7 @@ export class Broker {
     this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
     const groupDisks = this.#newGroupDisks(disk);
+    this.#messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
     const remoteReaders = this.#newRemoteReaders();
     const { retention, diskRetention } = this.#openRetention(disk, remoteReaders);
     const memory = this.#openMemoryWatermark();

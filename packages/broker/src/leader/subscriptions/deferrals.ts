@@ -24,6 +24,8 @@ export interface DeferralOptions {
   readonly probe: MessagingProbe;
   /** See `GroupOffsets`. */
   readonly groupOffsets: { open(group: string, topic: string): Promise<void> };
+  /** Whether the broker group refuses sends for lack of disk space. */
+  readonly isDiskFull: () => boolean;
   /** Ends the group's long polls. They do not wait for the retry topic while it is empty. */
   readonly endPolls: (group: string) => void;
 }

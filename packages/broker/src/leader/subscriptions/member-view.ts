@@ -125,6 +125,9 @@ export class MemberView {
       else if (!isLite && (this.mode === 'defer' || isLeased))
         sinceMs = await this.#defer(queueId, record, wanted, isLeased);
       else sinceMs = own.length > 0 ? 'stop' : this.#waitInOrder(queueId, record, wanted);
+      // Redeliveries are limited in number, and a reader cannot stop before one.
+      if (sinceMs !== 'stop' && !isLeased && this.#options.isDiskFull())
+        sinceMs = this.#waitForDisk(queueId, record);
       if (sinceMs === 'stop') {
         endOffset = offset;
         break;
@@ -246,6 +249,13 @@ export class MemberView {
       yielded();
     }
     return isPassed ? 'expired' : 'stop';
+  }
+
+  #waitForDisk(queueId: number, record: Buffer): 'stop' {
+    const before = this.#parts.overlap.stops.get(this.#key(queueId));
+    const sinceMs = before?.offset === storedQueueOffset(record) ? before.sinceMs : this.#options.clock.wallMs();
+    this.#noteStop(queueId, record, { sinceMs, isPassed: false, searchedOffset: 0 });
+    return 'stop';
   }
 
   #noteStop(

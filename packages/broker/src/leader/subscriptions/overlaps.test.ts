@@ -367,3 +367,14 @@ describe('a group whose members agree', () => {
     expect(f.service.cluster.table.value(RECORD)).toBeNull();
   });
 });
+
+test.each([consume, pull])('a message waits in its queue while the disk is full: %p', async (read) => {
+  await start();
+  await send('a1 b1 a2');
+  f.service.isDiskFull = () => true;
+  expect([await read('old'), await read('old')]).toEqual(['a1', '']);
+  expect([f.state.tables.topics.has(RETRY), f.service.overlaps.waitingTopic('g')]).toEqual([false, 'T']);
+  f.service.isDiskFull = () => false;
+  await f.clock.advance(1_000);
+  expect([await read('old'), await consume('new')]).toEqual(['a2', 'b1']);
+});
