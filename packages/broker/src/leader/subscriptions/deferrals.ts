@@ -6,7 +6,7 @@ import {
   storedReconsumeTimes,
   storedTopic,
 } from '@raftmq/protocol';
-import { READ_WRITE } from '../../messaging.js';
+import { READ_WRITE, type GroupQueue } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
@@ -23,7 +23,7 @@ export interface DeferralOptions {
   readonly settings: Pick<MessagingSettings, 'maxOpenMessages' | 'clientExpiryMs'>;
   readonly probe: MessagingProbe;
   /** See `GroupOffsets`. */
-  readonly groupOffsets: { open(group: string, topic: string): Promise<void> };
+  readonly groupOffsets: { open(group: string, topic: string): Promise<void>; update(queue: GroupQueue, offset: number): Promise<number> };
   /** Whether the broker group refuses sends for lack of disk space. */
   readonly isDiskFull: () => boolean;
   /** Ends the group's long polls. They do not wait for the retry topic while it is empty. */

@@ -231,6 +231,23 @@ describe('a message becomes a dead letter', () => {
     expect([attempts, await letters()]).toEqual([[1, 2, 3, 4, 5], ['attempts used up']]);
   });
 
+  test('if only lite pull consumers remain, which ignore the retry topic', async () => {
+    await start();
+    await send('b1 b2');
+    const litePullAfter = async (waitMs: number) => {
+      f.clock.nowMs += waitMs;
+      await pull('new', 'T', { isPush: false });
+      await settle();
+      return [await letters(), pullOf('new', RETRY).offset];
+    };
+    await pull('old');
+    await litePullAfter(0);
+    await pull('old');
+    leave('old');
+    expect(await litePullAfter(WAIT_MS_MAX)).toEqual([[], 0]);
+    expect(await litePullAfter(WAIT_MS_MAX)).toEqual([Array(2).fill('subscriptions differ'), 2]);
+  });
+
   test('if too many wait', async () => {
     await start({ settings: { maxOpenMessages: 2 } });
     await send('b1 b2 b3 a1');

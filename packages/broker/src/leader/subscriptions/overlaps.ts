@@ -20,6 +20,7 @@ import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { newRecord } from '../placement/placement-records.js';
 import { MemberView, type MemberViewOptions, type Reader } from './member-view.js';
 import { isLive, Overlap } from './overlap.js';
+import { UnreadRetries } from './unread-retries.js';
 
 export interface OverlapsOptions extends MemberViewOptions {
   /** See `ClusterMetadata`. */
@@ -40,10 +41,12 @@ export class Overlaps {
   /** The groups whose record may be out of date. */
   readonly #unsaved = new Set<string>();
   readonly #saving = new Set<string>();
+  readonly #unreadRetries: UnreadRetries;
   #cancelSweep: CancelTimer | null = null;
 
   constructor(options: OverlapsOptions) {
     this.#options = options;
+    this.#unreadRetries = new UnreadRetries(options);
     options.watch.onChange((group, differs) => {
       if (options.leadership.serves) this.#update(group, differs);
     });
@@ -71,6 +74,7 @@ export class Overlaps {
   stop(): void {
     this.#groups.clear();
     this.#unsaved.clear();
+    this.#unreadRetries.clear();
     this.#cancelSweep?.();
     this.#cancelSweep = null;
   }
@@ -79,11 +83,13 @@ export class Overlaps {
   groupDeleted(group: string): void {
     this.#groups.get(group)?.forgetEnded(Infinity);
     this.#groups.get(group)?.stops.clear();
+    this.#unreadRetries.forget(group);
     if (this.#options.leadership.serves) this.#update(group);
   }
 
   /** @returns null if the call's own filter decides, because no other member selects more */
   ofReceive(reader: Reader): MemberView | null {
+    this.#unreadRetries.forget(reader.group);
     const overlap = this.#find(reader, reader.clientId);
     return overlap === null ? null : this.#view(overlap, reader, 'defer');
   }
@@ -95,8 +101,10 @@ export class Overlaps {
   ofPull(request: PullRequest): MemberView | MqError | null {
     const { group, topic, filter, member } = request;
     if (member === undefined) return null;
-    const { watch } = this.#options;
+    const { watch, leadership } = this.#options;
     const { clientId, isPush, isFilterAssumed, isOrderly } = member;
+    if (isPush || topic === retryTopic(group)) this.#unreadRetries.forget(group);
+    else if (leadership.serves) this.#unreadRetries.pulled(group);
     // Such a filter does not show that the members differ.
     const overlap = isFilterAssumed || !isPush ? this.#known(group) : this.#find(request, clientId);
     if (overlap?.isActive !== true) return null;
