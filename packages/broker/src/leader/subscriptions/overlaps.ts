@@ -103,6 +103,8 @@ export class Overlaps {
     if (member === undefined) return null;
     const { watch, leadership } = this.#options;
     const { clientId, isPush, isFilterAssumed, isOrderly } = member;
+    const refusal = watch.refusal(clientId, group);
+    if (refusal !== null) return refusal;
     if (isPush || topic === retryTopic(group)) this.#unreadRetries.forget(group);
     else if (leadership.serves) this.#unreadRetries.pulled(group);
     // Such a filter does not show that the members differ.

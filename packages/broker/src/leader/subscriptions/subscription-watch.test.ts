@@ -134,13 +134,19 @@ describe('members that sent their Settings', () => {
   });
 });
 
-test('members beyond the limit are not compared until others leave', async () => {
+test('members beyond the limit are refused until others leave', async () => {
   for (let i = 0; i < 5; i++) watch.used(`c${i}`, 'g', 't', '*');
-  watch.used('one more', 'g', 't', 'TAG x');
+  expect(() => watch.used('one more', 'g', 't', 'TAG x')).toThrow('maxClients');
+  expect(watch.refusal('c0', 'g')).toBeNull();
   expect([watch.size, watch.mismatches]).toEqual([5, 0]);
   await clock.advance(1_001);
   watch.used('c0', 'h', 't', '*');
   expect(watch.size).toBe(1);
+});
+
+test('a topic beyond the limit of a member is refused', () => {
+  for (let i = 0; i < 1_024; i++) watch.used('a', 'g', `t${i}`, '*');
+  expect(() => watch.used('a', 'g', 'u', '*')).toThrow('1024 topics');
 });
 
 describe('filters of a group', () => {

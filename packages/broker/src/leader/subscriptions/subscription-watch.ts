@@ -1,5 +1,6 @@
 import {
   LogRateLimiter,
+  MqError,
   type Clock,
   type Logger,
   type Steps,
@@ -31,7 +32,7 @@ export type FilterCounts = ReadonlyMap<string, ReadonlyMap<string, number>>;
 export interface SubscriptionWatchOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The limit on tracked members; further ones are not compared. */
+  /** The limit on tracked members; further ones may not read. */
   readonly maxClients: number;
   /** A member that is not registered here is forgotten when it is silent for this long. */
   readonly expiryMs: number;
@@ -184,11 +185,29 @@ export class SubscriptionWatch {
     this.#changed(group, this.#compare(group, member, [...topics.keys()]));
   }
 
-  /** A client received or pulled with this filter. Cheap while nothing changes. */
+  /** The error for a member whose filters cannot be tracked, so that others would skip its messages. */
+  refusal(clientId: string, group: string): MqError | null {
+    const { maxClients } = this.#options;
+    if (this.#size < maxClients || this.#groups.get(group)?.members.has(clientId) === true) return null;
+    return new MqError(
+      'TOO_MANY_REQUESTS',
+      `consumer groups have ${maxClients} members here, which is the limit; stop unused consumers, or raise the setting maxClients`,
+    );
+  }
+
+  /**
+   * A client received or pulled with this filter. Cheap while nothing changes.
+   * @throws MqError TOO_MANY_REQUESTS at the limit on members, or on the topics of a member
+   */
   used(clientId: string, group: string, topic: string, filter: string): void {
     const member = this.#member(clientId, group);
-    if (member === null || member.topics.get(topic) === filter) return;
-    if (!member.topics.has(topic) && member.topics.size >= TOPICS_MAX) return;
+    if (member === null) throw this.refusal(clientId, group)!;
+    if (member.topics.get(topic) === filter) return;
+    if (!member.topics.has(topic) && member.topics.size >= TOPICS_MAX)
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `this member of group ${group} reads ${TOPICS_MAX} topics, which is the limit; read topic ${topic} with another group`,
+      );
     this.#setFilter(group, member, topic, filter);
     this.#changed(group, this.#compare(group, member, [topic]));
   }
