@@ -168,7 +168,12 @@ export class MemberView {
     if (own !== null && passesFilter(own, record)) return 'own';
     const storedAtMs = this.#waitsSinceMs(record);
     let untilMs = -1;
-    for (const { filter, endedAtMs } of overlap.topics.get(topic)?.values() ?? []) {
+    const filters = overlap.topics.get(topic);
+    const ownSinceMs = (retryFilters === null ? filters?.get(reader.filter.key)?.sinceMs : null) ?? Infinity;
+    for (const { filter, sinceMs, endedAtMs } of filters?.values() ?? []) {
+      // A `*` that joined later and has left, such as a tool, does not claim the earlier backlog.
+      const wasTemporary = filter === ALL_MESSAGES && endedAtMs < Infinity && ownSinceMs < sinceMs;
+      if (wasTemporary && storedAtMs < sinceMs) continue;
       if (endedAtMs === Infinity && among?.has(filter.key) === false) continue;
       if (storedAtMs <= endedAtMs && passesFilter(filter, record))
         untilMs = Math.max(untilMs, endedAtMs);

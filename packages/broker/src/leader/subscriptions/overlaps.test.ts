@@ -395,3 +395,19 @@ test.each([consume, pull])('a message waits in its queue while the disk is full:
   await f.clock.advance(1_000);
   expect([await read('old'), await consume('new')]).toEqual(['a2', 'b1']);
 });
+
+test.each([
+  ['joined a filtered group', 'TAG a', '*', 1],
+  ['was replaced by a filter', '*', 'TAG a', 3],
+])('dead letters in a FIFO queue after a * that %s', async (_, first, later, count) => {
+  await start({ filters: [first, first], fifo: true });
+  leave('new');
+  await send('b1 b2 a1');
+  await f.clock.advance(1_000);
+  join('new', later);
+  await send('b3 a2');
+  leave(later === '*' ? 'new' : 'old');
+  expect(await consume(later === '*' ? 'old' : 'new')).toBe('a1');
+  expect(await consume(later === '*' ? 'old' : 'new')).toBe('a2');
+  expect(await letters()).toHaveLength(count);
+});
