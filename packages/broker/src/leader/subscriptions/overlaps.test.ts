@@ -333,6 +333,17 @@ describe('a group whose members agree', () => {
     expect(await consume('old')).toBe('a1');
   });
 
+  test('keeps its filter after a failover while a member sends only heartbeats', async () => {
+    await start({ filters });
+    f = await f.successor();
+    await f.clock.advance(100_000);
+    f.service.subscriptions.seen('old', 'g');
+    await f.clock.advance(100_000);
+    join('new', 'TAG b');
+    await send('a1 b1');
+    expect([await consume('new'), f.service.probe.messagesDeferred]).toEqual(['b1', 1]);
+  });
+
   test('keeps its filter at a slave', async () => {
     await start({ filters });
     await send('a1 b1');

@@ -19,7 +19,7 @@ import { type PullRequest } from '../../messaging.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { newRecord } from '../placement/placement-records.js';
 import { MemberView, type MemberViewOptions, type Reader } from './member-view.js';
-import { isLive, Overlap } from './overlap.js';
+import { isLive, Overlap, WAIT_MS_MAX } from './overlap.js';
 import { UnreadRetries } from './unread-retries.js';
 
 export interface OverlapsOptions extends MemberViewOptions {
@@ -42,6 +42,7 @@ export class Overlaps {
   readonly #unsaved = new Set<string>();
   readonly #saving = new Set<string>();
   readonly #unreadRetries: UnreadRetries;
+  #startedAtMs = 0;
   #cancelSweep: CancelTimer | null = null;
 
   constructor(options: OverlapsOptions) {
@@ -50,6 +51,7 @@ export class Overlaps {
     options.watch.onChange((group, differs) => {
       if (options.leadership.serves) this.#update(group, differs);
     });
+    options.watch.onUnknownMember((group) => this.#extendAssumed(group));
     options.tables.metadata.watchKind(RECORD_KIND, (name) => {
       const group = name.split('/')[0]!;
       if (this.#groups.has(group)) this.#update(group);
@@ -61,6 +63,7 @@ export class Overlaps {
     const { tables, watch } = this.#options;
     const present = watch.expire();
     this.stop();
+    this.#startedAtMs = this.#nowMs();
     for (const { key, value } of tables.metadata.records(RECORD_KIND)) {
       const group = key.split('/')[1]!;
       if (value === null || key !== this.#key(group)) continue;
@@ -226,6 +229,14 @@ export class Overlaps {
     this.#groups.set(group, this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs));
     this.#save(group);
     this.#scheduleSweep();
+  }
+
+  /** A member that has been too busy to poll this leader may have any of the recorded filters. */
+  #extendAssumed(group: string): void {
+    const nowMs = this.#nowMs();
+    if (nowMs >= this.#startedAtMs + WAIT_MS_MAX) return;
+    for (const one of this.#groups.get(group)?.subscriptions() ?? [])
+      if (nowMs < one.assumedUntilMs) one.assumedUntilMs = nowMs + this.#options.settings.clientExpiryMs;
   }
 
   #scheduleSweep(): void {

@@ -92,6 +92,7 @@ export class SubscriptionWatch {
   readonly #goneAtMs = new Map<string, number>();
   #size = 0;
   #changed: (group: string, differs: boolean) => void = () => undefined;
+  #unknownSeen: (group: string) => void = () => undefined;
 
   constructor(options: SubscriptionWatchOptions) {
     this.#options = options;
@@ -125,6 +126,11 @@ export class SubscriptionWatch {
   /** Sets the listener for a member that joins, leaves or changes. It may differ from another one. */
   onChange(changed: (group: string, differs: boolean) => void): void {
     this.#changed = changed;
+  }
+
+  /** Sets the listener for a heartbeat of a member whose filters are unknown. */
+  onUnknownMember(seen: (group: string) => void): void {
+    this.#unknownSeen = seen;
   }
 
   /** A live view, which may include silent members. */
@@ -215,6 +221,7 @@ export class SubscriptionWatch {
   /** Keeps a member that sends heartbeats, but may be too busy to poll. */
   seen(clientId: string, group: string): void {
     if (this.#groups.get(group)?.members.has(clientId) === true) this.#member(clientId, group);
+    else this.#unknownSeen(group);
   }
 
   /** The client registry has expired a client, which may still poll through another replica. */
