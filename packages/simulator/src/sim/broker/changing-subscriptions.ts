@@ -66,7 +66,9 @@ export function nextSubscription(
   const isRecorded = nodes.some(({ application }) =>
     application?.messaging.cluster.table.value(key)?.includes(group.filter.key),
   );
-  if (isFinal || !isRecorded) return { ...group, filter: sqlFilter(TAGS) };
+  // The members often agree, so that a failover can come before their first difference.
+  if (!isRecorded || random.withProbability(0.3)) return group;
+  if (isFinal) return { ...group, filter: sqlFilter(TAGS) };
   const tags = [random.pick(TAGS)];
   return { ...group, tags, filter: random.pick([tagFilter, sqlFilter])(tags) };
 }
