@@ -23,7 +23,10 @@ export interface DeferralOptions {
   readonly settings: Pick<MessagingSettings, 'maxOpenMessages' | 'clientExpiryMs'>;
   readonly probe: MessagingProbe;
   /** See `GroupOffsets`. */
-  readonly groupOffsets: { open(group: string, topic: string): Promise<void>; update(queue: GroupQueue, offset: number): Promise<number> };
+  readonly groupOffsets: {
+    open(group: string, topic: string): Promise<void>;
+    update(queue: GroupQueue, offset: number): Promise<number>;
+  };
   /** Whether the broker group refuses sends for lack of disk space. */
   readonly isDiskFull: () => boolean;
   /** Ends the group's long polls. They do not wait for the retry topic while it is empty. */

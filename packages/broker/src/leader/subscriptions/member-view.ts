@@ -169,7 +169,8 @@ export class MemberView {
     const storedAtMs = this.#waitsSinceMs(record);
     let untilMs = -1;
     const filters = overlap.topics.get(topic);
-    const ownSinceMs = (retryFilters === null ? filters?.get(reader.filter.key)?.sinceMs : null) ?? Infinity;
+    const ownSinceMs =
+      (retryFilters === null ? filters?.get(reader.filter.key)?.sinceMs : null) ?? Infinity;
     for (const { filter, sinceMs, endedAtMs } of filters?.values() ?? []) {
       // A `*` that joined later and has left, such as a tool, does not claim the earlier backlog.
       const wasTemporary = filter === ALL_MESSAGES && endedAtMs < Infinity && ownSinceMs < sinceMs;
@@ -258,7 +259,8 @@ export class MemberView {
 
   #waitForDisk(queueId: number, record: Buffer): 'stop' {
     const before = this.#parts.overlap.stops.get(this.#key(queueId));
-    const sinceMs = before?.offset === storedQueueOffset(record) ? before.sinceMs : this.#options.clock.wallMs();
+    const sinceMs =
+      before?.offset === storedQueueOffset(record) ? before.sinceMs : this.#options.clock.wallMs();
     this.#noteStop(queueId, record, { sinceMs, isPassed: false, searchedOffset: 0 });
     return 'stop';
   }

@@ -79,7 +79,9 @@ export class Overlap {
 
   /** Whether a topic has several live filters. */
   get differs(): boolean {
-    return [...this.topics.keys()].some((name) => this.subscriptions(name).filter(isLive).length > 1);
+    return [...this.topics.keys()].some(
+      (name) => this.subscriptions(name).filter(isLive).length > 1,
+    );
   }
 
   /** The subscriptions to one topic, or to all. */
@@ -136,7 +138,9 @@ export class Overlap {
   encode(): Buffer {
     let state: number = this.isActive ? recordState.ACTIVE : recordState.AGREED;
     // Otherwise two broker groups would keep a filter live for each other.
-    let parts = this.subscriptions().filter((one) => one.isRemote !== true).map(encodeSubscription);
+    let parts = this.subscriptions()
+      .filter((one) => one.isRemote !== true)
+      .map(encodeSubscription);
     if (parts.reduce((sum, part) => sum + part.length, 1) > VALUE_BYTES_MAX) {
       const all = { filter: ALL_MESSAGES, endedAtMs: Infinity, isBlocking: false };
       state = recordState.TRUNCATED;

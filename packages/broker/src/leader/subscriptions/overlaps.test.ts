@@ -359,14 +359,18 @@ describe('a group whose members agree', () => {
     const sync = async (from: ServiceFixture, to: ServiceFixture) => {
       await settle();
       const { table } = from.service.cluster;
-      await to.service.cluster.merge([...table.records('broker'), ...table.records('subscriptions')], 0);
+      await to.service.cluster.merge(
+        [...table.records('broker'), ...table.records('subscriptions')],
+        0,
+      );
     };
     await sync(first, second);
     await f.clock.advance(5_000);
     await send('a1 b1');
     expect([await pull('new'), f.service.probe.messagesDeferred]).toEqual(['b1', 1]);
     await sync(second, first);
-    for (const id of ['old', 'new']) first.service.subscriptions.declared(id, 'g', new Map([['T', 'TAG b']]));
+    for (const id of ['old', 'new'])
+      first.service.subscriptions.declared(id, 'g', new Map([['T', 'TAG b']]));
     await sync(first, second);
     await f.clock.advance(1);
     await send('a2 b2');
@@ -396,16 +400,22 @@ describe('a group whose members agree', () => {
   });
 });
 
-test.each([consume, pull])('a message waits in its queue while the disk is full: %p', async (read) => {
-  await start();
-  await send('a1 b1 a2');
-  f.service.isDiskFull = () => true;
-  expect([await read('old'), await read('old')]).toEqual(['a1', '']);
-  expect([f.state.tables.topics.has(RETRY), f.service.overlaps.waitingTopic('g')]).toEqual([false, 'T']);
-  f.service.isDiskFull = () => false;
-  await f.clock.advance(1_000);
-  expect([await read('old'), await consume('new')]).toEqual(['a2', 'b1']);
-});
+test.each([consume, pull])(
+  'a message waits in its queue while the disk is full: %p',
+  async (read) => {
+    await start();
+    await send('a1 b1 a2');
+    f.service.isDiskFull = () => true;
+    expect([await read('old'), await read('old')]).toEqual(['a1', '']);
+    expect([f.state.tables.topics.has(RETRY), f.service.overlaps.waitingTopic('g')]).toEqual([
+      false,
+      'T',
+    ]);
+    f.service.isDiskFull = () => false;
+    await f.clock.advance(1_000);
+    expect([await read('old'), await consume('new')]).toEqual(['a2', 'b1']);
+  },
+);
 
 test.each([
   ['joined a filtered group', 'TAG a', '*', 1],

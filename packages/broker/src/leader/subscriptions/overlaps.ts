@@ -226,7 +226,10 @@ export class Overlaps {
   }
 
   #update(group: string, differs = false): void {
-    this.#groups.set(group, this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs));
+    this.#groups.set(
+      group,
+      this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs),
+    );
     this.#save(group);
     this.#scheduleSweep();
   }
@@ -236,7 +239,8 @@ export class Overlaps {
     const nowMs = this.#nowMs();
     if (nowMs >= this.#startedAtMs + WAIT_MS_MAX) return;
     for (const one of this.#groups.get(group)?.subscriptions() ?? [])
-      if (nowMs < one.assumedUntilMs) one.assumedUntilMs = nowMs + this.#options.settings.clientExpiryMs;
+      if (nowMs < one.assumedUntilMs)
+        one.assumedUntilMs = nowMs + this.#options.settings.clientExpiryMs;
   }
 
   #scheduleSweep(): void {

@@ -194,7 +194,8 @@ export class SubscriptionWatch {
   /** The error for a member whose filters cannot be tracked, so that others would skip its messages. */
   refusal(clientId: string, group: string): MqError | null {
     const { maxClients } = this.#options;
-    if (this.#size < maxClients || this.#groups.get(group)?.members.has(clientId) === true) return null;
+    if (this.#size < maxClients || this.#groups.get(group)?.members.has(clientId) === true)
+      return null;
     return new MqError(
       'TOO_MANY_REQUESTS',
       `consumer groups have ${maxClients} members here, which is the limit; stop unused consumers, or raise the setting maxClients`,

@@ -73,7 +73,10 @@ export class UnreadRetries {
     }
   }
 
-  async #read(group: string, fromOffset: number): Promise<{ readonly messages: PassedMessage[]; readonly endOffset: number }> {
+  async #read(
+    group: string,
+    fromOffset: number,
+  ): Promise<{ readonly messages: PassedMessage[]; readonly endOffset: number }> {
     const { tables, consumeQueues, log } = this.#options;
     const topic = retryTopic(group);
     const messages: PassedMessage[] = [];
@@ -85,8 +88,10 @@ export class UnreadRetries {
       if (tables.delivery(group, topic, 0)?.state.isConsumed(slice.fromOffset) === true) continue;
       const [position, sizeBytes] = [slice.positions[0]!, slice.sizesBytes[0]!];
       readBytes += sizeBytes;
-      const record = log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
-      if (record !== null) messages.push({ record: Buffer.from(record), sinceMs: 'expired', attempts: 0 });
+      const record =
+        log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
+      if (record !== null)
+        messages.push({ record: Buffer.from(record), sinceMs: 'expired', attempts: 0 });
     }
     return { messages, endOffset };
   }
