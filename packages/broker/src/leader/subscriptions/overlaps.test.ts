@@ -386,6 +386,9 @@ describe('a group whose members agree', () => {
     join('third', 'TAG a');
     await consume('third');
     await f.clock.advance(130_000);
+    leave('third');
+    await settle();
+    await consume('fourth', { filter: filterOfKey('TAG a') });
     expect(f.service.cluster.table.row(RECORD)!.index).toBe(index);
   });
 

@@ -226,11 +226,12 @@ export class Overlaps {
   }
 
   #update(group: string, differs = false): void {
-    this.#groups.set(
-      group,
-      this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs),
-    );
-    this.#save(group);
+    const overlap = this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs);
+    this.#groups.set(group, overlap);
+    // The sweep records that a group is idle, because an HTTP consumer leaves after every poll.
+    const isIdle = !overlap.isActive && overlap.topics.size === 0;
+    if (isIdle && this.#options.tables.groups.has(group)) this.#unsaved.add(group);
+    else this.#save(group);
     this.#scheduleSweep();
   }
 
