@@ -41,8 +41,8 @@ export interface RetentionLoopOptions {
   readonly oldestLimits?: () => RetentionLimits | Promise<RetentionLimits>;
   /** Whether files may be deleted for their age at this time. Default: always. */
   readonly isDue?: (wallMs: number) => boolean;
-  /** Awaited before the segment that ends at this position is deleted. */
-  readonly beforeDeletion?: (endPosition: number) => Promise<void>;
+  /** Awaited before the segment that ends at this position is deleted; false keeps it. */
+  readonly beforeDeletion?: (endPosition: number) => Promise<boolean>;
   /** Called after each pass, whether or not it has deleted a segment. */
   readonly afterPass?: () => void;
   /** False while the settings may be out of date. */
@@ -233,8 +233,7 @@ export class RetentionLoop {
       earlyReason: plan?.reasonFor,
       isNeeded: async (endPosition, livedMs) => {
         if (!isForced && (await this.#isWaiting(endPosition, livedMs))) return true;
-        await this.#options.beforeDeletion?.(endPosition);
-        return false;
+        return (await this.#options.beforeDeletion?.(endPosition)) === false;
       },
     });
     if (reason === 'unconsumed') space.noteLoss();

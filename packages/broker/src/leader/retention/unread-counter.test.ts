@@ -1,8 +1,9 @@
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
 import { liteAction } from '@raftmq/protocol';
 import { Tables } from '../../state/tables/tables.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { MemoryStateStore } from '../../testing/single-node.js';
+import { RecordsProposer, rejectionError } from '../common/proposals.js';
 
 const T = { name: 'T', type: 'NORMAL', queues: 1, permission: 6 } as const;
 let f: ServiceFixture;
@@ -97,7 +98,16 @@ test('an offline group counts the messages of its own lite topics, each once', a
     await f.publish(testMessage(`${n}`, { liteTopic }));
   await f.ack('g', (await f.receive({ batchSize: 1 }))[0]!.handle);
   consumers.clientGone('client', null);
-  await finish(retention.unread.beforeDeletion(f.consumeQueues.read('T', 0, 4, 1).positions[0]!));
+  const mayDelete = async (): Promise<boolean> => {
+    const work = retention.unread.beforeDeletion(f.consumeQueues.read('T', 0, 4, 1).positions[0]!);
+    await finish(work);
+    return work;
+  };
+  const propose = jest.spyOn(RecordsProposer.prototype, 'command');
+  propose.mockRejectedValueOnce(rejectionError('overloaded', 0));
+  expect([await mayDelete(), counts()]).toEqual([false, {}]);
+  propose.mockRestore();
+  expect([await mayDelete(), await mayDelete()]).toEqual([true, true]);
   expect(counts()).toEqual({ g: 2 });
   await retention.limit('T', { retentionMs: 1_000, retentionBytes: 0 }, 1e6);
   await f.clock.advance(20_000);

@@ -1,4 +1,4 @@
-import { type Clock, pauseOn, runYielding, type Steps } from '@raftmq/base';
+import { type Clock, errorText, type Logger, pauseOn, runYielding, type Steps } from '@raftmq/base';
 import { type CommitLogReader, ReadFailure } from '@raftmq/broker-store';
 import { retryTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
@@ -17,6 +17,7 @@ interface UnreadCounterOptions {
   readonly proposer: RecordsProposer;
   readonly leadership: Leadership;
   readonly clock: Clock;
+  readonly logger: Logger;
 }
 
 /**
@@ -55,18 +56,28 @@ export class UnreadCounter {
   }
 
   /**
-   * Counts in lite topics, which is possible only while the ConsumeQueues list the messages. It does
-   * not wait for the log, whose disk may be full.
+   * Counts in lite topics, which is possible only while the ConsumeQueues list the messages.
    * @param endPosition the end of the segment that retention deletes next
+   * @returns false if a count is not committed, so that the segment must wait for the next pass
    */
-  async beforeDeletion(endPosition: number): Promise<void> {
-    const { tables, proposer } = this.#options;
+  async beforeDeletion(endPosition: number): Promise<boolean> {
+    const { tables, proposer, logger } = this.#options;
     for (const topic of tables.topics.values()) {
       if (topic.config.type !== 'LITE' || !this.#isActive) continue;
       const offsets = Array.from(topic.queues, (_, id) => this.#offsetAt(topic, id, endPosition));
-      for (const command of await this.commandsFor(topic, offsets))
-        if (command.liteCounts.length > 0) proposer.command(command).catch(() => undefined);
+      const [command] = await this.commandsFor(topic, offsets);
+      if (command === undefined || command.liteCounts.length === 0) continue;
+      try {
+        await proposer.command(command);
+      } catch (error) {
+        logger.warn(
+          { topic: command.topic, error: errorText(error) },
+          'failed to count unread messages; retention will retry',
+        );
+        return false;
+      }
     }
+    return true;
   }
 
   /** The commands that count the messages below these offsets, by queue id, before their deletion. */
