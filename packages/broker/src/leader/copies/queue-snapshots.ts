@@ -1,3 +1,4 @@
+import { atOnce } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { type BrokerGroupState } from '../../messaging.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
@@ -6,6 +7,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Leadership } from '../common/leadership.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
+import { readersOf } from '../metadata/topic-readers.js';
 import { type Placement } from '../placement/placement.js';
 import { generationOf, queueBounds, requireGeneration } from './record-reader.js';
 
@@ -99,9 +101,8 @@ export class QueueSnapshots {
   /** The consumer groups of each topic. */
   #readers(): Map<string, string[]> {
     const readers = new Map<string, string[]>();
-    for (const [group, { deliveries }] of this.#options.tables.groups)
-      for (const [topic] of deliveries.topics())
-        if (readers.get(topic)?.push(group) === undefined) readers.set(topic, [group]);
+    for (const { topic, group } of atOnce(readersOf(this.#options.tables)))
+      if (readers.get(topic)?.push(group) === undefined) readers.set(topic, [group]);
     return readers;
   }
 

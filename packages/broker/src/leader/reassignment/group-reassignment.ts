@@ -31,7 +31,8 @@ import {
   brokerGroupStateKey,
 } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
-import { readersOf, countRemainingData } from './remaining-data.js';
+import { readersOf } from '../metadata/topic-readers.js';
+import { countRemainingData } from './remaining-data.js';
 import { isGone } from '../placement/topic-moves.js';
 
 interface GroupReassignmentOptions {

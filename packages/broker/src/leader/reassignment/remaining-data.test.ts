@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
-import { ALL_MESSAGES, mirrorGroup } from '@raftmq/protocol';
+import { ALL_MESSAGES, liteAction, mirrorGroup, type TopicReader } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { putToolOptions, toolOptionsOf } from '../metadata/tool-options.js';
 import { countRemainingData } from './remaining-data.js';
 
 let fixture: ServiceFixture;
@@ -10,10 +11,10 @@ beforeEach(async () => {
 });
 afterEach(() => fixture.service.stop());
 
-function remains(): string[] {
+function remains(readers: TopicReader[] = []): string[] {
   const { state, consumeQueues, service } = fixture;
   const store = { tables: state.tables, consumeQueues, cursors: service.keptOffsets };
-  return atOnce(countRemainingData(store, [])).map(
+  return atOnce(countRemainingData(store, readers)).map(
     (one) => `${one.kind}/${one.group}/${one.count}`,
   );
 }
@@ -51,4 +52,28 @@ test('a decommission waits for the mirror of a LITE topic, and also for a consum
   expect(remains()).toEqual(['lite-topics//1', `backlog/${mirrorGroup('m')}/1`]);
   await commit(mirrorGroup('m'), 1);
   expect(remains()).toEqual(['lite-topics//1']);
+});
+
+test('a group without an offset in a LITE topic is a reader, until its members subscribe otherwise', async () => {
+  const { cluster, metadata, consumers, records } = fixture.service;
+  await cluster.open('broker-a', true);
+  await metadata.putTopic({ name: 'T', type: 'LITE', queues: 1, permission: 6 });
+  await metadata.putGroup({ name: 'late', fifo: false, maxAttempts: 1 });
+  await fixture.publish(testMessage('a', { liteTopic: 'a' }));
+  await commit('g', 1);
+  expect(remains()).toEqual([]);
+  expect(remains([{ topic: 'T', group: 'late' }])).toEqual(['lite-topics//1']);
+  const options = { ...toolOptionsOf(cluster.table, 'group', 'late'), liteBindTopic: 'T' };
+  await putToolOptions(cluster, 'group', 'late', options);
+  expect(remains()).toEqual(['lite-topics//1']);
+  // `apply --prune` reads this list.
+  const [snapshot] = await records.snapshots.topics('T', true);
+  expect(snapshot!.readers.map(({ group }) => group)).toContain('late');
+  const client = { topic: 'T', group: 'late', clientId: 'c', start: null };
+  await consumers.syncLiteSubscription({
+    ...client,
+    names: ['b'],
+    action: liteAction.COMPLETE_ADD,
+  });
+  expect(remains()).toEqual([]);
 });

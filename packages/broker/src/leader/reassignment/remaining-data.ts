@@ -8,6 +8,7 @@ import {
   type TopicReader,
 } from '@raftmq/protocol';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { readersOf } from '../metadata/topic-readers.js';
 import { type PullCursors } from '../offsets/pull-cursors.js';
 
 interface Store {
@@ -18,16 +19,6 @@ interface Store {
 
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
 const LETTERS_PER_STEP = 1_000;
-
-/** Lists the topics that each consumer group has read at this broker group. */
-export function* readersOf(tables: Tables): Steps<TopicReader[]> {
-  const readers: TopicReader[] = [];
-  for (const [group, { deliveries }] of tables.groups) {
-    for (const [topic] of deliveries.topics()) readers.push({ topic, group });
-    yield;
-  }
-  return readers;
-}
 
 /**
  * Counts the data that would be lost if this broker group were removed now.
@@ -112,7 +103,7 @@ function* unfinished(
 /**
  * Counts the unfinished lite topics. A lite topic is finished when at least one consumer group has
  * read it, and every group that has started it, subscribes to it or reads its queue has reached its
- * end.
+ * end. A reader without a subscribed member may need any lite topic, so it must finish all.
  */
 function* addLiteTopics(
   { tables, consumeQueues }: Store,
@@ -120,6 +111,13 @@ function* addLiteTopics(
   remains: Remainder[],
 ): Steps<void> {
   const counts = new Map<string, number>();
+  const withMembers = new Set<string>();
+  for (const topic of tables.lite.parents()) {
+    for (const { group } of tables.lite.clientsOf(topic)) {
+      withMembers.add(`${topic}/${group}`);
+      yield;
+    }
+  }
   for (const { topic, id, queueId, endOffset, subscribers } of tables.lite.topics()) {
     yield;
     if (endOffset <= consumeQueues.minOffset(topic, queueId)) continue;
@@ -130,7 +128,8 @@ function* addLiteTopics(
       const { committedOffset = 0, open = 0 } = row?.deliveries.progress(topic, id) ?? {};
       const isSubscribed = subscribed.has(group) || row?.config.liteWildcard === true;
       const own = isSubscribed || committedOffset + open > 0 ? [committedOffset] : [];
-      if (row?.deliveries.readsQueues(topic) !== true) return own;
+      if (row?.deliveries.readsQueues(topic) !== true)
+        return withMembers.has(`${topic}/${group}`) ? own : [committedOffset];
       return [...own, row.deliveries.progress(topic, queueId).committedOffset];
     });
     if (offsets.length === 0 || offsets.some((offset) => offset < endOffset))
