@@ -12,6 +12,8 @@ export interface DiskVitals extends DiskOutlook {
   readonly diskRetention: string;
   /** The other replicas for which this leader refuses sends. */
   readonly fullReplicas: readonly number[];
+  /** Whether this slave copies nothing for lack of space. */
+  readonly isSlavePaused: boolean;
 }
 
 /** The remedy for a disk that is full or nearly full. */
@@ -38,6 +40,13 @@ export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<Healt
       true,
     );
   }
+  if (disk.isSlavePaused)
+    yield finding(
+      'slave-paused',
+      {},
+      'this slave has stopped copying from its master, because its disk is full',
+      "enlarge its disk, or delete other files on it. Otherwise stop it, and start it with an empty data directory when the master's log fits",
+    );
   for (const holder of disk.isFilledByOthers ? [] : holders)
     yield finding(
       'disk-held',

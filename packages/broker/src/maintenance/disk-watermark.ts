@@ -54,9 +54,12 @@ export class DiskWatermark {
     await this.check();
     if (this.#closed) return;
     const { clock, intervalMs } = this.#options;
-    const safeMs = this.refusing
-      ? REFUSING_INTERVAL_MS
-      : Math.max(INTERVAL_MIN_MS, Math.floor(this.#freeBytes / WRITE_BYTES_PER_MS));
+    const fillMs = Math.max(INTERVAL_MIN_MS, Math.floor(this.#freeBytes / WRITE_BYTES_PER_MS));
+    // A slave that catches up keeps writing while sends are refused.
+    const safeMs = Math.min(
+      this.isExhausted ? Infinity : fillMs,
+      this.refusing ? REFUSING_INTERVAL_MS : Infinity,
+    );
     this.#cancel = clock.setTimer(Math.min(intervalMs, safeMs), () => void this.start());
   }
 
@@ -79,6 +82,11 @@ export class DiskWatermark {
   /** Whether half of the space that the refusal of sends reserves is used up. */
   get isCritical(): boolean {
     return this.#usedPercent >= (this.#options.settings.diskRefusePercent + 100) / 2;
+  }
+
+  /** Whether only a fifth of that space is left. */
+  get isExhausted(): boolean {
+    return 100 - this.#usedPercent <= (100 - this.#options.settings.diskRefusePercent) / 5;
   }
 
   #refuse(): MqError {

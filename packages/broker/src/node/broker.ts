@@ -327,9 +327,12 @@ export class Broker {
     this.#lifecycle.opened('leader balancing', () => balancer?.close());
     disk.onChecked = (): void => {
       if (this.#draining) return;
+      this.#replica.driver.ignoresAppends =
+        disk.isExhausted && this.#addresses.pairRole === 'slave';
       groupDisks.checked();
       retention.diskChecked();
     };
+    disk.onChecked();
     this.#isServing = true;
     this.#registerOnce();
     metadataSync.start();

@@ -444,6 +444,7 @@ export class Servers {
       disk: {
         ...diskRetention.outlook,
         diskRetention: settings.diskRetention,
+        isSlavePaused: replica.driver.ignoresAppends,
         fullReplicas: messaging.role.writable ? groupDisks.fullReplicas : [],
       },
       refusedForMemory: memory.hasRefused(MINUTE_MS),

@@ -19,6 +19,7 @@ export const FINDING_PARAMETERS = {
   'disk-slow': ['syncMs'],
   'disk-hanging': ['seconds'],
   'replica-disk-full': ['nodeIds'],
+  'slave-paused': [],
   'unconsumed-deleted': ['topics'],
   'deleted-unread': ['group', 'topic', 'count', 'time'],
   'state-damaged': ['reason'],

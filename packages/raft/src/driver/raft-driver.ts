@@ -84,6 +84,8 @@ type State = 'new' | 'running' | 'stopping' | 'stopped' | 'dead';
 export class RaftDriver {
   /** Counters, for metrics; see {@link RaftProbe}. */
   readonly probe: RaftProbe = createRaftProbe();
+  /** While set, the leader's entries and heartbeats are dropped. Only for a slave. */
+  ignoresAppends = false;
   readonly #options: RaftDriverOptions;
   readonly #config: RaftDriverConfig;
   readonly #stallMs: number;
@@ -454,6 +456,8 @@ export class RaftDriver {
   #received(message: PeerMessage): void {
     this.probe.messagesReceived++;
     if (this.#isFenced || this.#isFromPromoted(message)) return this.#fence(message);
+    const isAppend = message.kind === 'append-request' || message.kind === 'append-part';
+    if (isAppend && this.ignoresAppends) return;
     if (message.kind === 'state-request' || message.kind === 'state-block') {
       if (this.#takesPart()) this.#installSnapshot?.received(message);
     } else if (message.kind === 'repair-request' || message.kind === 'repair-response') {

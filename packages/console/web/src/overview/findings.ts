@@ -59,6 +59,10 @@ const PROBLEMS: Texts = {
     'The disk has not finished a write or sync for {{seconds}} s.',
     '磁盘的一次写入或刷盘已持续 {{seconds}} 秒仍未完成。',
   ],
+  'slave-paused': [
+    'This slave has stopped copying from its master, because its disk is full.',
+    '该 Slave 的磁盘已满，已停止从 Master 复制。',
+  ],
   'replica-disk-full': [
     'Sends are refused, because the disk of replica {{nodeIds}} is full.',
     '副本 {{nodeIds}} 的磁盘已满，发送请求被拒绝。',
@@ -259,6 +263,10 @@ const REMEDIES: Texts = {
   'disk-hanging': [
     'Check the volume and the kernel log, or replace the replica. Stop no other replica meanwhile.',
     '请检查存储卷和内核日志，或替换该副本。在此期间不要停止其他副本。',
+  ],
+  'slave-paused': [
+    'Enlarge its disk, or delete other files on it.',
+    '请扩容其磁盘，或删除其中的其他文件。',
   ],
   'replica-disk-full': ['Enlarge that disk, or free space on it.', '请扩容该磁盘，或释放其空间。'],
   'deleted-unread': [
