@@ -53,3 +53,23 @@ test('a consumer group that has read only at another broker group holds the log 
   await cluster.admin.consumerGroups.delete('far');
   await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
 });
+
+test('a broker group that is down holds the log until it is forgotten, and is named', async () => {
+  const { cluster, clock, broker, filler } = await startWithDisks(64 * MIB, { groups: 2 });
+  await writeConsumed(cluster);
+  await cluster.node(0, 'broker-b').stop();
+  broker.disk = { totalBytes: 64 * MIB, otherBytes: 51 * MIB };
+  await filler.finding('disk-full');
+  const client = cluster.remoting(broker);
+  await client.ok('DELETE_EXPIRED_COMMITLOG', {});
+  const logBytes = () => broker.metric('raftmq_store_log_bytes');
+  expect(await logBytes()).toBeGreaterThan(8 * MIB);
+  expect((await filler.finding('readers-unknown')).remedy).toContain('cluster forget');
+  await cluster.eventually('the refusal names the broker group', async () => {
+    const { remark } = await client.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(1));
+    return remark.includes('leader of broker-b');
+  });
+  await cluster.admin.brokerGroups.forget('broker-b');
+  clock.aheadMs += 5_000;
+  await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
+});

@@ -47,6 +47,13 @@ export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<Healt
       'this slave has stopped copying from its master, because its disk is full',
       "enlarge its disk, or delete other files on it. Otherwise stop it, and start it with an empty data directory when the master's log fits",
     );
+  if (disk.unreachable.length > 0)
+    yield finding(
+      'readers-unknown',
+      { brokerGroups: disk.unreachable.join(', ') },
+      unreachableText(disk.unreachable),
+      'start those brokers, or repair the network. If another broker group is permanently lost, remove it with "raftmq cluster forget"',
+    );
   for (const holder of disk.isFilledByOthers ? [] : holders)
     yield finding(
       'disk-held',
@@ -102,6 +109,11 @@ export function* latencyFindings(
       'check the volume for throttling and for other load, or move the replica to a faster disk',
     );
   }
+}
+
+/** Why retention waits for these broker groups. */
+export function unreachableText(brokerGroups: readonly string[]): string {
+  return `retention cannot free disk space, because it cannot ask the leader of ${brokerGroups.join(', ')} for its consumers`;
 }
 
 function backlogText({ topic, groups }: Holder): string {

@@ -32,8 +32,7 @@ interface DiskRetentionOptions {
   readonly disk: Pick<DiskWatermark, 'usedPercent' | 'totalBytes' | 'freeBytes' | 'check'>;
   /** See `findRetained`; null while the ConsumeQueues are incomplete. */
   readonly scan: (withRemoteReaders: boolean) => Steps<RetainedMessages> | null;
-  /** Other brokers are asked only while space is short. */
-  readonly remoteReaders: Pick<RemoteReaders, 'refresh'>;
+  readonly remoteReaders: Pick<RemoteReaders, 'refresh' | 'unreachable'>;
   readonly appliedIndex: () => number;
   /** May change at any time. */
   readonly settings: Thresholds &
@@ -62,6 +61,8 @@ export interface Holder {
 export interface DiskOutlook {
   /** The topics that keep retention from freeing space now, oldest first. */
   readonly holders: readonly Holder[];
+  /** The broker groups that keep retention from freeing space, because no leader responds. */
+  readonly unreachable: readonly string[];
   /** The time until sends are refused or unconsumed messages are deleted; null = not in sight. */
   readonly fullInMs: number | null;
   /** The topic of the oldest unconsumed message. */
@@ -95,6 +96,8 @@ export function cleanupPercent({ retentionDiskPercent, diskRefusePercent }: Thre
 export class DiskRetention {
   /** Segments that were deleted with unconsumed messages. */
   unconsumedDeleted = 0;
+  /** See {@link DiskOutlook.unreachable}. Read-only for other classes. */
+  unreachable: readonly string[] = [];
   readonly #options: DiskRetentionOptions;
   readonly #forecast = new DiskForecast();
   /** When unconsumed messages of a topic were last deleted. */
@@ -112,9 +115,9 @@ export class DiskRetention {
     return !this.#isLogSmall && this.#bytesAbove(cleanupPercent(this.#options.settings)) > 0;
   }
 
-  /** Whether unconsumed messages keep retention from freeing space. */
+  /** Whether unconsumed messages or unknown readers keep retention from freeing space. */
   get isHeld(): boolean {
-    return this.#holders.length > 0;
+    return this.#holders.length + this.unreachable.length > 0;
   }
 
   /** Whether the last scan has shown that every message in the oldest segment is consumed. */
@@ -136,6 +139,7 @@ export class DiskRetention {
     const [oldest] = this.#retained.unconsumed;
     return {
       holders: this.#holders,
+      unreachable: this.unreachable,
       fullInMs: this.#fullInMs(),
       oldest: oldest === undefined ? null : holderOf(oldest, oldest.position + 1),
       lostTopics: [...this.#lostAtMs.keys()].sort().slice(0, NAMES_MAX),
@@ -145,9 +149,9 @@ export class DiskRetention {
 
   /** Scans the queues if that is due. @returns null if nothing is to be deleted early */
   async plan(): Promise<DiskPlan | null> {
-    const { log, settings, remoteReaders } = this.#options;
+    const { log, settings, remoteReaders, logger } = this.#options;
     const wasShort = this.isShort;
-    if (wasShort) await remoteReaders.refresh();
+    await remoteReaders.refresh(wasShort);
     if (!(await this.#scanIfDue(wasShort))) return null;
     const { appliedIndex } = this.#scan;
     const { unconsumed, purgedEnd } = this.#retained;
@@ -158,17 +162,22 @@ export class DiskRetention {
     const forces = settings.diskRetention === 'all' && !this.#isFilledByOthers;
     const forcedEnd = forces ? endAt(this.#limitPercent) : 0;
     const consumedEnd = unconsumed[0]?.position ?? Infinity;
+    const unreachable = frees ? remoteReaders.unreachable : [];
+    if (unreachable.length > this.unreachable.length)
+      logger.warn({ unreachable }, 'retention frees no disk space until broker groups respond');
+    this.unreachable = unreachable;
+    const freedEnd = unreachable.length > 0 ? 0 : Math.min(wantedEnd, consumedEnd);
     this.#updateHolders(frees && consumedEnd < log.oldestSegment.end ? wantedEnd : 0);
     if (this.#isLogSmall) return null;
     return {
       forcedEnd,
       wantsOldest:
-        Math.max(Math.min(wantedEnd, consumedEnd), forcedEnd, purgedEnd) > log.firstPosition,
+        Math.max(freedEnd, forcedEnd, purgedEnd) > log.firstPosition,
       reasonFor: ({ start, end, lastIndex }) => {
         // The scan may have missed the messages of later entries.
         if (lastIndex > appliedIndex) return null;
         if (end <= purgedEnd) return 'purged';
-        if (end <= consumedEnd) return start < wantedEnd ? 'consumed' : null;
+        if (end <= consumedEnd) return start < Math.max(freedEnd, forcedEnd) ? 'consumed' : null;
         return start < forcedEnd ? 'unconsumed' : null;
       },
     };
@@ -190,7 +199,7 @@ export class DiskRetention {
     return [
       gauge(
         'raftmq_disk_held',
-        '1 while the disk is above retentionDiskPercent and unconsumed messages keep the oldest segment.',
+        '1 while the disk is above retentionDiskPercent and unconsumed messages or an unreachable broker group keep the oldest segment.',
         () => (this.isHeld ? 1 : 0),
       ),
       gauge(
@@ -236,13 +245,13 @@ export class DiskRetention {
   /** @param wantedEnd the position up to which the log should be deleted; 0 = nothing holds it */
   #updateHolders(wantedEnd: number): void {
     const { log, disk, settings, logger } = this.#options;
-    const wasHeld = this.isHeld;
+    const wasHeld = this.#holders.length > 0;
     const end = wantedEnd === 0 ? 0 : Math.max(wantedEnd, log.oldestSegment.end);
     this.#holders = this.#retained.unconsumed
       .filter(({ position }) => position < end)
       .slice(0, NAMES_MAX)
       .map((one) => holderOf(one, end));
-    if (!this.isHeld || wasHeld) return;
+    if (this.#holders.length === 0 || wasHeld) return;
     logger.warn(
       {
         holders: this.#holders,

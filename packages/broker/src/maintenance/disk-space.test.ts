@@ -26,17 +26,19 @@ test('full followers stop sends if the log filled them, or if they are a majorit
     nodeId: 0,
     disk,
     logBytes: () => 80,
+    unreachable: () => [],
     members: { voters: [0, 1, 2], serves: (id) => id < 3 },
     send: ({ isFull }) => void sent.push(isFull),
     clock: { monotonicMs: () => nowMs },
   });
   const after = (nodeId: number, isFull: boolean, isLog: boolean): readonly number[] => {
-    disks.take({ nodeId, isFull, isLog });
+    disks.take({ nodeId, isFull, isLog, unreachable: ['b'] });
     return disks.fullReplicas;
   };
   expect([after(3, true, true), after(1, true, false)]).toEqual([[], []]);
   expect([after(2, true, false), after(2, false, false)]).toEqual([[1, 2], []]);
   expect([after(1, true, true), disks.refusal?.code]).toEqual([[1], 'DISK_FULL']);
+  expect(disks.refusal?.message).toContain('leader of b');
   nowMs = 5_001;
   disks.checked();
   expect([disks.refusal, sent]).toEqual([null, []]);

@@ -1,5 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
+import { unreachableText } from './disk-findings.js';
 import { type DiskWatermark } from './disk-watermark.js';
 
 type Report = peerProto.ReportDiskRequest;
@@ -8,6 +9,8 @@ interface GroupDisksOptions {
   readonly nodeId: number;
   readonly disk: Pick<DiskWatermark, 'refusal' | 'totalBytes' | 'freeBytes' | 'usedPercent'>;
   readonly logBytes: () => number;
+  /** See `DiskOutlook.unreachable`. */
+  readonly unreachable: () => readonly string[];
   readonly members: { readonly voters: readonly number[]; serves(nodeId: number): boolean };
   /** Sends the report to the other replicas. */
   readonly send: (report: Report) => void;
@@ -27,8 +30,9 @@ export class GroupDisks {
   /** The other replicas for which sends are refused. */
   fullReplicas: readonly number[] = [];
   readonly #options: GroupDisksOptions;
-  readonly #reports = new Map<number, { readonly isLog: boolean; readonly atMs: number }>();
+  readonly #reports = new Map<number, Report & { readonly atMs: number }>();
   #refusal: MqError | null = null;
+  #ownRefusal: MqError | null = null;
   /** When this replica last reported a full disk; null if its disk has space. */
   #reportedAtMs: number | null = null;
 
@@ -38,7 +42,7 @@ export class GroupDisks {
 
   /** The error for sends; null if they are accepted. */
   get refusal(): MqError | null {
-    return this.#options.disk.refusal ?? this.#refusal;
+    return this.#ownRefusal ?? this.#options.disk.refusal ?? this.#refusal;
   }
 
   /** This and the next two figures are those of this replica's disk. */
@@ -59,19 +63,23 @@ export class GroupDisks {
     const { nodeId, disk, logBytes, send, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const isFull = disk.refusal !== null;
+    const unreachable = [...this.#options.unreachable()];
+    this.#ownRefusal = disk.refusal && diskFull(disk.refusal.message, unreachable);
     const isDue = isFull
       ? nowMs - (this.#reportedAtMs ?? -Infinity) >= REPORT_INTERVAL_MS
       : this.#reportedAtMs !== null;
     if (isDue) {
       this.#reportedAtMs = isFull ? nowMs : null;
-      send({ nodeId, isFull, isLog: logBytes() * 2 >= disk.totalBytes - disk.freeBytes });
+      const isLog = logBytes() * 2 >= disk.totalBytes - disk.freeBytes;
+      send({ nodeId, isFull, isLog, unreachable });
     }
     if (this.#reports.size > 0) this.#decide();
   }
 
   /** Called with the report of another replica. */
-  take({ nodeId, isFull, isLog }: Report): void {
-    if (isFull) this.#reports.set(nodeId, { isLog, atMs: this.#options.clock.monotonicMs() });
+  take(report: Report): void {
+    const { nodeId, isFull } = report;
+    if (isFull) this.#reports.set(nodeId, { ...report, atMs: this.#options.clock.monotonicMs() });
     else this.#reports.delete(nodeId);
     this.#decide();
   }
@@ -88,9 +96,14 @@ export class GroupDisks {
     this.#refusal =
       full.length === 0
         ? null
-        : new MqError(
-            'DISK_FULL',
+        : diskFull(
             `the disk of replica ${this.fullReplicas.join(', ')} is full, and sends are refused: run "raftmq doctor" to see how to free space; sends resume automatically`,
+            [...new Set(full.flatMap(([, { unreachable }]) => unreachable))],
           );
   }
+}
+
+function diskFull(text: string, unreachable: readonly string[]): MqError {
+  const cause = unreachable.length === 0 ? '' : `${unreachableText(unreachable)}; `;
+  return new MqError('DISK_FULL', cause + text);
 }

@@ -6,22 +6,25 @@ test('the pull positions of a failed leader count until two minutes after the el
   let role: object = { role: 'follower', term: 1, leaderId: 0 };
   let nowMs = 0;
   const readers = new RemoteReaders({
-    tables: {} as never,
+    tables: { metadata: { brokerGroup: 'a' } } as never,
     metadata: { brokerGroups: () => [] },
     cursors: { uncommitted: () => [] },
-    peers: () => ({ ask: () => Promise.resolve({ term: 1, positions }) }) as never,
+    peers: () =>
+      ({ ask: () => Promise.resolve({ term: 1, positions }), askOthers: async () => [] }) as never,
     role: () => role as never,
     clock: { monotonicMs: () => nowMs },
   });
   const after = async (ms: number): Promise<unknown[]> => {
     nowMs += ms;
-    await readers.refresh();
+    await readers.refresh(false);
     return [...readers.positions()];
   };
   expect(await after(0)).toEqual(positions);
   role = { role: 'follower', term: 1, leaderId: null };
   expect(await after(3_600_000)).toEqual(positions);
+  expect(readers.unreachable).toEqual(['a']);
   role = { role: 'leader', term: 2, leaderId: 1 };
   expect(await after(119_000)).toEqual(positions);
   expect(await after(2_000)).toEqual([]);
+  expect(readers.unreachable).toEqual([]);
 });

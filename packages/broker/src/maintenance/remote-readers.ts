@@ -3,6 +3,7 @@ import { runYielding, type Clock, type Steps } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { brokerGroupStateIn } from '../leader/placement/placement-records.js';
 import { type Metadata } from '../messaging.js';
 import { type Tables } from '../state/tables/tables.js';
 
@@ -10,12 +11,11 @@ interface RemoteReadersOptions {
   readonly tables: Tables;
   readonly metadata: Pick<Metadata, 'brokerGroups'>;
   readonly cursors: { uncommitted(): Iterable<peerProto.PullPosition> };
-  readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt'>;
-  readonly role: () => Pick<RoleStatus, 'role' | 'term' | 'leaderId'>;
+  readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
+  readonly role: () => Pick<RoleStatus, 'role' | 'term' | 'leaderId' | 'writable'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
-const LEADER_CALL_INTERVAL_MS = 1_000;
 const GROUP_CALL_INTERVAL_MS = 5_000;
 const CALL_TIMEOUT_MS = 1_000;
 /** After a failover, remoting consumers find the new leader within 30 s by default. */
@@ -30,18 +30,28 @@ export class RemoteReaders {
   readonly #options: RemoteReadersOptions;
   /** By the leader's term, because a new leader does not know the consumers of the last one yet. */
   readonly #pulling = new Map<number, peerProto.ListPullPositionsResponse & { atMs: number }>();
-  /** By broker group. Its last response stays valid while it is down. */
-  readonly #readers = new Map<string, readonly peerProto.GroupTopics[]>();
-  #leaderAskedAtMs = -Infinity;
+  /** By broker group; null if its leader did not respond to the last call. */
+  #readers = new Map<string, readonly peerProto.GroupTopics[] | null>();
+  #hasLeader = false;
   #groupsAskedAtMs = -Infinity;
 
   constructor(options: RemoteReadersOptions) {
     this.#options = options;
   }
 
-  /** Asks the other brokers, unless it has just done so. Never rejects. */
-  async refresh(): Promise<void> {
-    await Promise.all([this.#askLeader(), this.#askBrokerGroups()]);
+  /** The broker groups, including this one, whose readers the last refresh could not learn. */
+  get unreachable(): string[] {
+    const names = [...this.#readers].flatMap(([name, readers]) => (readers === null ? name : []));
+    if (!this.#hasLeader) names.push(this.#options.tables.metadata.brokerGroup);
+    return names.sort();
+  }
+
+  /**
+   * Asks the other broker groups, unless it has just done so. The leader is always asked, because
+   * its positions are needed after it has failed. Never rejects.
+   */
+  async refresh(withBrokerGroups: boolean): Promise<void> {
+    await Promise.all([this.#askLeader(), withBrokerGroups ? this.#askBrokerGroups() : null]);
   }
 
   /** The offsets from which these consumers need the queues of this broker group. */
@@ -49,7 +59,7 @@ export class RemoteReaders {
     const { tables, cursors } = this.#options;
     yield* cursors.uncommitted();
     for (const { positions } of this.#pulling.values()) yield* positions;
-    for (const { group, topics } of [...this.#readers.values()].flat()) {
+    for (const { group, topics } of [...this.#readers.values()].flatMap((one) => one ?? [])) {
       for (const topic of topics) {
         // A deleted group holds nothing, and the state shows a group that has read here.
         if (tables.groups.get(group)?.deliveries.has(topic) !== false) continue;
@@ -68,24 +78,34 @@ export class RemoteReaders {
 
   /** The response to `ListReaders`. */
   async ownReaders(): Promise<peerProto.ListReadersResponse> {
-    return { readers: await runYielding(listReaders(this.#options.tables), () => setImmediate()) };
+    const { tables, role } = this.#options;
+    if (!role().writable) return { readers: [], isLeader: false };
+    return {
+      readers: await runYielding(listReaders(tables), () => setImmediate()),
+      isLeader: true,
+    };
   }
 
   async #askLeader(): Promise<void> {
-    const { peers, clock } = this.#options;
-    if (clock.monotonicMs() - this.#leaderAskedAtMs < LEADER_CALL_INTERVAL_MS) return;
-    const { role, leaderId } = this.#options.role();
-    const response =
-      role === 'leader' || leaderId === null
-        ? this.ownPositions()
-        : await peers().ask(leaderId, 'ListPullPositions', {}, CALL_TIMEOUT_MS);
-    const atMs = (this.#leaderAskedAtMs = clock.monotonicMs());
+    const { clock } = this.#options;
+    const response = await this.#leaderPositions();
+    const atMs = clock.monotonicMs();
+    this.#hasLeader = response !== null && response.term > 0;
+    if (this.#hasLeader) this.#pulling.set(response!.term, { ...response!, atMs });
     // Without a leader, the consumers cannot report again, so their positions do not expire.
-    if (response === null || response.term === 0) {
-      if (leaderId === null) for (const known of this.#pulling.values()) known.atMs = atMs;
-    } else this.#pulling.set(response.term, { ...response, atMs });
+    else for (const known of this.#pulling.values()) known.atMs = atMs;
     for (const [term, known] of this.#pulling)
       if (atMs - known.atMs > POSITIONS_KEPT_MS) this.#pulling.delete(term);
+  }
+
+  async #leaderPositions(): Promise<peerProto.ListPullPositionsResponse | null> {
+    const { role, leaderId } = this.#options.role();
+    if (role === 'leader') return this.ownPositions();
+    const peers = this.#options.peers();
+    if (leaderId !== null) return peers.ask(leaderId, 'ListPullPositions', {}, CALL_TIMEOUT_MS);
+    // A slave that has paused for lack of space knows no leader.
+    const all = await peers.askOthers('ListPullPositions', {}, CALL_TIMEOUT_MS);
+    return all.find(({ response }) => response.term > 0)?.response ?? null;
   }
 
   async #askBrokerGroups(): Promise<void> {
@@ -93,22 +113,16 @@ export class RemoteReaders {
     if (clock.monotonicMs() - this.#groupsAskedAtMs < GROUP_CALL_INTERVAL_MS) return;
     const others = metadata
       .brokerGroups()
-      .filter(({ name }) => name !== tables.metadata.brokerGroup);
-    for (const name of this.#readers.keys())
-      if (!others.some((other) => other.name === name)) this.#readers.delete(name);
-    await Promise.all(
-      others.map(async ({ name, replicas }) => {
-        // Any one replica may be down or behind.
-        const responses = await Promise.all(
-          replicas.map((replica) => peers().askAt(replica, 'ListReaders', {}, CALL_TIMEOUT_MS)),
-        );
-        if (responses.some((one) => one !== null))
-          this.#readers.set(
-            name,
-            responses.flatMap((one) => one?.readers ?? []),
-          );
-      }),
-    );
+      .filter(({ name }) => name !== tables.metadata.brokerGroup)
+      .filter(({ name }) => brokerGroupStateIn(tables.metadata, name) !== 'left');
+    const asked = others.map(async ({ name, replicas }) => {
+      const responses = await Promise.all(
+        replicas.map((replica) => peers().askAt(replica, 'ListReaders', {}, CALL_TIMEOUT_MS)),
+      );
+      const lists = responses.flatMap((one) => (one?.isLeader === true ? [one.readers] : []));
+      return [name, lists.length === 0 ? null : lists.flat()] as const;
+    });
+    this.#readers = new Map(await Promise.all(asked));
     this.#groupsAskedAtMs = clock.monotonicMs();
   }
 }

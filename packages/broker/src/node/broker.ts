@@ -280,10 +280,10 @@ export class Broker {
     this.#live.follow(this.#replica.state.tables.metadata);
     this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
-    const groupDisks = this.#newGroupDisks(disk);
-    this.#messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
     const remoteReaders = this.#newRemoteReaders();
     const { retention, diskRetention } = this.#openRetention(disk, remoteReaders);
+    const groupDisks = this.#newGroupDisks(disk, diskRetention);
+    this.#messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
     const memory = this.#openMemoryWatermark();
     this.#services = this.#openApis(groupDisks, memory);
     const { metadataSync, users } = this.#openMetadata();
@@ -381,12 +381,13 @@ export class Broker {
     return disk;
   }
 
-  #newGroupDisks(disk: DiskWatermark): GroupDisks {
+  #newGroupDisks(disk: DiskWatermark, retention: DiskRetention): GroupDisks {
     const { log } = this.#replica;
     return new GroupDisks({
       nodeId: this.#settings.nodeId,
       disk,
       logBytes: () => log.endPosition - log.firstPosition,
+      unreachable: () => retention.unreachable,
       members: this.#addresses,
       send: (report) =>
         void this.#services.peers.askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),

@@ -20,6 +20,7 @@ export const FINDING_PARAMETERS = {
   'disk-hanging': ['seconds'],
   'replica-disk-full': ['nodeIds'],
   'slave-paused': [],
+  'readers-unknown': ['brokerGroups'],
   'unconsumed-deleted': ['topics'],
   'deleted-unread': ['group', 'topic', 'count', 'time'],
   'state-damaged': ['reason'],

@@ -63,6 +63,10 @@ const PROBLEMS: Texts = {
     'This slave has stopped copying from its master, because its disk is full.',
     '该 Slave 的磁盘已满，已停止从 Master 复制。',
   ],
+  'readers-unknown': [
+    'Retention cannot free disk space, because it cannot ask the leader of {{brokerGroups}} for its consumers.',
+    '无法向 {{brokerGroups}} 的 Leader 查询消费者，保留策略因此无法释放磁盘空间。',
+  ],
   'replica-disk-full': [
     'Sends are refused, because the disk of replica {{nodeIds}} is full.',
     '副本 {{nodeIds}} 的磁盘已满，发送请求被拒绝。',
@@ -267,6 +271,10 @@ const REMEDIES: Texts = {
   'slave-paused': [
     'Enlarge its disk, or delete other files on it.',
     '请扩容其磁盘，或删除其中的其他文件。',
+  ],
+  'readers-unknown': [
+    'Start those brokers, or repair the network. If another broker group is permanently lost, remove it with raftmq cluster forget.',
+    '请启动这些 Broker 或修复网络。如果其他 Broker 组已永久丢失，请用 raftmq cluster forget 将其移除。',
   ],
   'replica-disk-full': ['Enlarge that disk, or free space on it.', '请扩容该磁盘，或释放其空间。'],
   'deleted-unread': [
