@@ -68,6 +68,7 @@ export {
   type Verifiable,
   type VerifiedSlice,
 } from './ports.js';
+export { RetentionFile, type ReplicaRetention } from './retention-file.js';
 export { ScrubFile, type ScrubPass, type ScrubProgress } from './scrub-file.js';
 export { KvStateStore } from './state-store/kv-state-store.js';
 export { MessageIndex } from './messageindex/message-index.js';

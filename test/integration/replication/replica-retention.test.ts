@@ -2,15 +2,16 @@
 
 import { expect, test } from '@jest/globals';
 import { responseCode } from '@raftmq/protocol';
+import { shiftedClock } from '../../harness/clocks.js';
 import { createCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { bodiesIn, pull, QUEUE, run, send, TOPIC } from './pairs.js';
 
 const COUNT = 12;
 
 /** A pair with a backlog that exceeds the `retentionBytes` of the slave. */
-async function startPair(): Promise<[Cluster, ClusterNode, ClusterNode]> {
-  const settings = { segmentSizeBytes: '64KiB' };
-  const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings });
+async function startPair(clock = shiftedClock()): Promise<[Cluster, ClusterNode, ClusterNode]> {
+  const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000 };
+  const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings, inject: { clock } });
   const [master, slave] = [cluster.node(0), cluster.node(1)];
   slave.settings = { ...slave.settings, retentionBytes: '128KiB' };
   await cluster.start();
@@ -20,14 +21,20 @@ async function startPair(): Promise<[Cluster, ClusterNode, ClusterNode]> {
   return [cluster, master, slave];
 }
 
-test('a replica keeps the unconsumed messages that another one keeps, also after a failover', async () => {
-  const [cluster, master, slave] = await startPair();
+test('a replica keeps the unconsumed messages that another one keeps, also after a failover and a restart', async () => {
+  const clock = shiftedClock();
+  const [cluster, master, slave] = await startPair(clock);
   const clean = () => cluster.remoting(slave).ok('DELETE_EXPIRED_COMMITLOG', {});
   await clean();
   await master.stop();
   await cluster.eventually('promoted', async () =>
     (await run(cluster, 'raft promote broker-a')).startsWith('0'),
   );
+  await clean();
+  await slave.restart();
+  await cluster.eventually('the new master leads', () => slave.broker.role.writable);
+  // Ends the wait for the old master to catch up.
+  clock.aheadMs += 11_000;
   await clean();
   expect(bodiesIn(await pull(slave, { maxMsgNums: 1 })).map(Number)).toEqual([0]);
 });

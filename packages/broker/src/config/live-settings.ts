@@ -21,15 +21,20 @@ export class LiveSettings {
   readonly current: BrokerSettings;
   /** Called after a value in `current` has changed. It runs during apply, and must not throw. */
   onChanged = (): void => undefined;
-  readonly #started: BrokerSettings;
+  readonly started: BrokerSettings;
   readonly #logger: Logger & { level?: string };
   /** The values of the records, by setting. */
   readonly #overridden = new Map<string, string>();
 
   constructor(started: BrokerSettings, logger: Logger) {
     this.current = { ...started };
-    this.#started = started;
+    this.started = started;
     this.#logger = logger;
+  }
+
+  /** Whether a record gives all brokers the same value, whatever they were started with. */
+  isClusterWide(name: Name): boolean {
+    return this.#overridden.get(name)?.startsWith(AT_LEAST) === false;
   }
 
   /** Applies the table's overrides, now and on every change. */
@@ -86,7 +91,7 @@ export class LiveSettings {
     const { current } = this;
     if (name === 'retentionMs' && Number(value) >= current.retentionMs) {
       // Without a value for the whole cluster, another broker may have a longer retention.
-      if (this.#overridden.get(name)?.startsWith(AT_LEAST) === false) return record;
+      if (this.isClusterWide(name)) return record;
       if (formatVersion >= 4) return [record[0], Buffer.from(AT_LEAST + String(value))];
     }
     const canDelete =
@@ -145,7 +150,7 @@ export class LiveSettings {
       );
     }
     try {
-      return text === '' ? this.#started[live] : brokerSettings[live].parse(text);
+      return text === '' ? this.started[live] : brokerSettings[live].parse(text);
     } catch (error) {
       throw new MqError('BAD_REQUEST', `setting ${name} ${(error as Error).message}`);
     }

@@ -22,6 +22,7 @@ import { type CommitLog, type RetentionRequest } from '@raftmq/broker-store';
 import { type BrokerSettings } from '../config/settings.js';
 import { DiskForecast } from './disk-forecast.js';
 import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
+import { type GroupRetention, type RetentionLimits } from './group-retention.js';
 import { type RemoteReaders } from './remote-readers.js';
 import { type RetainedMessages, type UnconsumedTopic } from './retained-messages.js';
 
@@ -33,6 +34,7 @@ interface DiskRetentionOptions {
   /** See `findRetained`; null while the ConsumeQueues are incomplete. */
   readonly scan: (withRemoteReaders: boolean) => Steps<RetainedMessages> | null;
   readonly remoteReaders: Pick<RemoteReaders, 'refresh' | 'unreachable'>;
+  readonly group: GroupRetention;
   readonly appliedIndex: () => number;
   /** May change at any time. */
   readonly settings: Thresholds &
@@ -104,6 +106,8 @@ export class DiskRetention {
   readonly #lostAtMs = new Map<string, number>();
   #retained: RetainedMessages = { unconsumed: [], purgedEnd: 0 };
   #holders: readonly Holder[] = [];
+  /** Whether the last scan included the readers that only other brokers know. */
+  #hasAllReaders = false;
   #scan = { endedAtMs: -Infinity, tookMs: 0, appliedIndex: -1, firstPosition: -1 };
 
   constructor(options: DiskRetentionOptions) {
@@ -120,11 +124,12 @@ export class DiskRetention {
     return this.#holders.length + this.unreachable.length > 0;
   }
 
-  /** Whether the last scan has shown that every message in the oldest segment is consumed. */
-  get isOldestConsumed(): boolean {
+  /** This replica's own limits if the oldest segment is known to be consumed; else the group's. */
+  get oldestLimits(): RetentionLimits {
     const { end, lastIndex } = this.#options.log.oldestSegment;
     const consumedEnd = this.#retained.unconsumed[0]?.position ?? Infinity;
-    return lastIndex <= this.#scan.appliedIndex && end <= consumedEnd;
+    const isConsumed = lastIndex <= this.#scan.appliedIndex && end <= consumedEnd;
+    return isConsumed && this.#hasAllReaders ? this.#options.settings : this.#options.group.limits;
   }
 
   /** The size of the disk and its free space, as of the last check. */
@@ -149,17 +154,20 @@ export class DiskRetention {
 
   /** Scans the queues if that is due. @returns null if nothing is to be deleted early */
   async plan(): Promise<DiskPlan | null> {
-    const { log, settings, remoteReaders, logger } = this.#options;
+    const { log, settings, remoteReaders, group, logger } = this.#options;
     const wasShort = this.isShort;
-    await remoteReaders.refresh(wasShort);
-    if (!(await this.#scanIfDue(wasShort))) return null;
+    await group.refresh();
+    const withRemoteReaders = wasShort || group.isRaised;
+    await remoteReaders.refresh(withRemoteReaders);
+    if (!(await this.#scanIfDue(wasShort, withRemoteReaders))) return null;
+    this.#hasAllReaders = withRemoteReaders && remoteReaders.unreachable.length === 0;
     const { appliedIndex } = this.#scan;
     const { unconsumed, purgedEnd } = this.#retained;
     const frees = wasShort && this.isShort && settings.diskRetention !== 'off';
     const endAt = (percent: number): number =>
       frees ? log.firstPosition + this.#bytesAbove(percent) : 0;
     const wantedEnd = endAt(cleanupPercent(settings));
-    const forces = settings.diskRetention === 'all' && !this.#isFilledByOthers;
+    const forces = group.diskRetention === 'all' && !this.#isFilledByOthers;
     const forcedEnd = forces ? endAt(this.#limitPercent) : 0;
     const consumedEnd = unconsumed[0]?.position ?? Infinity;
     const unreachable = frees ? remoteReaders.unreachable : [];
@@ -171,8 +179,7 @@ export class DiskRetention {
     if (this.#isLogSmall) return null;
     return {
       forcedEnd,
-      wantsOldest:
-        Math.max(freedEnd, forcedEnd, purgedEnd) > log.firstPosition,
+      wantsOldest: Math.max(freedEnd, forcedEnd, purgedEnd) > log.firstPosition,
       reasonFor: ({ start, end, lastIndex }) => {
         // The scan may have missed the messages of later entries.
         if (lastIndex > appliedIndex) return null;
@@ -215,20 +222,20 @@ export class DiskRetention {
     ];
   }
 
-  async #scanIfDue(isShort: boolean): Promise<boolean> {
+  async #scanIfDue(isShort: boolean, withRemoteReaders: boolean): Promise<boolean> {
     const { log, clock, settings } = this.#options;
     const { endedAtMs, tookMs } = this.#scan;
     const startedAtMs = clock.monotonicMs();
     const pauseMs = isShort
       ? tookMs * URGENT_SCAN_PAUSE
       : Math.max(SCAN_INTERVAL_MS, tookMs * SCAN_PAUSE);
-    const steps = startedAtMs - endedAtMs < pauseMs ? null : this.#options.scan(isShort);
+    const steps = startedAtMs - endedAtMs < pauseMs ? null : this.#options.scan(withRemoteReaders);
     if (steps === null) return false;
     const appliedIndex = this.#options.appliedIndex();
     const { firstPosition, endPosition } = log;
     const isCurrent =
       // Remote readers appear without a log entry.
-      !isShort &&
+      !withRemoteReaders &&
       this.#retained.isVolatile !== true &&
       appliedIndex === this.#scan.appliedIndex &&
       (this.#retained.unconsumed[0]?.position ?? Infinity) >= firstPosition &&
@@ -244,7 +251,7 @@ export class DiskRetention {
 
   /** @param wantedEnd the position up to which the log should be deleted; 0 = nothing holds it */
   #updateHolders(wantedEnd: number): void {
-    const { log, disk, settings, logger } = this.#options;
+    const { log, disk, group, logger } = this.#options;
     const wasHeld = this.#holders.length > 0;
     const end = wantedEnd === 0 ? 0 : Math.max(wantedEnd, log.oldestSegment.end);
     this.#holders = this.#retained.unconsumed
@@ -257,7 +264,7 @@ export class DiskRetention {
         holders: this.#holders,
         percent: Math.floor(disk.usedPercent),
         limitPercent: this.#limitPercent,
-        atLimit: settings.diskRetention === 'all' ? 'delete them' : 'refuse sends',
+        atLimit: group.diskRetention === 'all' ? 'delete them' : 'refuse sends',
       },
       'unconsumed messages keep retention from freeing disk space',
     );
@@ -265,7 +272,7 @@ export class DiskRetention {
 
   /** Only the part of the log that retention may not delete fills the disk. */
   #fullInMs(): number | null {
-    const { retentionMs, retentionBytes } = this.#options.settings;
+    const { retentionMs, retentionBytes } = this.#options.group.limits;
     const capacityBytes = this.#logBytes - this.#bytesAbove(this.#limitPercent);
     const limitBytes = Math.min(
       this.#forecast.bytesPerMs * retentionMs,
@@ -276,8 +283,8 @@ export class DiskRetention {
 
   /** The disk usage at which sends are refused, or unconsumed messages are deleted. */
   get #limitPercent(): number {
-    const { settings } = this.#options;
-    if (settings.diskRetention !== 'all') return settings.diskRefusePercent;
+    const { settings, group } = this.#options;
+    if (group.diskRetention !== 'all') return settings.diskRefusePercent;
     return Math.max(cleanupPercent(settings), settings.diskRefusePercent - FORCED_MARGIN_PERCENT);
   }
 

@@ -1,63 +1,103 @@
 import { type Clock } from '@raftmq/base';
+import { type ReplicaRetention, type RetentionFile } from '@raftmq/broker-store';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { type LiveSettings } from '../config/live-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 
 export type RetentionLimits = Pick<BrokerSettings, 'retentionMs' | 'retentionBytes'>;
 
 interface GroupRetentionOptions {
-  /** May change at any time. */
-  readonly settings: RetentionLimits & Pick<BrokerSettings, 'absentReplicaMs'>;
+  readonly live: Pick<LiveSettings, 'current' | 'started' | 'isClusterWide'>;
+  readonly members: { readonly peers: readonly { readonly nodeId: number }[] };
   readonly peers: () => Pick<PeerCalls, 'askOthers'>;
+  readonly file: Pick<RetentionFile, 'load' | 'save'>;
   readonly isLeader: () => boolean;
-  readonly space: { readonly isShort: boolean };
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
 const CALL_INTERVAL_MS = 5_000;
 const CALL_TIMEOUT_MS = 1_000;
+const UNLIMITED = { retentionMs: Infinity, retentionBytes: 0, diskRetention: 'off' };
 
 /**
  * The limits for unconsumed messages: the highest of all replicas, so that a failover takes no
- * backlog away (ADR 0068). A replica that does not respond counts for `absentReplicaMs`, while the
- * disk has space.
+ * backlog away (ADR 0068). A replica that is down counts until it is removed.
  */
 export class GroupRetention {
   readonly #options: GroupRetentionOptions;
-  readonly #others = new Map<number, RetentionLimits & { readonly atMs: number }>();
+  readonly #known = new Map<number, ReplicaRetention>();
   #askedAtMs = -Infinity;
-  #own: RetentionLimits | null = null;
+  #isFileDamaged = false;
 
   constructor(options: GroupRetentionOptions) {
     this.#options = options;
   }
 
-  async limits(): Promise<RetentionLimits> {
-    const { settings, isLeader, space, clock } = this.#options;
-    const { retentionMs, retentionBytes } = settings;
-    if (this.#own?.retentionMs !== retentionMs || this.#own.retentionBytes !== retentionBytes) {
-      // A live setting also applies to the replicas that are down.
-      this.#own = { retentionMs, retentionBytes };
-      this.#others.clear();
-      this.#askedAtMs = -Infinity;
-    }
-    if (clock.monotonicMs() - this.#askedAtMs >= CALL_INTERVAL_MS) await this.#ask();
-    if (this.#others.size === 0 && !isLeader() && !space.isShort)
-      return { retentionMs: Infinity, retentionBytes: 0 };
-    const all = [settings, ...this.#others.values()];
-    const sizesBytes = all.map((one) => one.retentionBytes);
+  get limits(): RetentionLimits {
+    const sizesBytes = this.#values('retentionBytes');
     return {
-      retentionMs: Math.max(...all.map((one) => one.retentionMs)),
+      retentionMs: Math.max(...this.#values('retentionMs')),
       retentionBytes: sizesBytes.includes(0) ? 0 : Math.max(...sizesBytes),
     };
   }
 
-  async #ask(): Promise<void> {
-    const { settings, peers, space, clock } = this.#options;
+  /** Whether the limits are above this replica's own. */
+  get isRaised(): boolean {
+    const { current } = this.#options.live;
+    const { retentionMs, retentionBytes } = this.limits;
+    return retentionMs !== current.retentionMs || retentionBytes !== current.retentionBytes;
+  }
+
+  /** This replica's setting, but `all` only if every replica has it. */
+  get diskRetention(): BrokerSettings['diskRetention'] {
+    const own = this.#options.live.current.diskRetention;
+    const differs = this.#values('diskRetention').some((one) => one !== own);
+    return own === 'all' && differs ? 'consumed' : own;
+  }
+
+  /** The response to `GetRetention`. */
+  describe(): { replicas: ReplicaRetention[] } {
+    const { nodeId, retentionMs, retentionBytes, diskRetention } = this.#options.live.started;
+    return { replicas: [{ nodeId, retentionMs, retentionBytes, diskRetention }, ...this.#others] };
+  }
+
+  /** Asks the other replicas, unless it has just done so. Calls must not overlap. Never rejects. */
+  async refresh(): Promise<void> {
+    const { peers, file, clock } = this.#options;
+    if (this.#askedAtMs === -Infinity) {
+      const saved = await file.load();
+      this.#isFileDamaged = saved === null;
+      for (const one of saved ?? []) this.#known.set(one.nodeId, one);
+    } else if (this.#knowsAll && clock.monotonicMs() - this.#askedAtMs < CALL_INTERVAL_MS) return;
     const responses = await peers().askOthers('GetRetention', {}, CALL_TIMEOUT_MS);
-    const atMs = (this.#askedAtMs = clock.monotonicMs());
-    for (const [nodeId, other] of this.#others)
-      if (space.isShort || atMs - other.atMs > settings.absentReplicaMs)
-        this.#others.delete(nodeId);
-    for (const { nodeId, response } of responses) this.#others.set(nodeId, { ...response, atMs });
+    this.#askedAtMs = clock.monotonicMs();
+    for (const { nodeId, response } of responses)
+      for (const one of response.replicas)
+        if (one.nodeId === nodeId || !this.#known.has(one.nodeId)) this.#known.set(one.nodeId, one);
+    this.#isFileDamaged &&= !this.#knowsAll;
+    if (!this.#isFileDamaged) await file.save(this.#others);
+  }
+
+  #values<Name extends keyof typeof UNLIMITED>(name: Name): (typeof UNLIMITED)[Name][] {
+    const { live, isLeader } = this.#options;
+    const all: (typeof UNLIMITED)[] = [live.current];
+    if (!live.isClusterWide(name)) {
+      all.push(...this.#others);
+      if (this.#isFileDamaged || (all.length === 1 && !isLeader())) all.push(UNLIMITED);
+    }
+    return all.map((one) => one[name]);
+  }
+
+  get #otherIds(): number[] {
+    const { members, live } = this.#options;
+    return members.peers.map(({ nodeId }) => nodeId).filter((id) => id !== live.started.nodeId);
+  }
+
+  get #others(): ReplicaRetention[] {
+    return this.#otherIds.flatMap((id) => this.#known.get(id) ?? []);
+  }
+
+  get #knowsAll(): boolean {
+    return this.#otherIds.every((id) => this.#known.has(id));
   }
 }

@@ -38,7 +38,7 @@ export interface RetentionLoopOptions {
     | 'waitingMessagesBytes'
   >;
   /** The limits for the oldest segment, once it is closed. Default: those of `settings`. */
-  readonly oldestLimits?: () => RetentionLimits | Promise<RetentionLimits>;
+  readonly oldestLimits?: () => RetentionLimits;
   /** Whether files may be deleted for their age at this time. Default: always. */
   readonly isDue?: (wallMs: number) => boolean;
   /** Awaited before the segment that ends at this position is deleted; false keeps it. */
@@ -165,7 +165,9 @@ export class RetentionLoop {
     const { space, mayDelete, saveDurably } = this.#options;
     const before = this.deletedFiles;
     await this.#saveRows();
-    const plan = mayDelete() ? await space.plan() : null;
+    // The plan also learns the limits of the other replicas, so nothing is deleted without it.
+    if (!mayDelete()) return this.#rollIfDue(null);
+    const plan = await space.plan();
     await this.#rollIfDue(plan);
     while (!this.#closed && (await this.#deleteOne(plan, isRequested))) this.deletedFiles++;
     if (this.deletedFiles === before) return;
@@ -217,7 +219,7 @@ export class RetentionLoop {
     const { settings, oldestLimits } = this.#options;
     const isClosed = log.activeSegment.start > log.firstPosition;
     const { retentionMs, retentionBytes } =
-      isClosed && oldestLimits !== undefined ? await oldestLimits() : settings;
+      isClosed && oldestLimits !== undefined ? oldestLimits() : settings;
     // Without this checkpoint, a segment would wait up to a minute for the regular one.
     if (isClosed && log.oldestSegment.lastIndex > savedIndex())
       await saveDurably().catch(() => undefined);

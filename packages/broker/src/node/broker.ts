@@ -18,7 +18,7 @@ import {
   v8Heap,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
-import { markSuperseded, ScrubFile, sharedBackupIndex } from '@raftmq/broker-store';
+import { markSuperseded, RetentionFile, ScrubFile, sharedBackupIndex } from '@raftmq/broker-store';
 import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
@@ -281,7 +281,8 @@ export class Broker {
     this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
     const remoteReaders = this.#newRemoteReaders();
-    const { retention, diskRetention } = this.#openRetention(disk, remoteReaders);
+    const groupRetention = this.#newGroupRetention();
+    const { retention, diskRetention } = this.#openRetention(disk, remoteReaders, groupRetention);
     const groupDisks = this.#newGroupDisks(disk, diskRetention);
     this.#messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
     const memory = this.#openMemoryWatermark();
@@ -310,6 +311,7 @@ export class Broker {
       retention,
       diskRetention,
       remoteReaders,
+      groupRetention,
       memory,
       scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
@@ -523,9 +525,22 @@ export class Broker {
     });
   }
 
+  #newGroupRetention(): GroupRetention {
+    const directory = this.#settings.dataDir;
+    return new GroupRetention({
+      live: this.#live,
+      members: this.#addresses,
+      peers: () => this.#services.peers,
+      file: new RetentionFile({ disk: nodeDisk, directory, logger: this.#logger }),
+      isLeader: () => this.#replica.driver.role.role === 'leader',
+      clock: this.#clock,
+    });
+  }
+
   #openRetention(
     disk: DiskWatermark,
     remoteReaders: RemoteReaders,
+    group: GroupRetention,
   ): { retention: RetentionLoop; diskRetention: DiskRetention } {
     const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
     const { keptOffsets } = this.#messaging;
@@ -533,6 +548,7 @@ export class Broker {
       log,
       disk,
       remoteReaders,
+      group,
       scan: (withRemoteReaders) => {
         const pulling = withRemoteReaders ? remoteReaders.positions() : keptOffsets.uncommitted();
         return state.filling ? null : findRetained(state.tables, consumeQueues, pulling);
@@ -542,15 +558,9 @@ export class Broker {
       clock: this.#clock,
       logger: this.#logger,
     });
-    const group = new GroupRetention({
-      ...this.#common,
-      peers: () => this.#services.peers,
-      isLeader: () => driver.role.role === 'leader',
-      space: diskRetention,
-    });
     const { unread } = this.#messaging.retention;
     const retention = new RetentionLoop({
-      oldestLimits: () => (diskRetention.isOldestConsumed ? this.#settings : group.limits()),
+      oldestLimits: () => diskRetention.oldestLimits,
       log,
       space: diskRetention,
       status: () => driver.status(),

@@ -51,6 +51,7 @@ import { type MessagingService } from '../leader/messaging-service.js';
 import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
+import { type GroupRetention } from '../maintenance/group-retention.js';
 import { type RemoteReaders } from '../maintenance/remote-readers.js';
 import { type RetentionLoop } from '../maintenance/retention-loop.js';
 import { type Scrub } from '../maintenance/scrub.js';
@@ -116,6 +117,7 @@ interface ServedParts {
   readonly groupDisks: GroupDisks;
   readonly retention: RetentionLoop;
   readonly diskRetention: DiskRetention;
+  readonly groupRetention: GroupRetention;
   readonly remoteReaders: RemoteReaders;
   readonly memory: MemoryWatermark;
   readonly scrub: Scrub;
@@ -237,12 +239,7 @@ export class Servers {
             return {};
           },
         },
-        GetRetention: {
-          unary: (): peerProto.GetRetentionResponse => {
-            const { retentionMs, retentionBytes } = this.#parts.settings;
-            return { retentionMs, retentionBytes };
-          },
-        },
+        GetRetention: { unary: () => this.#parts.groupRetention.describe() },
         ListPullPositions: { unary: () => this.#parts.remoteReaders.ownPositions() },
         ListReaders: { unary: () => this.#parts.remoteReaders.ownReaders() },
         AttachSlave: {
@@ -443,7 +440,7 @@ export class Servers {
       diskLatency: replica.diskLatency,
       disk: {
         ...diskRetention.outlook,
-        diskRetention: settings.diskRetention,
+        diskRetention: this.#parts.groupRetention.diskRetention,
         isSlavePaused: replica.driver.ignoresAppends,
         fullReplicas: messaging.role.writable ? groupDisks.fullReplicas : [],
       },

@@ -95,10 +95,7 @@ export declare namespace peerProto {
     /** The ConsumeQueues are behind `applied_index`, so `ranges` may lack offsets. */ readonly isRebuildingQueues: boolean;
   }
   interface GetRetentionRequest { }
-  interface GetRetentionResponse {
-    readonly retentionMs: number;
-    /** 0 = no limit. */ readonly retentionBytes: number;
-  }
+  interface GetRetentionResponse { readonly replicas: readonly ReplicaRetention[]; }
   interface GroupMember {
     readonly group: string;
     readonly clientId: string;
@@ -120,7 +117,10 @@ export declare namespace peerProto {
     readonly positions: readonly PullPosition[];
   }
   interface ListReadersRequest { }
-  interface ListReadersResponse { readonly readers: readonly GroupTopics[]; }
+  interface ListReadersResponse {
+    readonly readers: readonly GroupTopics[];
+    /** If false, the list is empty, because only the leader is sure to know all readers. */ readonly isLeader: boolean;
+  }
   interface Member {
     readonly clientId: string;
     /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
@@ -179,7 +179,7 @@ export declare namespace peerProto {
     /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
     /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
     /** Compares two brokers that may use one name. If they conflict, the later one stops. */ CompareClaims: { kind: 'unary'; request: NameClaim; response: NameClaim };
-    /** The limits of this replica's log. */ GetRetention: { kind: 'unary'; request: GetRetentionRequest; response: GetRetentionResponse };
+    /** The retention settings that this replica was started with, and those that it knows of the others. */ GetRetention: { kind: 'unary'; request: GetRetentionRequest; response: GetRetentionResponse };
     /** To the leader: the positions of the running consumers that commit no offsets. */ ListPullPositions: { kind: 'unary'; request: ListPullPositionsRequest; response: ListPullPositionsResponse };
     /** From another broker group: the consumer groups that read whole topics here. */ ListReaders: { kind: 'unary'; request: ListReadersRequest; response: ListReadersResponse };
     /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
@@ -208,10 +208,17 @@ export declare namespace peerProto {
     readonly subString: string;
     readonly subVersion: number;
   }
+  interface ReplicaRetention {
+    readonly nodeId: number;
+    readonly retentionMs: number;
+    /** 0 = no limit. */ readonly retentionBytes: number;
+    readonly diskRetention: string;
+  }
   interface ReportDiskRequest {
     readonly nodeId: number;
     /** Disk usage is above diskRefusePercent. */ readonly isFull: boolean;
     /** The commit log takes at least half of the used space. */ readonly isLog: boolean;
+    /** The broker groups whose leaders retention waits for. */ readonly unreachable: readonly string[];
   }
   interface ReportDiskResponse { }
   interface RetryRepairRequest { }
