@@ -63,7 +63,7 @@ describe('a send with TIMER_DEL_UNIQKEY, which cancels a timer in RocketMQ 5.5.1
   });
 });
 
-test('a cancellation reaches the broker group that has the message', async () => {
+test('a cancellation needs every broker group that may have the message', async () => {
   cluster = await startCluster({ groups: 2 });
   await cluster.createTopic('spread', 'DELAY', 1);
   const owner = cluster.remoting(await cluster.leader('broker-b'));
@@ -72,6 +72,17 @@ test('a cancellation reaches the broker group that has the message', async () =>
   await cancel('spread', 'a');
   expect(await pendingIds('spread')).toEqual(['b']);
   await expect(cancel('spread', 'unknown')).rejects.toThrow(/broker-a.*broker-b/);
+
+  // A send that the producer retried is stored at both broker groups.
+  await client.send('spread', 'x', { ...LATER, UNIQ_KEY: 'b' });
+  const second = cluster.node(0, 'broker-b');
+  await second.stop();
+  await expect(cancel('spread', 'b')).rejects.toThrow('broker-b');
+  await second.restart();
+  await cluster.eventually('the cancellation succeeds', () =>
+    cancel('spread', 'b').then(() => true),
+  );
+  expect(await pendingIds('spread')).toEqual([]);
 });
 
 test('a synchronous master confirms no cancellation, nor its repetition, without its slave', async () => {

@@ -18,6 +18,9 @@ import { type FrameContent } from '@raftmq/rpc';
 import { type Call, type RemotingServices, type RunAt } from './call.js';
 import { timeWait } from './send-waits.js';
 
+/** Marks the response of a broker group that does not have the message. */
+const NO_TIMER_FIELD = 'raftmqNoTimer';
+
 /** A `route` step: producers rotate over the broker groups, so any of them may have the message. */
 export function routeCancellation(
   services: RemotingServices,
@@ -33,35 +36,47 @@ export function routeCancellation(
     !isCancellation({ properties: parseProperties(properties) })
   )
     return null;
-  return services.directory.groupsOf(topic).then((routes) => {
-    const groups = new Set([services.ownGroup, ...routes.map(({ group }) => group)]);
-    return firstSuccess([...groups].map((group) => runAt(group, call)));
-  });
+  return cancelEverywhere(services, topic, (group) => runAt(group, call));
 }
 
-/** Does not wait for a broker group that is down, unless no other has the message. */
-function firstSuccess(calls: readonly Promise<FrameContent>[]): Promise<FrameContent> {
-  return new Promise((resolve, reject) => {
-    const responses = calls.map(async (pending) => {
-      const response = await pending.catch((error: unknown) => {
-        if (isMqError(error)) return failureResponse(error);
-        throw error;
-      });
-      if (response.code === responseCode.SUCCESS) resolve(response);
-      return response;
-    });
-    Promise.all(responses).then((failures) => {
-      const remarks = new Set(failures.map(({ remark }) => remark));
-      resolve({ code: failures[0]!.code, remark: [...remarks].join('. ') });
-    }, reject);
-  });
+/** A retried send can be stored at several broker groups, so each of them must respond. */
+async function cancelEverywhere(
+  { directory, ownGroup, messaging: { metadata } }: RemotingServices,
+  topic: string,
+  cancelAt: (brokerGroup: string) => Promise<FrameContent>,
+): Promise<FrameContent> {
+  const routed = (await directory.groupsOf(topic)).map(({ group }) => group);
+  // A broker group that is down has no route.
+  const listed = metadata.clusterTopic(topic)?.brokerGroups;
+  const known = metadata
+    .brokerGroups()
+    .map(({ name }) => name)
+    .filter(
+      (name) => listed?.includes(name) !== false && metadata.brokerGroupState(name) !== 'left',
+    );
+  const responses = await Promise.all(
+    [...new Set([ownGroup, ...routed, ...known])].map((group) =>
+      cancelAt(group).catch((error: unknown) => {
+        if (!isMqError(error)) throw error;
+        const failure = failureResponse(error);
+        return {
+          ...failure,
+          remark: `the cancellation failed at broker group ${group}: ${failure.remark}`,
+        };
+      }),
+    ),
+  );
+  const relevant = responses.filter(({ fields }) => fields?.[NO_TIMER_FIELD] === undefined);
+  if (relevant.length > 0)
+    return relevant.find(({ code }) => code !== responseCode.SUCCESS) ?? relevant[0]!;
+  return { code: responses[0]!.code, remark: responses.map(({ remark }) => remark).join('. ') };
 }
 
 export function isCancellation({ properties }: Pick<SendPart, 'properties'>): boolean {
   return properties.has(propertyName.TIMER_CANCEL);
 }
 
-/** @throws MqError RECALL_FAILED unless the message is pending or recalled at this broker group */
+/** Responds with a failure unless the message is pending or recalled at this broker group */
 export async function cancelTimer(
   services: RemotingServices,
   header: SendHeader,
@@ -80,11 +95,13 @@ export async function cancelTimer(
   const messageId = key.startsWith(`${topic}+`) ? key.slice(topic.length + 1) : key;
   const dueMs = wait.deliveryTimestampMs ?? clock.wallMs() + wait.delayMs!;
   const timers = await stored.timersOf(topic, messageId, dueMs);
-  if (timers === null)
-    throw new MqError(
+  if (timers === null) {
+    const error = new MqError(
       'RECALL_FAILED',
       `${name} names no pending message of topic ${topic} at broker group ${ownGroup}: ${messageId}; check the ID, and cancel a message before it is due`,
     );
+    return { ...failureResponse(error), fields: { [NO_TIMER_FIELD]: 'true' } };
+  }
   await messaging.timers.recallTimers(timers);
   return fieldsResponse({
     msgId: encodeOffsetMessageId(services.storeHost, 0),
