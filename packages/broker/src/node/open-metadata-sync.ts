@@ -42,7 +42,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     logger,
   });
   messaging.metadata.holdBack(() => sync.refusal());
-  messaging.metadata.spread = (records) => sync.spread(records);
+  messaging.metadata.deletions = sync.deletions;
   lifecycle.opened('shared topics and groups', () => sync.stop());
   return sync;
 }

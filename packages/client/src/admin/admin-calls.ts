@@ -324,6 +324,16 @@ export class AdminCalls {
     };
   }
 
+  /** Deletes a topic or a consumer group, which needs every broker group. */
+  async delete<M extends 'DeleteTopic' | 'DeleteGroup'>(
+    method: M,
+    request: AdminRequest<M>,
+    options: FanOutOptions,
+  ): Promise<MetadataChange> {
+    await this.broadcast(method, request, { timeoutMs: CHANGE_TIMEOUT_MS, ...options });
+    return { warnings: [] };
+  }
+
   async #select({
     brokerGroup,
     groups,

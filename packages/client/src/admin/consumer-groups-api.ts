@@ -182,12 +182,13 @@ export class ConsumerGroupsApi {
 
   /**
    * Deletes a consumer group and its offsets.
-   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`, or `PRECONDITION_FAILED` while it has members
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`, or `PRECONDITION_FAILED` while it has members or
+   * the broker groups cannot reach each other; `HA_NOT_AVAILABLE` if a broker group is down
    */
   async delete(name: string): Promise<MetadataChange> {
     // The dry run keeps one broker group from deleting what another one refuses to delete.
-    await this.#calls.change('DeleteGroup', { name, dryRun: true }, NOT_FOUND);
-    return this.#calls.change('DeleteGroup', { name }, NOT_FOUND);
+    await this.#calls.delete('DeleteGroup', { name, dryRun: true }, NOT_FOUND);
+    return this.#calls.delete('DeleteGroup', { name }, NOT_FOUND);
   }
 
   /**

@@ -153,10 +153,11 @@ export class TopicsApi {
 
   /**
    * Deletes a topic and its messages.
-   * @throws MqError `TOPIC_NOT_FOUND`
+   * @throws MqError `TOPIC_NOT_FOUND`; `HA_NOT_AVAILABLE` if a broker group is down, or
+   * `PRECONDITION_FAILED` if the broker groups cannot reach each other
    */
   delete(name: string): Promise<MetadataChange> {
-    return this.#calls.change('DeleteTopic', { name }, NOT_FOUND);
+    return this.#calls.delete('DeleteTopic', { name }, NOT_FOUND);
   }
 
   /**

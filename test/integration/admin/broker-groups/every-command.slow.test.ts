@@ -91,11 +91,12 @@ async function prepare(isDown: boolean): Promise<void> {
 /** Stops broker-a, so that only broker-b can provide what the commands print. */
 async function expectEffects(rows: readonly Row[]): Promise<void> {
   const second = cluster.node(0, 'broker-b');
-  if (!second.isRunning) await second.restart();
+  const wasDown = !second.isRunning;
+  if (wasDown) await second.restart();
   await shareMetadata(cluster, 'broker-a');
   await cluster.node().stop();
-  for (const [request, , , { effect } = {}] of rows) {
-    if (effect === undefined) continue;
+  for (const [request, , down, { effect } = {}] of rows) {
+    if (effect === undefined || (wasDown && down === 'fails')) continue;
     await cluster.eventually(`broker-b has the effect of "${request}"`, async () => {
       expect((await run(effect[0], { RAFTMQ_ENDPOINTS: second.grpc })).stdout).toMatch(effect[1]);
       return true;

@@ -106,7 +106,10 @@ async function deleteOnceAllHaveAsked(
     const kept = `${kind} ${name} keeps its ${kind === 'topic' ? 'messages' : 'offsets'} at ${rest}`;
     const remedy = `run "raftmq ${kind} delete ${name}"`;
     if (rest !== '' && isIncomplete)
-      throw new MqError('PRECONDITION_FAILED', `a broker group is down, so ${kept}; ${remedy}`);
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `a broker group is down, so ${kept}; ${remedy} when it is back`,
+      );
     if (rest !== '') return changed([`${kept}; send the request there too, or ${remedy}`]);
   }
   await finish();

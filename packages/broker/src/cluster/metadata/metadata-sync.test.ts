@@ -10,6 +10,7 @@ import { statusCode, type GroupRoute } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { settle } from '../../testing/single-node.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { limitsOf } from '../../leader/retention/topic-limits.js';
 import { type SyncMetadataRequest } from './metadata-exchange.js';
 import { MetadataSync, type MetadataSyncOptions } from './metadata-sync.js';
 
@@ -20,6 +21,8 @@ interface Member {
   readonly fixture: ServiceFixture;
   readonly sync: MetadataSync;
   responses: boolean;
+  /** Simulates a partition that begins in the middle of a deletion. */
+  dropsTombstones?: boolean;
 }
 
 /** By address, which is `<name>:1`. */
@@ -54,6 +57,8 @@ const channel = (address: string): RpcChannel => {
   const unary = async (_method: string, request: SyncMetadataRequest): Promise<object> => {
     const member = members.get(address);
     if (member?.responses !== true) throw new RpcError('UNAVAILABLE', 'connection refused');
+    if (member.dropsTombstones && request.records.some(({ deleted }) => deleted))
+      throw new RpcError('UNAVAILABLE', 'connection reset');
     return { result: { code: statusCode.OK }, ...(await member.sync.exchange.respond(request)) };
   };
   return { service: () => ({ unary }) } as unknown as RpcChannel;
@@ -82,7 +87,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     ...options,
   });
   service.metadata.holdBack(() => sync.refusal());
-  service.metadata.spread = (records) => sync.spread(records);
+  service.metadata.deletions = sync.deletions;
   const member = { fixture, sync, responses: true };
   members.set(`${name}:1`, member);
   if (!registered.includes(name)) registered.push(name);
@@ -159,12 +164,11 @@ test('a broker group catches up on changes made while it was down, even without 
   await until(() => joined(a) && joined(b));
   await a.fixture.service.metadata.putTopic(orders);
   await until(() => topicAt(b) !== null);
-  await b.fixture.publish(testMessage('old'), 'orders');
   b.responses = false;
-  await a.fixture.service.metadata.deleteTopic('orders');
+  await a.fixture.service.metadata.putTopic({ ...orders, name: 'news' });
   [nameserverResponses, registered] = [false, []];
   b.responses = true;
-  await until(() => topicAt(b) === null);
+  await until(() => b.fixture.service.metadata.topic('news') !== null);
   const { metadata } = a.fixture.service;
   const names = (): string[] => metadata.brokerGroups().map(({ name }) => name);
   expect(names()).toEqual(['a', 'b']);
@@ -235,8 +239,8 @@ test.each([false, true])(
     if (isRecreated) await metadata.putTopic(orders);
     await exchange();
     // Broker group b is offline from here.
-    b.responses = false;
-    if (isRecreated) await metadata.deleteTopic('orders');
+    b.dropsTombstones = true;
+    if (isRecreated) await codeOf(metadata.deleteTopic('orders'));
     await cluster.merge([], cluster.table.clock);
     await metadata.putTopic(orders, { onDemand: true });
     await a.fixture.publish(testMessage('new'), 'orders');
@@ -265,3 +269,89 @@ test('the deletion of a topic at one broker group does not delete its successor 
   await until(() => atB.topic('z') !== null && b.sync.probe.exchanges > exchanges);
   expect(b.fixture.state.tables.topics.get('orders')?.epoch).toBe(created);
 });
+
+/** Two broker groups with the topic `orders` and the consumer group `g`. They sync only on request. */
+async function startTwo() {
+  const [a, b] = [await start('a'), await start('b')];
+  await until(() => joined(a) && joined(b));
+  for (const { sync } of [a, b]) sync.stop();
+  const [atA, atB] = [a.fixture.service.metadata, b.fixture.service.metadata];
+  const exchange = () => a.sync.exchange.run((request) => b.sync.exchange.respond(request));
+  await atA.putTopic(orders);
+  await atA.putGroup({ name: 'g', fifo: false, maxAttempts: 5 });
+  await exchange();
+  return { a, b, atA, atB, exchange };
+}
+
+test.each([
+  ['deleteTopic', 'orders'],
+  ['deleteGroup', 'g'],
+  ['deleteGroupConfig', 'g'],
+] as const)('%s is refused until an unreachable broker group is forgotten', async (call, name) => {
+  const { b, atA, atB, exchange } = await startTwo();
+  b.responses = false;
+  await expect(atA[call](name)).rejects.toThrow(/was not deleted.*broker group b/);
+  await b.fixture.publish(testMessage('kept'), 'orders');
+  await exchange();
+  expect(atB.group('g')).not.toBeNull();
+  expect(await b.fixture.receive({ topic: 'orders' })).toMatchObject([{ body: 'kept' }]);
+  registered = ['a'];
+  await atA.forgetBrokerGroup('b');
+  await atA[call](name);
+  expect(atA.topic(name) ?? atA.group(name)).toBeNull();
+});
+
+test.each([false, true])(
+  'a partition during a deletion does not cost a successor its messages (on both sides: %s)',
+  async (isOnBothSides) => {
+    const { a, b, atA, atB, exchange } = await startTwo();
+    for (const name of 'uvwxyz') await atA.putTopic({ ...orders, name });
+    a.dropsTombstones = b.dropsTombstones = true;
+    await Promise.allSettled([atA.deleteTopic('orders'), atB.deleteTopic('orders')]);
+    if (isOnBothSides) await atA.putTopic(orders, { onDemand: true });
+    await atB.putTopic(orders, { onDemand: true });
+    await b.fixture.publish(testMessage('new'), 'orders');
+    await exchange();
+    expect(await b.fixture.receive({ topic: 'orders' })).toMatchObject([{ body: 'new' }]);
+  },
+);
+
+test('an unconfirmed deletion fails, and so does the creation of a successor', async () => {
+  const { b, atA } = await startTwo();
+  b.dropsTombstones = true;
+  await expect(atA.deleteTopic('orders')).rejects.toThrow(/incomplete.*broker group b/);
+  await expect(atA.putTopic(orders)).rejects.toThrow(/was not created.*broker group b/);
+  b.dropsTombstones = false;
+  await atA.putTopic(orders);
+  expect(topicAt(b)).toBeNull();
+});
+
+test('a deletion fails if the topic changes while the other broker groups confirm', async () => {
+  const { a, b, atA } = await startTwo();
+  b.fixture.node.hold = true;
+  const deleted = atA.deleteTopic('orders').catch(String);
+  await settle();
+  await atA.putTopic({ ...orders, queues: 3 });
+  b.fixture.node.hold = false;
+  b.fixture.node.commit();
+  expect(await deleted).toContain('concurrent request');
+  expect([topicAt(a), topicAt(b)]).toMatchObject([{ queues: 3 }, orders]);
+});
+
+test.each(['limit', 'topic'])(
+  'a retention limit does not return when the deletion of the %s is forgotten',
+  async (deleted) => {
+    const { a, b, atA, exchange } = await startTwo();
+    const { retention, cluster } = a.fixture.service;
+    const none = { retentionMs: 0, retentionBytes: 0 };
+    await retention.limit('orders', { ...none, retentionBytes: 1 }, Infinity);
+    await exchange();
+    b.dropsTombstones = true;
+    if (deleted === 'limit') await retention.limit('orders', none, Infinity);
+    else await codeOf(atA.deleteTopic('orders'));
+    await cluster.merge([], cluster.table.clock);
+    await atA.putTopic(orders, { onDemand: true });
+    await exchange();
+    expect(limitsOf(cluster.table, 'orders')).toEqual(none);
+  },
+);

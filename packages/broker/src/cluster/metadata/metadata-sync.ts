@@ -26,6 +26,7 @@ import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
 import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
+import { ClusterDeletions } from '../../leader/metadata/cluster-deletions.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { type GroupFormat } from '../../leader/metadata/group-format.js';
 import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
@@ -102,6 +103,7 @@ export interface MetadataProbe {
 export class MetadataSync {
   readonly probe: MetadataProbe = { exchanges: 0, failures: 0, silent: 0 };
   readonly exchange: MetadataExchange;
+  readonly deletions: ClusterDeletions;
   readonly #options: MetadataSyncOptions;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #cancelTimer: CancelTimer = () => undefined;
@@ -116,6 +118,15 @@ export class MetadataSync {
   constructor(options: MetadataSyncOptions) {
     this.#options = options;
     this.exchange = new MetadataExchange(options);
+    this.deletions = new ClusterDeletions(options.metadata, {
+      exist: () => this.#knownOthers().length > 0,
+      send: async (records) => {
+        if ((await this.spread(records)).length === 0) return [];
+        // The routes of the last round may be outdated.
+        await this.#others();
+        return this.spread(records);
+      },
+    });
     options.metadata.watch(() => this.changed());
   }
 

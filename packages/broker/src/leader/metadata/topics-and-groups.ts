@@ -10,11 +10,13 @@ import {
   type TopicScope,
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
-import { retainsOffsets, type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { retainsOffsets } from '../../state/tables/metadata-table.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { newRecord } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
+import { initialLimits } from '../retention/topic-limits.js';
+import { type ClusterDeletions } from './cluster-deletions.js';
 import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
 import { toolOptionsKey } from './tool-options.js';
 import { TopicLimit } from './topic-limit.js';
@@ -41,8 +43,8 @@ export class TopicsAndGroups implements Metadata {
   readonly topicLimit: TopicLimit;
   /** Resolves when the NameServers' routes show the current topics. Never rejects. */
   routesUpdated = (): Promise<void> => Promise.resolve();
-  /** Sends committed records to the other broker groups that are reachable. */
-  spread = (_records: readonly MetadataRecord[]): Promise<unknown> => Promise.resolve();
+  /** null until the metadata sync is set up. */
+  deletions: ClusterDeletions | null = null;
   readonly #options: TopicsAndGroupsOptions;
   #refusal: () => MqError | null = () => null;
   /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
@@ -141,6 +143,9 @@ export class TopicsAndGroups implements Metadata {
     const { proposer, tables, placement } = this.#options;
     this.#requireWritable();
     const { here = false, onDemand = false } = scope;
+    const record = tables.metadata.row(`topic/${topic.name}`)?.record;
+    if (!onDemand && record?.value === null && this.deletions?.isNeeded === true)
+      await this.deletions.requireComplete(topic.name, record);
     if (!onDemand) this.#checkTypeChange(topic);
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
@@ -157,10 +162,13 @@ export class TopicsAndGroups implements Metadata {
       this.clusterTopic(topic.name),
       put.scope === 'here',
     );
-    const moves: Command[] =
-      move === null ? [] : [{ kind: 'merge-metadata', records: [move], forgotten: 0 }];
+    const records = [move, initialLimits(tables.metadata, topic.name)].filter(
+      (one) => one !== null,
+    );
+    const merges: Command[] =
+      records.length === 0 ? [] : [{ kind: 'merge-metadata', records, forgotten: 0 }];
     const [result] = await this.topicLimit.admit(topic.name, onDemand, () =>
-      proposer.propose([put, ...moves].map((command) => ({ command }))),
+      proposer.propose([put, ...merges].map((command) => ({ command }))),
     );
     if (isMqError(result)) throw result;
     // The send that creates a topic must not wait: later sends would overtake it.
@@ -171,7 +179,7 @@ export class TopicsAndGroups implements Metadata {
     this.#requireWritable();
     if (this.topic(name) === null && this.clusterTopic(name) === null)
       throw new MqError('TOPIC_NOT_FOUND', `topic ${name} does not exist`);
-    await this.#delete('topic', name, [{ kind: 'delete-topic', name }]);
+    await this.#delete('topic', name);
     await this.routesUpdated();
   }
 
@@ -187,10 +195,7 @@ export class TopicsAndGroups implements Metadata {
   async deleteGroup(name: string): Promise<void> {
     this.#requireWritable();
     if (this.group(name) === null && !this.hasRetainedOffsets(name)) throw groupGone(name);
-    await this.#delete('group', name, [
-      { kind: 'delete-group', name },
-      ...topicsOfGroup(name).map((topic): Command => ({ kind: 'delete-topic', name: topic })),
-    ]);
+    await this.#delete('group', name);
   }
 
   /**
@@ -205,7 +210,7 @@ export class TopicsAndGroups implements Metadata {
         'PRECONDITION_FAILED',
         `consumer group ${name} was not deleted: the offsets of ${RETAINED_GROUPS_MAX} deleted groups are retained already; delete it with its offsets (cleanOffset, or -r true)`,
       );
-    await this.#delete('group', name, [{ kind: 'delete-group', name, retainOffsets: true }]);
+    await this.#delete('group', name, true);
   }
 
   /** Whether this or another broker group may have offsets of a deleted consumer group. */
@@ -276,20 +281,17 @@ export class TopicsAndGroups implements Metadata {
   }
 
   /** Proposes a deletion, together with that of the options which RocketMQ's tools have set. */
-  async #delete(kind: 'topic' | 'group', name: string, commands: Command[]): Promise<void> {
+  async #delete(kind: 'topic' | 'group', name: string, retainOffsets = false): Promise<void> {
+    if (this.deletions?.isNeeded === true) return this.deletions.delete(kind, name, retainOffsets);
+    const topics = kind === 'topic' ? [name] : retainOffsets ? [] : topicsOfGroup(name);
+    const commands = topics.map((topic): Command => ({ kind: 'delete-topic', name: topic }));
+    if (kind === 'group') commands.unshift({ kind: 'delete-group', name, retainOffsets });
     const { tables, proposer } = this.#options;
     const key = toolOptionsKey(kind, name);
     const records = [newRecord(tables.metadata, key, null)];
     if (tables.metadata.value(key) !== null)
       commands.push({ kind: 'merge-metadata', records, forgotten: 0 });
     await proposer.propose(commands.map((command) => ({ command })));
-    // A broker group that reuses the name before it has these tombstones can choose a lower version.
-    // They would then delete the new topic or group there, with its messages.
-    const owned = kind === 'group' ? topicsOfGroup(name) : [];
-    const tombstones = [`${kind}/${name}`, key, ...owned.map((topic) => `topic/${topic}`)]
-      .flatMap((deleted) => tables.metadata.row(deleted)?.record ?? [])
-      .filter(({ value }) => value === null);
-    if (tombstones.length > 0) await this.spread(tombstones);
   }
 
   #requireWritable(): void {

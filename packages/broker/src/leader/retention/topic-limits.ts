@@ -1,6 +1,10 @@
 import { MqError } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
-import { isNewer, type MetadataTable } from '../../state/tables/metadata-table.js';
+import {
+  isNewer,
+  type MetadataRecord,
+  type MetadataTable,
+} from '../../state/tables/metadata-table.js';
 
 /** A topic's retention limits. 0 means that only the retention of the log applies. */
 export interface TopicLimits {
@@ -10,10 +14,11 @@ export interface TopicLimits {
 }
 
 /**
- * Encodes the value of the `retention/<topic>` metadata record; null if there are no limits.
+ * Encodes the value of the `retention/<topic>` metadata record. The absence of limits is a value
+ * too, because a tombstone can be discarded while another broker group still has the old limits.
  * @throws MqError BAD_REQUEST if a limit is not a non-negative integer
  */
-export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buffer | null {
+export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buffer {
   const writer = new BinaryWriter();
   for (const limit of [retentionMs, retentionBytes]) {
     if (!Number.isSafeInteger(limit) || limit < 0)
@@ -23,7 +28,7 @@ export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buff
       );
     writer.varint(limit);
   }
-  return retentionMs + retentionBytes === 0 ? null : writer.finish();
+  return writer.finish();
 }
 
 /** @throws MqError BAD_REQUEST if a limit exceeds the retention of the log */
@@ -42,4 +47,15 @@ export function limitsOf(table: MetadataTable, topic: string): TopicLimits {
   if (value === null || !isNewer(version, deletion)) return { retentionMs: 0, retentionBytes: 0 };
   const reader = new BinaryReader(value, 0, value.length, 'retention of a topic');
   return { retentionMs: reader.varint(), retentionBytes: reader.varint() };
+}
+
+/**
+ * The record for a new topic whose name may have had a tombstone that was discarded; otherwise null.
+ * It takes the place of that tombstone: it overrides older limits, and loses against later ones.
+ */
+export function initialLimits(table: MetadataTable, topic: string): MetadataRecord | null {
+  const { forgotten: counter, brokerGroup } = table;
+  if (counter === 0 || table.row(`topic/${topic}`) !== undefined) return null;
+  const value = encodeLimits({ retentionMs: 0, retentionBytes: 0 });
+  return { key: `retention/${topic}`, version: { counter, brokerGroup }, deletion: null, value };
 }

@@ -70,6 +70,13 @@ export function isSameVersion(a: MetadataVersion | null, b: MetadataVersion | nu
  */
 const RETAINS_OFFSETS = '/offsets';
 
+export function deletionVersion(
+  { counter, brokerGroup }: MetadataVersion,
+  retainOffsets: boolean,
+): MetadataVersion {
+  return { counter, brokerGroup: brokerGroup + (retainOffsets ? RETAINS_OFFSETS : '') };
+}
+
 export function retainsOffsets(deletion: MetadataVersion | null): boolean {
   return deletion?.brokerGroup.endsWith(RETAINS_OFFSETS) === true;
 }
@@ -236,8 +243,7 @@ export class MetadataTable implements Row {
     const before = this.row(key)?.record;
     if (!this.isOpen || before === undefined) return;
     if (before.value === null && (retainOffsets || !retainsOffsets(before.version))) return;
-    const { counter, brokerGroup } = this.#version(false);
-    const version = { counter, brokerGroup: brokerGroup + (retainOffsets ? RETAINS_OFFSETS : '') };
+    const version = deletionVersion(this.#version(false), retainOffsets);
     this.#set({ key, version, deletion: before.deletion, value: null }, pendingWork.NONE, index);
     this.#forgetOld();
   }

@@ -190,6 +190,7 @@ export class BrokerApplication implements Application {
     this.sync = sync;
     if (sync === null) return;
     this.messaging.metadata.holdBack(() => sync.refusal());
+    this.messaging.metadata.deletions = sync.deletions;
     this.messaging.watchGroups(() => sync.changed());
     state.setRouteWatch(() => sync.changed());
   }

@@ -52,6 +52,17 @@ export class MetadataOracle {
     commandsOf(entry).forEach((command, i) => {
       const key = command === null || isMqError(results[i]) ? null : changedKey(command);
       if (key !== null) keys.push(key);
+      if (command?.kind !== 'merge-metadata') return;
+      // With several broker groups, a deletion is a tombstone of the broker group that was asked.
+      for (const record of command.records) {
+        const isOwn = record.value === null && record.version.brokerGroup === brokerGroup;
+        if (
+          isOwn &&
+          /^(topic|group)\//.test(record.key) &&
+          table.row(record.key)?.index === entry.index
+        )
+          keys.push(record.key);
+      }
     });
     if (!table.isOpen) return;
     for (const key of keys.splice(0)) {
