@@ -74,3 +74,23 @@ test('a copy of a single broker takes its name only when the original has stoppe
   await copy.restart();
   await expectRoute(cluster, { 0: copy });
 });
+
+test('a new broker does not take the name of a running one that it cannot reach', async () => {
+  const cluster = await startCluster({ nameserver: true });
+  await cluster.node().restart({ advertisedPort: 1 });
+  const owner = cluster.remoting(cluster.node());
+  const nameserver = cluster.remoting(cluster.nameserver);
+  await cluster.eventually('the owner is registered', async () =>
+    (await nameserver.ok('GET_BROKER_CLUSTER_INFO')).body.includes(':1"'),
+  );
+  const second = await cluster.createBroker(0);
+  let outcome = '';
+  void second
+    .start()
+    .then(() => 'started', String)
+    .then((text) => (outcome = text));
+  // Each new topic makes the owner renew its registration.
+  for (let n = 0; outcome === ''; n++)
+    await owner.ok('UPDATE_AND_CREATE_TOPIC', { topic: `t${n}`, writeQueueNums: 1, perm: 6 });
+  expect(outcome).toMatch(CONFLICT);
+});

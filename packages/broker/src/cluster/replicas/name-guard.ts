@@ -1,12 +1,14 @@
 /*
  * Keeps a broker with other data from taking the name of a running broker group (ADR 0068).
  *
- * Invariants: a broker gives up its name only to a broker that it has exchanged claims with, because
- * a registration can outlast its process. The broker group that has run longer keeps the name. A
- * refusal is stored, so that an automatic restart does not take the name while its owner restarts.
+ * Invariants: a broker gives up its name only to a broker that responds or renews its registration,
+ * because a registration can outlast its process. The broker group that has run longer keeps the
+ * name. A refusal is stored, so that an automatic restart does not take the name while its owner
+ * restarts.
  */
 
 import { createHash, randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHostPort, MqError, nodeDisk, type Clock, type Logger } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
 import {
@@ -40,8 +42,15 @@ interface NameGuardOptions {
   readonly onRefused: (error: unknown) => void;
 }
 
+/** A broker of this name, as one NameServer lists it. */
+interface Registered extends Pick<Claim, 'address' | 'nodeId' | 'isLeader'> {
+  /** The time since it last renewed its registration. */
+  readonly ageMs: number;
+}
+
 const NO_DATA: DataClaim = { dataId: '', isFounder: false, isAlone: false, isLeader: false };
 const CALL_TIMEOUT_MS = 2_000;
+const POLL_MS = 500;
 const REPORT_MS = 600_000;
 
 /**
@@ -130,11 +139,44 @@ export class NameGuard {
   async #check(): Promise<void> {
     const { namesrvAddr, dataDir } = this.#options.settings;
     if (namesrvAddr.length === 0) return;
-    const registered = await Promise.all(namesrvAddr.map((one) => this.#registeredAt(one)));
-    const others = await this.#exchange(registered.flat());
-    const owner = others.find((other) => conflicts(other, this.#claim()));
-    const address = owner?.address ?? (await markedNameConflict(nodeDisk, dataDir, this.#name));
+    const address =
+      (await this.#findOwner()) ?? (await markedNameConflict(nodeDisk, dataDir, this.#name));
     if (address !== null) await this.#refuse(address);
+  }
+
+  /**
+   * The address of a running broker that conflicts with this one, or null. If a registered one does
+   * not respond, waits until its registration is renewed or expires.
+   */
+  async #findOwner(): Promise<string | null> {
+    const { settings, clock, logger } = this.#options;
+    let sinceMs = Infinity;
+    for (;;) {
+      const waitedMs = clock.monotonicMs() - sinceMs;
+      const registered = (
+        await Promise.all(settings.namesrvAddr.map((one) => this.#registeredAt(one)))
+      ).flat();
+      const others = await this.#exchange(registered.map(({ address }) => address));
+      const own = this.#claim();
+      const silent = registered.filter(
+        (one) =>
+          [own, ...others].every(({ address }) => address !== one.address) &&
+          conflicts({ ...own, ...NO_DATA, ...one }, own),
+      );
+      const owner =
+        others.find((other) => conflicts(other, own)) ??
+        silent.find(({ ageMs }) => ageMs < waitedMs);
+      if (owner !== undefined || silent.length === 0) return owner?.address ?? null;
+      if (sinceMs === Infinity) {
+        sinceMs = clock.monotonicMs();
+        logger.warn(
+          { address: silent[0]!.address },
+          'waiting for the registration of an unreachable broker with this name to expire',
+        );
+      }
+      // A timer of the clock would not keep a starting process alive.
+      await sleep(POLL_MS);
+    }
   }
 
   #compare(other: Claim): void {
@@ -183,7 +225,7 @@ export class NameGuard {
     return `${cluster}/${brokerGroup}` === this.#name && startId !== this.#startId;
   }
 
-  async #registeredAt(nameserver: string): Promise<string[]> {
+  async #registeredAt(nameserver: string): Promise<Registered[]> {
     const { secret, tls } = this.#options;
     const client = new NameserverClient({
       addresses: [nameserver],
@@ -195,7 +237,14 @@ export class NameGuard {
     client.close();
     return groups
       .filter(({ cluster, brokerGroup }) => `${cluster}/${brokerGroup}` === this.#name)
-      .flatMap(({ replicas }) => replicas.map(({ grpcAddress }) => grpcAddress));
+      .flatMap(({ replicas, leaderId }) =>
+        replicas.map(({ grpcAddress: address, nodeId, ageMs }) => ({
+          address,
+          nodeId,
+          ageMs,
+          isLeader: nodeId === leaderId,
+        })),
+      );
   }
 
   /** The claims of the other brokers of this name that respond at these addresses. */
