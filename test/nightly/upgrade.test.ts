@@ -1,8 +1,5 @@
-/*
- * Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. Finalization is
- * tested with a variant of this build that supports one more format version.
- */
-import { rmSync, writeFileSync } from 'node:fs';
+/* Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. */
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
@@ -28,26 +25,13 @@ const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NO
 const DELAY_MS = 10_000;
 const PAUSE_MS = 40;
 
-/** Runs this build, and raises the newest format version in each bundle as it is loaded. */
-const NEXT_LAUNCHER = `
-const { prototype } = require('node:module');
-const compile = prototype._compile;
-prototype._compile = function (code, ...rest) {
-  return compile.call(this, code.replace('FORMAT_VERSION_MAX = ', '$&1 + '), ...rest);
-};
-require((process.argv[1] = ${JSON.stringify(RAFTMQ)}));
-`;
-
 let old: string;
-let next: string;
 let cluster: Cluster;
 let isLoaded = true;
 let isConsuming = true;
 
 beforeAll(() => {
   old = launcherOf(baselineCheckout());
-  next = join(temporaryDirectory(), 'raftmq-next');
-  writeFileSync(next, NEXT_LAUNCHER);
 });
 beforeEach(async () => {
   isLoaded = isConsuming = true;
@@ -163,14 +147,12 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     }
   };
 
-  await roll(RAFTMQ);
-  await cluster.converged(group);
-  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'finalized' });
-  await roll(next, group.slice(0, 2));
+  await roll(RAFTMQ, group.slice(0, 2));
   await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
-  await roll(next, group.slice(2));
+  await roll(RAFTMQ, group.slice(2));
+  await cluster.converged(group);
   await roll(old);
-  await roll(next);
+  await roll(RAFTMQ);
   expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: 3 });
   expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 3, to: 4 });
 
@@ -181,7 +163,7 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     expect(await node.exited()).toBe(1);
     expect(node.output).toMatch(/^raftmq broker: \S+ has format version 4, .*newer version\n$/);
     expect(filesOf(node.dataDir)).toEqual(before);
-    await restart(node, next);
+    await restart(node, RAFTMQ);
     await node.ready();
   }
 
@@ -212,7 +194,7 @@ test('several broker groups are finalized together, also after an interruption',
   const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
   await restartAll([...a, ...b], old);
 
-  await restartAll(a, next);
+  await restartAll(a, RAFTMQ);
   await expectVersions('3333');
   await restartAll([cluster.nameserver], RAFTMQ);
   await cluster.ready();
@@ -222,8 +204,8 @@ test('several broker groups are finalized together, also after an interruption',
   expect(await admin.topics.describe('mixed')).toHaveLength(2);
   await b[0]!.stop('SIGTERM');
   expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b does not respond/);
-  await restartAll(b, next);
-  await restartAll(await createGroup('broker-c', 1), next);
+  await restartAll(b, RAFTMQ);
+  await restartAll(await createGroup('broker-c', 1), RAFTMQ);
   await expectVersions('33333');
 
   // This is the state after a command that was interrupted after the first broker group.
@@ -241,7 +223,7 @@ test('several broker groups are finalized together, also after an interruption',
   expect(status).toContain('broker-a cannot go back');
   expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
 
-  await restartAll([follower, ...(await createGroup('broker-d', 1))], next);
+  await restartAll([follower, ...(await createGroup('broker-d', 1))], RAFTMQ);
   await expectVersions('444444');
   await restart(b[0]!, old);
   expect(await b[0]!.exited()).toBe(1);
@@ -258,7 +240,7 @@ test('the old build starts from a backup that this build took before finalizing'
   await restartAll([original!], old);
   await run('topic create orders --queues 1', original!);
   await run('message send --topic orders --body before-upgrade', original!);
-  await restartAll([original!], next);
+  await restartAll([original!], RAFTMQ);
   await run('message send --topic orders --body after-upgrade', original!);
   await run(`backup --to ${backup}`, original!);
   const [generation] = /\d{8}T[\d.]+Z/.exec(await raftmq('backup', 'list', '--from', backup))!;
@@ -283,7 +265,7 @@ test('the old build starts from a backup that this build took before finalizing'
   await restart(tooNew!, old);
   expect(await tooNew!.exited()).toBe(1);
   expect(tooNew!.output).toContain('has format version 4');
-  await restartAll([tooNew!], next);
+  await restartAll([tooNew!], RAFTMQ);
 });
 
 test('the chaos checks pass while every restart switches a broker between the two builds', () => {
