@@ -15,13 +15,12 @@ export interface Check {
   readonly title: string;
   /** The cells to which the guarantee applies. Default: all. */
   readonly cells?: Selector;
-  readonly except?: Selector;
   run(fixture: Fixture): Steps;
 }
 
 export function checksOf(cell: Cell): Check[] {
   return CHECKS.filter(
-    ({ cells = {}, except }) => selects(cells, cell) && !(except && selects(except, cell)),
+    ({ cells = {} }) => selects(cells, cell),
   );
 }
 
@@ -274,7 +273,6 @@ export const CHECKS: readonly Check[] = [
   {
     guarantee: 'G14',
     title: 'a group that consumes from the last message keeps its start',
-    except: LITE_CONSUMERS,
     async *run(f) {
       const join = () => f.consumer('last', { consumeFrom: { kind: 'last' } });
       yield 'before';
