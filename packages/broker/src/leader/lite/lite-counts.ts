@@ -6,15 +6,14 @@ import { type GroupRow } from '../../state/tables/tables.js';
 
 /**
  * The consumer offsets in a lite topic, by group. It is read by the groups that subscribe to it or
- * to all lite topics, and by those that have received from it.
+ * to all lite topics, and by those that have an offset in it.
  * @param readers the groups that have read its parent
  */
 export function liteOffsets(lite: LiteTopicRow, readers: readonly GroupRow[]): Map<string, number> {
   const offsets = new Map(lite.subscribers.map(({ group }) => [group, 0]));
   for (const { config, deliveries } of readers) {
-    const { committedOffset, open } = deliveries.progress(lite.topic, lite.id);
-    if (config.liteWildcard === true || committedOffset + open > 0)
-      offsets.set(config.name, committedOffset);
+    if (config.liteWildcard === true || deliveries.hasOffset(lite.topic, lite.id))
+      offsets.set(config.name, deliveries.progress(lite.topic, lite.id).committedOffset);
   }
   return offsets;
 }

@@ -125,9 +125,9 @@ function* addLiteTopics(
     const offsets = [...subscribed, ...(readers.get(topic) ?? [])].flatMap((group) => {
       if (isMirrorGroup(group)) return [];
       const row = tables.groups.get(group);
-      const { committedOffset = 0, open = 0 } = row?.deliveries.progress(topic, id) ?? {};
+      const committedOffset = row?.deliveries.progress(topic, id).committedOffset ?? 0;
       const isSubscribed = subscribed.has(group) || row?.config.liteWildcard === true;
-      const own = isSubscribed || committedOffset + open > 0 ? [committedOffset] : [];
+      const own = isSubscribed || row?.deliveries.hasOffset(topic, id) === true ? [committedOffset] : [];
       if (row?.deliveries.readsQueues(topic) !== true)
         return withMembers.has(`${topic}/${group}`) ? own : [committedOffset];
       return [...own, row.deliveries.progress(topic, queueId).committedOffset];
