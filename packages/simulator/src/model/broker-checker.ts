@@ -36,6 +36,8 @@ interface CheckerOptions {
   readonly renewalMissed?: (group: string, message: LoggedMessage) => void;
   /** Retention deletes nothing, so a group must consume all messages again after a reset. */
   readonly keepsLog?: boolean;
+  /** Shared by the checkers of broker groups that have one administrator. */
+  readonly resetGroups?: Set<string> | undefined;
   /** Called when a write is acknowledged: the entry must be durable. */
   readonly stored: (index: number) => void;
 }
@@ -62,18 +64,21 @@ export class BrokerChecker {
   readonly sends = new SendHistory();
   readonly #options: CheckerOptions;
   /** Groups whose offsets were reset. */
-  readonly resetGroups = new Set<string>();
+  readonly resetGroups: Set<string>;
   /** By group, topic and queue. */
   readonly #offsetsRead = new Map<string, OffsetKnown>();
   receivedCount = 0;
   /** The part of `receivedCount` that remoting consumers pulled. */
   remotingReceivedCount = 0;
+  /** Times that a member began to select fewer messages than another member of its group. */
+  overlapCount = 0;
   ackedCount = 0;
   redeliveredCount = 0;
   deadLetteredCount = 0;
 
   constructor(options: CheckerOptions) {
     this.#options = options;
+    this.resetGroups = options.resetGroups ?? new Set();
     const wants = (group: string, message: LoggedMessage): boolean =>
       options.wants(group, message) && options.wasDeferred?.(group, message) !== true;
     this.oracle = new LogOracle({

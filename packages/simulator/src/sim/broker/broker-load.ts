@@ -16,7 +16,7 @@ import { Administrator } from './administrator.js';
 import { BrokerHost, type BrokerApplication, type Neighbors } from './broker-application.js';
 import { type BrokerScenario, type SimGroup } from './broker-scenario.js';
 import { BrokerChecker } from '../../model/broker-checker.js';
-import { wasDeferred } from './changing-subscriptions.js';
+import { countDeferrals, wasDeferred } from './changing-subscriptions.js';
 import { ClientNetwork, type BrokerNode } from './client-network.js';
 import { type ClientTools, type SimClient } from './clients.js';
 import { Consumer } from './consumer.js';
@@ -41,6 +41,8 @@ export function clientNetwork(
 /** What a broker group shares with the other broker groups of its cluster. */
 export interface ClusterShare extends Neighbors {
   readonly network: ClientNetwork;
+  /** See {@link BrokerChecker.resetGroups}. */
+  readonly resetGroups?: Set<string>;
   readonly administrator: (tools: ClientTools) => Administrator;
   /** Whether all broker groups have nothing left to consume. */
   readonly allConsumed: () => boolean;
@@ -91,6 +93,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
         const group = this.#groups.get(name);
         return group !== undefined && wasDeferred(this.watch.oracle, group, message);
       },
+      resetGroups: share?.resetGroups,
       keepsLog: scenario.cluster.compactEveryMs === Infinity,
       stored: (index) => {
         // A node that has applied the index holds the committed entry, not a replaced one.
@@ -112,6 +115,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
       reads: receivedCount,
       remotingAcked: sends.remotingAckedCount,
       remotingReads: remotingReceivedCount,
+ overlaps: this.watch.overlapCount,
+ deferrals: countDeferrals(this.watch.oracle, this.#scenario.groups),
     };
   }
 

@@ -9,6 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { type LogOracle } from '../../model/log-oracle.js';
 import { type LoggedMessage } from '../../model/logged-message.js';
+import { withReplicaChanges, type Scenario } from '../cluster/scenario.js';
 import { sqlFilter, type BrokerScenario, type SimGroup } from './broker-scenario.js';
 import { type ClientTools } from './clients.js';
 
@@ -50,12 +51,56 @@ export function withChangingSubscriptions(scenario: BrokerScenario, random: Prng
   };
 }
 
+/** Reduces a scenario to the groups that change their subscriptions, and to their topics. */
+export function withOnlyDeployments(scenario: BrokerScenario, isPair: boolean): BrokerScenario {
+  const { cluster, unitMs } = scenario;
+  const groups = scenario.groups.filter(({ steadyMember }) => steadyMember !== undefined);
+  return {
+    ...scenario,
+    cluster: {
+      ...(isPair ? asPair(cluster) : { ...cluster, nodeCount: 3 }),
+      safetyMs: unitMs * 20,
+ // Milder faults, so that the members get to change their filters.
+ faultEveryMs: Math.max(cluster.faultEveryMs, unitMs * 3),
+ faultLengthMaxMs: Math.min(cluster.faultLengthMaxMs, unitMs * 3),
+ newLeaderFaultProbability: Math.min(cluster.newLeaderFaultProbability, 0.3),
+      thinkMs: unitMs,
+    },
+    groups,
+    topics: scenario.topics.filter(({ name }) => groups.some(({ topic }) => topic === name)),
+    // Less load, so that a run with two broker groups stays short.
+    producers: 1,
+    messagesPerSendMax: 2,
+    clientTimeoutMs: Math.min(scenario.clientTimeoutMs, unitMs * 3),
+    delayMaxMs: unitMs,
+    digestEvery: 200,
+    remoting: { ...scenario.remoting!, producers: 1 },
+  };
+}
+
+function asPair(cluster: Scenario): Scenario {
+  return {
+    ...withReplicaChanges(cluster),
+    isPair: true,
+    nodeCount: 2,
+    driver: { ...cluster.driver, brokerRole: 'ASYNC_MASTER' },
+    livenessMs: cluster.livenessMs,
+  };
+}
+
+/** The number of deferred copies in the retry topics of these groups. */
+export function countDeferrals(oracle: LogOracle, groups: readonly SimGroup[]): number {
+  return groups
+    .flatMap(({ config }) => oracle.topics.get(retryTopic(config.name))?.queues.flat() ?? [])
+    .filter(({ properties }) => properties.has(propertyName.DEFERRED_AT)).length;
+}
+
 /**
  * The group with the next subscription of a member. It selects fewer tags only after the log has
  * the steady member's subscription, which is when the guarantee begins, and not after the faults.
  */
 export function nextSubscription(
-  { nodes, brokerGroup }: ClientTools,
+  { nodes, brokerGroup, watch }: ClientTools,
   group: SimGroup,
   member: string,
   random: Prng,
@@ -69,6 +114,7 @@ export function nextSubscription(
   // The members often agree, so that a failover can come before their first difference.
   if (!isRecorded || random.withProbability(0.3)) return group;
   if (isFinal) return { ...group, filter: sqlFilter(TAGS) };
+  watch.overlapCount++;
   const tags = [random.pick(TAGS)];
   return { ...group, tags, filter: random.pick([tagFilter, sqlFilter])(tags) };
 }

@@ -18,6 +18,7 @@ import { Nemesis } from './nemesis.js';
 import { SimNetwork } from '../network.js';
 import { SimNode } from './node.js';
 import { Operator } from './operator.js';
+import { PairOperator } from './pair-operator.js';
 import { type Mutation } from './mutations.js';
 import { damagesLogs, nodeIds, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
@@ -39,6 +40,7 @@ export class Cluster<A extends Application = Application> {
   readonly load: Load<A>;
   readonly nemesis: Nemesis;
   readonly operator: Operator | null;
+  readonly pairOperator: PairOperator | null;
   readonly committed = new CommittedHistory();
   readonly #lastingFault: LastingFault | null;
   readonly #invariants: readonly Invariant[];
@@ -93,7 +95,9 @@ export class Cluster<A extends Application = Application> {
     const lost = mayLose ? (index: number): void => this.#lostBehind(index) : null;
     this.#members = [...this.nodes];
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
-    this.operator = scenario.changesReplicas ? new Operator(this, random.fork('operator')) : null;
+    const { isPair = false, changesReplicas } = scenario;
+    this.pairOperator = isPair ? new PairOperator(this, random.fork('operator')) : null;
+    this.operator = changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
     const plan = scenario.lastingFault;
     this.#lastingFault =
       plan === undefined
@@ -153,6 +157,7 @@ export class Cluster<A extends Application = Application> {
     for (const node of this.nodes) node.boot();
     this.load.start(this.#members);
     this.operator?.start();
+    this.pairOperator?.start();
     this.nemesis.start();
     this.#lastingFault?.start();
     if (this.scenario.compactEveryMs !== Infinity) this.#compactNext();

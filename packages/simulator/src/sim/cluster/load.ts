@@ -11,6 +11,10 @@ export interface LoadCounts {
   /** The parts of `acked` and `reads` that used the remoting protocol. */
   readonly remotingAcked?: number;
   readonly remotingReads?: number;
+  /** Times that a member began to select fewer messages than another member of its group. */
+  readonly overlaps?: number;
+  /** Copies in retry topics that waited for another member. */
+  readonly deferrals?: number;
 }
 
 /** A workload: the clients of a cluster, and the checks of what they observe. */

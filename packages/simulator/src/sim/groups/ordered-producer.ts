@@ -24,7 +24,6 @@ interface Sent {
 }
 
 const TOPIC = 'fifo';
-const READER = 'ordered';
 const MESSAGE_GROUPS = 4;
 
 /**
@@ -38,6 +37,7 @@ export class OrderedProducer extends SimClient {
   readonly #sent = new Map<string, Sent[]>();
   /** Consecutive messages stored in different broker groups, until the earlier one is consumed. */
   readonly #crossings = new Set<readonly [Sent, Sent]>();
+  readonly #reader = this.tools.scenario.groups.find(({ topic }) => topic === TOPIC)!;
   #targets: readonly BrokerNode[] = [];
   #sequence = 0;
 
@@ -124,14 +124,14 @@ export class OrderedProducer extends SimClient {
    *   broker group, or null
    */
   overtaking(): string | null {
-    if (this.#members.some(({ watch }) => watch.resetGroups.has(READER))) return null;
+    if (this.#members.some(({ watch }) => watch.resetGroups.has(this.#reader.config.name))) return null;
     for (const crossing of this.#crossings) {
       const [earlier, later] = crossing;
       if (placesOf(earlier.id, earlier.owner).length === 0 || this.#isConsumed(earlier))
         this.#crossings.delete(crossing);
       else if (
         placesOf(later.id, later.owner).some((place) =>
-          later.owner.watch.oracle.wasGranted(READER, place),
+          later.owner.watch.oracle.wasGranted(this.#reader.config.name, place),
         )
       )
         return `${later.id} is delivered by ${later.owner.brokerGroup} while ${earlier.id} still waits in ${earlier.owner.brokerGroup}`;
@@ -141,7 +141,7 @@ export class OrderedProducer extends SimClient {
 
   #isConsumed({ id, owner }: Sent): boolean {
     return placesOf(id, owner).some(({ queueId, queueOffset }) =>
-      owner.watch.oracle.delivery(READER, TOPIC, queueId)?.isConsumed(queueOffset),
+      owner.watch.oracle.delivery(this.#reader.config.name, TOPIC, queueId)?.isConsumed(queueOffset),
     );
   }
 
@@ -149,7 +149,8 @@ export class OrderedProducer extends SimClient {
     const { nodes, watch } = owner;
     const { scenario, world } = this.tools;
     const id = `${this.name}.${this.#sequence++}`;
-    const message = { ...newMessage(id, world), messageGroup };
+    const { tags } = this.#reader;
+    const message = { ...newMessage(id, world), messageGroup, ...(tags && { tag: this.random.pick(tags), body: Buffer.from(id) }) };
     this.#targets = nodes;
     for (let attempt = 0; attempt <= scenario.resendMax; attempt++) {
       const before = watch.sends.attempt(TOPIC, [id]);

@@ -72,10 +72,12 @@ export class TwoGroups {
     });
     const faultRandom = draw.fork('strikes');
     const faultProbability = cluster.leaderStays ? 0 : faultRandom.pick([0, 0.1, 0.4]);
+    const resetGroups = new Set<string>();
     this.groups = ['sim', 'sim-b'].map((brokerGroup, i) => {
       const share: ClusterShare = {
         brokerGroup,
         network,
+        resetGroups,
         sync: (application, context) => {
           mutateMoves(mutation, application.messaging);
           return this.#links.sync(brokerGroup, application, context);
@@ -145,8 +147,6 @@ export class TwoGroups {
         (this.#decommissioner!.ended && this.groups.every(({ load }) => load.decided)),
     );
     if (!this.#decommissioner!.ended) this.#world.violate('move-ends', this.#decommissioner!.state);
-    const moved = this.groups.flatMap(({ load }) => [...load.watch.resetGroups]);
-    for (const { load } of this.groups) for (const name of moved) load.watch.resetGroups.add(name);
     for (const { cluster } of this.groups) await cluster.converge();
     await this.#agree();
   }

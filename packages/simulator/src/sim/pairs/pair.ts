@@ -50,6 +50,7 @@ export class Pair {
   readonly committed = new CommittedHistory();
   /** Counts promotions and other membership changes. */
   readonly operator = { changes: 0 };
+  readonly pairOperator = { promotions: 0 };
   readonly load = { counts: { acked: 0, reads: 0 } };
   readonly losses = 0;
   readonly installs = 0;
@@ -241,6 +242,7 @@ export class Pair {
     if (slave.driver!.promote() !== null) return;
     this.#world.note(slave.id, 'promoted');
     this.operator.changes++;
+    this.pairOperator.promotions++;
     this.#promoting = slave;
   }
 

@@ -9,7 +9,7 @@ import { createPrng, errorText, type Prng } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
-import { withChangingSubscriptions } from '../broker/changing-subscriptions.js';
+import { withChangingSubscriptions, withOnlyDeployments } from '../broker/changing-subscriptions.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -30,9 +30,10 @@ import { type Violation, World } from '../world.js';
  * instead runs the broker with remoting consumers that read from followers. `disks`: storage faults
  * in every seed, under the `raft`, `broker` and `pairs` workloads. `subscriptions`: the broker with
  * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
+ * `deployments`: only such members, on a pair, on two broker groups, or on two pairs.
  */
 export type WorkloadName =
-  'raft' | 'broker' | 'groups' | 'replicas' | 'pairs' | 'disks' | 'subscriptions';
+  'raft' | 'broker' | 'groups' | 'replicas' | 'pairs' | 'disks' | 'subscriptions' | 'deployments';
 
 export interface RunOptions {
   readonly seed: number;
@@ -69,6 +70,10 @@ export interface RunResult {
   /** Messages that remoting producers had acknowledged, and that remoting consumers pulled. */
   readonly remotingSends: number;
   readonly remotingDeliveries: number;
+  /** See {@link LoadCounts}. */
+  readonly overlaps: number;
+  readonly deferrals: number;
+  readonly promotions: number;
 }
 
 /** The two phases of a run: with faults (safety), then without faults (liveness). */
@@ -83,6 +88,7 @@ type Reported = Pick<
   'scenario' | 'nemesis' | 'committed' | 'losses' | 'installs' | 'table'
 > & {
   readonly operator: { readonly changes: number } | null;
+  readonly pairOperator?: { readonly promotions: number } | null;
   readonly load: { readonly counts: LoadCounts };
 };
 
@@ -108,6 +114,7 @@ const runners: Readonly<
   broker: runBroker,
   subscriptions: runBroker,
   groups: runGroups,
+  deployments: (options, world) => (options.seed % 2 === 0 ? runBroker : runGroups)(options, world),
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
   pairs: (options, world) => (options.seed % 4 === 3 ? runBroker : runPair)(options, world),
   disks: (options, world) => {
@@ -126,9 +133,11 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
   const changes = random.fork('changing subscriptions');
   const mayChange = workload === 'broker' && remoting === undefined;
-  if (workload === 'subscriptions' || (mayChange && changes.withProbability(0.2))) {
+  const isDeployment = workload === 'deployments';
+  if (isDeployment || workload === 'subscriptions' || (mayChange && changes.withProbability(0.2))) {
     const withClients = changes.withProbability(0.25) ? withFollowerReads : withRemoting;
-    return withChangingSubscriptions(withClients(scenario, changes), changes);
+    const changing = withChangingSubscriptions(withClients(scenario, changes), changes);
+ return isDeployment ? withOnlyDeployments(changing, seed % 4 !== 1) : changing;
   }
   const hasRemoting =
     workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
@@ -193,7 +202,7 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
 
 function runGroups(options: RunOptions, world: World): Promise<RunResult> {
   const random = createPrng(options.seed);
-  const scenario = drawBrokerScenario(options.seed, random.fork('broker scenario'));
+  const scenario = brokerScenario(options, random);
   const both = new TwoGroups(world, scenario, random, options.mutation ?? null);
   return run(
     options,
@@ -236,6 +245,9 @@ async function run(
     remoting,
     remotingSends: sum(({ load }) => load.counts.remotingAcked ?? 0),
     remotingDeliveries: sum(({ load }) => load.counts.remotingReads ?? 0),
+overlaps: sum(({ load }) => load.counts.overlaps ?? 0),
+deferrals: sum(({ load }) => load.counts.deferrals ?? 0),
+promotions: sum(({ pairOperator }) => pairOperator?.promotions ?? 0),
   };
 }
 

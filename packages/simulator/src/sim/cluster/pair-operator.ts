@@ -1,0 +1,91 @@
+import { type Prng } from '@raftmq/base';
+import { type Nemesis } from './nemesis.js';
+import { type CommittedHistory } from './invariants.js';
+import { type SimNode } from './node.js';
+import { type Scenario } from './scenario.js';
+import { type World } from '../world.js';
+
+interface OperatedPair {
+  readonly world: World;
+  readonly scenario: Scenario;
+  readonly nodes: readonly SimNode[];
+  readonly nemesis: Nemesis;
+  readonly committed: CommittedHistory;
+}
+
+/**
+ * Attaches the slave of a pair, and then repeatedly fails the master, promotes the slave, and
+ * rebuilds the old master as the new slave. The reference models of the broker follow one history,
+ * so the master fails only when the slave has every entry that was applied.
+ */
+export class PairOperator {
+  promotions = 0;
+  readonly #pair: OperatedPair;
+  readonly #random: Prng;
+  readonly #unitMs: number;
+  /** The failed master, until its slave is writable. */
+  #failed: SimNode | null = null;
+  #failsAtMs = 0;
+
+  constructor(pair: OperatedPair, random: Prng) {
+    this.#pair = pair;
+    this.#random = random;
+    this.#unitMs = pair.scenario.core.minElectionTimeoutMs!;
+  }
+
+  start(): void {
+    this.#planFailure();
+    this.#repeat();
+  }
+
+  #planFailure(): void {
+    this.#failsAtMs = this.#pair.world.nowMs + this.#unitMs * this.#random.integer(4, 12);
+  }
+
+  #repeat(): void {
+    this.#pair.world.schedule((this.#random.next() * this.#unitMs) / 2, null, 'operator', () => {
+      this.#repeat();
+      const { nodes } = this.#pair;
+      const master = this.#failed ?? nodes.find(({ role }) => role.writable);
+      const slave = nodes.find((node) => node !== master)!;
+      if (this.#failed !== null) this.#promote(slave, this.#failed);
+      else if (master !== undefined && this.#responds(master)) this.#operate(master, slave);
+    });
+  }
+
+  #responds({ serving, simProcess }: SimNode): boolean {
+    return serving && simProcess!.pausedUntilMs <= this.#pair.world.nowMs;
+  }
+
+  #operate(master: SimNode, slave: SimNode): void {
+    const { world, nemesis, committed } = this.#pair;
+    const { slaveId, slaveMode } = master.driver!.status();
+    if (slaveId === null) {
+      const change = { kind: 'attach', id: slave.id, address: 'slave', mode: slaveMode! } as const;
+      return void master.driver!.changeMembers(change, new Map());
+    }
+    if (!nemesis.running || world.nowMs < this.#failsAtMs) return;
+    if (!slave.takesPart || slave.driver?.status().slaveId !== slave.id) return;
+    // A master whose disk hangs commits nothing, so its slave catches up.
+    if (slave.durableIndex < committed.lastIndex)
+      return master.disk.stallUntil(world.nowMs + this.#unitMs / 4);
+    this.#failed = master;
+    master.nodeConfig.isEmpty = true;
+    master.powerLoss();
+  }
+
+  #promote(slave: SimNode, failed: SimNode): void {
+    if (!slave.role.writable) {
+      if (this.#responds(slave)) slave.driver!.promote();
+      return;
+    }
+    this.#pair.world.note(slave.id, 'promoted');
+    this.promotions++;
+    this.#failed = null;
+    this.#planFailure();
+    failed.restore(new Map());
+    failed.nodeConfig.join = true;
+    failed.nodeConfig.isEmpty = false;
+    failed.boot();
+  }
+}
