@@ -11,7 +11,7 @@ import {
 import { ListenerLedger } from './listener-ledger.js';
 import { LogOracle } from './log-oracle.js';
 import { type LoggedMessage } from './logged-message.js';
-import { queueKey, SendHistory } from './send-history.js';
+import { SendHistory } from './send-history.js';
 
 /** A delivery as its consumer got it. */
 export interface SeenDelivery {
@@ -97,6 +97,15 @@ export class BrokerChecker {
     this.listeners = new ListenerLedger(this.oracle, { ...options, wants });
   }
 
+  /** A promotion has lost the end of the log. See {@link LogOracle.rewind}. */
+  rewind(kept: Parameters<LogOracle['rewind']>[0]): void {
+    const { oracle, sends } = this;
+    oracle.rewind(kept);
+    const isLost = (id: string): boolean => oracle.places(id).length + oracle.timers.of(id).length === 0;
+    sends.lost([...sends.messageIds].filter(isLost));
+    this.listeners.forgetResets();
+  }
+
   /** Checks a send response. `before` holds the offsets acknowledged when the call started. */
   sent(
     topic: string,
@@ -121,7 +130,7 @@ export class BrokerChecker {
       this.#options.stored(logged.index);
       return logged;
     });
-    const acked = before.get(queueKey(first!)) ?? -1;
+    const acked = before.get(this.sends.queueKey(first!)) ?? -1;
     if (this.sends.known(messageIds[0]!)!.attempts === 1 && firstQueueOffset <= acked) {
       this.#violate(
         'offset-continuity',

@@ -73,11 +73,16 @@ export class ListenerLedger {
     this.#rewound.get(group)?.clear();
   }
 
+  /** The log has lost its end, which may have had offset resets. */
+  forgetResets(): void {
+    for (const messages of this.#rewound.values()) messages.clear();
+  }
+
   /** An orderly listener starts: all earlier messages of the queue and message group are finished. */
   checkOrder(group: string, message: LoggedMessage): void {
     const { topic, topicEpoch, queueId, queueOffset } = message;
     const model = this.#oracle.topics.get(topic);
-    if (model?.epoch !== topicEpoch) return;
+    if (model?.epoch !== topicEpoch || this.#isLost(message)) return;
     const waits = (other: LoggedMessage): boolean =>
       this.#options.wants(group, other) && !this.#isFinished(group, other);
     const earlier = model.queues[queueId]!.slice(0, queueOffset).find(waits);
@@ -93,13 +98,14 @@ export class ListenerLedger {
   /** Checks a successful send-back: the log has a retry or, after the last retry, a dead letter. */
   checkSentBack(group: string, failed: LoggedMessage, retries: number, isLast: boolean): void {
     const topic = isLast ? deadLetterTopic(group) : retryTopic(group);
+    const afterIndex = this.#isLost(failed) ? 0 : failed.index;
     const copies = [
       ...this.#oracle.timers.of(failed.messageId),
       ...this.#oracle.places(failed.messageId),
     ];
     if (
       copies.some(
-        (copy) => copy.topic === topic && copy.retries === retries && copy.index > failed.index,
+        (copy) => copy.topic === topic && copy.retries === retries && copy.index > afterIndex,
       )
     )
       return;
@@ -107,6 +113,10 @@ export class ListenerLedger {
       'retry-ends',
       `${group} sent ${failed.messageId} back for retry ${retries}, but ${topic} has no such copy`,
     );
+  }
+
+  #isLost(message: LoggedMessage): boolean {
+    return !this.#oracle.places(message.messageId).includes(message);
   }
 
   #isFinished(group: string, message: LoggedMessage): boolean {

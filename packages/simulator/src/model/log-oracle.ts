@@ -74,10 +74,10 @@ export class LogOracle {
     readonly name: string;
     readonly index: number;
   }[] = [];
-  readonly timers: TimerLedger;
-  readonly transactions: TransactionLedger;
-  readonly lites: LiteLedger;
-  readonly #options: OracleOptions;
+  timers: TimerLedger;
+  transactions: TransactionLedger;
+  lites: LiteLedger;
+  #options: OracleOptions;
   /** Messages of the entry that is being read, so far. */
   #inEntry: LoggedMessage[] = [];
   /** Every place of a message id, in the order of the log. */
@@ -88,6 +88,8 @@ export class LogOracle {
   readonly #consumed = new Map<string, number>();
   /** By group, topic and queue: the index of the last reset. */
   readonly #resetIndexes = new Map<string, number>();
+  /** During {@link rewind}: the known messages by position, which other checkers refer to. */
+  readonly #replayed = new Map<number, LoggedMessage>();
   #lastIndex = 0;
 
   constructor(options: OracleOptions) {
@@ -95,6 +97,23 @@ export class LogOracle {
     this.timers = new TimerLedger(options.violate);
     this.transactions = new TransactionLedger(options.violate);
     this.lites = new LiteLedger(options.violate);
+  }
+
+  /** Forgets the end of the log. `kept` has the arguments of {@link entry} for the rest. */
+  rewind(kept: readonly Parameters<LogOracle['entry']>[]): void {
+    const options = this.#options;
+    const { violate, wants } = options;
+    for (const one of [...this.#places.values()].flat()) this.#replayed.set(one.position, one);
+    for (const map of [this.topics, this.groups, this.#places]) map.clear();
+    for (const map of [this.#grants, this.#consumed, this.#resetIndexes]) map.clear();
+    this.deletions.length = this.#lastIndex = 0;
+    this.timers = new TimerLedger(violate);
+    this.transactions = new TransactionLedger(violate);
+    this.lites = new LiteLedger(violate);
+    this.#options = { violate, wants };
+    for (const one of kept) this.entry(...one);
+    this.#options = options;
+    this.#replayed.clear();
   }
 
   /** All copies of a message in log order, including those in deleted topics. */
@@ -216,7 +235,7 @@ export class LogOracle {
           `${message.topic}/${message.queueId} (applied: ${String(result)}), which ends at ${queue.length}`,
       );
     }
-    const logged: LoggedMessage = {
+    const logged: LoggedMessage = this.#replayed.get(message.physicalOffset) ?? {
       messageId: message.messageId,
       topic: message.topic,
       queueId: message.queueId,

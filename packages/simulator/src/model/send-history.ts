@@ -1,10 +1,5 @@
 import { type LoggedMessage } from './logged-message.js';
 
-/** Identifies a queue. The queues of a recreated topic get different keys. */
-export function queueKey({ topic, topicEpoch, queueId }: LoggedMessage): string {
-  return `${topic}/${topicEpoch}/${queueId}`;
-}
-
 type Protocol = 'grpc' | 'remoting';
 
 /** A message that a producer wants stored. */
@@ -23,12 +18,24 @@ export class SendHistory {
   readonly #messages = new Map<string, SentMessage>();
   /** Largest acknowledged offset, by queue; see {@link queueKey}. */
   readonly #ackedOffsets = new Map<string, number>();
+  #losses = 0;
   ackedCount = 0;
   /** The part of `ackedCount` that remoting producers sent. */
   remotingAckedCount = 0;
 
   get messageIds(): Iterable<string> {
     return this.#messages.keys();
+  }
+
+  /** Identifies a queue. The key changes when the topic is recreated or the log loses its end. */
+  queueKey({ topic, topicEpoch, queueId }: LoggedMessage): string {
+    return `${topic}/${topicEpoch}/${queueId}/${this.#losses}`;
+  }
+
+  /** The log has lost its end, and with it the only copies of these messages. */
+  lost(messageIds: readonly string[]): void {
+    this.#losses++;
+    for (const id of messageIds) this.#messages.get(id)!.acked = false;
   }
 
   known(messageId: string): SentMessage | undefined {
@@ -56,7 +63,7 @@ export class SendHistory {
   /** Records an acknowledged send. */
   acked(first: LoggedMessage, messageIds: readonly string[]): void {
     this.ackedTimed(messageIds);
-    const key = queueKey(first);
+    const key = this.queueKey(first);
     const firstOffset = first.queueOffset;
     const lastOffset = firstOffset + messageIds.length - 1;
     this.#ackedOffsets.set(key, Math.max(lastOffset, this.#ackedOffsets.get(key) ?? -1));

@@ -61,6 +61,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
   readonly #share: ClusterShare | null;
   readonly #hosts = new Map<number, BrokerHost>();
   readonly #groups: ReadonlyMap<string, SimGroup>;
+  /** The committed entries, if a promotion may lose some. */
+  readonly #entries: [Entry, readonly unknown[]][] = [];
   #nodes: readonly BrokerNode[] = [];
   #administrator: Administrator | null = null;
   #producers: readonly Producer[] = [];
@@ -223,11 +225,13 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   committed(entry: Entry, results: readonly unknown[]): void {
+    if (this.#scenario.cluster.pair === 'lossy') this.#entries.push([{ ...entry, frame: Buffer.from(entry.frame) }, results]);
     this.watch.oracle.entry(entry, results);
     this.#share?.committed(entry, results, this.#nodes);
   }
 
-  lostBehind(): void {
+  lostBehind(index: number): void {
+ if (this.#scenario.cluster.pair === 'lossy') { this.#entries.length = index; return this.watch.rewind(this.#entries); }
     this.#world.violate(
       'acked-message-lost',
       'a majority lost entries although only a minority lost power',

@@ -52,13 +52,13 @@ export function withChangingSubscriptions(scenario: BrokerScenario, random: Prng
 }
 
 /** Reduces a scenario to the groups that change their subscriptions, and to their topics. */
-export function withOnlyDeployments(scenario: BrokerScenario, isPair: boolean): BrokerScenario {
+export function withOnlyDeployments(scenario: BrokerScenario, pair: Scenario['pair']): BrokerScenario {
   const { cluster, unitMs } = scenario;
   const groups = scenario.groups.filter(({ steadyMember }) => steadyMember !== undefined);
   return {
     ...scenario,
     cluster: {
-      ...(isPair ? asPair(cluster) : { ...cluster, nodeCount: 3 }),
+      ...(pair ? asPair(cluster, pair) : { ...cluster, nodeCount: 3 }),
       safetyMs: unitMs * 20,
  // Milder faults, so that the members get to change their filters.
  faultEveryMs: Math.max(cluster.faultEveryMs, unitMs * 3),
@@ -78,10 +78,12 @@ export function withOnlyDeployments(scenario: BrokerScenario, isPair: boolean): 
   };
 }
 
-function asPair(cluster: Scenario): Scenario {
+function asPair(cluster: Scenario, pair: NonNullable<Scenario['pair']>): Scenario {
   return {
     ...withReplicaChanges(cluster),
-    isPair: true,
+    pair,
+ // The simulated retention relies on acknowledgments, which a promotion could lose.
+ ...(pair === 'lossy' && { compactEveryMs: Infinity }),
     nodeCount: 2,
     driver: { ...cluster.driver, brokerRole: 'ASYNC_MASTER' },
     livenessMs: cluster.livenessMs,

@@ -83,6 +83,7 @@ export class RemotingListener {
       const fields = {
         group,
         offset: stored.physicalOffset,
+        originMsgId: stored.messageId,
         delayLevel: 0,
         maxReconsumeTimes: retriesMax,
       };

@@ -92,12 +92,12 @@ export class Cluster<A extends Application = Application> {
     );
     const { flushDiskType, logUnverified } = scenario;
     const mayLose = flushDiskType === 'ASYNC_FLUSH' && logUnverified === 'any';
-    const lost = mayLose ? (index: number): void => this.#lostBehind(index) : null;
+    const lost = mayLose ? (index: number): void => this.lostBehind(index) : null;
     this.#members = [...this.nodes];
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
-    const { isPair = false, changesReplicas } = scenario;
-    this.pairOperator = isPair ? new PairOperator(this, random.fork('operator')) : null;
-    this.operator = changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
+    const isPair = scenario.pair !== undefined;
+    this.pairOperator = isPair ? new PairOperator(this, network, random.fork('operator')) : null;
+    this.operator = scenario.changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
     const plan = scenario.lastingFault;
     this.#lastingFault =
       plan === undefined
@@ -354,7 +354,8 @@ export class Cluster<A extends Application = Application> {
     return (others.length + 1) * 2 < nodeCount;
   }
 
-  #lostBehind(index: number): void {
+  /** Called after the committed history was truncated behind `index`. */
+  lostBehind(index: number): void {
     this.#losses++;
     // Indexes will be reused.
     this.#ackedIndex = 0;

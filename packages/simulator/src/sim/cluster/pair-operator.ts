@@ -3,6 +3,7 @@ import { type Nemesis } from './nemesis.js';
 import { type CommittedHistory } from './invariants.js';
 import { type SimNode } from './node.js';
 import { type Scenario } from './scenario.js';
+import { type SimNetwork } from '../network.js';
 import { type World } from '../world.js';
 
 interface OperatedPair {
@@ -11,24 +12,27 @@ interface OperatedPair {
   readonly nodes: readonly SimNode[];
   readonly nemesis: Nemesis;
   readonly committed: CommittedHistory;
+  lostBehind(index: number): void;
 }
 
 /**
  * Attaches the slave of a pair, and then repeatedly fails the master, promotes the slave, and
- * rebuilds the old master as the new slave. The reference models of the broker follow one history,
- * so the master fails only when the slave has every entry that was applied.
+ * rebuilds the old master as the new slave. In a lossy pair, replication stops some time before
+ * the failure. Otherwise, the master fails only when the slave has every entry that was applied.
  */
 export class PairOperator {
   promotions = 0;
   readonly #pair: OperatedPair;
+  readonly #network: SimNetwork;
   readonly #random: Prng;
   readonly #unitMs: number;
   /** The failed master, until its slave is writable. */
   #failed: SimNode | null = null;
   #failsAtMs = 0;
 
-  constructor(pair: OperatedPair, random: Prng) {
+  constructor(pair: OperatedPair, network: SimNetwork, random: Prng) {
     this.#pair = pair;
+    this.#network = network;
     this.#random = random;
     this.#unitMs = pair.scenario.core.minElectionTimeoutMs!;
   }
@@ -58,7 +62,7 @@ export class PairOperator {
   }
 
   #operate(master: SimNode, slave: SimNode): void {
-    const { world, nemesis, committed } = this.#pair;
+    const { world, scenario, nemesis, committed } = this.#pair;
     const { slaveId, slaveMode } = master.driver!.status();
     if (slaveId === null) {
       const change = { kind: 'attach', id: slave.id, address: 'slave', mode: slaveMode! } as const;
@@ -66,9 +70,12 @@ export class PairOperator {
     }
     if (!nemesis.running || world.nowMs < this.#failsAtMs) return;
     if (!slave.takesPart || slave.driver?.status().slaveId !== slave.id) return;
-    // A master whose disk hangs commits nothing, so its slave catches up.
-    if (slave.durableIndex < committed.lastIndex)
+    if (scenario.pair === 'lossy') {
+      if (this.#random.withProbability(0.85)) return this.#network.setMode(master.id, slave.id, 'drop');
+    } else if (slave.durableIndex < committed.lastIndex) {
+      // A master whose disk hangs commits nothing, so its slave catches up.
       return master.disk.stallUntil(world.nowMs + this.#unitMs / 4);
+    }
     this.#failed = master;
     master.nodeConfig.isEmpty = true;
     master.powerLoss();
@@ -76,13 +83,21 @@ export class PairOperator {
 
   #promote(slave: SimNode, failed: SimNode): void {
     if (!slave.role.writable) {
-      if (this.#responds(slave)) slave.driver!.promote();
-      return;
+      if (!this.#responds(slave) || slave.driver!.promote(true) !== null) return;
+      const { world, committed } = this.#pair;
+      const heldIndex = committed.heldBy(slave.chain);
+      if (heldIndex < committed.lastIndex) {
+        world.note(slave.id, `entries ${heldIndex + 1}..${committed.lastIndex} are lost`);
+        committed.loseBehind(heldIndex);
+        this.#pair.lostBehind(heldIndex);
+      }
+      return void slave.driver!.promote();
     }
     this.#pair.world.note(slave.id, 'promoted');
     this.promotions++;
     this.#failed = null;
     this.#planFailure();
+    this.#network.setMode(failed.id, slave.id, 'open');
     failed.restore(new Map());
     failed.nodeConfig.join = true;
     failed.nodeConfig.isEmpty = false;

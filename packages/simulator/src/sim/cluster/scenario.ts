@@ -75,8 +75,8 @@ export interface Scenario {
   readonly firstNodeId: number;
   /** The group starts with its first node, and an operator adds and removes the others. */
   readonly changesReplicas: boolean;
-  /** The replicas are a master and its slave, and the only changes are promotions. */
-  readonly isPair?: true;
+  /** Set if the replicas are a master and its slave: whether promotions lose applied entries. */
+  readonly pair?: 'lossless' | 'lossy';
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
   readonly driver: Partial<RaftDriverConfig>;

@@ -128,6 +128,9 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
   return workload === 'replicas' ? withReplicaChanges(scenario) : scenario;
 }
 
+/** By seed, in the `deployments` workload. The odd seeds have two broker groups. */
+const PAIRS = ['lossy', undefined, 'lossy', 'lossless'] as const;
+
 function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng): BrokerScenario {
   const scenario = drawBrokerScenario(seed, random.fork('broker scenario'));
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
@@ -137,7 +140,7 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   if (isDeployment || workload === 'subscriptions' || (mayChange && changes.withProbability(0.2))) {
     const withClients = changes.withProbability(0.25) ? withFollowerReads : withRemoting;
     const changing = withChangingSubscriptions(withClients(scenario, changes), changes);
- return isDeployment ? withOnlyDeployments(changing, seed % 4 !== 1) : changing;
+ return isDeployment ? withOnlyDeployments(changing, PAIRS[seed % 4]) : changing;
   }
   const hasRemoting =
     workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
