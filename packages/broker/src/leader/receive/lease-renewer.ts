@@ -41,7 +41,8 @@ export interface LeaseRenewerOptions {
  * A committed lease does not prove that the client has the messages, because the leader may fail
  * before it responds. The leader that responded therefore renews the lease early, in the first scan
  * at least 5 s later, which confirms the delivery in the log. An acknowledgment from the same lease
- * also confirms it. A later leader renews an unconfirmed lease only for `renewUnseenMs`.
+ * also confirms it. A later leader renews an unconfirmed lease only for `renewUnseenMs`. That
+ * also applies to a lease from before a divergence, whose acknowledgment may have been lost.
  *
  * Responses lost on a dead connection are not handled here: the code that monitors the response
  * returns its messages, which ends the lease.
@@ -149,6 +150,7 @@ export class LeaseRenewer {
     this.#responded = new Set();
     const departures = this.#departures;
     this.#departures = new Map();
+    const divergedLeaseId = tables.divergences.list.at(-1)?.lastLeaseId ?? 0;
     let scanned = 0;
     for (const row of tables.deliveries()) {
       if (++scanned % ITEMS_PER_STEP === 0) yield;
@@ -163,7 +165,7 @@ export class LeaseRenewer {
         const fresh =
           !lease.known && (responded.has(lease.leaseId) || this.#responded.has(lease.leaseId));
         if (fresh) this.#responded.add(lease.leaseId);
-        const has = fresh || lease.known;
+        const has = (fresh || lease.known) && lease.leaseId > divergedLeaseId;
         const totalMs = has ? consumeLimits.renewTotalMsMax : unseenMs;
         const confirm = fresh && nowWallMs - lease.grantedAtMs >= consumeLimits.renewScanMs;
         const forMs = confirm
