@@ -53,7 +53,9 @@ export function withChangingSubscriptions(scenario: BrokerScenario, random: Prng
 
 /** Reduces a scenario to the groups that change their subscriptions, and to their topics. */
 export function withOnlyDeployments(scenario: BrokerScenario, pair: Scenario['pair']): BrokerScenario {
-  const { cluster, unitMs } = scenario;
+  const { cluster, unitMs, setup } = scenario;
+ // A lease whose acknowledgment was lost must end within the run.
+ const renewal = pair === 'lossy' && { renewUnseenMs: unitMs * 10 };
   const groups = scenario.groups.filter(({ steadyMember }) => steadyMember !== undefined);
   return {
     ...scenario,
@@ -66,6 +68,7 @@ export function withOnlyDeployments(scenario: BrokerScenario, pair: Scenario['pa
  newLeaderFaultProbability: Math.min(cluster.newLeaderFaultProbability, 0.3),
       thinkMs: unitMs,
     },
+    setup: { ...setup, messaging: { ...setup.messaging, ...renewal } },
     groups,
     topics: scenario.topics.filter(({ name }) => groups.some(({ topic }) => topic === name)),
     // Less load, so that a run with two broker groups stays short.

@@ -146,7 +146,8 @@ export class Consumer extends SimClient {
     const ownInvisibleMs = this.#wellBehaved
       ? scenario.unitMs * 5
       : Math.max(1, Math.round(this.random.next() * scenario.invisibleMaxMs));
-    const invisibleMs = this.#push ? consumeLimits.autoRenewInvisibleMs : ownInvisibleMs;
+    const pushInvisibleMs = Math.min(consumeLimits.autoRenewInvisibleMs, scenario.setup.messaging.renewUnseenMs);
+ const invisibleMs = this.#push ? pushInvisibleMs : ownInvisibleMs;
     const outcome = await this.call({
       label: `receive ${this.name} ${attemptId}`,
       timeoutMs: pollingMs,
