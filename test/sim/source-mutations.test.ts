@@ -53,6 +53,7 @@ test('bugs that stall a group with slow or hanging disks are found', async () =>
 
 test.each([
   ['stale-offsets-trusted', 'no-skip'],
+  ['lost-offsets-trusted', 'no-skip'],
   ['pulls-unordered', 'fifo-per-group'],
   ['retries-inherited', 'deleted-is-gone'],
   ['consume-from-ignored', 'start-position'],

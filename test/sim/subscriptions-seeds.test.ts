@@ -1,8 +1,21 @@
-import { it } from '@jest/globals';
+import { expect, it } from '@jest/globals';
 import { baseSeed, expectClean } from './runs.js';
 
 it(`changing subscriptions skip nothing in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
   for (const seed of [baseSeed, baseSeed + 1]) await expectClean('subscriptions', seed);
+});
+
+it(`they skip nothing on pairs and two broker groups (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
+  for (let i = 1; i <= 3; i++) await expectClean('deployments', baseSeed + i);
+});
+
+it('a deployment has overlaps, deferrals and a promotion that loses entries', async () => {
+  let leastCount = 0;
+  for (let seed = 0; seed < 40 && leastCount === 0; seed += 2) {
+    const { overlaps, deferrals, promotions, losses } = await expectClean('deployments', seed);
+    leastCount = Math.min(overlaps, deferrals, promotions, losses);
+  }
+  expect(leastCount).toBeGreaterThan(0);
 });
 
 it('seed 28: a heartbeat that a pause has delayed does not register a closed connection', async () => {

@@ -58,7 +58,7 @@ export interface RunResult {
   readonly hash: number;
   readonly faultsInjected: number;
   readonly entriesCommitted: number;
-  /** How often committed entries were lost, which ASYNC_FLUSH allows after many power losses. */
+  /** How often committed entries were lost, in a promotion or in power losses with ASYNC_FLUSH. */
   readonly losses: number;
   /** The number of snapshot installs. */
   readonly installs: number;
