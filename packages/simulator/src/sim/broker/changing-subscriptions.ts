@@ -11,6 +11,7 @@ import { type LogOracle } from '../../model/log-oracle.js';
 import { type LoggedMessage } from '../../model/logged-message.js';
 import { withReplicaChanges, type Scenario } from '../cluster/scenario.js';
 import { sqlFilter, type BrokerScenario, type SimGroup } from './broker-scenario.js';
+import { type BrokerNode } from './client-network.js';
 import { type ClientTools } from './clients.js';
 
 const TAGS = ['a', 'b'];
@@ -103,19 +104,21 @@ export function countDeferrals(oracle: LogOracle, groups: readonly SimGroup[]): 
 /**
  * The group with the next subscription of a member. It selects fewer tags only after the log has
  * the steady member's subscription, which is when the guarantee begins, and not after the faults.
+ * The record of any broker group counts, unless a promotion could lose it.
  */
 export function nextSubscription(
-  { nodes, brokerGroup, watch }: ClientTools,
+  { nodes, scenario, watch }: ClientTools,
   group: SimGroup,
   member: string,
   random: Prng,
   isFinal: boolean,
 ): SimGroup {
   if ((group.steadyMember ?? member) === member) return group;
-  const key = `subscriptions/${group.config.name}/${brokerGroup}`;
-  const isRecorded = nodes.some(({ application }) =>
-    application?.messaging.cluster.table.value(key)?.includes(group.filter.key),
-  );
+  const hasRecord = ({ application }: BrokerNode): boolean =>
+    [...(application?.messaging.cluster.table.records('subscriptions') ?? [])].some(
+      ({ key, value }) => key.split('/')[1] === group.config.name && value?.includes(group.filter.key),
+    );
+  const isRecorded = scenario.cluster.pair === 'lossy' ? nodes.every(hasRecord) : nodes.some(hasRecord);
   // The members often agree, so that a failover can come before their first difference.
   if (!isRecorded || random.withProbability(0.3)) return group;
   if (isFinal) return { ...group, filter: sqlFilter(TAGS) };

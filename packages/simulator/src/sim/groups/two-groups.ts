@@ -13,6 +13,7 @@ import {
   type Command,
   type MetadataRecord,
 } from '@raftmq/broker/internal';
+import { isGroupTopic } from '@raftmq/protocol';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad, clientNetwork, type ClusterShare } from '../broker/broker-load.js';
 import { type BrokerScenario } from '../broker/broker-scenario.js';
@@ -231,6 +232,8 @@ export class TwoGroups {
   #check({ brokerGroup, nodes, load }: BrokerGroup): void {
     const { table } = leaderOf(nodes)!.application!.messaging.cluster;
     for (const [key, { value }] of this.#metadataOracle.changes) {
+      // A broker creates a deleted retry or dead-letter topic again when it needs the topic.
+      if (value === null && isGroupTopic(key.slice('topic/'.length))) continue;
       const [last, is] = [settingsOf(key, value), settingsOf(key, table.value(key))];
       if (isDeepStrictEqual(last, is)) continue;
       this.#world.violate(
