@@ -101,7 +101,8 @@ export class BrokerChecker {
   rewind(kept: Parameters<LogOracle['rewind']>[0]): void {
     const { oracle, sends } = this;
     oracle.rewind(kept);
-    const isLost = (id: string): boolean => oracle.places(id).length + oracle.timers.of(id).length === 0;
+    const isLost = (id: string): boolean =>
+      oracle.places(id).length + oracle.timers.of(id).length === 0;
     sends.lost([...sends.messageIds].filter(isLost));
     this.listeners.forgetResets();
   }

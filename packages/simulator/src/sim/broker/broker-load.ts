@@ -117,8 +117,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
       reads: receivedCount,
       remotingAcked: sends.remotingAckedCount,
       remotingReads: remotingReceivedCount,
- overlaps: this.watch.overlapCount,
- deferrals: countDeferrals(this.watch.oracle, this.#scenario.groups),
+      overlaps: this.watch.overlapCount,
+      deferrals: countDeferrals(this.watch.oracle, this.#scenario.groups),
     };
   }
 
@@ -225,13 +225,17 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   committed(entry: Entry, results: readonly unknown[]): void {
-    if (this.#scenario.cluster.pair === 'lossy') this.#entries.push([{ ...entry, frame: Buffer.from(entry.frame) }, results]);
+    if (this.#scenario.cluster.pair === 'lossy')
+      this.#entries.push([{ ...entry, frame: Buffer.from(entry.frame) }, results]);
     this.watch.oracle.entry(entry, results);
     this.#share?.committed(entry, results, this.#nodes);
   }
 
   lostBehind(index: number): void {
- if (this.#scenario.cluster.pair === 'lossy') { this.#entries.length = index; return this.watch.rewind(this.#entries); }
+    if (this.#scenario.cluster.pair === 'lossy') {
+      this.#entries.length = index;
+      return this.watch.rewind(this.#entries);
+    }
     this.#world.violate(
       'acked-message-lost',
       'a majority lost entries although only a minority lost power',

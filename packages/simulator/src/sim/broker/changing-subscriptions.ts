@@ -53,20 +53,23 @@ export function withChangingSubscriptions(scenario: BrokerScenario, random: Prng
 }
 
 /** Reduces a scenario to the groups that change their subscriptions, and to their topics. */
-export function withOnlyDeployments(scenario: BrokerScenario, pair: Scenario['pair']): BrokerScenario {
+export function withOnlyDeployments(
+  scenario: BrokerScenario,
+  pair: Scenario['pair'],
+): BrokerScenario {
   const { cluster, unitMs, setup } = scenario;
- // A lease whose acknowledgment was lost must end within the run.
- const renewal = pair === 'lossy' && { renewUnseenMs: unitMs * 10 };
+  // A lease whose acknowledgment was lost must end within the run.
+  const renewal = pair === 'lossy' && { renewUnseenMs: unitMs * 10 };
   const groups = scenario.groups.filter(({ steadyMember }) => steadyMember !== undefined);
   return {
     ...scenario,
     cluster: {
       ...(pair ? asPair(cluster, pair) : { ...cluster, nodeCount: 3 }),
       safetyMs: unitMs * 20,
- // Milder faults, so that the members get to change their filters.
- faultEveryMs: Math.max(cluster.faultEveryMs, unitMs * 3),
- faultLengthMaxMs: Math.min(cluster.faultLengthMaxMs, unitMs * 3),
- newLeaderFaultProbability: Math.min(cluster.newLeaderFaultProbability, 0.3),
+      // Milder faults, so that the members get to change their filters.
+      faultEveryMs: Math.max(cluster.faultEveryMs, unitMs * 3),
+      faultLengthMaxMs: Math.min(cluster.faultLengthMaxMs, unitMs * 3),
+      newLeaderFaultProbability: Math.min(cluster.newLeaderFaultProbability, 0.3),
       thinkMs: unitMs,
     },
     setup: { ...setup, messaging: { ...setup.messaging, ...renewal } },
@@ -86,8 +89,8 @@ function asPair(cluster: Scenario, pair: NonNullable<Scenario['pair']>): Scenari
   return {
     ...withReplicaChanges(cluster),
     pair,
- // The simulated retention relies on acknowledgments, which a promotion could lose.
- ...(pair === 'lossy' && { compactEveryMs: Infinity }),
+    // The simulated retention relies on acknowledgments, which a promotion could lose.
+    ...(pair === 'lossy' && { compactEveryMs: Infinity }),
     nodeCount: 2,
     driver: { ...cluster.driver, brokerRole: 'ASYNC_MASTER' },
     livenessMs: cluster.livenessMs,
@@ -116,9 +119,11 @@ export function nextSubscription(
   if ((group.steadyMember ?? member) === member) return group;
   const hasRecord = ({ application }: BrokerNode): boolean =>
     [...(application?.messaging.cluster.table.records('subscriptions') ?? [])].some(
-      ({ key, value }) => key.split('/')[1] === group.config.name && value?.includes(group.filter.key),
+      ({ key, value }) =>
+        key.split('/')[1] === group.config.name && value?.includes(group.filter.key),
     );
-  const isRecorded = scenario.cluster.pair === 'lossy' ? nodes.every(hasRecord) : nodes.some(hasRecord);
+  const isRecorded =
+    scenario.cluster.pair === 'lossy' ? nodes.every(hasRecord) : nodes.some(hasRecord);
   // The members often agree, so that a failover can come before their first difference.
   if (!isRecorded || random.withProbability(0.3)) return group;
   if (isFinal) return { ...group, filter: sqlFilter(TAGS) };

@@ -146,8 +146,11 @@ export class Consumer extends SimClient {
     const ownInvisibleMs = this.#wellBehaved
       ? scenario.unitMs * 5
       : Math.max(1, Math.round(this.random.next() * scenario.invisibleMaxMs));
-    const pushInvisibleMs = Math.min(consumeLimits.autoRenewInvisibleMs, scenario.setup.messaging.renewUnseenMs);
- const invisibleMs = this.#push ? pushInvisibleMs : ownInvisibleMs;
+    const pushInvisibleMs = Math.min(
+      consumeLimits.autoRenewInvisibleMs,
+      scenario.setup.messaging.renewUnseenMs,
+    );
+    const invisibleMs = this.#push ? pushInvisibleMs : ownInvisibleMs;
     const outcome = await this.call({
       label: `receive ${this.name} ${attemptId}`,
       timeoutMs: pollingMs,

@@ -97,7 +97,8 @@ export class Cluster<A extends Application = Application> {
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
     const isPair = scenario.pair !== undefined;
     this.pairOperator = isPair ? new PairOperator(this, network, random.fork('operator')) : null;
-    this.operator = scenario.changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
+    this.operator =
+      scenario.changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
     const plan = scenario.lastingFault;
     this.#lastingFault =
       plan === undefined

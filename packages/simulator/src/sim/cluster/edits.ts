@@ -378,11 +378,14 @@ export const sourceMutations = {
     'value === null || key !==',
     'true || key !==',
   ]),
-  'lost-offsets-trusted': inWorkload('deployments')('a promoted slave accepts offsets from the lost history', [
-    'broker/src/leader/offsets/lost-offsets.ts',
-    'get isActive() {',
-    'get isActive() { return false;',
-  ]),
+  'lost-offsets-trusted': inWorkload('deployments')(
+    'a promoted slave accepts offsets from the lost history',
+    [
+      'broker/src/leader/offsets/lost-offsets.ts',
+      'get isActive() {',
+      'get isActive() { return false;',
+    ],
+  ),
   'retries-inherited': withRemoting("a deleted group's retries go to the next group of that name", [
     'broker/src/leader/metadata/group-behavior.ts',
     'return [retryTopic(group), ...;',

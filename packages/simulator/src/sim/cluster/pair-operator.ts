@@ -71,7 +71,8 @@ export class PairOperator {
     if (!nemesis.running || world.nowMs < this.#failsAtMs) return;
     if (!slave.takesPart || slave.driver?.status().slaveId !== slave.id) return;
     if (scenario.pair === 'lossy') {
-      if (this.#random.withProbability(0.85)) return this.#network.setMode(master.id, slave.id, 'drop');
+      if (this.#random.withProbability(0.85))
+        return this.#network.setMode(master.id, slave.id, 'drop');
     } else if (slave.durableIndex < committed.lastIndex) {
       // A master whose disk hangs commits nothing, so its slave catches up.
       return master.disk.stallUntil(world.nowMs + this.#unitMs / 4);

@@ -124,7 +124,8 @@ export class OrderedProducer extends SimClient {
    *   broker group, or null
    */
   overtaking(): string | null {
-    if (this.#members.some(({ watch }) => watch.resetGroups.has(this.#reader.config.name))) return null;
+    if (this.#members.some(({ watch }) => watch.resetGroups.has(this.#reader.config.name)))
+      return null;
     for (const crossing of this.#crossings) {
       const [earlier, later] = crossing;
       if (placesOf(earlier.id, earlier.owner).length === 0 || this.#isConsumed(earlier))
@@ -141,7 +142,9 @@ export class OrderedProducer extends SimClient {
 
   #isConsumed({ id, owner }: Sent): boolean {
     return placesOf(id, owner).some(({ queueId, queueOffset }) =>
-      owner.watch.oracle.delivery(this.#reader.config.name, TOPIC, queueId)?.isConsumed(queueOffset),
+      owner.watch.oracle
+        .delivery(this.#reader.config.name, TOPIC, queueId)
+        ?.isConsumed(queueOffset),
     );
   }
 
@@ -150,7 +153,11 @@ export class OrderedProducer extends SimClient {
     const { scenario, world } = this.tools;
     const id = `${this.name}.${this.#sequence++}`;
     const { tags } = this.#reader;
-    const message = { ...newMessage(id, world), messageGroup, ...(tags && { tag: this.random.pick(tags), body: Buffer.from(id) }) };
+    const message = {
+      ...newMessage(id, world),
+      messageGroup,
+      ...(tags && { tag: this.random.pick(tags), body: Buffer.from(id) }),
+    };
     this.#targets = nodes;
     for (let attempt = 0; attempt <= scenario.resendMax; attempt++) {
       const before = watch.sends.attempt(TOPIC, [id]);

@@ -3,7 +3,10 @@ import { main } from './main.js';
 
 test.each([
   ['--sed', 'did you mean --seed?'],
-  ['--workload=disk', 'must be raft, broker, groups, replicas, pairs, disks, subscriptions, deployments or all'],
+  [
+    '--workload=disk',
+    'must be raft, broker, groups, replicas, pairs, disks, subscriptions, deployments or all',
+  ],
 ])('%s is wrong usage', async (flag, text) => {
   const stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true);
   try {

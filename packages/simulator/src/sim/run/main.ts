@@ -32,7 +32,7 @@ const COMMAND = {
         'raft (replication only), broker (messaging and clients on top of it), groups (two ' +
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
         'reads), disks (damaged and slow disks), subscriptions (members that change their filters), ' +
- 'deployments (such members on pairs and on two broker groups), or all',
+        'deployments (such members on pairs and on two broker groups), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },
@@ -95,9 +95,9 @@ interface Totals {
   remotingDeliveries: number;
   installs: number;
   replicaChanges: number;
-overlaps: number;
-deferrals: number;
-promotions: number;
+  overlaps: number;
+  deferrals: number;
+  promotions: number;
 }
 
 /**
@@ -133,9 +133,9 @@ export async function main(argv: readonly string[]): Promise<number> {
     remotingDeliveries: 0,
     installs: 0,
     replicaChanges: 0,
-overlaps: 0,
-deferrals: 0,
-promotions: 0,
+    overlaps: 0,
+    deferrals: 0,
+    promotions: 0,
   };
   let failed: RunResult | null = null;
   const runs = parsed
@@ -241,9 +241,9 @@ function add(totals: Totals, result: RunResult): void {
   totals.remotingDeliveries += result.remotingDeliveries;
   totals.replicaChanges += result.replicaChanges;
   totals.installs += result.installs;
-totals.overlaps += result.overlaps;
-totals.deferrals += result.deferrals;
-totals.promotions += result.promotions;
+  totals.overlaps += result.overlaps;
+  totals.deferrals += result.deferrals;
+  totals.promotions += result.promotions;
 }
 
 function progress(totals: Totals, count: number, elapsedMs: number): void {
@@ -273,9 +273,9 @@ function summary(
       remotingDeliveries: totals.remotingDeliveries,
       statesTakenOver: totals.installs,
       replicaChanges: totals.replicaChanges,
-overlaps: totals.overlaps,
-deferrals: totals.deferrals,
-promotions: totals.promotions,
+      overlaps: totals.overlaps,
+      deferrals: totals.deferrals,
+      promotions: totals.promotions,
       elapsedSeconds: Math.round(elapsedMs) / 1000,
     });
   }
@@ -285,7 +285,7 @@ promotions: totals.promotions,
     `${(totals.virtualMs / 1000).toFixed(0)} virtual seconds, ${totals.steps} events, ${totals.faults} faults, ` +
     `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ` +
     `${totals.remotingSends} remoting sends, ${totals.remotingDeliveries} remoting deliveries, ${totals.installs} snapshots installed, ${totals.replicaChanges} membership changes, ` +
-`${totals.overlaps} overlaps, ${totals.deferrals} deferrals, ${totals.promotions} promotions; ` +
+    `${totals.overlaps} overlaps, ${totals.deferrals} deferrals, ${totals.promotions} promotions; ` +
     (failed === null
       ? 'all invariants held'
       : `seed ${failed.seed} violated ${failed.failure!.invariant}`)

@@ -9,7 +9,10 @@ import { createPrng, errorText, type Prng } from '@raftmq/base';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
-import { withChangingSubscriptions, withOnlyDeployments } from '../broker/changing-subscriptions.js';
+import {
+  withChangingSubscriptions,
+  withOnlyDeployments,
+} from '../broker/changing-subscriptions.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -140,7 +143,7 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   if (isDeployment || workload === 'subscriptions' || (mayChange && changes.withProbability(0.2))) {
     const withClients = changes.withProbability(0.25) ? withFollowerReads : withRemoting;
     const changing = withChangingSubscriptions(withClients(scenario, changes), changes);
- return isDeployment ? withOnlyDeployments(changing, PAIRS[seed % 4]) : changing;
+    return isDeployment ? withOnlyDeployments(changing, PAIRS[seed % 4]) : changing;
   }
   const hasRemoting =
     workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
@@ -248,9 +251,9 @@ async function run(
     remoting,
     remotingSends: sum(({ load }) => load.counts.remotingAcked ?? 0),
     remotingDeliveries: sum(({ load }) => load.counts.remotingReads ?? 0),
-overlaps: sum(({ load }) => load.counts.overlaps ?? 0),
-deferrals: sum(({ load }) => load.counts.deferrals ?? 0),
-promotions: sum(({ pairOperator }) => pairOperator?.promotions ?? 0),
+    overlaps: sum(({ load }) => load.counts.overlaps ?? 0),
+    deferrals: sum(({ load }) => load.counts.deferrals ?? 0),
+    promotions: sum(({ pairOperator }) => pairOperator?.promotions ?? 0),
   };
 }
 
