@@ -22,6 +22,8 @@ export interface SimGroup {
   readonly consumers: number;
   /** If set, only this member keeps `filter`, and the others change theirs. */
   readonly steadyMember?: string;
+  /** The broker groups that have served a read of the steady member so far. */
+  readonly steadyServedBy?: Set<string>;
   /** Absent if the group has no remoting members. */
   readonly remoting?: {
     readonly members: number;

@@ -40,6 +40,7 @@ export function withChangingSubscriptions(scenario: BrokerScenario, random: Prng
       filter: tagFilter(TAGS),
       consumers,
       remoting: { members, orderly, retriesMax: random.integer(0, 2) },
+      steadyServedBy: new Set(),
       steadyMember: `${name}-${steady < consumers ? steady : `r${steady - consumers}`}`,
     };
   });
@@ -118,9 +119,10 @@ export function nextSubscription(
 ): SimGroup {
   if ((group.steadyMember ?? member) === member) return group;
   const hasRecord = ({ application }: BrokerNode): boolean =>
-    [...(application?.messaging.cluster.table.records('subscriptions') ?? [])].some(
-      ({ key, value }) =>
-        key.split('/')[1] === group.config.name && value?.includes(group.filter.key),
+    [...group.steadyServedBy!].some((brokerGroup) =>
+      application?.messaging.cluster.table
+        .value(`subscriptions/${group.config.name}/${brokerGroup}`)
+        ?.includes(group.filter.key),
     );
   const isRecorded =
     scenario.cluster.pair === 'lossy' ? nodes.every(hasRecord) : nodes.some(hasRecord);
@@ -130,6 +132,11 @@ export function nextSubscription(
   watch.overlapCount++;
   const tags = [random.pick(TAGS)];
   return { ...group, tags, filter: random.pick([tagFilter, sqlFilter])(tags) };
+}
+
+/** Called when a broker group has served a read of a client, whose ID starts with its name. */
+export function noteRead({ brokerGroup }: ClientTools, group: SimGroup, clientId: string): void {
+  if (clientId.split('@')[0] === group.steadyMember) group.steadyServedBy!.add(brokerGroup);
 }
 
 /** Whether a later copy stands for the message. An ordered queue must wait for the steady member. */

@@ -3,7 +3,7 @@ import { consumeLimits, liteAction, passesFilter, storedTopic } from '@raftmq/pr
 import { type SimGroup } from './broker-scenario.js';
 import { type SeenDelivery } from '../../model/broker-checker.js';
 import { type CallOutcome } from './client-network.js';
-import { nextSubscription } from './changing-subscriptions.js';
+import { nextSubscription, noteRead } from './changing-subscriptions.js';
 import { SimClient, type ClientTools } from './clients.js';
 
 /**
@@ -178,6 +178,7 @@ export class Consumer extends SimClient {
             'filter',
             `${this.name} received a message that ${filter.key} excludes`,
           );
+        noteRead(this.tools, this.#group, this.name);
         return messages.map((message) => watch.received(config.name, message, sinceIndex));
       },
     });

@@ -8,6 +8,7 @@ import {
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { sqlOf, type SimGroup } from './broker-scenario.js';
+import { noteRead } from './changing-subscriptions.js';
 import { visibleIndex, type ClientTools } from './clients.js';
 import { type PulledMessage, type RemotingListener } from './remoting-listener.js';
 import { RemotingSession, requestOf } from './remoting-session.js';
@@ -213,6 +214,7 @@ export class RemotingPushConsumer {
     const response = await this.session.request(request, node ? { waitMs, node } : { waitMs });
     queue.brokerId = Number(response?.fields['suggestWhichBrokerId'] ?? 0);
     const nextOffset = Number(response?.fields['nextBeginOffset']);
+    if (nextOffset >= 0) noteRead(this.#tools, this.#group, this.session.clientId);
     switch (response?.code) {
       case responseCode.SUCCESS:
         queue.nextOffset = nextOffset;
