@@ -198,7 +198,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'slow-leaders-alternate': 7,
   'slow-successor': 507,
   'other-filters-ignored': 0,
-  'lost-offsets-trusted': 0,
+  'lost-offsets-trusted': 74,
   'overlap-forgotten': 2,
   'stale-offsets-trusted': 11,
   'stale-segment-kept': 12,
