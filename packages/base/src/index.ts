@@ -77,6 +77,7 @@ export {
   FORMAT_VERSION_MAX,
   FORMAT_VERSION_MIN,
   FORMAT_VERSION_UNSET,
+  formatVersionOf,
   refuseOlderFormat,
   VERSION,
 } from './version.js';

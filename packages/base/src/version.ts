@@ -24,6 +24,16 @@ export const FORMAT_VERSION_MIN = 3;
  */
 export const FORMAT_VERSION_MAX = 4;
 
+/** The first format version with each feature that {@link FORMAT_VERSION_MIN} lacks. */
+export const formatVersionOf = {
+  divergences: 4,
+  toolDeletions: 4,
+  liteOptions: 4,
+  lowerBoundSettings: 4,
+  sortedTransactionIds: 4,
+  subscriptionRecords: 4,
+} as const;
+
 /**
  * @param subject what has the version, such as a path
  * @throws MqError VERSION_UNSUPPORTED if this build is too old for the format version

@@ -19,9 +19,7 @@ export interface Check {
 }
 
 export function checksOf(cell: Cell): Check[] {
-  return CHECKS.filter(
-    ({ cells = {} }) => selects(cells, cell),
-  );
+  return CHECKS.filter(({ cells = {} }) => selects(cells, cell));
 }
 
 const succeeds = (request: Promise<unknown>): Promise<boolean> =>

@@ -1,4 +1,4 @@
-import { errorText, type Logger, MqError, nearest } from '@raftmq/base';
+import { errorText, formatVersionOf, type Logger, MqError, nearest } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
@@ -92,7 +92,8 @@ export class LiveSettings {
     if (name === 'retentionMs' && Number(value) >= current.retentionMs) {
       // Without a value for the whole cluster, another broker may have a longer retention.
       if (this.isClusterWide(name)) return record;
-      if (formatVersion >= 4) return [record[0], Buffer.from(AT_LEAST + String(value))];
+      if (formatVersion >= formatVersionOf.lowerBoundSettings)
+        return [record[0], Buffer.from(AT_LEAST + String(value))];
     }
     const canDelete =
       ['retentionMs', 'retentionBytes', 'waitingMessagesBytes', 'diskRetention'].includes(name) ||

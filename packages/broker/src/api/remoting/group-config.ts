@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Caller } from '@raftmq/auth';
-import { errorText } from '@raftmq/base';
+import { errorText, formatVersionOf } from '@raftmq/base';
 import {
   checkRetryPolicy,
   checkTopicName,
@@ -20,7 +20,6 @@ import {
   type ToolOptions,
 } from '../../leader/metadata/tool-options.js';
 import { type GroupConfig } from '../../messaging.js';
-import { LITE_OPTIONS_FORMAT_VERSION } from '../../state/commands/lite.js';
 import { QUEUES_MAX } from '../common/resource-checks.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type RemotingServices } from './call.js';
@@ -102,7 +101,7 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
 function isExclusive({ messaging }: RemotingServices, model: string | null): boolean {
   if (model === null || model === 'Shared') return false;
   if (model !== 'Exclusive') throw unsupportedValue(SUB_MODEL, model, 'use Shared or Exclusive');
-  if (messaging.format.version >= LITE_OPTIONS_FORMAT_VERSION) return true;
+  if (messaging.format.version >= formatVersionOf.liteOptions) return true;
   throw unsupportedValue(SUB_MODEL, model, 'run "raftmq cluster upgrade finalize" first');
 }
 

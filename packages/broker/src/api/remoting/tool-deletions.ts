@@ -4,7 +4,7 @@
  *
  * Invariant: a broker group loses messages or offsets only if it has received the request itself.
  */
-import { MqError } from '@raftmq/base';
+import { MqError, formatVersionOf } from '@raftmq/base';
 import { SUCCESS } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { newRecord } from '../../leader/placement/placement-records.js';
@@ -84,7 +84,8 @@ async function deleteOnceAllHaveAsked(
     .map((group) => group.name)
     .filter((one) => one !== own && metadata.brokerGroupState(one) !== 'left')
     .filter((one) => brokerGroups?.includes(one) !== false);
-  if (others.length === 0 || format.version < 4) return finish().then(() => SUCCESS);
+  if (others.length === 0 || format.version < formatVersionOf.toolDeletions)
+    return finish().then(() => SUCCESS);
   const subject = `${kind}/${name}`;
   const keyOf = (brokerGroup: string): string => `deleting/${subject}/${brokerGroup}`;
   const hasAsked = (brokerGroup: string): boolean => {

@@ -13,6 +13,7 @@ import {
   runYielding,
   MqError,
   pauseOn,
+  formatVersionOf,
   type CancelTimer,
   type Logger,
   type Steps,
@@ -21,7 +22,6 @@ import { liteAction, type LiteStart } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import {
-  LITE_OPTIONS_FORMAT_VERSION,
   LITE_START_BEGINNING,
   LITE_START_END,
   LITE_START_OFFSET,
@@ -133,7 +133,7 @@ export class LiteService {
       kind === 'add' &&
       option !== null &&
       starts.length > 0 &&
-      (tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION ||
+      (tables.shared.formatVersion >= formatVersionOf.liteOptions ||
         this.#movesOffset(change, starts));
     await proposer.command({
       kind: 'lite-subscribe',
@@ -217,7 +217,7 @@ export class LiteService {
 
   /** Whether a subscription gives its group an offset, which outlasts the subscription. */
   get #recordsReaders(): boolean {
-    return this.#options.tables.shared.formatVersion >= LITE_OPTIONS_FORMAT_VERSION;
+    return this.#options.tables.shared.formatVersion >= formatVersionOf.liteOptions;
   }
 
   /** See {@link LiteSubscribe.starts}. */

@@ -1,4 +1,4 @@
-import { isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
+import { isMqError, MqError, formatVersionOf, type Clock, type Logger } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type ConsumerMessaging,
@@ -7,7 +7,6 @@ import {
   type PullResult,
 } from '../../messaging.js';
 import { type QueuePlace } from '../../state/commands/index.js';
-import { DIVERGENCES_FORMAT } from '../../state/tables/divergences-row.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Leadership } from '../common/leadership.js';
@@ -235,7 +234,8 @@ export class ClientManagedOffsets {
    */
   promoted(): void {
     const { tables, clock } = this.#options;
-    if (tables.shared.formatVersion < DIVERGENCES_FORMAT) this.#promotedAtMs = clock.monotonicMs();
+    if (tables.shared.formatVersion < formatVersionOf.divergences)
+      this.#promotedAtMs = clock.monotonicMs();
   }
 
   /** Registers a broadcasting member, which may not have pulled from this leader yet. */

@@ -127,7 +127,8 @@ function* addLiteTopics(
       const row = tables.groups.get(group);
       const committedOffset = row?.deliveries.progress(topic, id).committedOffset ?? 0;
       const isSubscribed = subscribed.has(group) || row?.config.liteWildcard === true;
-      const own = isSubscribed || row?.deliveries.hasOffset(topic, id) === true ? [committedOffset] : [];
+      const own =
+        isSubscribed || row?.deliveries.hasOffset(topic, id) === true ? [committedOffset] : [];
       if (row?.deliveries.readsQueues(topic) !== true)
         return withMembers.has(`${topic}/${group}`) ? own : [committedOffset];
       return [...own, row.deliveries.progress(topic, queueId).committedOffset];

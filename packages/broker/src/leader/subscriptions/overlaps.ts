@@ -13,7 +13,7 @@
  * Callers: the planner of receive calls and the puller, before every scan.
  */
 
-import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
+import { isMqError, MqError, formatVersionOf, type CancelTimer } from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
@@ -30,7 +30,6 @@ export interface OverlapsOptions extends MemberViewOptions {
 }
 
 const RECORD_KIND = 'subscriptions';
-const RECORD_FORMAT_VERSION = 4;
 const SWEEP_INTERVAL_MS = 5_000;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
@@ -291,7 +290,7 @@ export class Overlaps {
   #mayWrite(): boolean {
     const { metadata, shared } = this.#options.tables;
     const { serves } = this.#options.leadership;
-    return serves && metadata.joined && shared.formatVersion >= RECORD_FORMAT_VERSION;
+    return serves && metadata.joined && shared.formatVersion >= formatVersionOf.subscriptionRecords;
   }
 
   async #write(group: string): Promise<void> {

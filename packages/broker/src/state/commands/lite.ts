@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, formatVersionOf } from '@raftmq/base';
 import { newDelivery } from '../deliveries/rows.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
@@ -8,9 +8,6 @@ export const LITE_START_BEGINNING = 0;
 export const LITE_START_END = 1;
 /** Added to an explicit start offset in the parent queue. */
 export const LITE_START_OFFSET = 2;
-
-/** The first format version with {@link LiteSubscribe.resets} and {@link LiteSubscribe.exclusive}. */
-export const LITE_OPTIONS_FORMAT_VERSION = 4;
 
 /** Changes a client's subscriptions to lite topics. */
 export interface LiteSubscribe {
@@ -60,7 +57,7 @@ export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
   needs: ({ resets, exclusive }) =>
     (resets ?? exclusive)
       ? {
-          version: LITE_OPTIONS_FORMAT_VERSION,
+          version: formatVersionOf.liteOptions,
           action: 'replay a lite topic or subscribe to it exclusively',
         }
       : null,

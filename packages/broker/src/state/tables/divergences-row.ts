@@ -1,10 +1,9 @@
+import { formatVersionOf } from '@raftmq/base';
 import { entryType, isAfterLoss, type Entry } from '@raftmq/raft';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { type Row, type SharedRow } from './table-rows.js';
 
-/** The first format version that records divergences. */
-export const DIVERGENCES_FORMAT = 4;
 /** Beyond this limit, the oldest divergence is forgotten. */
 const DIVERGENCES_MAX = 256;
 
@@ -38,7 +37,7 @@ export class DivergencesRow implements Row {
    * @returns whether the row changed
    */
   apply(entry: Entry, { formatVersion, skipped, lastLeaseId }: SharedRow): boolean {
-    if (formatVersion < DIVERGENCES_FORMAT) return false;
+    if (formatVersion < formatVersionOf.divergences) return false;
     this.#isPending ||= isAfterLoss(entry) || entry.type === entryType.skippedTombstone;
     if (!this.#isPending) return false;
     // Only the time of a leader's entry distinguishes two restores of one backup.

@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { formatVersionOf } from '@raftmq/base';
 import { type PublishMessage } from '../../messaging.js';
 
 /** The hash suffix that follows the message id in a transaction id. */
@@ -17,7 +18,10 @@ export function transactionIdOf(
   formatVersion: number,
 ): string {
   const { messageId, body, tag, keys, messageGroup, userProperties } = message;
-  const properties = formatVersion < 4 ? userProperties : sortedByName(userProperties);
+  const properties =
+    formatVersion < formatVersionOf.sortedTransactionIds
+      ? userProperties
+      : sortedByName(userProperties);
   const fields = JSON.stringify([clientId, tag, keys, messageGroup, properties]);
   return `${messageId}~${hash('md5', Buffer.concat([Buffer.from(fields), body]), 'hex').slice(0, 8)}`;
 }
