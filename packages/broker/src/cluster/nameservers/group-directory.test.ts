@@ -51,6 +51,14 @@ describe('the groups of a topic', () => {
     expect(queried).toEqual(['orders']);
   });
 
+  it('are complete for a caller that arrives during the first lookup', async () => {
+    make();
+    api.addTopic({ name: 'orders' });
+    respond = () => Promise.resolve([route('broker-b', 1)]);
+    expect(await Promise.all([names(), names()])).toEqual(Array(2).fill(['broker-a', 'broker-b']));
+    expect(queried).toEqual(['orders']);
+  });
+
   it('must not advertise one address: the log says so', async () => {
     const errorLog = jest.spyOn(silentLogger, 'error');
     make();

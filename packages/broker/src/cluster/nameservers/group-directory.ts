@@ -61,7 +61,7 @@ interface CachedRoute {
   groups: readonly TopicGroup[];
   fetchedAtMs: number;
   pending: Promise<void> | null;
-  /** The topic's owners at the time of the fetch. */
+  /** The topic's owners at the time of the fetch; undefined until the first fetch has ended. */
   owners?: readonly string[] | null;
 }
 
@@ -184,7 +184,7 @@ export class GroupDirectory {
   async #othersOf(topicName: string, hasOwn: boolean): Promise<readonly TopicGroup[]> {
     const nowMs = this.#options.clock.monotonicMs();
     const cached = this.#routes.get(topicName);
-    if (cached === undefined) {
+    if (cached?.owners === undefined) {
       await this.#refresh(topicName);
       return this.#routes.get(topicName)?.groups ?? [];
     }
