@@ -377,6 +377,21 @@ describe('a group whose members agree', () => {
     expect([await pull('new'), f.service.probe.messagesDeferred]).toEqual(['b2', 1]);
   });
 
+  test('makes no dead letters at another broker group when it restarts with another filter', async () => {
+    const { cluster } = (await start({ filters, fifo: true })).service;
+    await cluster.put('broker/broker-b', encodeBrokerGroup([]));
+    leave('old');
+    await settle();
+    leave('new');
+    await f.clock.advance(500);
+    await settle();
+    await start({ filters: ['TAG b', 'TAG b'], fifo: true, name: 'broker-b' });
+    const records = ['broker/broker-a', RECORD].map((key) => cluster.table.row(key)!.record);
+    await f.service.cluster.merge(records, 0);
+    await send('a1 b1');
+    expect([await consume('new'), await letters()]).toEqual(['b1', []]);
+  });
+
   test('is recorded once, and serves a pull before its heartbeat after a failover', async () => {
     await start({ filters });
     const { index } = f.service.cluster.table.row(RECORD)!;

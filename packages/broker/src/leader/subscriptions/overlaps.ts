@@ -31,6 +31,8 @@ export interface OverlapsOptions extends MemberViewOptions {
 
 const RECORD_KIND = 'subscriptions';
 const SWEEP_INTERVAL_MS = 5_000;
+/** Shorter than the restart of a consumer, and longer than the pause between two HTTP polls. */
+const IDLE_SAVE_DELAY_MS = 200;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
@@ -40,6 +42,8 @@ export class Overlaps {
   /** The groups whose record may be out of date. */
   readonly #unsaved = new Set<string>();
   readonly #saving = new Set<string>();
+  /** The pending writes for groups whose last member has left. */
+  readonly #idleTimers = new Map<string, CancelTimer>();
   readonly #unreadRetries: UnreadRetries;
   #startedAtMs = 0;
   #cancelSweep: CancelTimer | null = null;
@@ -77,6 +81,8 @@ export class Overlaps {
     this.#groups.clear();
     this.#unsaved.clear();
     this.#unreadRetries.clear();
+    for (const cancel of this.#idleTimers.values()) cancel();
+    this.#idleTimers.clear();
     this.#cancelSweep?.();
     this.#cancelSweep = null;
   }
@@ -227,11 +233,24 @@ export class Overlaps {
   #update(group: string, differs = false): void {
     const overlap = this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs);
     this.#groups.set(group, overlap);
-    // The sweep records that a group is idle, because an HTTP consumer leaves after every poll.
     const isIdle = !overlap.isActive && overlap.topics.size === 0;
-    if (isIdle && this.#options.tables.groups.has(group)) this.#unsaved.add(group);
+    if (isIdle && this.#options.tables.groups.has(group)) this.#saveIdle(group);
     else this.#save(group);
     this.#scheduleSweep();
+  }
+
+  /**
+   * An HTTP consumer leaves after every poll, so the write is left to the sweep. Other broker groups
+   * need it sooner: they would keep messages for the old filter of a consumer that has restarted.
+   */
+  #saveIdle(group: string): void {
+    this.#unsaved.add(group);
+    if (this.#idleTimers.has(group) || this.#remoteRecords(group).length === 0) return;
+    const cancel = this.#options.clock.setTimer(IDLE_SAVE_DELAY_MS, () => {
+      this.#idleTimers.delete(group);
+      if (this.#unsaved.has(group)) this.#save(group);
+    });
+    this.#idleTimers.set(group, cancel);
   }
 
   /** A member that has been too busy to poll this leader may have any of the recorded filters. */
