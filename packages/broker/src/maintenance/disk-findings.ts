@@ -52,7 +52,7 @@ export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<Healt
       'readers-unknown',
       { brokerGroups: disk.unreachable.join(', ') },
       unreachableText(disk.unreachable),
-      'start those brokers, or repair the network. If another broker group is permanently lost, remove it with "raftmq cluster forget"',
+      'start those brokers, finish their upgrade, or repair the network. If another broker group is permanently lost, remove it with "raftmq cluster forget"',
     );
   for (const holder of disk.isFilledByOthers ? [] : holders)
     yield finding(

@@ -273,8 +273,8 @@ const REMEDIES: Texts = {
     '请扩容其磁盘，或删除其中的其他文件。',
   ],
   'readers-unknown': [
-    'Start those brokers, or repair the network. If another broker group is permanently lost, remove it with raftmq cluster forget.',
-    '请启动这些 Broker 或修复网络。如果其他 Broker 组已永久丢失，请用 raftmq cluster forget 将其移除。',
+    'Start those brokers, finish their upgrade, or repair the network. If another broker group is permanently lost, remove it with raftmq cluster forget.',
+    '请启动这些 Broker、完成其升级或修复网络。如果其他 Broker 组已永久丢失，请用 raftmq cluster forget 将其移除。',
   ],
   'replica-disk-full': ['Enlarge that disk, or free space on it.', '请扩容该磁盘，或释放其空间。'],
   'deleted-unread': [
