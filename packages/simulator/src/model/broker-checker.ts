@@ -337,7 +337,8 @@ export class BrokerChecker {
     const timer = this.oracle.timers
       .of(messageId)
       .findLast(
-        (one) => one.topic === topic && one.retries === logged.retries && one.index < logged.index,
+        (one) =>
+          one.topic === topic && one.retries === logged.retries && one.endIndex === logged.index,
       );
     for (const { kind, name, index } of this.oracle.deletions) {
       const isOlder =

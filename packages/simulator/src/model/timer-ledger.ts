@@ -12,6 +12,8 @@ interface LoggedTimer {
   readonly index: number;
   readonly retries: number;
   state: 'waiting' | 'fired' | 'recalled' | 'dropped';
+  /** The entry that fired or recalled it. */
+  endIndex?: number;
 }
 
 /** What a ledger needs to know of the entry that it reads. */
@@ -120,6 +122,7 @@ export class TimerLedger {
       );
     }
     timer.state = state;
+    timer.endIndex = entry.index;
     this.#waiting--;
     return timer;
   }

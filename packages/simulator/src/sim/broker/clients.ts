@@ -20,11 +20,19 @@ export interface ClientTools {
   readonly nodes: readonly BrokerNode[];
 }
 
-/** The last entry that a request sent now must observe. A deposed leader may still respond. */
-export function visibleIndex(nodes: readonly BrokerNode[], { oracle }: BrokerChecker): number {
+/**
+ * The last entry that a request sent now must observe. A deposed leader may still respond.
+ * @param mayReadSlave whether a slave may respond, which may never have got the last entries
+ */
+export function visibleIndex(
+  nodes: readonly BrokerNode[],
+  { oracle }: BrokerChecker,
+  mayReadSlave = false,
+): number {
   let index = oracle.lastIndex;
   for (const { role, application } of nodes)
-    if (role.writable && application !== null) index = Math.min(index, application.appliedIndex);
+    if ((role.writable || mayReadSlave) && application !== null)
+      index = Math.min(index, application.appliedIndex);
   return index;
 }
 

@@ -210,7 +210,7 @@ export class RemotingPushConsumer {
       expressionType,
       subVersion,
     });
-    const sinceIndex = visibleIndex(nodes, watch);
+    const sinceIndex = visibleIndex(nodes, watch, scenario.cluster.pair !== undefined);
     const response = await this.session.request(request, node ? { waitMs, node } : { waitMs });
     queue.brokerId = Number(response?.fields['suggestWhichBrokerId'] ?? 0);
     const nextOffset = Number(response?.fields['nextBeginOffset']);

@@ -10,6 +10,7 @@ const ROUNDING_MS = 3;
 
 /** The error of the group clock when an entry was timestamped. */
 interface Stamp {
+  readonly nodeId: number;
   readonly errorMs: number;
   readonly atMs: number;
 }
@@ -36,7 +37,7 @@ export class SteadyTime implements Invariant {
     const { role, term } = node.role;
     if (role !== 'leader' || entry.term !== term) return;
     const atMs = this.#world.nowMs;
-    const stamp = { errorMs: entry.storeTimestampMs - WALL_START_MS - atMs, atMs };
+    const stamp = { nodeId: node.id, errorMs: entry.storeTimestampMs - WALL_START_MS - atMs, atMs };
     const first = this.#firstOfTerm.get(term);
     if (first === undefined) {
       this.#firstOfTerm.set(term, stamp);
@@ -49,6 +50,12 @@ export class SteadyTime implements Invariant {
       this.#check(node, first, stamp, atMs - first.atMs, 0);
     }
     this.#stamps.set(chainChecksum, stamp);
+  }
+
+  /** A promotion whose entry was never stored is repeated in the same term. */
+  booted(node: WatchedNode): void {
+    for (const [term, { nodeId }] of this.#firstOfTerm)
+      if (nodeId === node.id) this.#firstOfTerm.delete(term);
   }
 
   /** @param apartMs how long the clocks behind the two timestamps have run independently */
