@@ -14,7 +14,7 @@ import {
   toolOptionsOf,
   type ToolOptions,
 } from '../../leader/metadata/tool-options.js';
-import { checkLimits, limitsOf, type TopicLimits } from '../../leader/retention/topic-limits.js';
+import { checkLimits, limitsOf, type TopicLimits } from '../../leader/metadata/retention-limits.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
 import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';

@@ -10,7 +10,7 @@ import { statusCode, type GroupRoute } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
 import { settle } from '../../testing/single-node.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
-import { limitsOf } from '../../leader/retention/topic-limits.js';
+import { limitsOf } from '../../leader/metadata/retention-limits.js';
 import { type SyncMetadataRequest } from './metadata-exchange.js';
 import { MetadataSync, type MetadataSyncOptions } from './metadata-sync.js';
 

@@ -15,7 +15,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { newRecord } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
-import { initialLimits } from '../retention/topic-limits.js';
+import { initialLimits } from './retention-limits.js';
 import { type ClusterDeletions } from './cluster-deletions.js';
 import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
 import { toolOptionsKey } from './tool-options.js';

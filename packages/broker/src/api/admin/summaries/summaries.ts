@@ -19,7 +19,7 @@ import { type ApiServices } from '../../common/services.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../common/traffic.js';
 import { type PeerCalls } from '../../../cluster/peers/peer-calls.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
-import { limitsOf } from '../../../leader/retention/topic-limits.js';
+import { limitsOf } from '../../../leader/metadata/retention-limits.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../../state/tables/tables.js';
 import { FilteredBacklog, ReadBudget } from '../../common/filtered-backlog.js';
 import { queueStats, type ConsumerProgress } from '../../common/consumer-progress.js';
