@@ -142,3 +142,20 @@ test('a new tag reaches its member from two broker groups', async () => {
   expect(await consume(old, 2)).toEqual(['a1', 'a2']);
   expect(await consume(next, 2)).toEqual(['b1', 'b2']);
 });
+
+test('a Java member that pulls before its heartbeat is served only with the filter of its group', async () => {
+  const name = 'unannounced';
+  await cluster.createTopic(name);
+  await (await remotingMember(name, pushHeartbeat('old', name, 'a || b'))).pull();
+  await send(await cluster.leader(), name, 'a1', 'b1');
+  const pull = async (subString: string): Promise<Frame> => {
+    const client = cluster.remoting(await cluster.follower());
+    const set = JSON.stringify([{ topic: name, subString, subVersion: 1 }]);
+    const body = Buffer.from(`{"mqTable":{{"queueId":0}:{}},"subscriptionSet":${set}}`);
+    client.respond = () => ({ code: responseCode.SUCCESS, body });
+    return client.call('PULL_MESSAGE', { ...pullFields(name), sysFlag: 0 });
+  };
+  expect(bodiesOf(await pull('a || b'))).toEqual(['a1', 'b1']);
+  // This client would discard a1, and commit past it.
+  expect((await pull('b')).remark).toContain('retry after the next heartbeat');
+});

@@ -4,6 +4,7 @@ import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type QueueClaim } from '../../cluster/peers/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
+import { parseSubscription } from './client-subscriptions.js';
 import { remotingFilter } from './pull.js';
 
 /** Heartbeats, consumer group membership, and queue locks for orderly consumption. */
@@ -146,12 +147,7 @@ function membershipOf(consumer: Values): Membership {
       'CONSUME_FROM_FIRST_OFFSET',
       'CONSUME_FROM_TIMESTAMP',
     ]),
-    subscriptions: consumer.objects('subscriptionDataSet').map((one) => ({
-      topic: one.label('topic'),
-      expressionType: one.label('expressionType', 'TAG'),
-      subString: one.text('subString', '*'),
-      subVersion: one.integer('subVersion', 0),
-    })),
+    subscriptions: consumer.objects('subscriptionDataSet').map(parseSubscription),
   };
 }
 

@@ -19,7 +19,7 @@ import {
   Values,
   type MessageFilter,
 } from '@raftmq/protocol';
-import { frameFlag, type Frame, type FrameContent } from '@raftmq/rpc';
+import { frameFlag, type Frame, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { type PullClient } from '../../leader/offsets/client-managed-offsets.js';
@@ -43,6 +43,7 @@ import {
   type Methods,
   type RemotingServices,
 } from './call.js';
+import { querySubscriptions, unknownSubscription } from './client-subscriptions.js';
 import { readablePull } from '../common/readable-bodies.js';
 import {
   encodeFollowerRead,
@@ -181,23 +182,28 @@ function clientOf({ fields, connectionId }: Call, isPush = false, commits = fals
   };
 }
 
-function beforePull(services: RemotingServices, call: Call): ReturnType<typeof subscriptionOf> {
+function beforePull(
+  services: RemotingServices,
+  call: Call,
+  connection: RemotingConnection,
+): ReturnType<typeof subscriptionOf> {
   checkFlags(REFUSED_FLAGS, call.fields.integer('sysFlag'));
   noteReader(services, call);
   // Only a follower may set this field.
   if (call.request.fields[FOLLOWER_READ_FIELD] !== undefined)
     Object.assign(call.request.fields, { [FOLLOWER_READ_FIELD]: '' });
   identify(services, call);
-  return subscriptionOf(services, call);
+  return subscriptionOf(services, call, connection);
 }
 
 /**
- * Finds the filter of a pull that carries none, in the client's last heartbeat. An outdated
- * subscription is never used: it could skip messages that the client now wants.
+ * Finds the filter of a pull that carries none, in the client's last heartbeat or by asking the
+ * client. An outdated subscription, or that of another member, is never used: it could skip messages.
  */
 function subscriptionOf(
-  { registry, remoting }: RemotingServices,
+  { registry, remoting, clock }: RemotingServices,
   { request, fields, connectionId }: Call,
+  connection: RemotingConnection,
 ): Frame['fields'] | Promise<Frame['fields']> | void {
   if ((fields.integer('sysFlag') & pullFlag.NAMES_FILTER) !== 0) return;
   const [group, topic, version] = [fields.group(), fields.topic(), fields.integer('subVersion', 0)];
@@ -209,17 +215,21 @@ function subscriptionOf(
   });
   const own = membership?.subscriptions.find(fits);
   if (own !== undefined) return { ...fieldsOf(own), isSubscribed: 'true' };
-  if (remotingSdk.filtersByTag(request) && fields.text('expressionType', 'TAG') === 'TAG')
-    return { subscription: '*' };
-  return remoting.members(group).then((members) => {
-    const known = members.flatMap((member) => member.subscriptions.filter(fits));
-    const found = known.find(({ subVersion }) => subVersion === version) ?? known[0];
-    if (found !== undefined) return fieldsOf(found);
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `the subscription of group ${group} to topic ${topic} is not known yet; retry after the next heartbeat`,
+  const required = (found: Subscription | undefined): Frame['fields'] => {
+    if (found === undefined) throw unknownSubscription(group);
+    return fieldsOf(found);
+  };
+  if (remotingSdk.filtersByTag(request) && fields.text('expressionType', 'TAG') === 'TAG') {
+    if (isGroupTopic(topic)) return { subscription: '*' };
+    return querySubscriptions(clock, connection, group).then((all) =>
+      all === null ? { subscription: '*' } : required(all.find(fits)),
     );
-  });
+  }
+  // The version is a timestamp of the client, so it identifies its heartbeat at another replica.
+  const isOwn = (one: Subscription): boolean => one.topic === topic && one.subVersion === version;
+  return remoting
+    .members(group)
+    .then((members) => required(members.flatMap((member) => member.subscriptions).find(isOwn)));
 }
 
 async function pull(services: RemotingServices, call: Call): Promise<FrameContent> {

@@ -116,7 +116,8 @@ export class Overlaps {
     if (isPush || topic === retryTopic(group)) this.#unreadRetries.forget(group);
     else if (leadership.serves) this.#unreadRetries.pulled(group);
     // Such a filter does not show that the members differ.
-    const overlap = isFilterAssumed || !isPush ? this.#known(group) : this.#find(request, clientId);
+    const isInconclusive = !isPush || (isFilterAssumed && filter === ALL_MESSAGES);
+    const overlap = isInconclusive ? this.#known(group) : this.#find(request, clientId);
     if (overlap?.isActive !== true) return null;
     // The application chooses the filter of each pull, and the offset too.
     if (!isPush && overlap.topics.get(topic)?.has(filter.key) !== true) return null;

@@ -77,6 +77,7 @@ export class RemotingPushConsumer {
     this.session = new RemotingSession(clientId, tools, {
       topics: [group.topic],
       heartbeat: { consumerDataSet: [consumer] },
+      runningInfo: { subscriptionSet: consumer.subscriptionDataSet },
       onRequest: (request) => {
         if (request.code === requestCode.NOTIFY_CONSUMER_IDS_CHANGED) this.#rebalanceNow();
         if (request.code === requestCode.RESET_CONSUMER_CLIENT_OFFSET)

@@ -17,6 +17,8 @@ export interface SessionOwner {
   readonly topics: readonly string[];
   /** The `producerDataSet` or `consumerDataSet` of a heartbeat. */
   readonly heartbeat: object;
+  /** The body of the response to GET_CONSUMER_RUNNING_INFO. */
+  readonly runningInfo?: object;
   /** Handles a request from a broker. */
   onRequest(request: Frame, from: BrokerNode): void;
 }
@@ -180,6 +182,7 @@ export class RemotingSession {
       this.#transmit(connection, 'client', request, () => this.#owner.onRequest(request, node));
       return !closed.aborted;
     };
+    const body = Buffer.from(JSON.stringify(this.#owner.runningInfo ?? {}));
     const peer = this.#tools.network.newAddress();
     const serverSide: Pick<
       RemotingConnection,
@@ -190,8 +193,9 @@ export class RemotingSession {
       peer,
       signal: closed,
       invokeOneway,
-      // The broker waits for a response only to learn that the client is running.
-      invoke: (content) => Promise.resolve(invokeOneway(content) ? framed(SUCCESS, 0) : null),
+      // The broker waits for no other response than the running info.
+      invoke: (content) =>
+        Promise.resolve(invokeOneway(content) ? framed({ ...SUCCESS, body }, 0) : null),
     };
     const connection: Connection = {
       node,
