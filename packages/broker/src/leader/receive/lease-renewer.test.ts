@@ -38,24 +38,32 @@ test('clients that leave add no timers, and none is left after the service has s
   expect(clock.timerCount).toBe(0);
 });
 
-test('a lease whose acknowledgment a promotion has lost ends after renewUnseenMs', async () => {
-  fixture = await ServiceFixture.start();
-  await fixture.service.cluster.open('broker-a', true);
-  await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
-  const keepAlive = async (durationMs: number): Promise<void> => {
-    for (let leftMs = durationMs; leftMs > 0; leftMs -= 5_000) {
-      fixture.service.consumers.clientSeen('client');
-      await fixture.clock.advance(5_000);
-    }
-  };
-  await fixture.send('a');
-  const [message] = await fixture.receive({ autoRenew: true, invisibleMs: 60_000 });
-  // The first renewal confirms the delivery in the log.
-  await keepAlive(15_000);
-  expect(await fixture.ack('g', message!.handle)).toEqual([null]);
-  fixture = await fixture.successor(1);
-  await keepAlive(240_000);
-  expect(await fixture.receive()).toEqual([]);
-  await keepAlive(70_000);
-  expect(await fixture.receive()).toHaveLength(1);
-});
+test.each([15_000, 600_000])(
+  'a lease of %i ms ends if a promotion loses its ack',
+  async (ageMs) => {
+    fixture = await ServiceFixture.start();
+    await fixture.service.cluster.open('broker-a', true);
+    await fixture.service.metadata.putTopic({
+      name: 'T',
+      type: 'NORMAL',
+      queues: 1,
+      permission: 6,
+    });
+    const keepAlive = async (durationMs: number): Promise<void> => {
+      for (let leftMs = durationMs; leftMs > 0; leftMs -= 5_000) {
+        fixture.service.consumers.clientSeen('client');
+        await fixture.clock.advance(5_000);
+      }
+    };
+    await fixture.send('a');
+    const [message] = await fixture.receive({ autoRenew: true, invisibleMs: 60_000 });
+    // The first renewal confirms the delivery in the log.
+    await keepAlive(ageMs);
+    expect(await fixture.ack('g', message!.handle)).toEqual([null]);
+    fixture = await fixture.successor(1);
+    await keepAlive(240_000);
+    expect(await fixture.receive()).toEqual([]);
+    await keepAlive(70_000);
+    expect(await fixture.receive()).toHaveLength(1);
+  },
+);

@@ -162,6 +162,10 @@ export class LeaseRenewer {
           batch.add(row, lease.leaseId, consumeLimits.abandonedVisibleAfterMs, 'release');
           continue;
         }
+        if (lease.leaseId <= divergedLeaseId && lease.visibleAtMs > nowWallMs + unseenMs) {
+          batch.add(row, lease.leaseId, unseenMs, 'release');
+          continue;
+        }
         const fresh =
           !lease.known && (responded.has(lease.leaseId) || this.#responded.has(lease.leaseId));
         if (fresh) this.#responded.add(lease.leaseId);
