@@ -149,3 +149,17 @@ test.each([false, true])(
     expect(new Set(consumed.values())).toEqual(new Set(['remoting', 'v5']));
   },
 );
+
+test('the FIFO batch of a lost response returns if its queue is held during the retry', async () => {
+  const { shares, metadata } = fixture.service;
+  await fixture.send('a');
+  await metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 3 });
+  const call = { autoRenew: true, attemptId: 'lost', invisibleMs: 60_000 };
+  expect(await fixture.receive(call)).toMatchObject([{ body: 'a' }]);
+  await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 2, permission: 6 });
+  for (const body of 'bc') await fixture.send(body);
+  shares.used(QUEUE);
+  expect(await fixture.receive(call)).toHaveLength(1);
+  await fixture.clock.advance(HOLD_MS + 1);
+  expect((await fixture.receive())[0]).toMatchObject({ body: 'a', attempt: 1 });
+});

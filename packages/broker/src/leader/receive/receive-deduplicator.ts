@@ -130,7 +130,14 @@ export class ReceiveDeduplicator {
     const { attemptKey: key, group, topic, createdAtMs } = call;
     const firstQueueId = leases[0]!.queueId;
     if (key === null) return;
-    const times = (this.#find(key)?.times ?? 0) + 1;
+    const lost = this.#find(key);
+    if (lost !== null) {
+      // The retry can pass a FIFO queue, for example one that a remoting member has taken since.
+      const left = lost.leases.filter((old) => leases.every((one) => one.queueId !== old.queueId));
+      // After a failure, the messages return when their lease ends.
+      this.#returnMessages(lost, left)?.catch(() => undefined);
+    }
+    const times = (lost?.times ?? 0) + 1;
     this.#put(key, { group, topic, firstQueueId, createdAtMs, times, leases });
   }
 
