@@ -100,11 +100,11 @@ export class BrokerChecker {
   /** A promotion has lost the end of the log. See {@link LogOracle.rewind}. */
   rewind(kept: Parameters<LogOracle['rewind']>[0]): void {
     const { oracle, sends } = this;
+    this.listeners.beforeRewind();
     oracle.rewind(kept);
     const isLost = (id: string): boolean =>
       oracle.places(id).length + oracle.timers.of(id).length === 0;
     sends.lost([...sends.messageIds].filter(isLost));
-    this.listeners.forgetResets();
   }
 
   /** Checks a send response. `before` holds the offsets acknowledged when the call started. */

@@ -21,6 +21,8 @@ export class ListenerLedger {
   readonly #finished = new Map<string, Set<LoggedMessage>>();
   /** By group: the messages that must be finished again, because of an offset reset. */
   readonly #rewound = new Map<string, Set<LoggedMessage>>();
+  /** By group: the messages that were finished in a lost history. Later ones may be in progress. */
+  readonly #onceFinished = new Map<string, Set<LoggedMessage>>();
 
   constructor(oracle: LogOracle, options: ListenerLedgerOptions) {
     this.#oracle = oracle;
@@ -31,6 +33,7 @@ export class ListenerLedger {
   add(group: string): void {
     this.#finished.set(group, new Set());
     this.#rewound.set(group, new Set());
+    this.#onceFinished.set(group, new Set());
   }
 
   /** A listener consumed the message, or the broker accepted it back. */
@@ -73,8 +76,11 @@ export class ListenerLedger {
     this.#rewound.get(group)?.clear();
   }
 
-  /** The log has lost its end, which may have had offset resets. */
-  forgetResets(): void {
+  /** Called before the log loses its end, which may have acknowledgments and offset resets. */
+  beforeRewind(): void {
+    const all = [...this.#oracle.topics.values()].flatMap(({ queues }) => queues.flat());
+    for (const [group, messages] of this.#onceFinished)
+      for (const message of all) if (this.#isFinished(group, message)) messages.add(message);
     for (const messages of this.#rewound.values()) messages.clear();
   }
 
@@ -84,7 +90,9 @@ export class ListenerLedger {
     const model = this.#oracle.topics.get(topic);
     if (model?.epoch !== topicEpoch || this.#isLost(message)) return;
     const waits = (other: LoggedMessage): boolean =>
-      this.#options.wants(group, other) && !this.#isFinished(group, other);
+      this.#options.wants(group, other) &&
+      !this.#isFinished(group, other) &&
+      !this.#onceFinished.get(group)!.has(other);
     const earlier = model.queues[queueId]!.slice(0, queueOffset).find(waits);
     if (earlier !== undefined)
       this.#options.violate(
