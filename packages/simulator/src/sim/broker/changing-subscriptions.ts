@@ -66,11 +66,6 @@ export function withOnlyDeployments(
     ...scenario,
     cluster: {
       ...(pair ? asPair(cluster, pair) : { ...cluster, nodeCount: 3 }),
-      // The simulated gRPC members do not register, so a stale remoting commit can rewind their group
-      // to consumed messages, which the simulated retention must then keep.
-      ...(groups.some((one) => one.consumers * one.remoting!.members > 0) && {
-        compactEveryMs: Infinity,
-      }),
       safetyMs: unitMs * 20,
       // Milder faults, so that the members get to change their filters.
       faultEveryMs: Math.max(cluster.faultEveryMs, unitMs * 3),

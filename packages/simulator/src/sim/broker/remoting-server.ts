@@ -39,6 +39,8 @@ export interface RemotingSite {
   readonly nodes: () => readonly BrokerNode[];
 }
 
+type GrpcMember = Awaited<ReturnType<RemotingServices['members']['findGrpc']>>[number];
+
 interface PeerCallOptions {
   readonly deadlineMs: number;
   readonly headers?: Readonly<Record<string, string>>;
@@ -86,6 +88,15 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
       close: () => undefined,
     },
   });
+  // Simulated gRPC consumers do not register. Without this, stale remoting commits would rewind them.
+  const findGrpc = apis.members.findGrpc.bind(apis.members);
+  apis.members.findGrpc = async (name) => {
+    const group = scenario.groups.find(({ config }) => config.name === name);
+    const isMixed = group?.steadyMember !== undefined && group.consumers > 0;
+    return isMixed
+      ? [{ clientId: `${name}-0`, protocol: 'grpc', nodeId } as GrpcMember]
+      : findGrpc(name);
+  };
   const api = openRemotingApi({
     ...apis,
     settings,

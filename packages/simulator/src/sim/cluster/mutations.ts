@@ -199,7 +199,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'slow-successor': 507,
   'other-filters-ignored': 0,
   'lost-offsets-trusted': 74,
-  'overlap-forgotten': 2,
+  'overlap-forgotten': 24,
   'stale-offsets-trusted': 11,
   'stale-segment-kept': 12,
   'stale-tail-kept': 30,
