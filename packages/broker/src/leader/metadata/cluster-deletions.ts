@@ -24,6 +24,12 @@ interface OtherBrokerGroups {
   readonly send: (records: readonly MetadataRecord[]) => Promise<readonly string[]>;
 }
 
+/**
+ * The key of a second tombstone of a topic. A concurrent update at another broker group can replace
+ * the first one, after some broker groups have already deleted their queues.
+ */
+export const deletedTopicKey = (name: string): string => `deleted/${name}`;
+
 export class ClusterDeletions {
   readonly #cluster: ClusterMetadata;
   readonly #others: OtherBrokerGroups;
@@ -50,12 +56,15 @@ export class ClusterDeletions {
     const version = deletionVersion(reserved.version, retainOffsets);
     const topics = kind === 'group' && !retainOffsets ? topicsOfGroup(name) : [];
     const owned = [toolOptionsKey(kind, name), ...topics.map((topic) => `topic/${topic}`)];
-    const tombstones = [key, ...owned.filter((one) => table.row(one) !== undefined)].map((one) => ({
-      key: one,
-      version,
-      deletion: table.row(one)?.record.deletion ?? null,
-      value: null,
-    }));
+    const keys = kind === 'topic' ? [key, deletedTopicKey(name)] : [key];
+    const tombstones = [...keys, ...owned.filter((one) => table.row(one) !== undefined)].map(
+      (one) => ({
+        key: one,
+        version,
+        deletion: table.row(one)?.record.deletion ?? null,
+        value: null,
+      }),
+    );
     if (isNewer(version, table.row(key)?.record.version ?? null))
       await this.#cluster.publish(tombstones);
     // A concurrent deletion is as good as this one, unless it has retained the offsets.

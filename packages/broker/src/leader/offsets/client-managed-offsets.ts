@@ -12,6 +12,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type MessagingSettings } from '../common/settings.js';
+import { deletedTopicKey } from '../metadata/cluster-deletions.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from './group-offsets.js';
 import { type LostOffsets } from './lost-offsets.js';
@@ -517,7 +518,10 @@ export class ClientManagedOffsets {
   }
 
   #isRecreated(topic: string): boolean {
-    return (this.#options.tables.metadata.row(`topic/${topic}`)?.record.deletion ?? null) !== null;
+    const { metadata } = this.#options.tables;
+    return [`topic/${topic}`, deletedTopicKey(topic)].some(
+      (key) => metadata.lastDeletion(key) !== null,
+    );
   }
 
   #add(
