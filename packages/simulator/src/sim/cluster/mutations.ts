@@ -179,7 +179,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'previous-term-unchecked': 0,
   'progress-not-saved': 0,
   'promotion-in-next-term': 2,
-  'pulls-unordered': 158,
+  'pulls-unordered': 280,
   'read-round-reused': 0,
   'reads-before-noop': 0,
   'reads-unconfirmed': 0,
