@@ -123,6 +123,13 @@ export class ListenerLedger {
     );
   }
 
+  /** Whether the rest of a queue was consumed. A stale commit can move an offset back before it. */
+  hasFinishedFrom(group: string, { topic, queueId, queueOffset }: LoggedMessage): boolean {
+    if (!this.#finished.has(group)) return false;
+    const rest = this.#oracle.topics.get(topic)!.queues[queueId]!.slice(queueOffset);
+    return rest.every((one) => !this.#options.wants(group, one) || this.#isFinished(group, one));
+  }
+
   #isLost(message: LoggedMessage): boolean {
     return !this.#oracle.places(message.messageId).includes(message);
   }

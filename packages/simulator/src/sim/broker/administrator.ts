@@ -68,9 +68,12 @@ export class Administrator extends SimClient {
   /** @param later topics and groups to leave as they are for now */
   async #setUp(later: readonly (TopicConfig | GroupConfig)[] = []): Promise<void> {
     const { topics, groups } = this.tools.scenario;
+    // A promotion can undo a setup that began before the faults ended.
+    const isFinal = !this.#makesChanges;
     for (const topic of topics) if (!later.includes(topic)) await this.#putTopic(topic);
     for (const { config } of groups) if (!later.includes(config)) await this.#putGroup(config);
-    this.ready = this.#makesChanges || !groups.some(({ config }) => later.includes(config));
+    this.ready =
+      this.#makesChanges || (isFinal && !groups.some(({ config }) => later.includes(config)));
   }
 
   /** A deletion that the network held back until after the last change would never be undone. */

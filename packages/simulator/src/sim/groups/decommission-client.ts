@@ -84,7 +84,7 @@ export class DecommissionClient extends SimClient {
 
   /** What the broker group still holds, according to its log; null = nothing. */
   #leftBehind(
-    { watch: { oracle } }: WatchedMember,
+    { watch: { oracle, listeners } }: WatchedMember,
     readers: readonly TopicReader[],
   ): string | null {
     if (oracle.timers.waiting > 0) return 'delayed messages';
@@ -93,7 +93,8 @@ export class DecommissionClient extends SimClient {
       if (this.#members.some(({ watch }) => watch.resetGroups.has(group))) continue;
       for (const queueId of oracle.deliveryQueues(topic)) {
         const message = oracle.unconsumed(group, topic, queueId);
-        if (message !== null) return `${message.messageId}, which ${group} has not consumed`;
+        if (message !== null && !listeners.hasFinishedFrom(group, message))
+          return `${message.messageId}, which ${group} has not consumed`;
       }
     }
     return null;
