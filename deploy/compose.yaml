@@ -21,8 +21,8 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  # Longer than a clean shutdown, which transfers leadership.
-  stop_grace_period: 30s
+  # Longer than a clean shutdown, which waits up to 35 s for remoting clients.
+  stop_grace_period: 60s
   depends_on: &after-secret
     secret: { condition: service_completed_successfully }
 

@@ -765,7 +765,7 @@ spec:
         runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 2592035
+      terminationGracePeriodSeconds: 2592065
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
@@ -970,7 +970,7 @@ spec:
         runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 2592035
+      terminationGracePeriodSeconds: 2592065
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:

@@ -74,6 +74,10 @@ interface RunHooks {
   readonly adminPassword?: string | undefined;
   /** Also called after the replica has reopened its data, as for a snapshot install. */
   readonly onListening?: (broker: Broker) => void;
+  /** Receives a sentence for the operator when a stop begins to wait for clients. */
+  readonly onDrain?: (text: string) => void;
+  /** Ends the wait before a stop. The shutdown is still graceful. */
+  readonly stopNow?: Promise<void>;
 }
 
 /**
@@ -183,7 +187,12 @@ async function serve(
     ports = { grpcPort, metricsPort };
     const signal = await Promise.race([signalled, restart, dismissed]);
     if (signal !== null && signal !== 'none')
-      await Promise.race([broker.waitUntilMayStop(), restart, dismissed]);
+      await Promise.race([
+        broker.waitUntilMayStop(hooks.onDrain),
+        restart,
+        dismissed,
+        ...(hooks.stopNow ? [hooks.stopNow] : []),
+      ]);
     clearInterval(readyWatch);
     logger.info({ signal }, signal === null ? 'restarting with new data' : 'stopping');
     await broker.stop();

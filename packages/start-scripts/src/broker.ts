@@ -33,7 +33,8 @@ export function configure(sources: Sources): Server<typeof brokerSettings> {
     run: (hosting) => {
       const spec = { settings, anyMetricsPort: !given.has('metricsPort') };
       const onListening = bootWatch(conf, sources.hasProxy, hosting);
-      const hooks = { copyLog: hosting.copyLog, adminPassword, onListening };
+      const { copyLog, onDrain, stopNow } = hosting;
+      const hooks = { copyLog, onDrain, stopNow, adminPassword, onListening };
       return runBroker(spec, hosting.signalled, hooks);
     },
   };

@@ -5,7 +5,14 @@ import { helpOf, readCommandLine, type Script } from './command-line.js';
 import { invalid, propertiesIn, tlsOptionsIn, type Variables } from './entries.js';
 import { logFile } from './log-file.js';
 import { obstacleOf, type Server, type Sources } from './server.js';
-import { acceptShutdown, randomName, shutDown, writeRunFile, type Kind } from './shutdown.js';
+import {
+  acceptShutdown,
+  randomName,
+  shutDown,
+  stopRequests,
+  writeRunFile,
+  type Kind,
+} from './shutdown.js';
 
 const EXIT_USAGE = 2;
 const SECRET_VARIABLE = 'RAFTMQ_CLUSTER_SECRET';
@@ -54,13 +61,12 @@ export async function main([script, ...args]: readonly string[]): Promise<number
       print(text);
       copyLog(`${text}\n`);
     };
-    let stop = (): void => undefined;
-    const requested = new Promise<string>((resolve) => (stop = () => resolve('mqshutdown')));
+    const { onRequest, requested, ...hooks } = stopRequests();
     const signalled = Promise.race([requested, stopSignalUnderNohup()]);
-    await acceptShutdown(runDirectory(), kind, stop).catch((error: unknown) =>
+    await acceptShutdown(runDirectory(), kind, onRequest).catch((error: unknown) =>
       note(`mqshutdown will not find this process; stop it with SIGTERM: ${errorText(error)}`),
     );
-    return await server.run({ signalled, copyLog, announce });
+    return await server.run({ signalled, copyLog, announce, ...hooks });
   } catch (error) {
     if (!isMqError(error)) throw error;
     note(error.message);

@@ -15,6 +15,10 @@ export interface Sources {
 /** What a running server needs from its start script. */
 export interface Hosting {
   readonly signalled: Promise<string>;
+  /** Resolves at the second request of `mqshutdown`. */
+  readonly stopNow: Promise<void>;
+  /** Has `mqshutdown` print what the server waits for. */
+  readonly onDrain: (text: string) => void;
   readonly copyLog: (line: string) => void;
   /** Prints a line on stdout and in the log file. */
   readonly announce: (line: string) => void;

@@ -3,7 +3,8 @@
  * reused process ID is harmless, and Windows gets a graceful shutdown too.
  *
  * A server listens on a loopback port, and describes it in a file that only its user can read. It
- * greets a connection with the ID from that file, and stops when it receives the token.
+ * greets a connection with the ID from that file, and stops when it receives the token. It may then
+ * send lines for `mqshutdown` to print.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -11,7 +12,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { LOOPBACK } from './server.js';
+import { LOOPBACK, type Hosting } from './server.js';
 
 /** `proxy` is a broker that was started with `--enable-proxy`. */
 export type Kind = 'namesrv' | 'broker' | 'proxy';
@@ -40,6 +41,27 @@ export function writeRunFile(directory: string, name: string, text: string): str
 
 export const randomName = (): string => randomBytes(16).toString('hex');
 
+/** Handles a request to stop. `print` writes a line to the output of that `mqshutdown`. */
+type OnRequest = (print: (line: string) => void) => void;
+
+/** The first request begins the stop, and the second ends its wait. */
+export function stopRequests(): Pick<Hosting, 'stopNow' | 'onDrain'> & {
+  readonly requested: Promise<string>;
+  readonly onRequest: OnRequest;
+} {
+  const steps: (() => void)[] = [];
+  let printLine: ((line: string) => void) | undefined;
+  return {
+    requested: new Promise((resolve) => steps.push(() => resolve('mqshutdown'))),
+    stopNow: new Promise((resolve) => steps.push(resolve)),
+    onDrain: (text) => printLine?.(`${text} Run mqshutdown again to stop now.`),
+    onRequest(print) {
+      printLine = print;
+      steps.shift()?.();
+    },
+  };
+}
+
 /**
  * Lets `mqshutdown` find this process.
  *
@@ -48,7 +70,7 @@ export const randomName = (): string => randomBytes(16).toString('hex');
 export async function acceptShutdown(
   directory: string,
   kind: Kind,
-  stop: () => void,
+  onRequest: OnRequest,
 ): Promise<void> {
   const [id, token] = [randomName(), randomName()];
   const server = createServer((socket) => {
@@ -58,7 +80,8 @@ export async function acceptShutdown(
     socket.once('data', (data: Buffer) => {
       clearTimeout(timer);
       // The connection stays open, so that its end marks the exit of this process.
-      if (data.length === token.length && timingSafeEqual(data, Buffer.from(token))) stop();
+      if (data.length === token.length && timingSafeEqual(data, Buffer.from(token)))
+        onRequest((line) => socket.write(`${line}\n`));
       else socket.destroy();
     });
   });
@@ -84,7 +107,7 @@ export async function shutDown(
   );
   const outcomes = await Promise.all(
     files.map(async (file) => {
-      const outcome = await requestStop(file, () => {
+      const outcome = await requestStop(file, print, () => {
         if (file.kind === 'proxy' && kind === 'broker') {
           print(`The mqbroker with proxy enable is running(${file.pid})...`);
           print(`Send shutdown request to mqbroker with proxy enable OK(${file.pid})`);
@@ -122,6 +145,7 @@ function runFiles(directory: string): RunFile[] {
 
 function requestStop(
   { port, id, token }: RunFile,
+  print: (line: string) => void,
   onSent: () => void,
 ): Promise<'stopped' | 'gone' | 'stuck'> {
   return new Promise((resolve) => {
@@ -138,6 +162,7 @@ function requestStop(
       socket.setTimeout(EXIT_TIMEOUT_MS).write(token);
       isSent = true;
       onSent();
+      socket.on('data', (lines) => print(String(lines).trimEnd()));
     });
   });
 }

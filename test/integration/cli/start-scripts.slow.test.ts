@@ -9,7 +9,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Producer } from '@raftmq/client';
-import { onCleanup, RAFTMQ, temporaryDirectory } from '../../harness/index.js';
+import { autoClose, onCleanup, RAFTMQ, temporaryDirectory } from '../../harness/index.js';
 import { sendFields, TestRemotingClient } from '../../harness/remoting-client.js';
 
 const BIN = dirname(RAFTMQ);
@@ -111,22 +111,34 @@ test('a broker boots, survives a hangup, stops, and runs again from its converte
   expect(readdirSync(join(sandbox, '.raftmq', 'run'))).toEqual([]);
 });
 
-test("DLedger replicas learn each other's client ports, and forward sends to the leader", async () => {
+test("DLedger replicas learn each other's client ports, forward sends to the leader, and drain", async () => {
   const clientPorts = [await listenPort(), await listenPort(), await listenPort()];
   const peers = [];
   for (const id of [0, 1, 2]) peers.push(`n${id}-127.0.0.1:${await ports.any()}`);
   const common = ['enableDLegerCommitLog=true', `dLegerPeers=${peers.join(';')}`];
+  const namesrvPort = await ports.any();
+  await booted(start('mqnamesrv', [`listenPort=${namesrvPort}`]));
+  common.push(`namesrvAddr=127.0.0.1:${namesrvPort}`);
+  // The first replica has its own home directory, so mqshutdown can stop it alone.
+  const first = { HOME: temporaryDirectory(), RAFTMQ_MAX_DRAIN_MS: '10m' };
   const replicas = [];
   // Each replica reports its boot before the next one starts.
   for (const [id, port] of clientPorts.entries()) {
     const own = [`dLegerSelfId=n${id}`, `listenPort=${port}`, `storePathRootDir=n${id}`];
-    replicas.push(await booted(start('mqbroker', [...common, ...own])));
+    replicas.push(await booted(start('mqbroker', [...common, ...own], id === 0 ? first : {})));
   }
   for (const replica of replicas) await booted(replica, '"ready":true');
   for (const port of clientPorts) {
     expect(await send(port, 'replicated')).toBe(0);
     await sendByGrpc(port, 'replicated');
   }
+  const client = autoClose(new TestRemotingClient(`127.0.0.1:${clientPorts[0]}`));
+  await client.send('replicated', 'before');
+  const waiting = await booted(start('mqshutdown', ['broker'], first), 'Waiting up to 600 s');
+  await client.send('replicated', 'during');
+  expect([(await finished('mqshutdown', ['broker'], first))[0], await waiting.exited]).toEqual([
+    0, 0,
+  ]);
   expect((await finished('mqshutdown', ['broker']))[0]).toBe(0);
   expect(await Promise.all(replicas.map(({ exited }) => exited))).toEqual([0, 0, 0]);
 });

@@ -32,7 +32,7 @@
 {{- $restore := .root.Values.restore }}
 {{- $secrets := include "raftmq.secretVolumes" . | fromYamlArray }}
 {{ include "raftmq.nodeSpec" . }}
-terminationGracePeriodSeconds: {{ add $broker.stopDelaySeconds $broker.maxStopWaitSeconds 30 }}
+terminationGracePeriodSeconds: {{ add $broker.stopDelaySeconds $broker.maxStopWaitSeconds 60 }}
 {{- if or $restore.from $restore.claimName }}
 initContainers:
   - name: restore

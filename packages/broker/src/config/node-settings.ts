@@ -455,6 +455,13 @@ export const nodeSettings = {
       max: 365 * 86_400_000,
       doc: 'After SIGTERM, keep serving for up to this long while the broker group would lose its quorum without this replica. A second signal exits at once.',
     }),
+    maxDrainMs: ms({
+      default: 35_000,
+      min: 0,
+      max: 600_000,
+      advanced: true,
+      doc: 'After SIGTERM, leave the routes and keep forwarding for up to this long while remoting clients are connected. It should exceed their pollNameServerInterval.',
+    }),
     handoverTimeoutMs: ms({
       default: 3_000,
       min: 0,

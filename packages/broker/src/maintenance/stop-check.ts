@@ -71,8 +71,9 @@ export class StopCheck {
    * Resolves when this replica may stop, or after `timeoutMs`. The replica reports `stopping`
    * before it reads the state of the others, so of two replicas that check at the same time, at
    * least one sees the other.
+   * @returns whether a check has allowed the stop
    */
-  async wait(timeoutMs: number): Promise<void> {
+  async wait(timeoutMs: number): Promise<boolean> {
     const { clock, logger, draining } = this.#options;
     const limiter = new LogRateLimiter(LOG_INTERVAL_MS);
     const startMs = clock.monotonicMs();
@@ -80,18 +81,21 @@ export class StopCheck {
     while (timeoutMs > 0 && !draining()) {
       this.#state = 'stopping';
       const obstacle = await this.#check();
-      if (obstacle === null) return;
+      if (obstacle === null) return true;
       const { reason, isUnconfirmed } = obstacle;
       const nowMs = clock.monotonicMs();
       if (!isUnconfirmed) confirmedMs = nowMs;
       // When a whole installation is deleted, the host names of the replicas disappear first.
-      if (nowMs - startMs >= timeoutMs || nowMs - confirmedMs >= UNCONFIRMED_MS)
-        return logger.warn({ reason }, 'stopping although the broker group may lose its quorum');
+      if (nowMs - startMs >= timeoutMs || nowMs - confirmedMs >= UNCONFIRMED_MS) {
+        logger.warn({ reason }, 'stopping although the broker group may lose its quorum');
+        break;
+      }
       this.#state = 'waiting';
       if (limiter.pass(nowMs) !== null)
         logger.warn({ reason }, 'stop delayed to keep the quorum; still serving');
       await this.#pause();
     }
+    return false;
   }
 
   metrics(): ProbedMetric[] {

@@ -1,10 +1,10 @@
-import { type Clock, formatHostPort, type Lifecycle, type Logger } from '@raftmq/base';
+import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { type TlsDialer } from '@raftmq/rpc';
 import { type AuditLog, type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
-import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
+import { isAddressShared, type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { Forwarder } from '../cluster/forwarding/forwarder.js';
 import { GroupDirectory } from '../cluster/nameservers/group-directory.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
@@ -129,10 +129,7 @@ export function openApis(options: ApisOptions): Apis {
   const membership = new RemotingMembership({
     peers,
     clock,
-    isAddressShared: () => {
-      const all = addresses.forRoutes().map(({ host, port }) => formatHostPort(host, port));
-      return settings.remotingRouteAddress !== '' || new Set(all).size < all.length;
-    },
+    isAddressShared: () => isAddressShared(settings, addresses),
     setHasMembers: (group, hasMembers) => messaging.shares.setRemoting(group, hasMembers),
     rebalance: (group) => registry.remoting.rebalance(group),
   });

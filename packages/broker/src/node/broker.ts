@@ -22,13 +22,14 @@ import { markSuperseded, RetentionFile, ScrubFile, sharedBackupIndex } from '@ra
 import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
-import { GroupAddresses } from '../cluster/nameservers/addresses.js';
+import { GroupAddresses, isAddressShared } from '../cluster/nameservers/addresses.js';
 import { brokerRegistration, TopicLists } from '../cluster/nameservers/broker-registration.js';
 import { LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { configuredPeers, listedGrpcPort, type Peer } from '../config/node-settings.js';
 import { openApis, type Apis } from './apis.js';
 import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
+import { ClientDrain } from '../maintenance/client-drain.js';
 import { DiskWatermark } from '../maintenance/disk-watermark.js';
 import { DiskRetention } from '../maintenance/disk-retention.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
@@ -116,7 +117,7 @@ export class Broker {
   readonly #startedAtMs: number;
   readonly #nameGuard: NameGuard;
   #isServing = false;
-  #draining = false;
+  #isStopped = false;
   #isRejoining = false;
   #isRestarting = false;
   #stopping: Promise<void> | null = null;
@@ -126,6 +127,7 @@ export class Broker {
   #servers!: Servers;
   #services!: Apis;
   #pair!: PairSupervisor;
+  #drain!: ClientDrain;
   #registration: RegistrationClient | null = null;
   #metadataSync: MetadataSync | null = null;
 
@@ -240,9 +242,24 @@ export class Broker {
     return formatHostPort(host, port);
   }
 
-  /** Resolves when a stop keeps the quorum of the broker group, or after `maxStopWaitMs`. */
-  waitUntilMayStop(): Promise<void> {
-    return this.#servers.stopCheck.wait(this.#settings.maxStopWaitMs);
+  /**
+   * Prepares a planned stop: waits up to `maxStopWaitMs` until the broker group keeps its quorum
+   * without this replica, then up to `maxDrainMs` for remoting clients. Call {@link stop} next.
+   * @param onDrain receives a sentence for the operator when the wait for clients begins
+   */
+  async waitUntilMayStop(onDrain?: (text: string) => void): Promise<void> {
+    const { stopCheck } = this.#servers;
+    const endMs = this.#clock.monotonicMs() + this.#settings.maxStopWaitMs;
+    const leftMs = (): number => endMs - this.#clock.monotonicMs();
+    for (;;) {
+      const keepsQuorum = await stopCheck.wait(leftMs());
+      await this.#drain.run(this.#settings.maxDrainMs, onDrain);
+      if (!keepsQuorum || !this.#drain.isActive || this.#isStopped || leftMs() <= 0) return;
+      // Another replica may have failed during the drain.
+      if ((await stopCheck.obstacle()) === null) return;
+      this.#drain.cancel();
+      this.#registerOnce();
+    }
   }
 
   /**
@@ -291,8 +308,10 @@ export class Broker {
     const pairChanges = this.#openPair();
     const balancer = this.#newBalancer();
     const scrub = await this.#openScrub();
+    this.#drain = this.#newDrain();
     this.#servers = new Servers({
       ...this.#common,
+      drain: this.#drain,
       pairChanges,
       nameGuard: this.#nameGuard,
       pairObstacle: () => this.#pair.obstacle,
@@ -315,7 +334,7 @@ export class Broker {
       memory,
       scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
-      draining: () => this.#draining,
+      draining: () => this.#isStopped || this.#drain.isActive,
       unregistered: () => this.#registration?.unregistered ?? [],
       balancer,
       omittedTopics: () => this.#registration?.omittedTopics ?? 0,
@@ -328,7 +347,7 @@ export class Broker {
     balancer?.start();
     this.#lifecycle.opened('leader balancing', () => balancer?.close());
     disk.onChecked = (): void => {
-      if (this.#draining) return;
+      if (this.#isStopped) return;
       this.#replica.driver.ignoresAppends =
         disk.isExhausted && this.#addresses.pairRole === 'slave';
       groupDisks.checked();
@@ -420,7 +439,7 @@ export class Broker {
       messaging: this.#messaging,
       disk,
       memory,
-      draining: () => this.#draining,
+      draining: () => this.#isStopped,
     });
     this.#authorizer.observe(services.quotas);
     this.#messaging.transactions.connect(services.producers);
@@ -596,6 +615,20 @@ export class Broker {
     return scrub;
   }
 
+  #newDrain(): ClientDrain {
+    const { driver } = this.#replica;
+    return new ClientDrain({
+      ...this.#common,
+      status: () => driver.status(),
+      isLeader: () => driver.role.role === 'leader',
+      statusOf: (nodeId) => replicaStatus({ ...this.#common, services: this.#services }, nodeId),
+      isInRoutes: () => this.isRegistered && !isAddressShared(this.#settings, this.#addresses),
+      transferLeadership: (target) => this.#transferLeadership(target),
+      leaveRoutes: () => this.#unregister(),
+      isStopped: () => this.#isStopped,
+    });
+  }
+
   #newBalancer(): LeaderBalancer | null {
     const { nameservers } = this.#services;
     if (nameservers === null || this.#settings.machineName === '') return null;
@@ -611,7 +644,7 @@ export class Broker {
 
   /** Has the next start set the data aside and join as a slave (R35). */
   #rejoin(nodeId: number): void {
-    if (this.#isRejoining || this.#draining) return;
+    if (this.#isRejoining || this.#isStopped) return;
     this.#isRejoining = true;
     this.#logger.warn({}, 'another replica is the master; rejoining as its slave with empty data');
     const marked = markSuperseded(nodeDisk, this.#settings.dataDir, nodeId);
@@ -619,23 +652,19 @@ export class Broker {
   }
 
   #restart(): void {
-    if (this.#isRestarting || this.#draining) return;
+    if (this.#isRestarting || this.#isStopped) return;
     this.#isRestarting = true;
     this.#options.onRestart?.();
   }
 
   /** Clients are not sent to a replica that is still to join, or to a master that may not lead. */
   #registerOnce(): void {
-    if (!this.#isServing || this.#draining) return;
+    if (!this.#isServing || this.#isStopped || this.#drain.isActive) return;
     const { nodeId, join, brokerRole } = this.#settings;
     const { voters, pairRole } = this.#addresses;
     const isPaired = isPairRole(brokerRole) || pairRole !== '';
     const isMaster = isPaired && voters.length === 1 && voters[0] === nodeId;
-    if (isMaster && this.#replica.driver.role.role !== 'leader') {
-      this.#registration?.close();
-      this.#registration = null;
-      return;
-    }
+    if (isMaster && this.#replica.driver.role.role !== 'leader') return this.#unregister();
     if (this.#registration !== null || !this.#addresses.serves(nodeId)) return;
     if ((join || isPaired) && this.#replica.driver.status().recovery === 'lost-disk') return;
     const lists = new TopicLists(this.#replica.state);
@@ -670,8 +699,13 @@ export class Broker {
     this.#lifecycle.opened('registration', () => registration.close());
   }
 
+  #unregister(): void {
+    this.#registration?.close();
+    this.#registration = null;
+  }
+
   async #stop(): Promise<void> {
-    this.#draining = true;
+    this.#isStopped = true;
     this.#registration?.close();
     await this.#transferLeadership();
     this.#services.forwarder.drain();
@@ -680,15 +714,15 @@ export class Broker {
     await this.#lifecycle.close(this.#settings.shutdownTimeoutMs);
   }
 
-  /** Gives leadership to the best follower, for as long as the settings allow. */
-  async #transferLeadership(): Promise<void> {
+  /** Gives leadership to `target` or the best follower, for as long as the settings allow. */
+  async #transferLeadership(target: number | null = null): Promise<void> {
     const { driver } = this.#replica;
     if (this.#addresses.voters.length <= 1 || driver.role.role !== 'leader') return;
     let cancel = (): void => undefined;
     const timeout = new Promise<void>((resolve) => {
       cancel = this.#clock.setTimer(this.#settings.handoverTimeoutMs, resolve);
     });
-    const done = driver.transferLeadership(null).then(
+    const done = driver.transferLeadership(target).then(
       () => this.#logger.info({}, 'leadership handed over'),
       (error: unknown) =>
         this.#logger.warn({ error: errorText(error) }, 'leadership could not be handed over'),

@@ -48,6 +48,7 @@ import { formatHandlers } from '../cluster/peers/replica-formats.js';
 import { peerHandlers } from '../api/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type MessagingService } from '../leader/messaging-service.js';
+import { type ClientDrain } from '../maintenance/client-drain.js';
 import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
@@ -121,6 +122,7 @@ interface ServedParts {
   readonly remoteReaders: RemoteReaders;
   readonly memory: MemoryWatermark;
   readonly scrub: Scrub;
+  readonly drain: ClientDrain;
   readonly anyMetricsPort: boolean;
   readonly draining: () => boolean;
   /** NameServers that do not know this replica. */
@@ -163,7 +165,10 @@ export class Servers {
       port: settings.grpcPort,
       tls,
       hint: () => this.#hint(),
-      remoting: remoting.handler,
+      remoting: (request, connection, caller, signal) => {
+        this.#parts.drain.noteRequest(request.code, connection.signal);
+        return remoting.handler(request, connection, caller, signal);
+      },
       trustedProxies: settings.trustedProxies,
       logger,
       limits: {
@@ -343,6 +348,7 @@ export class Servers {
       parts.replica.diskLatency,
       parts.memory,
       parts.scrub,
+      parts.drain,
       parts.tls,
       parts.authorizer,
       parts.users.store,

@@ -75,6 +75,8 @@ export class NodeProcess<Plan extends ProcessPlan = NodePlan> {
         stdio: ['pipe', log, log],
         env: {
           ...MALLOC_SETTINGS,
+          // A local cluster stops without waiting for remoting clients.
+          RAFTMQ_MAX_DRAIN_MS: '0',
           ...this.#variables,
           RAFTMQ_STOP_WITH_PARENT: '1',
           // This variable configures `raftmq dev`, which runs one process per replica.

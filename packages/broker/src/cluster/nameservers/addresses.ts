@@ -184,6 +184,15 @@ export class GroupAddresses {
   }
 }
 
+/** Whether remoting routes name one address for several replicas, as behind a load balancer. */
+export function isAddressShared(
+  settings: Pick<BrokerSettings, 'remotingRouteAddress'>,
+  addresses: Pick<GroupAddresses, 'forRoutes'>,
+): boolean {
+  const all = addresses.forRoutes().map(({ host, port }) => formatHostPort(host, port));
+  return settings.remotingRouteAddress !== '' || new Set(all).size < all.length;
+}
+
 function lineOf(peers: readonly Peer[], nodeId: number): Peer | undefined {
   return peers.find((peer) => peer.nodeId === nodeId);
 }
