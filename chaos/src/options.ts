@@ -50,6 +50,9 @@ const COMMAND = {
       value: 'DIR',
       doc: 'the jars of rocketmq-client and its dependencies; requires a JDK',
     },
+    'remoting-defaults': {
+      doc: 'keep the default intervals and timeouts of the remoting client, which then polls routes every 30 s',
+    },
     switchover: {
       doc:
         'mirror to a standby cluster, and end with a planned switchover to it; implies ' +
@@ -138,6 +141,7 @@ export interface Options {
   readonly workloads: readonly Workload[];
   readonly clients: readonly ClientName[];
   readonly remotingJars: string | undefined;
+  readonly hasRemotingDefaults: boolean;
   /** Either `timeMs` or `rounds` is Infinity. */
   readonly timeMs: number;
   readonly rounds: number;
@@ -182,6 +186,9 @@ export function readOptions(argv: readonly string[]): Options | string {
     );
   const isPair = values.pair === 'true';
   const hasStandby = values.switchover === 'true';
+  const hasRemotingDefaults = values['remoting-defaults'] === 'true';
+  if (hasRemotingDefaults && !clients.includes('remoting'))
+    throw new Error('--remoting-defaults needs the remoting client and --remoting-jars');
   if (clients.includes('apache') && apacheSdkPath() === null)
     throw new Error(
       'the official SDK is not installed: run "npm install rocketmq-client-nodejs" here, or use --clients raftmq',
@@ -190,10 +197,13 @@ export function readOptions(argv: readonly string[]): Options | string {
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
   const words = given
-    .filter(([name]) => !['out', 'seed', 'switchover', 'secure', 'pair'].includes(name))
+    .filter(
+      ([name]) =>
+        !['out', 'seed', 'switchover', 'secure', 'pair', 'remoting-defaults'].includes(name),
+    )
     .map(([name, value]) => `--${name} ${quoted(value)}`)
     .concat(hasStandby ? '--switchover' : [], values.secure === 'true' ? '--secure' : [])
-    .concat(isPair ? '--pair' : []);
+    .concat(isPair ? '--pair' : [], hasRemotingDefaults ? '--remoting-defaults' : []);
   return {
     targets: targetsOf(values, parsed.values.get('set') ?? [], hasStandby),
     faults: [...FAULTS]
@@ -206,6 +216,7 @@ export function readOptions(argv: readonly string[]): Options | string {
     workloads: listOf('workload', valueOf('workloads'), WORKLOADS),
     clients,
     remotingJars: jars === undefined ? undefined : resolve(jars),
+    hasRemotingDefaults,
     timeMs,
     rounds:
       values.rounds === undefined ? Infinity : number('rounds', values.rounds, count, 1, 100_000),
@@ -281,6 +292,7 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
     localTarget(durability, replicas, Object.fromEntries(settings), {
       hasStandby,
       isSecure: values.secure === 'true',
+      hasRemotingDefaults: values['remoting-defaults'] === 'true',
       oldBuild: values['old-build'],
     }),
   );

@@ -2,9 +2,9 @@
  * A chaos run with all faults, both protocols and a switchover to a mirror. Porcupine then checks
  * its history for linearizability.
  */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import { CHECKOUT } from '../checkout.js';
 import { remotingJars } from '../conformance/remoting/java.js';
 import { RAFTMQ } from '../harness/index.js';
@@ -50,6 +50,32 @@ describeWith(
     () => {
       const history = join(OUT, 'SYNC_FLUSH', 'history');
       runTool('go', ['run', '.', history], { cwd: PORCUPINE, timeoutMs });
+    },
+    timeoutMs,
+  );
+});
+
+describeWith('jdk', 'maven')('a remoting client with default settings', () => {
+  test(
+    'no send fails during a rolling restart',
+    () => {
+      const out = `${OUT}-drain`;
+      rmSync(out, { recursive: true, force: true });
+      const args = [
+        ...'chaos --rounds 1 --mix rolling-restart --durability SYNC_FLUSH --rate 20'.split(' '),
+        ...[
+          '--clients',
+          'remoting',
+          '--remoting-defaults',
+          '--remoting-jars',
+          remotingJars('5.5.0'),
+        ],
+      ];
+      runTool(process.execPath, [RAFTMQ, ...args, '--out', out], { timeoutMs });
+      const counts = readFileSync(join(out, 'summary.json'), 'utf8').match(
+        /(?<="failedSends": ?)\d+/g,
+      );
+      expect(new Set(counts)).toEqual(new Set(['0']));
     },
     timeoutMs,
   );

@@ -19,6 +19,7 @@ import org.apache.rocketmq.remoting.RPCHook;
  */
 public class RemotingClient {
   static final int TIMEOUT_MS = 10_000;
+  static final boolean IS_TUNED = Boolean.getBoolean("chaos.tuned");
   static final Map<String, DefaultMQPushConsumer> members = new ConcurrentHashMap<>();
   static final RPCHook signer = System.getenv("ACCESS_KEY") == null
       ? null
@@ -29,7 +30,7 @@ public class RemotingClient {
   public static void main(String[] args) throws Exception {
     nameServers = args[0];
     configure(producer, "producer");
-    producer.setSendMsgTimeout(TIMEOUT_MS);
+    if (IS_TUNED) producer.setSendMsgTimeout(TIMEOUT_MS);
     // About a third of the bodies are compressed.
     producer.setCompressMsgBodyOverHowmuch(230);
     producer.start();
@@ -51,6 +52,7 @@ public class RemotingClient {
   static void configure(ClientConfig client, String name) {
     client.setNamesrvAddr(nameServers);
     client.setInstanceName(name);
+    if (!IS_TUNED) return;
     client.setPollNameServerInterval(1_000);
     client.setMqClientApiTimeout(TIMEOUT_MS);
   }

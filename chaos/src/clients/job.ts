@@ -25,6 +25,8 @@ export interface Job {
   /** For the remoting client: the NameServer addresses, and the directory of its jars. */
   readonly nameServers?: string | undefined;
   readonly remotingJars?: string | undefined;
+  /** Whether the remoting client keeps its default intervals and timeouts. */
+  readonly hasRemotingDefaults?: boolean;
   /** The prefix of topic and consumer group names. */
   readonly prefix: string;
   readonly workloads: readonly Workload[];

@@ -4,20 +4,31 @@ import { createInterface } from 'node:readline';
 import { type Job } from './job.js';
 import { type Incoming, type Sdk } from './sdk.js';
 
+const TUNING = [
+  '-Dchaos.tuned=true',
+  '-Drocketmq.client.rebalance.waitInterval=3000',
+  // The default of 3 s includes the time that a busy JVM needs to load Netty.
+  '-Dcom.rocketmq.remoting.client.connect.timeout=10000',
+];
+
 /**
  * RocketMQ's Java remoting client, in a JVM that runs RemotingClient.java. The JVM exits with this
  * process. If it exits first, an uncaught error ends this process.
  */
-export function remotingSdk({ remotingJars, nameServers, logDirectory, login }: Job): Sdk {
+export function remotingSdk({
+  remotingJars,
+  hasRemotingDefaults,
+  nameServers,
+  logDirectory,
+  login,
+}: Job): Sdk {
   const options = [
     ...['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'],
     // The client writes its log to logs/rocketmqlogs below `user.home`.
     `-Duser.home=${logDirectory}`,
     `-Dtls.enable=${Boolean(login.tls)}`,
     '-Drocketmq.message.compressType=ZSTD',
-    '-Drocketmq.client.rebalance.waitInterval=3000',
-    // The default of 3 s includes the time that a busy JVM needs to load Netty.
-    '-Dcom.rocketmq.remoting.client.connect.timeout=10000',
+    ...(hasRemotingDefaults ? [] : TUNING),
   ];
   const program = ['-cp', join(remotingJars!, '*'), join(__dirname, 'RemotingClient.java')];
   const jvm = spawn('java', [...options, ...program, nameServers!], {

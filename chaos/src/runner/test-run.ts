@@ -50,6 +50,7 @@ export interface TestPlan {
   readonly workloads: readonly Workload[];
   readonly clients: readonly ClientName[];
   readonly remotingJars: string | undefined;
+  readonly hasRemotingDefaults: boolean;
   /** Faults end at whichever limit is reached first. A round injects each fault kind once. */
   readonly timeMs: number;
   readonly rounds: number;
@@ -149,6 +150,7 @@ export class TestRun {
       login: cluster.logins?.application ?? {},
       nameServers: cluster.nameServerEndpoints,
       remotingJars,
+      hasRemotingDefaults: this.#plan.hasRemotingDefaults,
       prefix: this.#prefix,
       workloads: workloads.filter((one) => client === 'audit' || runs(client, one)),
       rate: rate / clients.length,

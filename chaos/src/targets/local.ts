@@ -60,10 +60,12 @@ export function localTarget(
   {
     hasStandby,
     isSecure,
+    hasRemotingDefaults,
     oldBuild,
   }: {
     readonly hasStandby: boolean;
     readonly isSecure: boolean;
+    readonly hasRemotingDefaults?: boolean;
     readonly oldBuild?: string | undefined;
   },
 ): Target {
@@ -99,6 +101,8 @@ export function localTarget(
       const ports = new PortAllocator(loopbackPortIsFree, Math.random);
       const all = {
         ...SETTINGS,
+        // The tuned remoting client polls routes every second.
+        ...(!hasRemotingDefaults && { maxDrainMs: '1500ms' }),
         ...DURABILITIES[durability],
         ...(isPair && PAIR_SETTINGS),
         ...settings,
@@ -197,6 +201,8 @@ async function open(
           bootIdFile: machine.bootIdFile,
           ...security?.brokerSettings,
           ...settings,
+          // An older build may not know this setting.
+          ...(build !== undefined && { maxDrainMs: undefined }),
           ...(isPair && {
             peers: [],
             brokerId: id,
