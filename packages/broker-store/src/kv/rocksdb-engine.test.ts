@@ -74,3 +74,17 @@ test('a read that meets the shutdown is not taken for damage', async () => {
   expect(reported).toEqual([]);
   await (await openRocksDb(path)).close();
 });
+
+test('a burst of 24 MiB becomes one table, so it starts no compaction', async () => {
+  path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+  const engine = await openRocksDb(path);
+  const value = randomBytes(64 * 1024);
+  const tables = (): string[] => readdirSync(path).filter((name) => name.endsWith('.sst'));
+  for (let i = 0; i < 384; i++)
+    await engine.write({ puts: [{ key: randomBytes(8), value }], deletes: [] });
+  const beforeFlush = tables();
+  await engine.flush();
+  await engine.close();
+  expect(beforeFlush).toEqual([]);
+  expect(tables()).toHaveLength(1);
+});

@@ -17,8 +17,11 @@ import { MqError, errorText } from '@raftmq/base';
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 
-/** Small on purpose: rows are few and live in memory too. */
-const WRITE_BUFFER_SIZE_BYTES = 4 * 1024 * 1024;
+/**
+ * Delayed messages arrive in any key order, so RocksDB rewrites a whole level after every four
+ * buffers. A buffer takes memory only as it fills, and `flush` empties it.
+ */
+const WRITE_BUFFER_SIZE_BYTES = 32 * 1024 * 1024;
 const BACKGROUND_JOBS = 1;
 const OPEN_FILES_MAX = 64;
 /**
