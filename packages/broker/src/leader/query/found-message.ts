@@ -8,7 +8,6 @@ import {
   parseStoredHost,
   storedMessageId,
   storedPhysicalOffset,
-  storedTopic,
   type StoredMessage,
 } from '@raftmq/protocol';
 import { type LogByPosition, type ConsumeQueueStore } from '@raftmq/broker-store';
@@ -17,9 +16,9 @@ import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
 import { type PutTimer } from '../../state/commands/timers.js';
 import { type PutHalf } from '../../state/commands/transactions.js';
 import { decodeOutcome, type TransactionOutcome } from '../../state/tables/half-table.js';
-import { timerKey, timerOfKey, type TimerName } from '../../state/tables/timers-row.js';
 import { outcomeKey } from '../../state/tables/transaction-ids.js';
 import { type Tables } from '../../state/tables/tables.js';
+import { timersOfCommand } from './pending-timers.js';
 
 /**
  * The state of a message found in the log.
@@ -50,13 +49,13 @@ export interface FoundMessage {
 }
 
 export interface MessageSource {
-  readonly tables: Pick<Tables, 'cold' | 'halves'>;
+  readonly tables: Pick<Tables, 'cold' | 'halves' | 'timers'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: LogByPosition;
 }
 
-/** The limits for one read of timers with the same due time. */
-const TIMERS_PAGE = { count: 1_000, sizeBytes: 4 * 1024 * 1024 } as const;
+/** The messages of an entry whose ids are compared without yielding to the event loop. */
+const MESSAGES_PER_TURN = 2_048;
 
 /** The message at exactly `position`; null if there is none or it was deleted. */
 export async function readFoundMessage(
@@ -95,9 +94,11 @@ export async function readById(
   const entry = await source.log.entryAt(position);
   if (entry === null) return [];
   const found: FoundMessage[] = [];
+  let compared = 0;
   for (const at of recordsOf(entry)) {
     const waits = entry.position === position && containsPendingMessage(entry.frame, at);
     if (!waits && (entry.position + at !== position || !isStoredMessage(entry.frame, at))) continue;
+    if (++compared % MESSAGES_PER_TURN === 0) await setImmediate();
     // Compare first: finding the state of a delayed message reads the timers.
     if (storedMessageId(messageAt(entry.frame, at)) !== messageId) continue;
     const one = await readAt(source, entry, at);
@@ -133,7 +134,7 @@ async function readAt(
   if (command.kind === 'put-timer') {
     const { dueMs, record } = command;
     const message = decodeStoredMessage(record);
-    const { done } = await pendingTimers(source, message, dueMs).next();
+    const { done } = await timersOfCommand(source.tables, dueMs, record).next();
     return { ...found(message), state: done === true ? 'TIMER_OVER' : 'TIMER', dueMs };
   }
   if (command.kind !== 'put-half') return null;
@@ -149,26 +150,6 @@ async function readAt(
 
 function containsPendingMessage(frame: Buffer, at: number): boolean {
   return isCommandOfKind(frame, at, 'put-timer', 'put-half');
-}
-
-/** The pending timers with a message id, among those that are due in an inclusive range. */
-export async function* pendingTimers(
-  { tables }: MessageSource,
-  { topic, messageId }: Pick<StoredMessage, 'topic' | 'messageId'>,
-  fromMs: number,
-  throughMs = fromMs,
-): AsyncGenerator<TimerName> {
-  const end = timerKey(throughMs + 1, 0);
-  for (let from = timerKey(fromMs, 0); ;) {
-    const rows = await tables.cold.range(from, end, TIMERS_PAGE.count, TIMERS_PAGE.sizeBytes);
-    if (rows.length === 0) return;
-    for (const { key, value } of rows)
-      if (storedMessageId(value) === messageId && storedTopic(value) === topic)
-        yield timerOfKey(key);
-    // Sorts after the last key and before the next one.
-    from = `${rows.at(-1)!.key}\0`;
-    await setImmediate();
-  }
 }
 
 /**

@@ -29,14 +29,9 @@ import {
 import { type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
-import {
-  pendingTimers,
-  readById,
-  readFoundMessage,
-  type FoundMessage,
-  recordOf,
-} from './found-message.js';
+import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
 import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
+import { scanTimers, timersOfCommand } from './pending-timers.js';
 
 export interface QuerySource {
   readonly tables: Tables;
@@ -180,14 +175,22 @@ export class MessageQueries {
         },
       );
       const timers = new Map<number, TimerName>();
-      const collect = async (fromMs: number, throughMs: number): Promise<void> => {
-        for await (const timer of pendingTimers(source, { topic, messageId }, fromMs, throughMs))
-          timers.set(timer.id, timer);
+      const collect = async (found: AsyncIterable<TimerName>): Promise<void> => {
+        for await (const timer of found) timers.set(timer.id, timer);
       };
-      const dueTimesMs = new Set(messages.map(({ dueMs }) => dueMs));
-      for (const dueMs of dueTimesMs) await collect(dueMs, dueMs);
-      if (timers.size === 0 || nextPosition !== null || missingBytes > 0)
-        await collect(Math.max(0, aboutMs - TIMER_PRECISION_MS), aboutMs + TIMER_PRECISION_MS);
+      for (const found of messages)
+        if (found.state === 'TIMER')
+          await collect(timersOfCommand(source.tables, found.dueMs, recordOf(found)));
+      // A complete search misses only the timers that are older than the log.
+      const isComplete = nextPosition === null && missingBytes === 0;
+      const storedThroughMs = (isComplete ? await this.#logStartMs() : null) ?? Infinity;
+      const scan = (dueMs: number, throughMs: number): Promise<void> => {
+        const range = { from: { dueMs, id: 0 }, throughMs, storedThroughMs };
+        return collect(scanTimers(source.tables, { topic, messageId, ...range }));
+      };
+      for (const dueMs of new Set(messages.map((found) => found.dueMs))) await scan(dueMs, dueMs);
+      if (timers.size === 0 || !isComplete)
+        await scan(Math.max(0, aboutMs - TIMER_PRECISION_MS), aboutMs + TIMER_PRECISION_MS);
       if (timers.size > 0) return [...timers.values()];
       // Timers never fire early.
       return (messages[0]?.dueMs ?? 0) > source.tables.timers.firedThroughMs ? [] : null;
@@ -379,6 +382,12 @@ export class MessageQueries {
       over: () => false,
     });
     return messages[0] ?? null;
+  }
+
+  /** The store time of the log's first entry; null if the log is empty. */
+  async #logStartMs(): Promise<number | null> {
+    const { firstPosition, endPosition, firstMs } = await this.extent();
+    return firstPosition < endPosition ? firstMs : null;
   }
 
   #hasMessages(topic: string): boolean {

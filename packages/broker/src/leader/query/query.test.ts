@@ -1,10 +1,10 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { isMqError, nodeDisk, silentLogger } from '@raftmq/base';
 import { MessageIndex } from '@raftmq/broker-store';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ALL_MESSAGES, liteAction } from '@raftmq/protocol';
+import { ALL_MESSAGES, copyStoredMessage, liteAction, stampStoredMessage } from '@raftmq/protocol';
 import { MessagingService } from '../messaging-service.js';
 import { type PublishMessage } from '../../messaging.js';
 import { brokerSettings } from '../../config/settings.js';
@@ -19,6 +19,8 @@ import {
 } from '../../testing/single-node.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { collectTerms } from '../../state/index-terms.js';
+import { timerKey } from '../../state/tables/timers-row.js';
+import { timersOfCommand } from './pending-timers.js';
 import { MessageQueries } from './message-queries.js';
 import { MessageTraces, type TraceEvent } from './message-trace.js';
 
@@ -273,6 +275,88 @@ describe('queries', () => {
     expect(await unindexed.timersOf('D', 'late', dueMs + 500)).toEqual([{ dueMs, id: 1 }]);
     expect(await unindexed.timersOf('T', 'late', dueMs)).toBeNull();
   });
+});
+
+describe('among 3,000 delayed messages with one due time', () => {
+  let dueMs = 0;
+  const timed = (messageId: string) => ({ ...message(messageId), deliveryTimestampMs: dueMs });
+
+  beforeEach(async () => {
+    await service.metadata.putTopic({ ...topic, name: 'D', type: 'DELAY' });
+    dueMs = clock.nowMs + 3_600_000;
+    for (let id = 1; id <= 3_000; id += 100) {
+      await clock.advance(1);
+      await service.sends.send(
+        'D',
+        Array.from({ length: 100 }, (_, i) => timed(`m${id + i}`)),
+      );
+    }
+  });
+
+  async function withFewReads<T>(query: () => Promise<T>): Promise<T> {
+    const range = jest.spyOn(state.tables.cold, 'range');
+    const result = await query();
+    const pages = await Promise.all(
+      range.mock.results.map(({ value }) => value as Promise<unknown[]>),
+    );
+    range.mockRestore();
+    expect(pages.flat().length).toBeLessThan(1_000);
+    return result;
+  }
+
+  test('a lookup and a cancellation read few timers, whether or not the message is pending', async () => {
+    for (const id of [1, 100, 101, 1_550, 2_901, 3_000]) {
+      const lookUp = () => queries.byId(`m${id}`, 'D');
+      const timers = () => queries.timersOf('D', `m${id}`, dueMs);
+      expect((await withFewReads(lookUp)).messages).toMatchObject([{ state: 'TIMER' }]);
+      expect(await withFewReads(timers)).toEqual([{ dueMs, id }]);
+      await service.timers.cancel({ dueMs, id });
+      expect((await withFewReads(lookUp)).messages).toMatchObject([{ state: 'TIMER_OVER' }]);
+      expect(await withFewReads(timers)).toEqual([]);
+    }
+    expect(await withFewReads(() => queries.timersOf('D', 'unknown', dueMs))).toBeNull();
+  });
+
+  test('a cancellation finds the timers whose entries retention has deleted', async () => {
+    const { endPosition } = node.log;
+    await clock.advance(1);
+    await service.sends.send('D', [{ ...timed('m1500'), body: Buffer.from('again') }]);
+    Object.defineProperty(node.log, 'firstPosition', { value: endPosition });
+    expect((await queries.byId('m2000', 'D')).messages).toEqual([]);
+    expect(await queries.timersOf('D', 'm2000', dueMs + 500)).toEqual([{ dueMs, id: 2_000 }]);
+    expect(await queries.timersOf('D', 'm1500', dueMs)).toMatchObject([
+      { id: 3_001 },
+      { id: 1_500 },
+    ]);
+  });
+
+  test('a cancellation finds a timer while the index is rebuilt', async () => {
+    jest.spyOn(index, 'find').mockResolvedValue({ positions: [], missingBytes: 1 });
+    expect(await queries.timersOf('D', 'm2000', dueMs)).toEqual([{ dueMs, id: 2_000 }]);
+  });
+
+  test.each([-1_000, 1_000])(
+    'copies with store times off by %i ms hide no timer',
+    async (skewMs) => {
+      const { cold } = state.tables;
+      for (let id = 1_002; id < 1_999; id++) {
+        const key = timerKey(dueMs, id);
+        const copy = copyStoredMessage((await cold.get(key))!, {
+          origin: { cursorId: 1, offset: id },
+        });
+        stampStoredMessage(copy, clock.nowMs + skewMs, 0);
+        cold.delete(key);
+        cold.put(key, copy);
+      }
+      for (const id of [500, 1_001, 1_500, 2_000, 2_500]) {
+        const record = (await cold.get(timerKey(dueMs, id)))!;
+        expect((await timersOfCommand(state.tables, dueMs, record).next()).value).toEqual({
+          dueMs,
+          id,
+        });
+      }
+    },
+  );
 });
 
 describe('a trace', () => {
