@@ -54,7 +54,9 @@ export class AccessControl {
     if (request.isBroker) return null;
     if (failure !== null) {
       if (request.isPublic && failure === 'no_credentials') return null;
-      return this.#unauthenticated(request, failure, request.neededPermissions()[0] ?? null);
+      // Finding the permission parses the body. Audit mode serves the request, so it parses anyway.
+      const needed = this.isEnforced ? null : (request.neededPermissions()[0] ?? null);
+      return this.#unauthenticated(request, failure, needed);
     }
     if (request.isSuper) return null;
     try {

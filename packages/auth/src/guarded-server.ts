@@ -51,8 +51,8 @@ export interface GrpcApi {
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
   /**
-   * Runs when a message of a stream is rejected, before the stream gets its `refusal`. It may write
-   * to the stream.
+   * Runs when a user's message on a stream is rejected, before the stream gets its `refusal`. It may
+   * write to the stream.
    */
   readonly messageRefused?: (
     error: MqError,
@@ -95,7 +95,7 @@ export class GuardedServer {
   readonly #authorizer: Authorizer;
   readonly #remoting: GuardedRemotingHandler;
   readonly #unaryHandlers = new Map<string, RawMethodOf<'unary'>['handler']>();
-  /** For calls without valid credentials, whose bodies only name the resource of the refusal. */
+  /** For calls without valid credentials, whose bodies only a public method parses. */
   readonly #refusedMemory = new MethodMemory(16 * MIB, 64 * 1024);
   /** For calls whose credentials cannot be checked yet. A message of the largest size fits. */
   readonly #uncheckedMemory = new MethodMemory(32 * MIB, 8 * MIB);
@@ -272,7 +272,8 @@ export class GuardedServer {
     const passes = (isOpening: boolean): boolean => {
       if (isRefused) return false;
       const refusal = authorizer.authorize(caller);
-      if (refusal !== null && !isOpening) api.messageRefused?.(refusal, caller, stream);
+      if (refusal !== null && !isOpening && caller.failure === null)
+        api.messageRefused?.(refusal, caller, stream);
       if (refusal !== null) refuse(refusal);
       // The stream keeps needing the permissions of the last message that had any.
       else if (authorizer.isEnforced && (isOpening || caller.neededPermissions().length > 0)) {

@@ -23,7 +23,7 @@ export interface Refusal {
   readonly error: MqError;
   /**
    * The missing permission. If the caller is not authenticated, the first permission that the
-   * request needs; null if there is none.
+   * request needs in audit mode; null if there is none, or the body was not parsed.
    */
   readonly permission: Permission | null;
   /** False in audit mode, where the request is served anyway. */

@@ -115,13 +115,17 @@ export class RemotingConnection {
     this.#host = host;
     this.#reader = new FrameReader(
       host.partialMemory,
-      (frame) => this.#take(frame),
+      (frame) => {
+        this.#take(frame);
+        this.#unauthenticated?.charge(frame.sizeBytes);
+      },
       host.limits.frameBytesMax,
       host.limits.headerBytesMax,
     );
     const restricted = (this.#unauthenticated = host.unauthenticated?.of(socket) ?? null);
     if (restricted !== null) {
       restricted.drain = () => this.drain();
+      restricted.pauseReads = (isPaused) => this.pauseReads(isPaused);
       this.#reader.nextMemory = host.unauthenticated!.frameMemoryOf(restricted);
     }
     this.#idle = setTimeout(() => this.#close('idle'), host.limits.idleMs).unref();

@@ -1,7 +1,7 @@
 /*
  * The limits of connections on which no user or broker has authenticated yet. Such a connection has
- * a short life, shares a small memory budget with its kind, and gives way when the server is full.
- * A server without access control has no such connections.
+ * a short life and a low request rate, shares a small memory budget with its kind, and gives way
+ * when the server is full. A server without access control has no such connections.
  */
 
 import { type Socket } from 'node:net';
@@ -12,6 +12,10 @@ import { ByteBudget } from '../http2/message-memory.js';
 const GRACE_MS = 2_000;
 /** Two remoting frames of the largest size: a signature covers its whole frame. */
 const FRAME_MEMORY_BYTES = 32 * 1024 * 1024;
+/** A connection is read at up to 200 requests or about 1 MB per second, after a burst of 1 s. */
+const REQUEST_COST_MS = 5;
+const BYTES_PER_MS = 1_024;
+const BURST_MS = 1_000;
 
 type CloseReason = 'expired' | 'connections' | 'memory';
 
@@ -23,18 +27,24 @@ const keyOf = (socket: Socket): string =>
 export class UnauthenticatedConnection {
   /** Closes the connection gracefully. Set once its protocol is known. */
   drain: (() => void) | null = null;
+  /** See `ClientConnection.pauseReads`. Set once its protocol is known. */
+  pauseReads: ((isPaused: boolean) => void) | null = null;
   /** The memory for its partially received remoting frames. */
   readonly memory: ByteBudget;
   readonly address: string;
   readonly #socket: Socket;
-  readonly #left: () => void;
+  readonly #hooks: Hooks;
   #timer: NodeJS.Timeout;
+  /** Runs while the reads are paused. */
+  #resumeTimer: NodeJS.Timeout | null = null;
+  /** When the requests so far are within the rate, in monotonic milliseconds. */
+  #repaidAtMs = 0;
 
   constructor(socket: Socket, lifetimeMs: number, memory: ByteBudget, hooks: Hooks) {
     this.#socket = socket;
     this.address = socket.remoteAddress ?? '';
     this.memory = memory;
-    this.#left = hooks.left;
+    this.#hooks = hooks;
     this.#timer = setTimeout(() => {
       hooks.expired();
       this.#timer = setTimeout(() => this.destroy(), GRACE_MS).unref();
@@ -43,20 +53,43 @@ export class UnauthenticatedConnection {
     socket.once('close', () => this.release());
   }
 
+  /** Counts a request that did not authenticate the connection, and pauses reads above the rate. */
+  charge(sizeBytes: number): void {
+    const nowMs = performance.now();
+    this.#repaidAtMs =
+      Math.max(this.#repaidAtMs, nowMs) + REQUEST_COST_MS + sizeBytes / BYTES_PER_MS;
+    const waitMs = this.#repaidAtMs - BURST_MS - nowMs;
+    if (waitMs <= 0) return;
+    if (this.#resumeTimer === null) {
+      this.#hooks.paused();
+      this.pauseReads?.(true);
+    } else clearTimeout(this.#resumeTimer);
+    this.#resumeTimer = setTimeout(() => this.#resume(), waitMs).unref();
+  }
+
   /** Lifts the limits. */
   release(): void {
     clearTimeout(this.#timer);
-    this.#left();
+    this.#resume();
+    this.#hooks.left();
   }
 
   destroy(): void {
     this.release();
     this.#socket.destroy();
   }
+
+  #resume(): void {
+    if (this.#resumeTimer === null) return;
+    clearTimeout(this.#resumeTimer);
+    this.#resumeTimer = null;
+    this.pauseReads?.(false);
+  }
 }
 
 interface Hooks {
   readonly expired: () => void;
+  readonly paused: () => void;
   readonly left: () => void;
 }
 
@@ -66,6 +99,7 @@ export class UnauthenticatedConnections {
   readonly #open = new Map<string, UnauthenticatedConnection>();
   readonly #memory = new ByteBudget(FRAME_MEMORY_BYTES);
   readonly #closed: Record<CloseReason, number> = { expired: 0, connections: 0, memory: 0 };
+  #pauses = 0;
 
   constructor(lifetimeMs: number) {
     this.#lifetimeMs = lifetimeMs;
@@ -76,6 +110,7 @@ export class UnauthenticatedConnections {
     const memory = new ByteBudget(Infinity, this.#memory);
     const connection = new UnauthenticatedConnection(socket, this.#lifetimeMs, memory, {
       expired: () => this.#closed.expired++,
+      paused: () => this.#pauses++,
       left: () => this.#open.get(key) === connection && this.#open.delete(key),
     });
     this.#open.set(key, connection);
@@ -123,6 +158,12 @@ export class UnauthenticatedConnections {
         help: 'Open connections on which no user or broker has authenticated. Only with accessControl=enforce.',
         kind: 'gauge',
         read: () => this.#open.size,
+      },
+      {
+        name: 'raftmq_access_unauthenticated_pauses_total',
+        help: 'Times that an unauthenticated connection exceeded its request rate, and its reads were paused.',
+        kind: 'counter',
+        read: () => this.#pauses,
       },
       {
         name: 'raftmq_access_unauthenticated_closed_total',

@@ -94,7 +94,10 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     this.#busyMs = nowMs;
     this.localPort = socket.localPort ?? 0;
     this.#unauthenticated = host.unauthenticated?.of(socket) ?? null;
-    if (this.#unauthenticated !== null) this.#unauthenticated.drain = () => this.drain();
+    if (this.#unauthenticated !== null) {
+      this.#unauthenticated.drain = () => this.drain();
+      this.#unauthenticated.pauseReads = (isPaused) => this.pauseReads(isPaused);
+    }
     socket.on('end', () => this.#left('hung up'));
     socket.on('close', () => {
       this.#left('broken');
@@ -242,6 +245,8 @@ export class ServerConnection extends Connection implements ServerCallOwner {
       return;
     }
     this.#begin(streamId, ends, fields);
+    // The screen of the method limits the size of the body.
+    this.#unauthenticated?.charge(0);
   }
 
   #begin(streamId: number, ends: boolean, fields: HeaderField[] | null): void {
