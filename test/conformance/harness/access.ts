@@ -9,7 +9,6 @@ import { type AclEntryInput, AdminClient, Producer, roleEntries } from '@raftmq/
 import { type Cluster } from '../../harness/index.js';
 
 const PASSWORD = 'dummy-client-secret';
-const EVERY = { topics: ['*'], groups: ['*'] };
 
 /** One way to connect. */
 export interface AccessCase {
@@ -58,7 +57,7 @@ export const ACCESS_CASES: readonly AccessCase[] = [
   },
   {
     ...{ name: 'viewer', title: 'only read-only permissions', user: 'viewer', password: PASSWORD },
-    acl: roleEntries('read-only', EVERY),
+    acl: roleEntries('read-only'),
     hasRoute: true,
     ...refused('User:viewer has no permission'),
   },

@@ -305,6 +305,7 @@ test('lists contain only names that the caller may see', async () => {
     });
   const user = await addUser(
     'lister',
+    allow('Cluster:*', 'Get'),
     ...roleEntries('read-only', { topics: ['team-*'], groups: ['team-*'] }),
     ...['Topic', 'Group'].map((kind) => ({
       ...allow(`${kind}:team-hidden`, 'All'),

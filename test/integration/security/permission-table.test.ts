@@ -3,7 +3,7 @@
  * one without a row. A row lists the kinds of users who are allowed, besides Super users:
  *
  *   A  anonymous    N  a user without policies    P  the producer of topic t
- *   C  the consumer of topic t in group g         R  the read-only role, for topic t and group g
+ *   C  the consumer of topic t in group g         R  a reader of the cluster, topic t and group g
  *
  * `B` means that only brokers are allowed. A wrong password and a disabled user are never allowed.
  * With `+`, the row holds for any name; otherwise P, C and R are refused for other topics and groups.
@@ -319,7 +319,13 @@ beforeAll(async () => {
       { name: 'idle' },
       { name: 'producer', acl: roleEntries('producer', { topics }) },
       { name: 'consumer', acl: roleEntries('consumer', { topics, groups }) },
-      { name: 'reader', acl: roleEntries('read-only', { topics: ['t', '%DLQ%g'], groups }) },
+      {
+        name: 'reader',
+        acl: [
+          ...roleEntries('read-only', { topics: ['t', '%DLQ%g'], groups }),
+          { resource: 'Cluster:*', actions: ['Get', 'List'] },
+        ],
+      },
     ],
   });
   isIntercepting = true;

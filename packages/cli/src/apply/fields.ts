@@ -245,10 +245,11 @@ function entriesOf(item: Value): AclEntry[] {
     (values.get('topics') ?? values.get('groups'))?.fail(
       'is empty; name a topic or a consumer group, or omit topics and groups to cover all',
     );
+  const isScoped = values.has('topics') || values.has('groups');
   const entries =
     role === undefined
       ? [{ resource: values.get('resource')!.text(), actions: list('actions') }]
-      : roleEntries(role, { topics: list('topics'), groups: list('groups') });
+      : roleEntries(role, isScoped ? { topics: list('topics'), groups: list('groups') } : {});
   const decision = values.get('decision')?.text() ?? 'Allow';
   return entries.map((entry) => ({
     ...parseAclEntry({ ...entry, decision, sourceIps: list('sourceIps') }),

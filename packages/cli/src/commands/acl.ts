@@ -66,7 +66,7 @@ const ROLES_NOTE =
   'Roles:\n' +
   '  producer   Pub on the topics\n' +
   '  consumer   Sub on the topics and consumer groups\n' +
-  '  read-only  Get and List on the cluster, topics and consumer groups';
+  '  read-only  Get and List on the named topics and groups, or on everything';
 
 /** The values of a flag that can be repeated, and whose values can be separated by commas. */
 function listOf(options: ParsedOptions, name: string): string[] {
@@ -83,7 +83,8 @@ function selection(options: ParsedOptions, otherwise: AclAction[] | null): AclEn
     if (options.has('actions') || options.has('resource'))
       throw new UsageError('--role takes --topic and --group, and no --actions or --resource');
     try {
-      return roleEntries(options.choice('role', ROLES), { topics, groups });
+      const isScoped = topics.length + groups.length > 0;
+      return roleEntries(options.choice('role', ROLES), isScoped ? { topics, groups } : {});
     } catch (error) {
       throw isMqError(error) ? new UsageError(`${error.message} (--topic, --group)`) : error;
     }

@@ -150,8 +150,9 @@ export interface RoleScope {
  *
  * - `producer`: Pub on the topics.
  * - `consumer`: Sub on the topics and the consumer groups.
- * - `read-only`: Get and List on the cluster, and on the topics and consumer groups, or on all of
- *   them if the scope names none. Get on a topic includes querying its messages.
+ * - `read-only`: Get and List on the topics and consumer groups. If the scope omits both lists,
+ *   on all of them and on the cluster, which includes users, ACLs and the audit log. Get on a topic
+ *   includes querying its messages.
  *
  * @throws MqError `BAD_REQUEST` if the scope does not fit the role
  */
@@ -172,11 +173,11 @@ export function roleEntries(role: Role, scope: RoleScope = {}): AclEntryInput[] 
       if (topics.length > 0 && groups.length > 0) return entries(named, 'Sub');
       throw invalid('needs a topic and a consumer group');
     case 'read-only':
-      return entries(
-        ['Cluster:*', ...(named.length > 0 ? named : ['Topic:*', 'Group:*'])],
-        'Get',
-        'List',
-      );
+      if (named.length > 0) return entries(named, 'Get', 'List');
+      if (scope.topics === undefined && scope.groups === undefined)
+        return entries(['Cluster:*', 'Topic:*', 'Group:*'], 'Get', 'List');
+      // A list that has lost its last name must not grant access to everything.
+      throw invalid('has an empty scope; name a topic or a consumer group, or omit both lists');
     default:
       throw invalid(`is not one of ${ROLES.join(', ')}`);
   }

@@ -178,10 +178,11 @@ export function Grant(props: { user?: string }): ReactNode {
     'read-only': true,
     custom: resource !== '' && actions.length > 0,
   }[role];
+  const scope = topics.length + groups.length > 0 ? { topics, groups } : {};
   const body =
     role === 'custom'
       ? { entries: [{ resource, actions, decision, sourceIps }] }
-      : { role: { name: role, topics, groups, sourceIps } };
+      : { role: { name: role, ...scope, sourceIps } };
   const flags =
     role === 'custom'
       ? ['--resource', resource, '--actions', actions.join(',')]
