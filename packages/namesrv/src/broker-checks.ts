@@ -5,7 +5,7 @@
  * the broker allows it.
  */
 
-import { MqError, type Clock } from '@raftmq/base';
+import { counter, MqError, type Clock, type ProbedMetric } from '@raftmq/base';
 import {
   requestCode,
   type AccessVerdict,
@@ -13,6 +13,7 @@ import {
   type RegistrationAck,
 } from '@raftmq/protocol';
 import { encodeFrame, type Frame, type RpcStream } from '@raftmq/rpc';
+import { CheckQueue, CHECKS_MAX } from './check-queue.js';
 
 type RegisterStream = RpcStream<BrokerRegistration, RegistrationAck>;
 
@@ -20,16 +21,22 @@ const OPEN_CODES: ReadonlySet<number> = new Set([
   requestCode.GET_ROUTEINFO_BY_TOPIC,
   requestCode.GET_BROKER_CLUSTER_INFO,
 ]);
-const PENDING_MAX = 32;
 /** Two brokers can be asked within the 3 s that tools wait. */
 const TIMEOUT_MS = 1_200;
 const ATTEMPTS_MAX = 2;
+/** A tool has given up on a request that has waited this long for its turn. */
+const WAIT_MS_MAX = 3_000;
+/** A failed authentication is delayed, so that one connection cannot keep the brokers busy. */
+const FAILURE_DELAY_MS = 4;
+const FAILURE_BYTES_PER_MS = 256;
 
 export class BrokerChecks {
   readonly #clock: Clock;
   /** The `accessControl` setting of each registered broker. */
   readonly #modes = new Map<RegisterStream, string>();
   readonly #pending = new Map<number, (verdict: AccessVerdict | null) => void>();
+  readonly #queue = new CheckQueue();
+  #undecided = 0;
   #isEnforced = false;
   #nextId = 1;
 
@@ -70,16 +77,44 @@ export class BrokerChecks {
       if (auditing !== undefined) void this.#ask(auditing, request, address);
       return null;
     }
+    const clock = this.#clock;
+    const deadlineMs = clock.monotonicMs() + WAIT_MS_MAX;
+    const verdict = await this.#queue.run(
+      address,
+      request.sizeBytes,
+      async () => (clock.monotonicMs() > deadlineMs ? null : this.#decide(request, address)),
+      async (result) => {
+        if (result?.userName !== '') return;
+        const delayMs = FAILURE_DELAY_MS + Math.floor(request.sizeBytes / FAILURE_BYTES_PER_MS);
+        await new Promise<void>((resolve) => void clock.setTimer(delayMs, resolve));
+      },
+    );
+    if (verdict !== null) return verdict;
+    this.#undecided++;
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      'this NameServer needs a broker to check the credentials of this request, and none did so in time; try again',
+    );
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      counter(
+        'raftmq_namesrv_credential_checks_undecided_total',
+        'Requests that failed because too many waited for a credential check, or no broker responded.',
+        () => this.#undecided,
+      ),
+    ];
+  }
+
+  async #decide(request: Frame, address: string): Promise<AccessVerdict | null> {
     const streams = this.#streamsIn('enforce');
     const first = this.#nextId;
     for (let i = 0; i < Math.min(ATTEMPTS_MAX, streams.length); i++) {
       const verdict = await this.#ask(streams[(first + i) % streams.length]!, request, address);
       if (verdict?.isUndecided === false) return verdict;
     }
-    throw new MqError(
-      'HA_NOT_AVAILABLE',
-      'this NameServer needs a broker to check the credentials of this request, and none did so in time; try again',
-    );
+    return null;
   }
 
   #streamsIn(mode: string): RegisterStream[] {
@@ -87,7 +122,7 @@ export class BrokerChecks {
   }
 
   #ask(stream: RegisterStream, request: Frame, address: string): Promise<AccessVerdict | null> {
-    if (this.#pending.size >= PENDING_MAX || stream.pending >= PENDING_MAX)
+    if (this.#pending.size >= CHECKS_MAX || stream.pending >= CHECKS_MAX)
       return Promise.resolve(null);
     const id = this.#nextId++;
     const question = { id, address, frame: encodeFrame(request) };

@@ -143,6 +143,7 @@ export class Namesrv {
     apis.openHealth(this.#health);
     exposeMetrics(registry, [
       ...namesrvMetrics(probe, this.#table, kv, this.#server, memory),
+      ...checks.metrics(),
       ...tls.metrics(),
       ...authorizer.metrics(),
     ]);
