@@ -6,6 +6,7 @@
 import { isMqError, MqError } from '@raftmq/base';
 import { type CheckedRequest } from './auth-requests.js';
 import { evaluate, isAllowed, sourceIpOf, type RequestOrigin } from './evaluate.js';
+import { type PasswordThrottle } from './password-throttle.js';
 import { type Permission } from './permission.js';
 import { authenticationError, type AuthenticationFailure, type Refusal } from './refusal.js';
 import { type User, type UserDirectory } from './user.js';
@@ -20,6 +21,7 @@ export class AccessControl {
   readonly isEnforced: boolean;
   readonly #cluster: string;
   readonly #isFresh: () => boolean;
+  readonly #throttle: PasswordThrottle;
   readonly #verified = new Map<string, { readonly date: string; readonly user: User }>();
   /** Consecutive requests mostly come from one connection. */
   #last: { readonly address: string; readonly origin: RequestOrigin } | null = null;
@@ -30,7 +32,9 @@ export class AccessControl {
     cluster: string,
     isEnforced: boolean,
     isFresh: () => boolean,
+    throttle: PasswordThrottle,
   ) {
+    this.#throttle = throttle;
     this.#isFresh = isFresh;
     this.directory = directory;
     this.#cluster = cluster;
@@ -114,17 +118,24 @@ export class AccessControl {
   #identify(request: CheckedRequest): User | AuthenticationFailure {
     const key = request.isBroker ? null : request.signatureKey;
     const known = key === null ? undefined : this.#verified.get(key[0]);
-    if (known !== undefined && known.date === key![1]) {
-      if (known.user === this.directory.find(known.user.name)) return known.user;
-    }
-    const name = request.claimedUser;
+    const isVerified =
+      known !== undefined &&
+      known.date === key![1] &&
+      known.user === this.directory.find(known.user.name);
+    const name = isVerified ? known.user.name : request.claimedUser;
     if (name === '') return 'no_credentials';
-    const user = this.directory.find(name);
+    const user = isVerified ? known.user : this.directory.find(name);
+    if (request.isBroker) return user ?? 'unknown_user';
+    // This also applies to a verified header, which a guesser could have computed.
+    if (this.isEnforced && !this.#throttle.admits(request, name, user)) return 'throttled';
     // An unknown name takes as long as a wrong password.
-    const isSigned = request.isBroker || request.isSignedWith(user?.password ?? name);
-    if (user === null) return 'unknown_user';
-    if (!isSigned) return 'wrong_signature';
-    if (key !== null && key[0].length + key[1].length <= CACHED_HEADER_LENGTH_MAX) {
+    const isSigned = isVerified || request.isSignedWith(user?.password ?? name);
+    if (user === null || !isSigned) {
+      this.#throttle.failed(request, name);
+      return user === null ? 'unknown_user' : 'wrong_signature';
+    }
+    this.#throttle.succeeded(request, user);
+    if (!isVerified && key !== null && key[0].length + key[1].length <= CACHED_HEADER_LENGTH_MAX) {
       if (this.#verified.size >= VERIFIED_HEADERS_MAX) this.#verified.clear();
       this.#verified.set(key[0], { date: key[1], user });
     }

@@ -25,6 +25,7 @@ import {
 import { AuditLog, type AuditLogOptions } from './audit-log.js';
 import { type ApiName, type Caller } from './caller.js';
 import { refusedRequest } from './refusal-record.js';
+import { PasswordThrottle } from './password-throttle.js';
 import { type Permission } from './permission.js';
 import { type AuthenticationFailure, type Refusal } from './refusal.js';
 import { Revocations } from './revocation.js';
@@ -125,6 +126,7 @@ export class Authorizer implements RequestChecker {
   readonly #options: AuthorizerOptions;
   readonly #refused = new Map<ApiName, number>();
   readonly #observers: AccessObserver[] = [];
+  readonly #throttle: PasswordThrottle;
   /** null if access control is off. */
   #control: AccessControl | null = null;
   /** null unless access control is enforced. */
@@ -140,6 +142,7 @@ export class Authorizer implements RequestChecker {
     this.isEnforced = options.mode === 'enforce';
     const { audit = { file: '', node: {} }, clock, logger } = options;
     this.audit = new AuditLog({ ...audit, clock, logger });
+    this.#throttle = new PasswordThrottle(clock);
     this.useDirectory(UNKNOWN_USERS);
   }
 
@@ -166,7 +169,7 @@ export class Authorizer implements RequestChecker {
   useDirectory(directory: UserDirectory): void {
     const { mode, cluster = '', isFresh = () => true, clock } = this.#options;
     if (mode === undefined || mode === 'off') return;
-    this.#control = new AccessControl(directory, cluster, this.isEnforced, isFresh);
+    this.#control = new AccessControl(directory, cluster, this.isEnforced, isFresh, this.#throttle);
     if (this.isEnforced) this.#revocations = new Revocations(this.#control, clock);
   }
 
@@ -312,6 +315,12 @@ export class Authorizer implements RequestChecker {
         help: 'Calls accepted as broker calls without a valid signature. See the setting clusterSecretFile.',
         kind: 'counter',
         read: () => this.#unsigned,
+      },
+      {
+        name: 'raftmq_access_password_checks_throttled_total',
+        help: 'Signatures that were not checked, because their address had sent too many wrong passwords for the user.',
+        kind: 'counter',
+        read: () => this.#throttle.refused,
       },
       ...this.audit.metrics(),
     ];

@@ -40,6 +40,8 @@ function remedyOf(
       return `correct the client's access key, or run: raftmq user create ${user}`;
     case 'wrong_signature':
       return `give the client the current password of user ${user} as its secret key`;
+    case 'throttled':
+      return `stop or correct the client at this address that sends wrong passwords for user ${user}`;
     case 'disabled':
       return `raftmq user enable ${user}`;
     case 'no_permission':

@@ -7,7 +7,7 @@ import { type Permission } from './permission.js';
 
 /** Why a caller is not authenticated. `not_ready`: this replica cannot tell. */
 export type AuthenticationFailure =
-  'no_credentials' | 'unknown_user' | 'wrong_signature' | 'disabled' | 'not_ready';
+  'no_credentials' | 'unknown_user' | 'wrong_signature' | 'throttled' | 'disabled' | 'not_ready';
 
 /** A request that is refused, or that would be refused if access control were enforced. */
 export interface Refusal {
@@ -54,6 +54,11 @@ export function authenticationError(
             ? 'The likely cause is the security token, which the Go client sends but does not sign; RaftMQ needs no token, so remove it. Otherwise, the'
             : 'The'
         } access key (the user name) or the secret key (the password) is wrong.`,
+      );
+    case 'throttled':
+      return new MqError(
+        'UNAUTHORIZED',
+        'check signature failed. The password was not checked, because this address has sent too many wrong passwords for this user name; correct the client that sends them, and retry.',
       );
     case 'disabled':
       return new MqError(

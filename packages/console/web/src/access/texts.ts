@@ -159,6 +159,7 @@ export const t = defineTexts('access', {
   no_credentials: ['No credentials', '未提供凭据'],
   unknown_user: ['Unknown user', '用户不存在'],
   wrong_signature: ['Wrong password', '密码错误'],
+  throttled: ['Too many wrong passwords', '密码错误次数过多'],
   no_permission: ['No permission', '没有权限'],
   denied: ['Denied by an entry', '被权限条目拒绝'],
   super_only: ['Only for super users', '仅限超级用户'],
