@@ -142,6 +142,11 @@ export class Authorizer implements RequestChecker {
     this.isEnforced = options.mode === 'enforce';
     const { audit = { file: '', node: {} }, clock, logger } = options;
     this.audit = new AuditLog({ ...audit, clock, logger });
+    if (this.secret?.isWorldReadable === true)
+      logger.warn(
+        { file: clusterSecretFile, remedy: 'restrict the file with chmod 600' },
+        'cluster secret file is world-readable',
+      );
     this.#throttle = new PasswordThrottle(clock);
     this.useDirectory(UNKNOWN_USERS);
   }

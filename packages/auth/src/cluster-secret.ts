@@ -7,7 +7,7 @@ import {
   timingSafeEqual,
   type KeyObject,
 } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { errorText, MqError } from '@raftmq/base';
 import { type CallSigner } from '@raftmq/rpc';
 
@@ -63,6 +63,8 @@ export function signedTextOf(path: string, header: (name: string) => string | nu
  * never sent over the network (docs/internals/adr/0023-one-authorizer.md).
  */
 export class ClusterSecret {
+  /** The mode of the file lets every user of this machine read it. */
+  readonly isWorldReadable: boolean;
   readonly #keys: readonly KeyObject[];
   readonly #nonce = randomBytes(NONCE_BYTES);
   #token: string | null = null;
@@ -81,6 +83,7 @@ export class ClusterSecret {
     let secrets: readonly string[];
     try {
       secrets = readFileSync(file, 'utf8').match(/\S+/g) ?? [];
+      this.isWorldReadable = process.platform !== 'win32' && (statSync(file).mode & 0o004) !== 0;
     } catch (error) {
       throw wrong(errorText(error));
     }

@@ -1,7 +1,7 @@
 import { type RefusalRow } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type BrokerSettings } from '../config/settings.js';
-import { type UserStore } from '../leader/users/user-store.js';
+import { isEnabledSuperUser, type UserStore } from '../leader/users/user-store.js';
 
 /** A client keeps being refused if it was refused this often, and again recently. */
 const REFUSALS_MIN = 5;
@@ -9,6 +9,8 @@ const REFUSALS_MIN = 5;
 const RECENT_MS = 60_000;
 /** The number of clients or users that are named for each code. */
 const NAMED_MAX = 5;
+/** Shorter passwords are accepted, because users that come from RocketMQ have them. */
+const ADVISED_PASSWORD_LENGTH = 12;
 
 /** Names the clients that keep being refused, or would be, those with most refusals first. */
 export function* refusalFindings(
@@ -67,6 +69,19 @@ export function* userFindings(
       {},
       'the cluster has no enabled Super user',
       'restart the brokers with resetAdmin and an admin password',
+    );
+  const length = ADVISED_PASSWORD_LENGTH;
+  const count = store
+    .all()
+    .filter(isEnabledSuperUser)
+    .filter(({ login }) => login !== null && login.password.length < length).length;
+  // Names would tell a read-only user whose password to guess.
+  if (mode !== 'off' && count > 0)
+    yield finding(
+      'short-password',
+      { count, length },
+      `Super users with a password of fewer than ${length} characters: ${count}`,
+      'give them new passwords with "raftmq user password NAME --generate-password"',
     );
   if (resetAdmin)
     yield finding(

@@ -39,6 +39,7 @@ export const FINDING_PARAMETERS = {
   nameserver: ['addresses'],
   'passwords-unreadable': ['count', 'users'],
   'no-super-user': [],
+  'short-password': ['count', 'length'],
   'admin-reset': [],
   'routes-omitted': ['topics'],
   'topic-limit': [],

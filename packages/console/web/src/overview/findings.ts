@@ -219,6 +219,10 @@ const PROBLEMS: Texts = {
     '有 {{count}} 个用户的密码无法解密，例如 {{users}}。',
   ],
   'no-super-user': ['The cluster has no enabled super user.', '集群中没有已启用的超级用户。'],
+  'short-password': [
+    'Super users with a password of fewer than {{length}} characters: {{count}}.',
+    '有 {{count}} 个超级用户的密码少于 {{length}} 个字符。',
+  ],
   'admin-reset': [
     'resetAdmin is on, so a restart or a leader change can reset the admin password again.',
     'resetAdmin 已开启，重启或 Leader 变更可能再次重置管理员密码。',
@@ -416,6 +420,7 @@ const REMEDIES: Texts = {
     'Restart the brokers with resetAdmin and an admin password.',
     '请设置 resetAdmin 和管理员密码后重启 Broker。',
   ],
+  'short-password': ['Give them generated passwords.', '请为这些用户生成新密码。'],
   'admin-reset': ['Restart the broker without resetAdmin.', '请去掉 resetAdmin 后重启 Broker。'],
   unreachable: [
     'Check the console’s endpoints, and that the brokers are running.',
@@ -457,7 +462,8 @@ export function findingLink({ code, parameters }: Finding): PageLink {
   if ((code === 'subscriptions-differ' || code === 'consumer-stuck') && parameters['group'])
     return links.group(parameters['group']);
   if (code === 'routes-omitted' || code === 'topic-limit') return links.topics();
-  if (code === 'passwords-unreadable' || code === 'no-super-user') return links.access();
+  if (code === 'passwords-unreadable' || code === 'no-super-user' || code === 'short-password')
+    return links.access();
   if (code === 'quota-exceeded') return links.access({ tab: 'quotas' });
   if (code.startsWith('client-')) return links.access({ tab: 'refusals' });
   return links.cluster();
