@@ -281,6 +281,9 @@ export interface ReceiveRequest {
    * The caller is a remoting consumer, which is in the member list and reads `%RETRY%group` itself.
    */
   readonly isRemoting?: true;
+  /** Selects the leased retries that the caller may have, and releases the rest. Default: all. */
+  readonly permitRetries?:
+    ((leased: readonly DeliveredMessage[]) => readonly DeliveredMessage[]) | undefined;
   /** The caller is known to be an ordinary consumer, not a consumer of lite topics. */
   readonly isOrdinary?: boolean;
   /** The queues whose backlog a group skips if it is new to the topic and has no start position. */
@@ -325,6 +328,7 @@ export interface Messaging {
   readonly consumers: ConsumerMessaging;
   readonly receipts: ReceiptMessaging;
   readonly lostOffsets: LostOffsetChecks;
+  readonly failedCopies: { originOf(record: Buffer, group: string): { readonly topic: string } };
 }
 
 /** A client that names offsets. A gRPC client has only the first two fields, which are equal. */

@@ -41,6 +41,7 @@ export class FakeMessaging
     table: new MetadataTable({ changed: () => undefined, dropped: () => undefined }),
     merge: (): Promise<void> => Promise.resolve(),
   };
+  readonly failedCopies = { originOf: (): { topic: string } => ({ topic: '' }) };
   readonly metadata = this;
   readonly sends = this;
   readonly timers = this;

@@ -1,4 +1,4 @@
-import { onGroup, onTopic, onSome } from '@raftmq/auth';
+import { onGroup, onTopic, onSome, type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkTopicName,
@@ -9,18 +9,16 @@ import {
   parseMessageFilter,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import {
-  BODY_ERROR_PROPERTY,
-  DECOMPRESSED_BYTES_MAX,
-  type BodyConverter,
-} from '../../leader/common/body-converter.js';
-import { type FoundMessage } from '../../leader/query/found-message.js';
+import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
+import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
 import { type QueryResponse } from '../../leader/query/message-queries.js';
 import { type ListQuery } from '../../leader/query/message-scan.js';
 import { type TraceResponse } from '../../leader/query/message-trace.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
+import { type ApiServices } from '../common/services.js';
 import { operations } from './operation.js';
 import { type Reply } from './wire/response.js';
+import { permittedResults, requireOrigins } from '../common/retry-permissions.js';
 
 const MESSAGE_ID_LENGTH_MAX = 256;
 const SEARCH_TEXT_LENGTH_MAX = 32_768;
@@ -35,25 +33,25 @@ export const MESSAGE_OPERATIONS = operations({
       topic === '' ? onSome('Topic', 'Sub', 'Get') : onTopic(topic, 'Sub', 'Get'),
     ],
     audit: null,
-    handle: async ({ stored, bodies }, { messageId, topic, bodySizeMax }, caller) => {
+    handle: async (services, { messageId, topic, bodySizeMax }, caller) => {
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      const found = await stored.byId(messageId, topic);
+      const found = await services.stored.byId(messageId, topic);
       const readable = found.messages.filter(({ message }) =>
         caller.may(onTopic(message.topic, 'Sub', 'Get')),
       );
-      return wireResponse(bodies, { ...found, messages: readable }, bodySizeMax);
+      return wireResponse(services, caller, { ...found, messages: readable }, bodySizeMax);
     },
   },
   QueryMessages: {
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ stored, bodies }, request) => {
+    handle: async (services, request, caller) => {
       const { topic, key, fromTimestamp, throughTimestamp, beforePosition, bodySizeMax } = request;
       checkTopicName(topic);
       if (key === '') throw new MqError('BAD_REQUEST', 'a query by key needs a key');
-      const response = await stored.byKey({
+      const response = await services.stored.byKey({
         topic,
         key,
         fromMs: fromTimestamp,
@@ -61,17 +59,17 @@ export const MESSAGE_OPERATIONS = operations({
         beforePosition: beforePosition === 0 ? null : beforePosition,
         countMax: countOf(request.countMax),
       });
-      return wireResponse(bodies, response, bodySizeMax);
+      return wireResponse(services, caller, response, bodySizeMax);
     },
   },
   ListMessages: {
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ stored, bodies }, request) => {
+    handle: async (services, request, caller) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
-      const { nextOffsets, scanned, remaining, ...response } = await stored.list({
+      const { nextOffsets, scanned, remaining, ...response } = await services.stored.list({
         topic,
         queueId: queueId < 0 ? null : queueId,
         start: startOf(request),
@@ -83,7 +81,7 @@ export const MESSAGE_OPERATIONS = operations({
         scanMax: Math.max(0, request.scanMax),
       });
       return {
-        ...(await wireResponse(bodies, { ...response, missingBytes: 0 }, bodySizeMax)),
+        ...(await wireResponse(services, caller, { ...response, missingBytes: 0 }, bodySizeMax)),
         nextOffsets,
         progress: { scanned, remaining },
       };
@@ -94,7 +92,7 @@ export const MESSAGE_OPERATIONS = operations({
     // The handler checks the topics of what it finds.
     permission: ({ topic }) => [topic === '' ? onSome('Topic', 'Get') : onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ stored, bodies }, request, caller) => {
+    handle: async (services, request, caller) => {
       const { text, topic, fromTopic, bodySizeMax } = request;
       if (text === '' || text.length > SEARCH_TEXT_LENGTH_MAX)
         throw new MqError(
@@ -102,14 +100,19 @@ export const MESSAGE_OPERATIONS = operations({
           `a search needs an ID or key of 1 to ${SEARCH_TEXT_LENGTH_MAX} characters, not ${text.length}`,
         );
       if (topic !== '') checkTopicName(topic);
-      const found = await stored.byText({
+      const found = await services.stored.byText({
         text,
         topic,
         fromTopic,
         countMax: countOf(request.countMax),
         mayRead: (name) => caller.may(onTopic(name, 'Get')),
       });
-      const converted = await wireResponse(bodies, { ...found, nextPosition: null }, bodySizeMax);
+      const converted = await wireResponse(
+        services,
+        caller,
+        { ...found, nextPosition: null },
+        bodySizeMax,
+      );
       return { ...found, messages: converted.messages };
     },
   },
@@ -118,9 +121,10 @@ export const MESSAGE_OPERATIONS = operations({
     // The handler checks the topics of what it finds.
     permission: () => [onSome('Topic', 'Get')],
     audit: null,
-    handle: async ({ traces }, { position, fromPosition }, caller) => {
+    handle: async ({ traces, messaging }, { position, fromPosition }, caller) => {
       const trace = await traces.trace(position, fromPosition === 0 ? null : fromPosition);
       caller.require(onTopic(trace.found.message.topic, 'Get'));
+      requireOrigins({ messaging }, caller, [recordOf(trace.found)], 'Sub', 'Get');
       const isShown = ({ group }: { readonly group: string }): boolean =>
         group === '' || caller.may(onGroup(group, 'Get'));
       return wireTrace({
@@ -209,19 +213,20 @@ function startOf({
 }
 
 async function wireResponse(
-  bodies: BodyConverter,
+  services: Pick<ApiServices, 'messaging' | 'bodies'>,
+  caller: Caller,
   { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
 ): Promise<Reply<'GetMessage'>> {
   const budget = { leftBytes: DECOMPRESSION_BUDGET_BYTES };
   const converted: adminProto.FoundMessage[] = [];
-  for (const found of messages) {
+  for (const found of permittedResults(services, caller, messages)) {
     const wire = wireMessage(found, bodySizeMax);
     const compression = compressionOf(found.message.sysFlag);
     if (compression === null || bodySizeMax <= 0) converted.push(wire);
     else if (budget.leftBytes <= 0) converted.push(wireMessage(found, 0));
     else {
-      const change = await bodies
+      const change = await services.bodies
         .convertBody(found.message.body, compression, PLAIN_READER, Infinity, budget)
         .then(
           ({ body }) => ({ body: body.subarray(0, bodySizeMax), bodySize: body.length }),

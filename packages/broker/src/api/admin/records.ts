@@ -5,6 +5,7 @@ import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
 import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { operations } from './operation.js';
+import { requireOrigins } from '../common/retry-permissions.js';
 
 const TIMER_NAMES_MAX = 1_024;
 const TOPICS_PER_TURN = 256;
@@ -34,7 +35,7 @@ export const RECORD_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ messaging }, request) => {
+    handle: async ({ messaging }, request, caller) => {
       const { topic, queueId, offset, countMax, originsOnly } = request;
       const { records, ...page } = await messaging.records.reader.read(
         topic,
@@ -42,6 +43,7 @@ export const RECORD_OPERATIONS = operations({
         offset,
         countMax,
       );
+      requireOrigins({ messaging }, caller, records, 'Sub', 'Get');
       return {
         ...page,
         records: Buffer.concat(originsOnly ? records.map(storedOriginField) : records),

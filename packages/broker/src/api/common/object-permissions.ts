@@ -8,14 +8,16 @@ import { MqError } from '@raftmq/base';
 import { storedTopic } from '@raftmq/protocol';
 import { type ResendCheck } from '../../leader/dead-letters/resend.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { requireOrigins } from './retry-permissions.js';
 import { type ApiServices } from './services.js';
 
 /**
  * Requires the permission to read a message that was found by its position.
  * @throws MqError UNAUTHORIZED
  */
-export function readableRecord(caller: Caller, record: Buffer): Buffer {
+export function readableRecord(services: ApiServices, caller: Caller, record: Buffer): Buffer {
   caller.require(onTopic(storedTopic(record), 'Sub', 'Get'));
+  requireOrigins(services, caller, [record], 'Sub', 'Get');
   return record;
 }
 

@@ -26,6 +26,7 @@ import { streamMethod } from './pipeline.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readablePull } from '../common/readable-bodies.js';
+import { requireOrigins } from '../common/retry-permissions.js';
 
 const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
@@ -118,6 +119,7 @@ async function pullHere(
   const found = await messaging.consumers.pull(
     quotas.isActive ? await quotas.admitPoll(call.caller, requested, requested.signal) : requested,
   );
+  requireOrigins(services, call.caller, found.records, 'Sub');
   messaging.lostOffsets.pulled(requested, found.nextOffset, client);
   const result = await readablePull(services, found, grpcSdk.bodyReader(call));
   const status = statusOfPull(request, result, call.language);

@@ -10,6 +10,7 @@ import {
   grpcSdk,
   OK_STATUS,
   parseMessageFilter,
+  retryTopic,
   statusCode,
   storedBodySizeBytes,
   type MessageFilter,
@@ -29,6 +30,7 @@ import { groupOfBrokerName } from './route-entries.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
+import { permittedDeliveries } from '../common/retry-permissions.js';
 
 /** The request timeout, past its polling time, at a broker group that the client did not address. */
 const OTHER_GROUP_TIMEOUT_MS = 10_000;
@@ -117,7 +119,8 @@ function receiveFrom(
     return pollWithinQuotas(services, call, checked).then(async (leased) => {
       if (checked.autoRenew && leased.length > 0)
         watchRenewals(services, call, checked.group, checked.topic);
-      const readable = readableDeliveries(services, checked, leased, grpcSdk.bodyReader(call));
+      const permitted = permittedDeliveries(services, call.caller, checked, leased);
+      const readable = readableDeliveries(services, checked, permitted, grpcSdk.bodyReader(call));
       const messages = readable instanceof Promise ? await readable : readable;
       code = await deliver(services, call, request, checked, messages, writer, returns);
     });
@@ -277,6 +280,12 @@ function poll(
     isOrdinary:
       call.clientType === clientType.SIMPLE_CONSUMER ||
       call.clientType === clientType.PUSH_CONSUMER,
+    permitRetries: call.caller.isChecked
+      ? (leased) => {
+          const source = { group: checked.group, topic: retryTopic(checked.group) };
+          return permittedDeliveries(services, call.caller, source, leased);
+        }
+      : undefined,
     isSequential: grpcSdk.consumesSequentially(call),
     clientId: call.clientId,
     pollingMs,

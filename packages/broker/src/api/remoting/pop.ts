@@ -28,6 +28,7 @@ import {
 import { memberIds } from './clients.js';
 import { remotingFilter, deliver, identify, pollingMs, RECENT_LOG_BYTES } from './pull.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
+import { permittedDeliveries } from '../common/retry-permissions.js';
 
 /** Clients parse the first 8 fields of POP_CK. The receipt handle is appended after them. */
 const HANDLE_AT = 8;
@@ -158,7 +159,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   const messages = await readableDeliveries(
     services,
     { group, topic },
-    leased,
+    permittedDeliveries(services, call.caller, { group, topic }, leased),
     remotingReader(call.request),
   );
   const popTime = services.clock.wallMs();

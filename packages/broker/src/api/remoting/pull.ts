@@ -53,6 +53,7 @@ import {
   suggestedBrokerId,
 } from './follower-reads.js';
 import { recordForTool } from './tool-records.js';
+import { requireOrigins } from '../common/retry-permissions.js';
 
 /** Bits of the field `sysFlag` of a pull. */
 const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
@@ -259,6 +260,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   const admitted = quotas.isActive ? await quotas.admitPoll(call.caller, request, signal) : request;
   const found = await keptOffsets.pull(admitted, client, committed);
   if (found.misplaced !== null && isPush) services.resets.rebalanceLater(group);
+  requireOrigins(services, call.caller, found.records, 'Sub');
   const result = await readablePull(services, found, remotingReader(call.request));
   const { records, nextOffset, misplaced } = result;
   if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
@@ -318,6 +320,7 @@ async function pullAtFollower(
       throw error;
     });
   if (found === null || found.records.length === 0) return forward();
+  requireOrigins(services, call.caller, found.records, 'Sub');
   const { records, nextOffset } = await readablePull(services, found, remotingReader(call.request));
   const shown = shownRecords(services, request, records);
   const { topicEpoch } = found;
@@ -339,6 +342,7 @@ async function pullWithoutMaster(services: RemotingServices, call: Call): Promis
   // A consumer that is ahead of this slave waits: only the next master knows where it must continue.
   const isAhead = request.offset > read.nextOffset;
   const found = isAhead ? { records: [], nextOffset: request.offset, misplaced: null } : read;
+  requireOrigins(services, call.caller, found.records, 'Sub');
   const result = await readablePull(services, found, remotingReader(call.request));
   const shown = deliver(services, call, request, shownRecords(services, request, result.records));
   probe.followerReads += shown.length;

@@ -42,6 +42,7 @@ import {
   type Methods,
   type RemotingServices,
 } from './call.js';
+import { requireOrigins } from '../common/retry-permissions.js';
 
 /** The delay level of the first retry. Each further retry uses the next level. */
 const FIRST_LEVEL = 3;
@@ -82,6 +83,7 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const position = fields.between('offset', 0, Number.MAX_SAFE_INTEGER);
   const failed = await recordAt(services, position, fields.text('originMsgId', ''));
   call.caller.require(onTopic(storedTopic(failed), 'Sub'));
+  requireOrigins(services, call.caller, [failed], 'Sub');
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);
   const isDead =
     level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));

@@ -59,7 +59,7 @@ export const toolQueryMethods: Methods = {
       return {
         ...SUCCESS,
         body: await services.bodies.convertOne(
-          readableRecord(caller, record),
+          readableRecord(services, caller, record),
           remotingReader(request),
         ),
       };
@@ -274,6 +274,7 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
   const isById = call.fields.flag('_UNIQUE_KEY_QUERY') || call.fields.text('indexType', '') === 'U';
   const search = isById ? recordsById : recordsByKey;
   const { records, missingBytes } = await search(services, call);
+  for (const record of records) readableRecord(services, call.caller, record);
   const converted = await bodies.convert(records, remotingReader(call.request));
   if (converted.length < records.length)
     throw new MqError(
@@ -391,7 +392,7 @@ async function consumeDirectly(services: RemotingServices, call: Call): Promise<
     code,
     fields: { ...fields, brokerName: services.ownGroup },
     body: await services.bodies.convertOne(
-      readableRecord(call.caller, await namedRecord(services, place.position)),
+      readableRecord(services, call.caller, await namedRecord(services, place.position)),
       ZLIB_READER,
     ),
   });

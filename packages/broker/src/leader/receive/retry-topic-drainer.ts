@@ -53,13 +53,18 @@ export class RetryTopicDrainer {
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
     const { tables, receiver, probe } = this.#options;
     const topic = retryTopic(request.group);
-    const messages = await receiver
-      .receive({ ...request, topic, queueId: null, pollingMs: 0, filter: ALL_MESSAGES }, sinceMs)
-      .catch((error: unknown) => {
-        // Too many retries are unacknowledged, so continue with the call's own topic.
-        if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS') return [];
-        throw error;
-      });
+    const leased = receiver.receive(
+      { ...request, topic, queueId: null, pollingMs: 0, filter: ALL_MESSAGES },
+      sinceMs,
+    );
+    const permitted = request.permitRetries ? leased.then(request.permitRetries) : leased;
+    const messages = await permitted.catch((error: unknown) => {
+      // Too many retries are unacknowledged, so continue with the call's own topic.
+      if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS') return [];
+      // The retries are for members with other permissions.
+      if (isMqError(error) && error.code === 'UNAUTHORIZED') return [];
+      throw error;
+    });
     probe.remotingRetriesReceived += messages.length;
     return messages.map((message) => {
       const failedIn = namedTopic(message.record, tables);
