@@ -1,0 +1,175 @@
+/* What callers with wrong credentials, or with narrow permissions, can cost and see. */
+
+import { chmodSync } from 'node:fs';
+import { beforeAll, expect, jest, test } from '@jest/globals';
+import { Authorizer } from '@raftmq/auth';
+import { silentLogger, systemClock } from '@raftmq/base';
+import { roleEntries } from '@raftmq/client';
+import { ADMIN, sendRequest } from '../../harness/grpc-caller.js';
+import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
+import { heartbeatOf, pullFields } from '../../harness/remoting-client.js';
+
+let cluster: Cluster;
+
+const times = <T>(count: number, call: () => Promise<T>): Promise<T[]> =>
+  Promise.all(Array.from({ length: count }, call));
+
+beforeAll(async () => {
+  const settings = { autoCreateTopic: true, messageDelayLevel: '1s' };
+  cluster = await startCluster({ secure: true, nameserver: true, settings });
+});
+
+test('the body of an unauthenticated request is not parsed', async () => {
+  for (const credentials of [null, credentialsOf('ghost')]) {
+    for (const node of [cluster.node(), cluster.nameserver]) {
+      const client = cluster.remoting(node, credentials);
+      expect((await client.call('HEART_BEAT', {}, heartbeatOf('c', 'in-body'))).code).toBe(16);
+    }
+    const caller = cluster.grpc(cluster.node(), credentials);
+    expect(await caller.outcome('SendMessage', sendRequest('in-body'))).toMatch(/^40100/);
+  }
+  const { refusals } = await cluster.admin.audit.refusals();
+  expect(new Set(refusals.map(({ resource }) => resource))).toEqual(new Set(['']));
+});
+
+test('only an unauthenticated connection is paused, and it is read again', async () => {
+  const pauses = () => cluster.node().metric('raftmq_access_unauthenticated_pauses_total');
+  const body = Buffer.alloc(1_100_000);
+  await cluster.remoting().send('large', body);
+  expect(await pauses()).toBe(0);
+  const anonymous = cluster.remoting(cluster.node(), null);
+  await anonymous.call('HEART_BEAT', {}, body);
+  expect(await pauses()).toBe(1);
+  expect((await anonymous.call('HEART_BEAT')).code).toBe(16);
+});
+
+test('a retry is read only with a permission on its original topic', async () => {
+  const [admin, group, topic] = [cluster.remoting(), 'shared', '%RETRY%shared'];
+  await cluster.addUser({
+    name: 'member',
+    acl: [
+      { resource: '*', actions: ['Sub', 'Get'] },
+      { resource: 'Topic:closed', actions: ['All'], decision: 'Deny' },
+    ],
+  });
+  await admin.send('open', 'public');
+  await admin.send('closed', 'private', { KEYS: 'key', UNIQ_KEY: 'id' });
+  const [failed] = await admin.pull('closed');
+  await admin.ok('CONSUMER_SEND_MSG_BACK', {
+    group,
+    offset: failed!.physicalOffset,
+    delayLevel: 1,
+  });
+  const [retry] = await admin.pull(topic, { consumerGroup: 'TOOLS_CONSUMER' });
+
+  const grpc = (user: string) => cluster.grpc(cluster.node(), credentialsOf(user));
+  const request = (name: string): object => ({
+    group: { name: group },
+    messageQueue: { topic: { name } },
+    filterExpression: { type: 1, expression: '*' },
+    batchSize: 8,
+    invisibleDuration: { seconds: 600 },
+    longPollingTimeout: { seconds: 5 },
+  });
+  const receive = async (user: string, name: string): Promise<unknown[]> => {
+    const call = grpc(user).open('ReceiveMessage', request(name));
+    await call.closed;
+    return call.responses.flatMap(({ message }) => message ?? []);
+  };
+  expect(await receive('member', 'open')).toMatchObject([{ body: Buffer.from('public') }]);
+  for (const method of ['ReceiveMessage', 'PullMessage'])
+    expect(await grpc('member').outcome(method, request(topic))).toContain('Topic:closed');
+
+  const member = cluster.remoting(cluster.node(), credentialsOf('member'));
+  const offset = retry!.physicalOffset;
+  const pop = { maxMsgNums: 8, invisibleTime: 60_000, pollTime: 5_000, bornTime: Date.now() };
+  for (const [name, fields] of [
+    ['POP_MESSAGE', { ...pop, consumerGroup: 'popper', topic, queueId: -1 }],
+    ['PULL_MESSAGE', { ...pullFields(topic), consumerGroup: 'TOOLS_CONSUMER' }],
+    ['VIEW_MESSAGE_BY_ID', { offset }],
+    ['QUERY_MESSAGE', { topic, key: 'id', _UNIQUE_KEY_QUERY: 'true' }],
+    ['CONSUMER_SEND_MSG_BACK', { group: 'other', offset, delayLevel: -1 }],
+  ] as const)
+    expect(`${name} ${(await member.call(name, fields)).remark}`).toContain('Topic:closed');
+  for (const [method, query] of [
+    ['GetMessage', { topic, messageId: 'id' }],
+    ['QueryMessages', { topic, key: 'key' }],
+    ['ListMessages', { topic, start: 'OFFSET' }],
+    ['SearchMessages', { topic, text: 'key' }],
+  ] as const) {
+    const [own, all] = ['member', 'admin'].map((user) => grpc(user).open(method, query, ADMIN));
+    await Promise.all([own!.closed, all!.closed]);
+    expect(own!.responses[0]!['messages']).toEqual([]);
+    expect(all!.responses[0]!['messages']).not.toHaveLength(0);
+  }
+  for (const method of ['ReadRecords', 'TraceMessage'])
+    expect(
+      await grpc('member').outcome(method, { topic, countMax: 8, position: offset }, ADMIN),
+    ).toContain('Topic:closed');
+
+  // The refused deliveries have not used up an attempt.
+  expect(await receive('admin', 'open')).toMatchObject([
+    { body: Buffer.from('private'), systemProperties: { deliveryAttempt: 2 } },
+  ]);
+});
+
+test('a scoped read-only role reads only what it names', async () => {
+  await cluster.createTopic('viewed');
+  await cluster.addUser({ name: 'viewer', acl: roleEntries('read-only', { topics: ['viewed'] }) });
+  expect(await cluster.as('viewer').topics.list()).toMatchObject([{ topic: { name: 'viewed' } }]);
+  const viewer = cluster.grpc(cluster.node(), credentialsOf('viewer'));
+  for (const method of ['ListUsers', 'ListAcls', 'ListAuditEvents', 'ListRefusals'])
+    expect(await viewer.outcome(method, {}, ADMIN)).toContain('no permission to access Cluster');
+  expect(() => roleEntries('read-only', { topics: [] })).toThrow('empty scope');
+  await expect(
+    cluster.run('acl', 'grant', 'viewer', '--role=read-only', '--topic='),
+  ).rejects.toThrow(/resource/i);
+});
+
+test('anonymous requests do not use up the credential checks of a NameServer', async () => {
+  const [anonymous, admin] = await Promise.all(
+    [null, credentialsOf('admin')].map((credentials) => {
+      const client = cluster.remoting(cluster.nameserver, credentials);
+      return times(
+        credentials ? 4 : 64,
+        async () => (await client.call('GET_NAMESRV_CONFIG')).code,
+      );
+    }),
+  );
+  expect(admin).toEqual([0, 0, 0, 0]);
+  expect(anonymous).not.toContain(0);
+});
+
+test('wrong passwords are throttled, and their user can still connect from that address', async () => {
+  await cluster.addUser({ name: 'guessed', type: 'Super' });
+  const wrong = { accessKey: 'guessed', secretKey: 'dummy-wrong' };
+  const guesser = cluster.remoting(cluster.node(), wrong);
+  const remarks = await times(100, async () => (await guesser.call('GET_BROKER_CONFIG')).remark);
+  expect(remarks.join()).toContain('too many wrong passwords');
+  const caller = cluster.grpc(cluster.node(), wrong);
+  const outcomes = await times(50, () => caller.outcome('ListTopics', {}, ADMIN));
+  expect(outcomes.join()).toContain('too many wrong passwords');
+  await cluster.remoting(cluster.node(), credentialsOf('guessed')).ok('GET_BROKER_CONFIG');
+});
+
+test('a short password of a Super user is accepted, and reported', async () => {
+  const codes = async () =>
+    (await cluster.admin.cluster.diagnose()).findings.map(({ code }) => code);
+  expect(await codes()).not.toContain('short-password');
+  await cluster.admin.access.createUser({ name: 'weak', password: 'dummy', type: 'Super' });
+  expect(await codes()).toContain('short-password');
+});
+
+test.each([
+  ['644', 1],
+  ['640', 0],
+])('a cluster secret with mode %s causes %i warnings', (mode, count) => {
+  chmodSync(cluster.secretFile, mode);
+  const warn = jest.fn();
+  new Authorizer({
+    settings: { clusterSecretFile: cluster.secretFile, trustUnsignedBrokers: false },
+    clock: systemClock,
+    logger: { ...silentLogger, child: () => silentLogger, warn },
+  });
+  expect(warn).toHaveBeenCalledTimes(count);
+});
