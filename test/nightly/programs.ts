@@ -125,6 +125,10 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/noisy-tenant.ts',
     summary: 'send latency beside a tenant that floods at ten times its quota',
   },
+  stalls: {
+    source: 'bench/stalls/main.ts',
+    summary: 'the longest turn of the event loop during the largest requests',
+  },
   peers: {
     source: 'bench/peers/main.ts',
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
