@@ -33,3 +33,53 @@ export async function runYielding<T>(steps: Steps<T>, pause: () => Promise<void>
 export function pauseOn(clock: Pick<Clock, 'setTimer'>): () => Promise<void> {
   return () => new Promise((resolve) => clock.setTimer(0, resolve));
 }
+
+const SLICE_MS = 4;
+/** Reading the clock costs about as much as a cheap item. */
+const ITEMS_PER_CHECK = 8;
+
+/** Slices the work of one request by time, for steps whose cost the client decides. */
+export class Slicer {
+  readonly #clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
+  #endsAtMs: number;
+  #pause: Promise<void> | null = null;
+
+  constructor(clock: Pick<Clock, 'monotonicMs' | 'setTimer'>) {
+    this.#clock = clock;
+    this.#endsAtMs = clock.monotonicMs() + SLICE_MS;
+  }
+
+  /** Whether the slice is used up, so that the caller should await {@link pause}. */
+  get isDue(): boolean {
+    return this.#clock.monotonicMs() >= this.#endsAtMs;
+  }
+
+  /** Yields to the event loop. Concurrent callers share the next slice. */
+  pause(): Promise<void> {
+    return (this.#pause ??= pauseOn(this.#clock)().then(() => {
+      this.#pause = null;
+      this.#endsAtMs = this.#clock.monotonicMs() + SLICE_MS;
+    }));
+  }
+
+  async run<T>(steps: Steps<T>): Promise<T> {
+    for (;;) {
+      if (this.isDue) await this.pause();
+      const step = steps.next();
+      if (step.done === true) return step.value;
+    }
+  }
+
+  async each<T>(items: readonly T[], visit: (item: T, i: number) => unknown): Promise<void> {
+    for (let i = 0; i < items.length; i++) {
+      if (i % ITEMS_PER_CHECK === 0 && this.isDue) await this.pause();
+      visit(items[i]!, i);
+    }
+  }
+
+  async map<T, R>(items: readonly T[], convert: (item: T, i: number) => R): Promise<R[]> {
+    const results: R[] = [];
+    await this.each(items, (item, i) => results.push(convert(item, i)));
+    return results;
+  }
+}

@@ -1,4 +1,4 @@
-import { MqError, type CancelSignal } from '@raftmq/base';
+import { MqError, type CancelSignal, type Slicer } from '@raftmq/base';
 import {
   encodeReason,
   type LiteStart,
@@ -386,6 +386,9 @@ export interface Metadata {
   deleteGroup(name: string): Promise<void>;
 }
 
+/** This many messages are prepared in one turn of the event loop, whatever their size. */
+export const FEW_MESSAGES_MAX = 32;
+
 /** Stores messages. */
 export interface SendMessaging {
   /**
@@ -394,10 +397,16 @@ export interface SendMessaging {
    * Half messages are stored all or none. A recent duplicate is not stored again; the result has
    * its original offset.
    * @param clientId the producer that gets transaction checks first
+   * @param slicer slices the work for a large send, which later calls can then overtake
    * @throws MqError if nothing was stored, such as TOPIC_NOT_FOUND, FORBIDDEN,
    *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
    */
-  send(topic: string, messages: readonly SentMessage[], clientId?: string): Promise<SendResult>;
+  send(
+    topic: string,
+    messages: readonly SentMessage[],
+    clientId?: string,
+    slicer?: Slicer,
+  ): Promise<SendResult>;
   /**
    * The fast path of {@link send}. The messages go to consecutive offsets of one queue.
    * @returns false if nothing was done, and the call must go to `send`: for every case but new

@@ -126,7 +126,13 @@ export {
   type RecallResponse,
 } from './grpc/recall.js';
 export { encodeSendMessageRequest, type OutgoingMessage } from './grpc/send-encode.js';
-export { decodeSendMessageRequest, partOfSendRequest, peekSendTopic } from './grpc/send-request.js';
+export {
+  countSentMessages,
+  decodeSendMessageRequest,
+  decodeSendSteps,
+  partOfSendRequest,
+  peekSendTopic,
+} from './grpc/send-request.js';
 export {
   commonStatus,
   decodeSendMessageResponse,
@@ -184,6 +190,7 @@ export {
 } from './stored/stored-host.js';
 export {
   placeStoredMessage,
+  writePlacement,
   prepareStoredMessage,
   type PrepareOptions,
   sysFlag,
@@ -337,6 +344,7 @@ export {
   sentTopic,
   checkSendFields,
   decodeSendParts,
+  scanBatch,
   inheritTraceContext,
   encodeSendPart,
   formatProperties,

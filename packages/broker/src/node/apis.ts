@@ -25,6 +25,7 @@ import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
 import { type QueueShares } from '../leader/receive/queue-shares.js';
 import { type RemotingServices } from '../api/remoting/call.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
+import { LargeSends } from '../api/common/large-sends.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
 
 export interface ApisOptions {
@@ -173,6 +174,7 @@ export function openApis(options: ApisOptions): Apis {
     logger,
     probe,
     bodies: new BodyConverter(clock, logger, probe),
+    largeSends: new LargeSends(clock),
     quotas: new Quotas({
       ownGroup: settings.brokerGroup,
       cluster: messaging.cluster,

@@ -20,6 +20,7 @@ import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { SubscriptionWatch } from '../leader/subscriptions/subscription-watch.js';
 import { type ApiServices } from '../api/common/services.js';
 import { FakeMessaging } from './fake-messaging.js';
+import { LargeSends } from '../api/common/large-sends.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
 
 /*
@@ -215,6 +216,7 @@ export class ApiFixture {
     });
     this.services = {
       bodies: new BodyConverter(clock, silentLogger, probe),
+      largeSends: new LargeSends(clock),
       ownGroup: 'broker-a',
       settings: {
         autoCreateTopic: options.autoCreateTopic ?? false,

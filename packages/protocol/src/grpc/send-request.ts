@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type Steps } from '@raftmq/base';
 import { CHECK_IMMUNITY_PROPERTY, parseCheckImmunityMs } from '../fields/property-checks.js';
 import * as tags from '../generated/tags.js';
 import { protocolLimits } from '../model/limits.js';
@@ -49,17 +49,54 @@ export function decodeSendMessageRequest(frame: Buffer, context: SendContext): S
   const reader = new WireReader(frame);
   const fields = new MessageFields(frame);
   const messages: DecodedMessage[] = [];
+  while (reader.seek(tags.SendMessageRequest.messages))
+    addMessage(reader, fields, messages, context);
+  return requestOf(fields, messages);
+}
+
+/** Like {@link decodeSendMessageRequest}, with one step for each message. */
+export function* decodeSendSteps(frame: Buffer, context: SendContext): Steps<SendRequest> {
+  const reader = new WireReader(frame);
+  const fields = new MessageFields(frame);
+  const messages: DecodedMessage[] = [];
   while (reader.seek(tags.SendMessageRequest.messages)) {
-    if (messages.length === protocolLimits.messagesPerSendMax) {
-      throw new MqError(
-        'PAYLOAD_TOO_LARGE',
-        `one call may hold ${messages.length} messages at most; send the rest in another call`,
-      );
-    }
-    fields.clear();
-    fields.readMessage(reader);
-    messages.push(fields.build(context));
+    addMessage(reader, fields, messages, context);
+    yield;
   }
+  return requestOf(fields, messages);
+}
+
+/**
+ * The number of messages in a request, up to the limit for one call, without decoding them.
+ *
+ * @throws MqError BAD_REQUEST
+ */
+export function countSentMessages(frame: Buffer): number {
+  const reader = new WireReader(frame);
+  const tag = tags.SendMessageRequest.messages;
+  let count = 0;
+  for (; count < protocolLimits.messagesPerSendMax && reader.seek(tag); count++) reader.skip(tag);
+  return count;
+}
+
+function addMessage(
+  reader: WireReader,
+  fields: MessageFields,
+  messages: DecodedMessage[],
+  context: SendContext,
+): void {
+  if (messages.length === protocolLimits.messagesPerSendMax) {
+    throw new MqError(
+      'PAYLOAD_TOO_LARGE',
+      `one call may hold ${messages.length} messages at most; send the rest in another call`,
+    );
+  }
+  fields.clear();
+  fields.readMessage(reader);
+  messages.push(fields.build(context));
+}
+
+function requestOf(fields: MessageFields, messages: DecodedMessage[]): SendRequest {
   const sizeBytesMax = protocolLimits.sendBodiesSizeBytesMax;
   if (fields.bodiesSizeBytes > sizeBytesMax) {
     throw new MqError(

@@ -125,21 +125,14 @@ export function decodeSendParts(
   body: Buffer,
   maxBytes = protocolLimits.bodySizeBytesMax,
 ): SendPart[] {
-  const limits =
-    body.length > maxBytes ? { ...protocolLimits, bodySizeBytesMax: maxBytes } : protocolLimits;
-  checkBody({ body }, isGroupTopic(header.topic) ? RETRY_LIMITS : limits);
+  checkSendBody(header, body, maxBytes);
   if (!header.isBatch)
     return [{ flag: header.flag, body, properties: parseProperties(header.properties) }];
   const parts: SendPart[] = [];
   for (let at = 0; at < body.length;) {
     const bodyAt = at + PART_HEAD_BYTES;
-    const bodyEnd = bodyAt > body.length ? Infinity : bodyAt + readUInt32(body, bodyAt - 4);
-    const end = bodyEnd + 2 > body.length ? Infinity : bodyEnd + 2 + readUInt16(body, bodyEnd);
-    if (end > body.length || bodyEnd === bodyAt)
-      throw new MqError(
-        'MESSAGE_CORRUPTED',
-        `message ${parts.length + 1} of the batch is cut off, or has no body`,
-      );
+    const end = partEnd(body, at, parts.length);
+    const bodyEnd = bodyAt + readUInt32(body, bodyAt - 4);
     const properties = parseProperties(body.toString('utf8', bodyEnd + 2, end));
     parts.push({
       flag: readInt32(body, at + 12),
@@ -149,6 +142,53 @@ export function decodeSendParts(
     at = end;
   }
   return parts;
+}
+
+/** A chunk ends with the message that reaches this size. */
+const CHUNK_BYTES = 1024;
+
+/**
+ * Checks the framing of a batch without decoding its messages.
+ *
+ * @returns their number, the size of their bodies, and the end offsets of small chunks of `body`,
+ *   each of which is a valid batch
+ * @throws as {@link decodeSendParts}
+ */
+export function scanBatch(
+  header: SendHeader,
+  body: Buffer,
+  maxBytes = protocolLimits.bodySizeBytesMax,
+): { count: number; bodiesSizeBytes: number; chunkEnds: number[] } {
+  checkSendBody(header, body, maxBytes);
+  const chunkEnds: number[] = [];
+  let count = 0;
+  let bodiesSizeBytes = 0;
+  for (let at = 0, chunkAt = 0; at < body.length; count++) {
+    const end = partEnd(body, at, count);
+    bodiesSizeBytes += readUInt32(body, at + PART_HEAD_BYTES - 4);
+    if (end - chunkAt >= CHUNK_BYTES || end === body.length) chunkEnds.push((chunkAt = end));
+    at = end;
+  }
+  return { count, bodiesSizeBytes, chunkEnds };
+}
+
+function checkSendBody(header: SendHeader, body: Buffer, maxBytes: number): void {
+  const limits =
+    body.length > maxBytes ? { ...protocolLimits, bodySizeBytesMax: maxBytes } : protocolLimits;
+  checkBody({ body }, isGroupTopic(header.topic) ? RETRY_LIMITS : limits);
+}
+
+/** The end of message `i` of a batch, which starts at `at`. */
+function partEnd(body: Buffer, at: number, i: number): number {
+  const bodyAt = at + PART_HEAD_BYTES;
+  const bodyEnd = bodyAt > body.length ? Infinity : bodyAt + readUInt32(body, bodyAt - 4);
+  const end = bodyEnd + 2 > body.length ? Infinity : bodyEnd + 2 + readUInt16(body, bodyEnd);
+  if (end > body.length || bodyEnd === bodyAt)
+    throw new MqError(
+      'MESSAGE_CORRUPTED',
+      `message ${i + 1} of the batch is cut off, or has no body`,
+    );
+  return end;
 }
 
 const REFUSED_FLAGS = refusalsOf(SEND_FLAGS);
@@ -178,10 +218,13 @@ const BROKER_PROPERTIES_BYTES = 512;
  * Copies the trace context of a batch to its messages that have none. OpenTelemetry's Java agent
  * sets it only in the request header. A property that does not fit is left out, so that tracing
  * never fails a send.
+ *
+ * @param count the number of messages in the whole batch
  */
 export function inheritTraceContext(
   batch: ReadonlyMap<string, string>,
   parts: readonly SendPart[],
+  count: number,
 ): void {
   if (!batch.has(TRACE_NAMES[0])) return;
   const context = TRACE_NAMES.flatMap((name) => {
@@ -192,7 +235,7 @@ export function inheritTraceContext(
     if (properties.has(TRACE_NAMES[0])) continue;
     let freeBytes = protocolLimits.storedPropertiesSizeBytesMax - BROKER_PROPERTIES_BYTES;
     for (const [name, value] of properties) freeBytes -= propertyBytes(name, value);
-    freeBytes = Math.min(freeBytes, TRACE_COPIES_BYTES_MAX / parts.length);
+    freeBytes = Math.min(freeBytes, TRACE_COPIES_BYTES_MAX / count);
     for (const { name, value, sizeBytes } of context)
       if (!properties.has(name) && (freeBytes -= sizeBytes) >= 0) properties.set(name, value);
   }

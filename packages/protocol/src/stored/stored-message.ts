@@ -215,12 +215,17 @@ export function placeStoredMessage(
 ): number {
   const end = at + record.copy(target, at);
   assert(end === at + record.length, 'the record fits into its frame');
-  target.writeInt32BE(placement.queueId, at + 12);
+  writePlacement(target, at, placement);
+  return end;
+}
+
+/** Sets the position of the record at `target[at]`. */
+export function writePlacement(target: Buffer, at: number, placement: StoredPlacement): void {
+  writeInt32(target, placement.queueId, at + 12);
   writeInt64(target, placement.queueOffset, at + 20);
   writeInt64(target, placement.physicalOffset, at + 28);
-  const bornHostSize = (record[39]! & sysFlag.BORN_HOST_IPV6) === 0 ? 8 : 20;
+  const bornHostSize = (target[at + 39]! & sysFlag.BORN_HOST_IPV6) === 0 ? 8 : 20;
   writeInt64(target, placement.storeTimestampMs, at + 48 + bornHostSize);
-  return end;
 }
 
 function copySmall(from: Buffer, target: Buffer, at: number): number {

@@ -1,3 +1,4 @@
+import { type Slicer } from '@raftmq/base';
 import { fifoBrokerGroup, type PublishMessage } from '@raftmq/protocol';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { WRITABLE, type Metadata } from '../../messaging.js';
@@ -26,6 +27,7 @@ export async function ownersOf(
   { messaging, directory }: PlacementSources,
   topic: string,
   messages: readonly PlacedMessage[],
+  slicer?: Slicer,
 ): Promise<readonly string[] | null> {
   // This lookup also refreshes the leaders of the broker groups.
   const groups = await directory.groupsOf(topic);
@@ -34,5 +36,7 @@ export async function ownersOf(
     messaging.metadata.owners(topic) ??
     groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
   if (names.length === 0) return null;
-  return messages.map((message) => fifoBrokerGroup(placementKeyOf(message) ?? '', names));
+  const ownerOf = (message: PlacedMessage): string =>
+    fifoBrokerGroup(placementKeyOf(message) ?? '', names);
+  return slicer?.map(messages, ownerOf) ?? messages.map(ownerOf);
 }

@@ -28,6 +28,7 @@ import { type Quotas } from '../quota/quotas.js';
 import { type UserSync } from '../../cluster/metadata/user-sync.js';
 import { type UserChanges } from '../../leader/users/user-changes.js';
 import { type UserStore } from '../../leader/users/user-store.js';
+import { type LargeSends } from './large-sends.js';
 
 /** The dependencies of the request handlers. */
 export interface ApiServices {
@@ -48,6 +49,7 @@ export interface ApiServices {
   >;
   readonly messaging: Messaging;
   readonly bodies: BodyConverter;
+  readonly largeSends: LargeSends;
   readonly forwarder: Forwarder;
   readonly directory: GroupDirectory;
   readonly topicSpread: {

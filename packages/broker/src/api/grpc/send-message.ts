@@ -1,7 +1,9 @@
-import { isMqError } from '@raftmq/base';
+import { isMqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
+  countSentMessages,
   decodeSendMessageRequest,
+  decodeSendSteps,
   encodeSendMessageResponse,
   encodeSendOkResponse,
   OK_STATUS,
@@ -20,6 +22,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
+import { isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/large-sends.js';
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
@@ -43,13 +46,22 @@ export function sendMessage(services: ApiServices): RawMethod {
     isAdmitted = false,
   ): Promise<Buffer> => {
     const nowMs = services.clock.wallMs();
-    const send = decodeSendMessageRequest(request, { peer: call.peer, nowMs });
-    validateSendContent(send, limits, nowMs);
+    const context = { peer: call.peer, nowMs };
+    const slicer = isLargeRequest(request) ? new Slicer(services.clock) : undefined;
+    const send =
+      slicer === undefined
+        ? decodeSendMessageRequest(request, context)
+        : await slicer.run(decodeSendSteps(request, context));
+    if (slicer === undefined) validateSendContent(send, limits, nowMs);
+    else
+      await slicer.each(send.messages, (one) =>
+        validateSendContent({ ...send, messages: [one] }, limits, nowMs),
+      );
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];
     // A forwarded request was already routed by the broker that forwarded it.
     if (owner === null && call.hops === 0 && send.messages.some(hasOwner))
-      owners = await ownersOf(services, topic, send.messages);
+      owners = await ownersOf(services, topic, send.messages, slicer);
     if (owners?.some((other) => other !== owners[0]) === true)
       return splitSend(services, call, request, owners, (part, group) =>
         handle(call, part, group, moves),
@@ -76,7 +88,8 @@ export function sendMessage(services: ApiServices): RawMethod {
         topicTypeFor(messages[0]!.messageType),
       );
       if (creation !== null) await creation;
-      const result = await services.messaging.sends.send(topic, messages, call.clientId);
+      const result = await services.messaging.sends.send(topic, messages, call.clientId, slicer);
+      if (slicer?.isDue === true) await slicer.pause();
       const { firstQueueOffset, outcomes } = result;
       countStored(services, topic, messages, outcomes);
       return outcomes === null && result.slaveFailure === undefined
@@ -120,13 +133,30 @@ export function sendMessage(services: ApiServices): RawMethod {
     });
     if (!isTaken) reply.follow(general());
   };
+  const handleInOrder = (reply: Reply, isLarge: boolean): void => {
+    const { call, request } = reply;
+    reply.follow(
+      services.largeSends.inOrder(call.peer, isLarge, () => handle(call, request, null)),
+    );
+  };
   return replyingMethod(services, 'SendMessage', (reply) => {
     reply.reserveMemory();
     limits.bodySizeBytesMax = services.settings.maxMessageBytes;
-    const plain = readPlainSend(reply.request, limits);
-    if (plain === null) reply.follow(handle(reply.call, reply.request, null));
+    const { call, request } = reply;
+    const { largeSends } = services;
+    const isLarge = isLargeRequest(request);
+    if (call.hops === 0 && (isLarge || largeSends.blocks(call.peer)))
+      return handleInOrder(reply, isLarge);
+    const plain = isLarge ? null : readPlainSend(request, limits);
+    if (plain === null) reply.follow(handle(call, request, null));
     else handlePlain(reply, plain);
   });
+}
+
+function isLargeRequest(request: Buffer): boolean {
+  return (
+    request.length > UNCOUNTED_BYTES_MAX && isLargeSend(countSentMessages(request), request.length)
+  );
 }
 
 /** The statuses that RocketMQ's proxy uses for these send results. */

@@ -1,5 +1,5 @@
 import { onGroup, type Caller } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, type Slicer } from '@raftmq/base';
 import {
   checkGroupName,
   groupOfGroupTopic,
@@ -82,6 +82,8 @@ export interface Call {
   readonly signal: CallContext['signal'];
   /** The response deadline, in Unix milliseconds. */
   readonly deadlineMs: number;
+  /** Only a large send has one. */
+  readonly slicer?: Slicer;
 }
 
 type Response = FrameContent | Promise<FrameContent>;
@@ -132,6 +134,8 @@ export type Method = {
       ) => Response;
       /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;
+      /** Whether a request that stores messages needs a {@link Call.slicer}. */
+      readonly isLarge?: (request: Frame) => boolean;
     }
 );
 

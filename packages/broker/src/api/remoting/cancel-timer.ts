@@ -87,10 +87,7 @@ export async function cancelTimer(
   const name = propertyName.TIMER_CANCEL;
   const wait = timeWait(services, header, properties);
   if (wait === null || header.isBatch || (header.sysFlag & sysFlag.TRANSACTION_MASK) !== 0)
-    throw new MqError(
-      'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
-      `a message with ${name} needs the delivery time of the message that it cancels, and cannot be part of a batch or a transaction`,
-    );
+    throw invalidCancellation();
   const key = properties.get(name)!;
   const messageId = key.startsWith(`${topic}+`) ? key.slice(topic.length + 1) : key;
   const dueMs = wait.deliveryTimestampMs ?? clock.wallMs() + wait.delayMs!;
@@ -108,4 +105,11 @@ export async function cancelTimer(
     queueId: Math.max(0, header.queueId),
     queueOffset: 0,
   });
+}
+
+export function invalidCancellation(): MqError {
+  return new MqError(
+    'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
+    `a message with ${propertyName.TIMER_CANCEL} needs the delivery time of the message that it cancels, and cannot be part of a batch or a transaction`,
+  );
 }

@@ -7,7 +7,7 @@
  * Every failure becomes a response code. `node/servers.ts` passes the handler to the RPC server.
  */
 
-import { errorTable, isMqError, MqError } from '@raftmq/base';
+import { errorTable, isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   FORWARDED_GROUP_HEADER,
   isWatchedPoll,
@@ -184,7 +184,12 @@ export class RemotingApi {
         reserveMemory(services, sizeBytes);
         hasCapacity = true;
       }
-      response = await this.#run(method, call, connection);
+      const isLarge = 'stores' in method && method.isLarge?.(call.request) === true;
+      if (isLarge) call = { ...call, slicer: new Slicer(clock) };
+      const waits = isLarge || ('stores' in method && services.largeSends.blocks(call.peer));
+      response = await (waits && connection !== null
+        ? this.#runInOrder(method, call, connection)
+        : this.#run(method, call, connection));
     } catch (error) {
       if (!isMqError(error)) reportUnexpected(services, name, error);
       const failure = isMqError(error)
@@ -200,6 +205,11 @@ export class RemotingApi {
     }
     if (response.code !== responseCode.SYSTEM_BUSY) return response;
     return services.quotas.slowDown(call.caller, sizeBytes, response);
+  }
+
+  #runInOrder(method: Method, call: Call, connection: RemotingConnection): Promise<FrameContent> {
+    const run = (): Promise<FrameContent> => this.#run(method, call, connection);
+    return this.#services.largeSends.inOrder(call.peer, call.slicer !== undefined, run);
   }
 
   async #run(

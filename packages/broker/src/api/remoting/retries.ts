@@ -148,6 +148,7 @@ export async function retriedMessages(
 
   const messages: SentMessage[] = [];
   for (const message of sent) {
+    if (call.slicer?.isDue === true) await call.slicer.pause();
     // Together, the two kinds of properties may exceed the size limit.
     const pairs = pairsOf(message);
     const added = pairs.filter(([name]) => ADDED_NAMES.has(name));

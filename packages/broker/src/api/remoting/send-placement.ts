@@ -1,6 +1,6 @@
 /* The lite topic and the priority of a remoting send, which override the producer's queue. */
 
-import { MqError } from '@raftmq/base';
+import { atOnce, MqError } from '@raftmq/base';
 import {
   checkLiteTopic,
   decodeSendHeader,
@@ -16,8 +16,9 @@ import {
 import { type FrameContent } from '@raftmq/rpc';
 import { priorityQueueId } from '../../leader/send/queue-selector.js';
 import { type SentMessage, type TopicConfig } from '../../messaging.js';
-import { ownersOf } from '../common/message-owners.js';
+import { ownersOf, type PlacedMessage } from '../common/message-owners.js';
 import { senderOf, type Call, type RemotingServices, type RunAt } from './call.js';
+import { batchSteps } from './large-batch.js';
 
 /**
  * The fields for a message's lite topic or priority; null if it has neither. Removes a priority
@@ -67,27 +68,33 @@ async function sendToOwners(
   call: Call,
   runAt: RunAt,
 ): Promise<FrameContent> {
-  const { request } = call;
+  const { request, slicer } = call;
   const header = decodeSendHeader(request);
   const topic = services.messaging.metadata.topic(header.topic);
-  const parts = decodeSendParts(header, request.body, services.settings.maxMessageBytes);
-  const messages = parts.map(({ properties }) => ({
-    messageGroup: null,
-    ...placementFields(topic, properties),
-  }));
-  const owners = (await ownersOf(services, header.topic, messages)) ?? [services.ownGroup];
+  const { maxMessageBytes } = services.settings;
+  const place = (parts: SendPart[]): PlacedMessage[] =>
+    parts.map(({ properties }) => ({ messageGroup: null, ...placementFields(topic, properties) }));
+  const messages =
+    slicer === undefined
+      ? place(decodeSendParts(header, request.body, maxMessageBytes))
+      : await slicer.run(batchSteps(header, request.body, maxMessageBytes, place));
+  const owners = (await ownersOf(services, header.topic, messages, slicer)) ?? [services.ownGroup];
   const groups = [...new Set(owners)];
   if (groups.length === 1) return runAt(groups[0]!, call);
 
   // A missing message id is derived from the index in the batch, which the split changes.
   const sender = senderOf(call, header.producerGroup);
-  for (const [i, part] of parts.entries()) {
-    const { messageId } = remotingMessage(part, header, call.peer, `${sender}/${i}`);
-    part.properties.set(propertyName.UNIQ_KEY, messageId);
-  }
+  const encoding = batchSteps(header, request.body, maxMessageBytes, (some, first) =>
+    some.map((part, i) => {
+      const { messageId } = remotingMessage(part, header, call.peer, `${sender}/${first + i}`);
+      part.properties.set(propertyName.UNIQ_KEY, messageId);
+      return encodeSendPart(part);
+    }),
+  );
+  const parts = slicer === undefined ? atOnce(encoding) : await slicer.run(encoding);
   const responses = await Promise.all(
     groups.map((group) => {
-      const body = Buffer.concat(parts.filter((_, i) => owners[i] === group).map(encodeSendPart));
+      const body = Buffer.concat(parts.filter((_, i) => owners[i] === group));
       return runAt(group, { ...call, request: { ...request, body } });
     }),
   );

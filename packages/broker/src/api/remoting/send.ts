@@ -1,5 +1,5 @@
 import { onTopic } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, type Steps } from '@raftmq/base';
 import {
   checkSendFields,
   chosenQueueOf,
@@ -21,6 +21,7 @@ import {
   parseProperties,
   propertyName,
   requestCode,
+  scanBatch,
   SUCCESS,
   sysFlag,
   TEMPLATE_QUEUES,
@@ -38,7 +39,13 @@ import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.j
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
-import { cancelTimer, isCancellation, routeCancellation } from './cancel-timer.js';
+import {
+  cancelTimer,
+  invalidCancellation,
+  isCancellation,
+  routeCancellation,
+} from './cancel-timer.js';
+import { batchSteps, isLargeBatch } from './large-batch.js';
 import { retriedMessages } from './retries.js';
 import { placementFields, routeLiteSend } from './send-placement.js';
 import { decisionWait, timeWait } from './send-waits.js';
@@ -47,6 +54,8 @@ const REPLY_TIMEOUT_MS = 10_000;
 const REPLY_TO = 'REPLY_TO_CLIENT';
 const CORRELATION_ID = 'CORRELATION_ID';
 
+const IDS_PER_STEP = 256;
+
 const send: Method = {
   admit,
   before: noteProducer,
@@ -54,6 +63,7 @@ const send: Method = {
     routeCancellation(services, call, runAt) ?? routeLiteSend(services, call, runAt),
   atLeader: store,
   stores: true,
+  isLarge: isLargeBatch,
 };
 
 /** Producer requests: send, request-reply, end transaction and recall. */
@@ -69,9 +79,9 @@ export const sendMethods: Methods = {
 
 function admit({ quotas, ownGroup }: RemotingServices, { request, caller }: Call): void {
   const header = decodeSendHeader(request);
-  const parts = header.isBatch ? decodeSendParts(header, request.body) : [request];
-  const sizeBytes = parts.reduce((total, { body }) => total + body.length, 0);
-  quotas.admitSend(caller, header.topic, ownGroup, parts.length, sizeBytes);
+  const batch = header.isBatch ? scanBatch(header, request.body) : null;
+  const sizeBytes = batch?.bodiesSizeBytes ?? request.body.length;
+  quotas.admitSend(caller, header.topic, ownGroup, batch?.count ?? 1, sizeBytes);
 }
 
 function noteProducer(
@@ -98,6 +108,8 @@ function noteProducer(
 function store(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging, settings, disk, probe } = services;
   const header = decodeSendHeader(call.request);
+  if (call.slicer !== undefined)
+    return services.largeSends.alone(() => storeMessages(services, call, header));
   const { topic } = header;
   const plain = readPlainRemotingSend(
     header,
@@ -124,7 +136,10 @@ async function storeMessages(
   header: SendHeader,
 ): Promise<FrameContent> {
   const { messaging, ownGroup } = services;
-  const parts = decodeSendParts(header, call.request.body, services.settings.maxMessageBytes);
+  const { slicer, request } = call;
+  const { maxMessageBytes } = services.settings;
+  // A large batch is decoded and checked below.
+  const parts = slicer === undefined ? decodeSendParts(header, request.body, maxMessageBytes) : [];
   checkSendFields(header, parts);
   if (parts.some(isCancellation) && !isGroupTopic(header.topic))
     return cancelTimer(services, header, parts[0]!);
@@ -137,16 +152,21 @@ async function storeMessages(
       'FORBIDDEN',
       `broker group ${ownGroup} is being decommissioned; send to another broker group`,
     );
-  if (header.isBatch) {
-    const batch = parseProperties(header.properties);
-    if (timeWait(services, header, batch) !== null) throw waitInBatch();
-    inheritTraceContext(batch, parts);
-  }
+  const batch = header.isBatch ? parseProperties(header.properties) : null;
+  if (batch !== null && timeWait(services, header, batch) !== null) throw waitInBatch();
   const sender = senderOf(call, header.producerGroup);
+  const convert = (some: SendPart[], first: number, count: number): SentMessage[] => {
+    if (slicer !== undefined) checkChunk(header, some);
+    if (batch !== null) inheritTraceContext(batch, some, count);
+    return some.map((part, i) =>
+      sentMessage(services, header, part, call.peer, `${sender}/${first + i}`),
+    );
+  };
   let { topic } = header;
-  let messages: readonly SentMessage[] = parts.map((part, i) =>
-    sentMessage(services, header, part, call.peer, `${sender}/${i}`),
-  );
+  let messages: readonly SentMessage[] =
+    slicer === undefined
+      ? convert(parts, 0, parts.length)
+      : await slicer.run(batchSteps(header, request.body, maxMessageBytes, convert));
   if (isGroupTopic(topic))
     ({ topic, messages } = await retriedMessages(services, call, header, messages));
   const type = messaging.metadata.topic(topic)?.type;
@@ -161,9 +181,16 @@ async function storeMessages(
           Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)),
         );
   if (creation !== null) await creation;
-  const result = await messaging.sends.send(topic, messages, sender);
+  const result = await messaging.sends.send(topic, messages, sender, slicer);
+  if (slicer?.isDue === true) await slicer.pause();
   countStored(services, topic, messages, result.outcomes);
-  return sendResponse(services, topic, messages, result);
+  const ids = slicer && (await slicer.run(offsetIdSteps(services, topic, result, messages.length)));
+  return sendResponse(services, topic, messages, result, ids);
+}
+
+function checkChunk(header: SendHeader, parts: readonly SendPart[]): void {
+  checkSendFields(header, parts);
+  if (parts.some(isCancellation) && !isGroupTopic(header.topic)) throw invalidCancellation();
 }
 
 function isLite(message: SentMessage): boolean {
@@ -234,26 +261,54 @@ function waitInBatch(): MqError {
   );
 }
 
+/** The offset message ids of the messages from index `from` up to `end`, separated by commas. */
+function offsetIds(
+  { stored, storeHost }: RemotingServices,
+  topic: string,
+  { queueId, firstQueueOffset, outcomes }: SendResult,
+  from: number,
+  end: number,
+): string {
+  const positions =
+    outcomes?.slice(from, end).map((one) => {
+      // The response has one code, so a batch fails if any of its parts failed.
+      if (one.error !== null) throw one.error as Error;
+      // A delayed or half message has no queue offset yet.
+      return (
+        one.position ?? stored.positionsOf(topic, one.queueId ?? queueId, one.offset, 1)[0] ?? 0
+      );
+    }) ?? stored.positionsOf(topic, queueId, firstQueueOffset + from, end - from);
+  while (positions.length < end - from) positions.push(0);
+  return encodeOffsetMessageIds(storeHost, positions);
+}
+
+function* offsetIdSteps(
+  services: RemotingServices,
+  topic: string,
+  result: SendResult,
+  count: number,
+): Steps<string> {
+  const ids: string[] = [];
+  for (let from = 0; from < count; from += IDS_PER_STEP) {
+    ids.push(offsetIds(services, topic, result, from, Math.min(from + IDS_PER_STEP, count)));
+    yield;
+  }
+  return ids.join(',');
+}
+
 function sendResponse(
-  { stored, storeHost, ownGroup }: RemotingServices,
+  services: RemotingServices,
   topic: string,
   messages: readonly Pick<SentMessage, 'messageId'>[],
-  { queueId, firstQueueOffset, outcomes, slaveFailure }: SendResult,
+  result: SendResult,
+  msgId = offsetIds(services, topic, result, 0, messages.length),
 ): FrameContent {
+  const { ownGroup } = services;
+  const { queueId, firstQueueOffset, outcomes, slaveFailure } = result;
   const first = messages[0]!;
   const outcome = outcomes?.[0];
-  // The response has one code, so a batch fails if any of its parts failed.
-  for (const { error } of outcomes ?? []) if (error !== null) throw error as Error;
-  // A delayed or half message has no queue offset yet, and is never part of a batch.
-  const known =
-    outcome?.position !== undefined
-      ? [outcome.position]
-      : (outcomes?.map(
-          (one) => stored.positionsOf(topic, one.queueId ?? queueId, one.offset, 1)[0],
-        ) ?? stored.positionsOf(topic, queueId, firstQueueOffset, messages.length));
-  const positions = messages.map((_, i) => known[i] ?? 0);
   const fields: Record<string, string> = {
-    msgId: encodeOffsetMessageIds(storeHost, positions),
+    msgId,
     queueId: String(queueId),
     queueOffset: String(firstQueueOffset),
     transactionId: first.messageId,

@@ -1,6 +1,9 @@
+import { readInt32, type Slicer } from '@raftmq/base';
 import {
   prepareStoredMessage,
+  sealStoredMessage,
   StoredView,
+  writePlacement,
   writeStoredMessage,
   type PlainSend,
   type PlainTarget,
@@ -9,6 +12,7 @@ import {
   type StoredHost,
   type StoredPlacement,
 } from '@raftmq/protocol';
+import { RUN_ROW_SIZE_BYTES, writeRunRow } from '../../state/commands/message-run.js';
 import { type CallRecords } from './message-run.js';
 
 const record = new StoredView();
@@ -41,6 +45,39 @@ export class PreparedRecords implements CallRecords {
 
   prepared(i: number): PreparedMessage {
     return this.#messages[i]!;
+  }
+}
+
+/** The records of a large call, encoded in advance. Sealing adds only placements and checksums. */
+export class EncodedRecords extends PreparedRecords {
+  readonly rows = Buffer.allocUnsafe(this.count * RUN_ROW_SIZE_BYTES);
+  readonly #bytes = Buffer.allocUnsafe(this.sizeBytes);
+
+  static async of(messages: readonly PreparedMessage[], slicer: Slicer): Promise<EncodedRecords> {
+    const records = new EncodedRecords(messages);
+    const bytes = records.#bytes;
+    const placement = { queueId: 0, queueOffset: 0, physicalOffset: 0, storeTimestampMs: 0 };
+    let at = 0;
+    await slicer.each(messages, (message, i) => {
+      writeStoredMessage(bytes, at, message, placement);
+      record.read(bytes, at, message.sizeBytes);
+      writeRunRow(records.rows, i * RUN_ROW_SIZE_BYTES, record);
+      at += message.sizeBytes;
+    });
+    return records;
+  }
+
+  override write({ frame }: RecordOutput, at: number, placement: StoredPlacement): number {
+    const end = at + this.#bytes.copy(frame, at);
+    while (at < end) {
+      const sizeBytes = readInt32(frame, at);
+      writePlacement(frame, at, placement);
+      sealStoredMessage(frame, at);
+      placement.queueOffset++;
+      placement.physicalOffset += sizeBytes;
+      at += sizeBytes;
+    }
+    return end;
   }
 }
 

@@ -33,6 +33,8 @@ export interface CallRecords {
   readonly count: number;
   /** The exact number of bytes that `write` fills. */
   readonly sizeBytes: number;
+  /** The rows of the run's head, if they are encoded in advance. `write` then seals the records. */
+  readonly rows?: Buffer;
   /**
    * @param first the placement of the first record, which `write` may change
    * @returns the offset after the last record
@@ -120,6 +122,10 @@ class RunOutput implements RecordOutput {
     this.#rowAt = rowAt;
   }
 
+  addRows(rows: Buffer): void {
+    if (this.#rowAt !== null) this.#rowAt += rows.copy(this.frame, this.#rowAt);
+  }
+
   written(record: StoredView): void {
     this.#offsets.seal(this.frame, record.at);
     if (this.#rowAt === null) return;
@@ -177,7 +183,7 @@ export class MessageRun implements Proposal {
     this.#mayHaveHead =
       options.tables.shared.formatVersion !== FORMAT_VERSION_UNSET &&
       topic.config.type !== 'LITE' &&
-      records.sizeBytes <= RUN_RECORD_BYTES_MAX;
+      (records.sizeBytes <= RUN_RECORD_BYTES_MAX || records.rows !== undefined);
     this.messageCount = records.count;
     const headBytes = this.#headSizeBytes(records.count);
     this.sizeBytes = headBytes + records.sizeBytes;
@@ -259,6 +265,7 @@ export class MessageRun implements Proposal {
       placement.queueOffset = queueOffset;
       placement.physicalOffset = position + at;
       queueOffset += call.count;
+      if (call.rows !== undefined) output.addRows(call.rows);
       at = call.write(output, at, placement);
     }
     return at;

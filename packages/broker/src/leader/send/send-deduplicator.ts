@@ -1,4 +1,4 @@
-import { type Clock, type MqError } from '@raftmq/base';
+import { type Clock, type MqError, type Slicer } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -10,7 +10,12 @@ import {
   type PreparedMessage,
   type RangeSink,
 } from '@raftmq/protocol';
-import { type PublishMessage, type SendListener, type SendResult } from '../../messaging.js';
+import {
+  type PublishMessage,
+  type SendListener,
+  type SendOutcome,
+  type SendResult,
+} from '../../messaging.js';
 import { IdTable } from '../../state/tables/id-table.js';
 import { type RecentSends, type SendHash } from '../../state/recent-sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
@@ -18,7 +23,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { OpenProposals, type LogProgress } from '../common/proposals.js';
 import { type Placement } from '../placement/placement.js';
 import { type QueueSelector } from './queue-selector.js';
-import { PreparedRecords, type PlainRecords } from './call-records.js';
+import { EncodedRecords, PreparedRecords, type PlainRecords } from './call-records.js';
 import {
   MessageRuns,
   type CallRecords,
@@ -64,6 +69,10 @@ interface Candidate {
 const IN_FLIGHT_MIN = 4 * 1024;
 const IN_FLIGHT_MAX = 256 * 1024;
 
+/** The most in-flight entries that one lookup visits: all messages of a batch may have one id. */
+const MATCHES_MAX = 1024;
+const NO_KEYS: ReadonlySet<number> = new Set();
+
 /**
  * Send deduplication: detects a duplicate send, which makes producer retries idempotent.
  *
@@ -83,6 +92,8 @@ export class SendDeduplicator {
   #nextRun = 1;
   /** The id hashes of the current call; null without deduplication. */
   readonly #hashes: IdHashes | null;
+  /** The large calls that are being prepared, and whether their sender has proposed meanwhile. */
+  readonly #preparing = new Set<{ readonly sender: number; hasSent: boolean }>();
 
   constructor(options: SendDeduplicatorOptions) {
     this.#options = options;
@@ -125,8 +136,76 @@ export class SendDeduplicator {
     const run =
       this.#runs.join(topic, chosen, records) ??
       this.#runs.start(topic, chosen ?? queues.next(topic.config, null), null, records);
+    this.#noteSender(records.sender);
     this.#track(run, records, listener);
     return true;
+  }
+
+  /**
+   * Like {@link send}, in slices.
+   * @param check throws if the call can no longer be stored, which includes any change of the term
+   */
+  async sendLarge(call: SendCall, slicer: Slicer, check: () => void): Promise<SendResult> {
+    const { recent, probe } = this.#options;
+    const { topic, queueId, messages } = call;
+    const offsets = new Array<number>(messages.length).fill(-1);
+    const others = new Array<Set<number> | undefined>(messages.length);
+    const candidateOf = (i: number): Candidate | null =>
+      recent === null || offsets[i]! >= 0
+        ? null
+        : this.#candidate(call, i, recent, others[i] ?? NO_KEYS);
+    const hashes = recent === null ? null : new IdHashes(recent);
+    const watch = { sender: call.prepared[0]!.sender, hasSent: false };
+    let records: EncodedRecords;
+    this.#preparing.add(watch);
+    try {
+      do {
+        watch.hasSent = false;
+        hashes?.begin(topic, messages.length);
+        const left: PreparedMessage[] = [];
+        for (let i = 0; i < messages.length; i++) {
+          if (slicer.isDue) await slicer.pause();
+          for (let found = candidateOf(i); found !== null; found = candidateOf(i)) {
+            offsets[i] = await this.#offsetIn(call, i, found);
+            if (offsets[i]! < 0) (others[i] ??= new Set()).add(found.key);
+            if (slicer.isDue) await slicer.pause();
+          }
+          if (offsets[i]! >= 0) continue;
+          left.push(call.prepared[i]!);
+          hashes?.id(messages[i]!.messageId);
+        }
+        records = await EncodedRecords.of(left, slicer);
+        // Only the same sender can have proposed an original during the slices.
+      } while (watch.hasSent && messages.some((_, i) => candidateOf(i) !== null));
+    } finally {
+      this.#preparing.delete(watch);
+    }
+    const { count } = records;
+    let next = 0;
+    if (count > 0) {
+      check();
+      this.#noteSender(watch.sender);
+      const run = this.#runs.start(topic, queueId, messages[0]!.messageGroup, records);
+      if (hashes !== null) this.#addInFlight(run, 0, hashes);
+      const place = await run.response;
+      if (count === messages.length) return { ...place, outcomes: null };
+      next = place.firstQueueOffset;
+    }
+    probe.messagesRepeated += messages.length - count;
+    const outcomes = await slicer.map(offsets, (known): SendOutcome => {
+      return {
+        offset: known < 0 ? next++ : known,
+        recallHandle: '',
+        isNew: known < 0,
+        error: null,
+      };
+    });
+    return { queueId, firstQueueOffset: outcomes[0]!.offset, outcomes };
+  }
+
+  #noteSender(sender: number): void {
+    if (this.#preparing.size === 0) return;
+    for (const watch of this.#preparing) watch.hasSent ||= watch.sender === sender;
   }
 
   /** The slow path, taken when an id hash matches: resolves the duplicates and stores the rest. */
@@ -177,7 +256,8 @@ export class SendDeduplicator {
   ): Candidate | null {
     const { high, low } = recent.hashOf(call.topic.idSalt, call.messages[i]!.messageId);
     const table = this.#inFlight;
-    for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
+    let found = table.newest(high, low);
+    for (let left = MATCHES_MAX; found !== 0 && left > 0; left--, found = table.earlier(found)) {
       const number = table.stamp(found);
       const open = this.#open.get(number);
       // Keys cannot collide: positions are never negative, and run numbers start at 1.
@@ -222,6 +302,7 @@ export class SendDeduplicator {
     const { topic, queueId, messages } = call;
     const { messageGroup } = messages[0]!;
     const records = new PreparedRecords(call.prepared);
+    this.#noteSender(call.prepared[0]!.sender);
     const run =
       (messageGroup === null ? this.#runs.join(topic, queueId, records) : null) ??
       this.#runs.start(topic, queueId, messageGroup, records);
@@ -244,16 +325,18 @@ export class SendDeduplicator {
       let table = this.#inFlight;
       if (table.isFull && table.oldestStamp !== lookedAt) {
         if (this.#open.get(table.oldestStamp) === undefined) lookedAt = table.oldestStamp;
-        else table = this.#growInFlight();
+        else table = this.#growInFlight(count);
       }
       table.add(words[2 * i]!, words[2 * i + 1]!, run.number, first + i, 0);
     }
   }
 
-  #growInFlight(): IdTable {
+  #growInFlight(count: number): IdTable {
     const full = this.#inFlight;
     if (full.capacity >= IN_FLIGHT_MAX) return full;
-    this.#inFlight = new IdTable(full.capacity * 4);
+    let capacity = full.capacity * 4;
+    while (capacity < Math.min(count, IN_FLIGHT_MAX)) capacity *= 4;
+    this.#inFlight = new IdTable(capacity);
     full.copyTo(this.#inFlight);
     return this.#inFlight;
   }
@@ -269,7 +352,7 @@ export class SendDeduplicator {
   }
 }
 
-/** The id hashes of one call: high, low, high, low, ... One instance serves all calls. */
+/** The id hashes of one call: high, low, high, low, ... One instance serves all small calls. */
 class IdHashes implements RangeSink {
   words = new Uint32Array(64);
   count = 0;
@@ -281,13 +364,13 @@ class IdHashes implements RangeSink {
   }
 
   ofMessages({ topic, messages }: SendCall): this {
-    this.#begin(topic, messages.length);
-    for (const { messageId } of messages) this.#add(this.#recent.hashOf(this.#salt, messageId));
+    this.begin(topic, messages.length);
+    for (const { messageId } of messages) this.id(messageId);
     return this;
   }
 
   ofPlain(topic: TopicRow, send: PlainSend): this {
-    this.#begin(topic, send.count);
+    this.begin(topic, send.count);
     send.eachId(this);
     return this;
   }
@@ -296,7 +379,11 @@ class IdHashes implements RangeSink {
     this.#add(this.#recent.hashOfBytes(this.#salt, bytes, start, end));
   }
 
-  #begin(topic: TopicRow, count: number): void {
+  id(messageId: string): void {
+    this.#add(this.#recent.hashOf(this.#salt, messageId));
+  }
+
+  begin(topic: TopicRow, count: number): void {
     if (this.words.length < 2 * count) this.words = new Uint32Array(4 * count);
     this.#salt = topic.idSalt;
     this.count = 0;

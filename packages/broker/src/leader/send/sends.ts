@@ -9,7 +9,7 @@
  * Callers: the gRPC and remoting APIs, through the messaging service.
  */
 
-import { assert, isMqError, MqError } from '@raftmq/base';
+import { assert, isMqError, MqError, type Slicer } from '@raftmq/base';
 import {
   messageType,
   prepareCopy,
@@ -23,6 +23,7 @@ import {
   type StoredHost,
 } from '@raftmq/protocol';
 import {
+  FEW_MESSAGES_MAX,
   notAllowed,
   WRITABLE,
   type SendListener,
@@ -91,6 +92,7 @@ export class Sends implements SendMessaging {
     name: string,
     messages: readonly SentMessage[],
     clientId: string = '',
+    slicer?: Slicer,
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
     const { leadership, tables, placement } = this.#options;
@@ -98,10 +100,15 @@ export class Sends implements SendMessaging {
     const topic = tables.topics.get(name);
     const sender = nameSalt(clientId) >>> 0;
     const path = sendPathOf(name, topic?.config, messages);
-    const refusal = placement.refusal(topic!.config, messages);
+    const isSliced = slicer !== undefined && path !== 'transaction';
+    const refusal = placement.refusal(
+      topic!.config,
+      isSliced && path === 'one queue' ? [messages[0]!] : messages,
+    );
     if (refusal !== null) throw refusal;
     let result: SendResult;
-    if (path === 'one queue') result = await this.#store(topic!, messages, sender);
+    if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer);
+    else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
     else if (path === 'transaction') result = await this.#storeHalves(topic!, messages, clientId);
     else
       result = await sendInParts(messages, (part, timed) =>
@@ -153,6 +160,43 @@ export class Sends implements SendMessaging {
     } catch (error) {
       return this.#failed(error);
     }
+  }
+
+  /** Repeats the checks of {@link send} before each proposal, because other work runs in between. */
+  #storeLarge(
+    topic: TopicRow,
+    messages: readonly SentMessage[],
+    sender: number,
+    path: 'one queue' | 'parts',
+    slicer: Slicer,
+  ): Promise<SendResult> {
+    const { leadership, tables, placement, deduplicator, queueSelector, storeHost, probe } =
+      this.#options;
+    const { name } = topic.config;
+    const { term } = leadership.role;
+    const options = { storeHost, sender };
+    const store = async (part: readonly SentMessage[], timed: boolean): Promise<SendResult> => {
+      // Unless they are delayed, all messages of a part have the same placement.
+      const placed = timed ? part : [part[0]!];
+      const check = (): void => {
+        if (!leadership.serves || leadership.role.term !== term) throw notLeading();
+        if (tables.topics.get(name) !== topic) throw topicNotFound(name);
+        sendPathOf(name, topic.config, placed);
+        const refusal = placement.refusal(topic.config, placed);
+        if (refusal !== null) throw refusal;
+      };
+      check();
+      if (timed) return this.#storeTimed(name, part, sender);
+      if (part.length <= FEW_MESSAGES_MAX) return this.#store(topic, part, sender);
+      const queueId = queueSelector.forCall(topic.config, placed);
+      const prepared = await slicer.map(part, (message) => prepareSent(message, name, options));
+      probe.messageBytesSent += sendSizeBytes(prepared);
+      const call = { topic, queueId, messages: part, prepared };
+      const result = await deduplicator.sendLarge(call, slicer, check).catch(this.#failed);
+      probe.messagesSent += countNew(part, result.outcomes);
+      return result;
+    };
+    return path === 'parts' ? sendInParts(messages, store, slicer) : store(messages, false);
   }
 
   async #storeTimed(
@@ -301,9 +345,11 @@ const TIMED = 'timed';
 export async function sendInParts(
   messages: readonly SentMessage[],
   store: (part: readonly SentMessage[], timed: boolean) => Promise<SendResult>,
+  slicer?: Slicer,
 ): Promise<SendResult> {
   const parts = new Map<string, number[]>();
   for (const [i, message] of messages.entries()) {
+    if (slicer?.isDue === true) await slicer.pause();
     const { messageGroup, liteTopic, priority } = message;
     const place = `${messageGroup ?? ''}\0${liteTopic ?? ''}\0${priority ?? ''}`;
     const key = isTimed(message) ? TIMED : place;
@@ -313,21 +359,23 @@ export async function sendInParts(
   }
   const outcomes = new Array<SendOutcome>(messages.length);
   let queueId = 0;
-  await Promise.all(
-    [...parts].map(async ([key, places]) => {
-      const part = places.map((i) => messages[i]!);
-      try {
-        const result = await store(part, key === TIMED);
-        if (places[0] === 0) queueId = result.queueId;
-        const queue = key === TIMED ? null : { queueId: result.queueId };
-        places.forEach((place, i) => {
-          const offset = result.firstQueueOffset + i;
-          outcomes[place] = { ...STORED, offset, ...result.outcomes?.[i], ...queue };
-        });
-      } catch (error) {
-        for (const place of places) outcomes[place] = { ...STORED, isNew: false, error };
+  const storePart = async ([key, places]: [string, number[]]): Promise<void> => {
+    const part = places.map((i) => messages[i]!);
+    try {
+      const result = await store(part, key === TIMED);
+      if (places[0] === 0) queueId = result.queueId;
+      const queue = key === TIMED ? null : { queueId: result.queueId };
+      for (const [i, place] of places.entries()) {
+        if (slicer?.isDue === true) await slicer.pause();
+        const offset = result.firstQueueOffset + i;
+        outcomes[place] = { ...STORED, offset, ...result.outcomes?.[i], ...queue };
       }
-    }),
+    } catch (error) {
+      for (const place of places) outcomes[place] = { ...STORED, isNew: false, error };
+    }
+  };
+  await Promise.all(
+    slicer === undefined ? [...parts].map(storePart) : await slicer.map([...parts], storePart),
   );
   const { error, offset: firstQueueOffset } = outcomes[0]!;
   const hasSameError = (other: SendOutcome): boolean =>

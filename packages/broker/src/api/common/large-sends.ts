@@ -1,0 +1,66 @@
+/*
+ * Large sends are prepared in slices, between which the broker serves other requests.
+ *
+ * Invariant: no send overtakes a large send of its connection. It waits for that send's result at
+ * the broker that has the connection. Waiting sends have reserved memory, which limits them.
+ */
+
+import { RingQueue, Slicer, type Clock } from '@raftmq/base';
+import { FEW_MESSAGES_MAX } from '../../messaging.js';
+
+const MESSAGES_MAX = 1024;
+const SIZE_BYTES_MAX = 2 * 1024 * 1024;
+/** A request of this size is not worth counting: it has at most a few thousand messages. */
+export const UNCOUNTED_BYTES_MAX = 32 * 1024;
+
+/** Whether a request with this many messages and bytes is too much work for one turn. */
+export function isLargeSend(count: number, sizeBytes: number): boolean {
+  return count > (sizeBytes > SIZE_BYTES_MAX ? FEW_MESSAGES_MAX : MESSAGES_MAX);
+}
+
+/** Starts a send. Returns what the next send must wait for, which never rejects. */
+type Start = () => Promise<void> | null;
+
+/** Orders the sends that follow a large send. */
+export class LargeSends {
+  readonly #clock: Clock;
+  /** By the address of the connection; null is the key of {@link alone}. */
+  readonly #waiting = new Map<string | null, RingQueue<Start>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether even a small send of this connection must go through {@link inOrder}. */
+  blocks(peer: string): boolean {
+    return this.#waiting.size > 0 && this.#waiting.has(peer);
+  }
+
+  /** Calls `send` when the connection's earlier sends have started, and the large ones have ended. */
+  inOrder<T>(peer: string | null, isLarge: boolean, send: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const waiting = this.#waiting.get(peer) ?? new RingQueue<Start>();
+      waiting.push(() => {
+        const ended = (async () => send())().then(resolve, reject);
+        return isLarge ? ended : null;
+      });
+      if (!this.#waiting.has(peer)) void this.#startAll(peer, waiting);
+    });
+  }
+
+  /** Runs one `send` at a time, for batches whose decoded messages take far more than their bytes. */
+  alone<T>(send: () => Promise<T>): Promise<T> {
+    return this.inOrder(null, true, send);
+  }
+
+  async #startAll(peer: string | null, waiting: RingQueue<Start>): Promise<void> {
+    this.#waiting.set(peer, waiting);
+    const slicer = new Slicer(this.#clock);
+    while (waiting.size > 0) {
+      if (slicer.isDue) await slicer.pause();
+      const large = waiting.shift()!();
+      if (large !== null) await large;
+    }
+    this.#waiting.delete(peer);
+  }
+}
