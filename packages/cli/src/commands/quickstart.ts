@@ -82,8 +82,8 @@ export const quickstartCommand: Command = {
     const group = `${options.text('group')}-${suffix}`;
     const admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
     try {
-      // If the cluster is unreachable, this fails while there is nothing to clean up.
-      await admin.brokerGroups.list({ bestEffort: true });
+      // A deletion needs every broker group. If one is down, fail while there is nothing to clean up.
+      await admin.brokerGroups.list();
       output.note(`using the temporary topic ${topic} and consumer group ${group}`);
       let isComplete: boolean;
       let isClean: boolean;

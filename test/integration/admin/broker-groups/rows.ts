@@ -174,7 +174,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['acl import $DIR/plain_acl.yml', /imported/, 'deferred', shows('user list', /imported/)],
 
   ['message send --topic traffic --body hello --json', /"messageId"/, 'same'],
-  [`quickstart ${TRAFFIC}`, /received +4 messages/, 'same'],
+  [`quickstart ${TRAFFIC}`, /received +4 messages/, 'fails'],
   [`quickstart producer ${TRAFFIC} --topic traffic`, /sent 4 messages/, 'same'],
   [`quickstart consumer ${TRAFFIC} --topic traffic`, /acknowledged 4 messages/, 'same'],
   [`bench produce ${BENCH}`, /"ok":4,"failed":0/, 'same'],
