@@ -84,6 +84,7 @@
   secret:
     secretName: {{ default $auth $values.clusterSecret | quote }}
     items: [{ key: {{ ternary "secret" "cluster-secret" (ne $values.clusterSecret "") }}, path: secret }]
+    defaultMode: 0440
 {{- if eq .component "broker" }}
 - name: admin
   secret:
