@@ -82,9 +82,14 @@ export class Leader {
     return this.#checkpoints.save();
   }
 
-  async send(liteTopic: string, body: string, tag: string | null = null): Promise<void> {
-    await this.service.sends.send('L', [
-      {
+  async send(
+    liteTopic: string,
+    batch: string | string[],
+    tag: string | null = null,
+  ): Promise<void> {
+    await this.service.sends.send(
+      'L',
+      [batch].flat().map((body) => ({
         messageId: `id-${body}`,
         body: Buffer.from(body),
         tag,
@@ -96,8 +101,8 @@ export class Leader {
         bornTimestampMs: 1,
         bornHost: 'host',
         gzip: false,
-      },
-    ]);
+      })),
+    );
   }
 
   subscribe(

@@ -80,6 +80,7 @@ export class LiteService {
   }
 
   stop(): void {
+    this.#options.tables.lite.hashes.clear();
     this.#cancelScan?.();
     this.#cancelScan = null;
   }

@@ -274,11 +274,18 @@ class Scan {
   }
 
   run(countMax: number, budget: Budget): Candidate[] {
-    const { consumeQueues, topic, queueId, filter, scanBudget } = this.#request;
+    const { consumeQueues, topic, queueId, filter, scanBudget, openEnd } = this.#request;
     const found: Candidate[] = [];
     const chunk = filter === ALL_MESSAGES ? countMax : SCAN_CHUNK;
     while (scanBudget.left > 0 && found.length < countMax) {
       const slice = consumeQueues.read(topic, queueId, this.end, chunk);
+      const { searchCost = 0 } = slice;
+      scanBudget.left -= searchCost;
+      if (slice.count === 0 && searchCost > 0) {
+        if (slice.fromOffset >= openEnd) break;
+        this.end = slice.fromOffset;
+        continue;
+      }
       if (slice.count === 0) {
         // Retention may have deleted all messages up to and past the group's position.
         this.end = Math.max(

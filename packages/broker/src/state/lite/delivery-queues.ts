@@ -1,27 +1,34 @@
 import { type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
 import { javaStringHashCode, type MessageFilter, type TopicType } from '@raftmq/protocol';
+import { BLOCK_ENTRIES } from './lite-hash-cache.js';
 import { type LiteTable } from './lite-table.js';
 import { isLiteQueueId } from './lite-queue-ids.js';
 import { type LiteTopicRow } from './lite-rows.js';
 
+interface DeliverySlice extends QueueSlice {
+  /**
+   * The work of searching a parent queue, in ConsumeQueue entries. If it is positive and the slice
+   * is empty, the search is unfinished: read again at `fromOffset`.
+   */
+  readonly searchCost?: number;
+}
+
 /** The part of the ConsumeQueue store that delivery needs. */
-export type QueueReader = Pick<ConsumeQueueStore, 'read' | 'maxOffset'>;
+export interface QueueReader extends Pick<ConsumeQueueStore, 'maxOffset'> {
+  read(topic: string, queueId: number, fromOffset: number, countMax: number): DeliverySlice;
+}
 
 /** The filter for a topic's ConsumeQueues. Those of a LITE topic have no tag hashes to compare. */
 export function filterFor(type: TopicType | undefined, filter: MessageFilter): MessageFilter {
   return type === 'LITE' && filter.tagHashes !== null ? { ...filter, tagHashes: null } : filter;
 }
 
-/** The number of parent queue entries scanned per read, and per call. */
-const CHUNK = 1_024;
-const SCAN_MAX = 65_536;
+/** Searching a cached block takes about as long as reading this many entries. */
+const BLOCK_SEARCH_COST = 32;
 
-const nothing = {
-  count: 0,
-  positions: [],
-  sizesBytes: [],
-  tagHashes: [],
-} as const;
+const NONE: readonly number[] = [];
+
+type ParentQueues = Pick<ConsumeQueueStore, 'read' | 'minOffset' | 'maxOffset'>;
 
 /**
  * The ConsumeQueues as delivery sees them. Ordinary queues are unchanged. Each lite topic appears
@@ -32,10 +39,10 @@ const nothing = {
  * hash. Hashes can collide, so the caller must check the lite topic in the record.
  */
 export class DeliveryQueues implements QueueReader {
-  readonly #index: QueueReader;
+  readonly #index: ParentQueues;
   readonly #lite: LiteTable;
 
-  constructor(index: QueueReader, lite: LiteTable) {
+  constructor(index: ParentQueues, lite: LiteTable) {
     this.#index = index;
     this.#lite = lite;
   }
@@ -45,42 +52,47 @@ export class DeliveryQueues implements QueueReader {
     return this.#lite.byId(topic, queueId)?.endOffset ?? 0;
   }
 
-  /** Like {@link ConsumeQueueStore.read}, but returns at most one message of a lite topic. */
-  read(topic: string, queueId: number, fromOffset: number, countMax: number): QueueSlice {
+  /**
+   * Like {@link ConsumeQueueStore.read}, but returns at most one message of a lite topic, and
+   * searches at most one block of the parent queue. A message at `fromOffset` is always found.
+   */
+  read(topic: string, queueId: number, fromOffset: number, countMax: number): DeliverySlice {
     if (!isLiteQueueId(queueId)) return this.#index.read(topic, queueId, fromOffset, countMax);
     const lite = this.#lite.byId(topic, queueId);
-    if (lite === undefined) return { fromOffset, ...nothing };
-    const next = lite.nextFrom(fromOffset);
-    if (next.offset < 0) return { fromOffset, ...nothing };
-    return this.#scan(lite, next.offset);
+    if (lite === undefined || fromOffset >= lite.endOffset) return nothing(fromOffset);
+    const minOffset = this.#index.minOffset(topic, lite.queueId);
+    const { offset, exact } = lite.nextFrom(Math.max(fromOffset, minOffset));
+    // Retention has deleted the remaining messages.
+    if (offset < 0) return nothing(lite.endOffset);
+    if (exact) return this.#index.read(topic, lite.queueId, offset, 1);
+    return this.#search(lite, offset, minOffset);
   }
 
-  #scan(lite: LiteTopicRow, fromOffset: number): QueueSlice {
+  #search(lite: LiteTopicRow, offset: number, minOffset: number): DeliverySlice {
+    const { topic, queueId } = lite;
     const hash = javaStringHashCode(lite.name);
-    let at = fromOffset;
-    for (let scanned = 0; scanned < SCAN_MAX && at < lite.endOffset;) {
-      const chunk = scanned === 0 ? 1 : CHUNK;
-      const slice = this.#index.read(lite.topic, lite.queueId, at, chunk);
-      if (slice.count === 0) {
-        // Retention may have deleted these entries.
-        return { ...nothing, fromOffset: Math.min(Math.max(at, slice.fromOffset), lite.endOffset) };
+    let block = this.#lite.hashes.get(lite, offset);
+    let searchCost = 0;
+    if (block === null) {
+      const start = offset - (offset % BLOCK_ENTRIES);
+      if (offset > start) {
+        // A redelivery names the exact offset, and does not need the block.
+        const entry = this.#index.read(topic, queueId, offset, 1);
+        if (entry.tagHashes[0] === hash) return entry;
       }
-      for (let i = 0; i < slice.count; i++) {
-        if (slice.tagHashes[i] === hash) return one(slice, i);
-      }
-      scanned += slice.count;
-      at = slice.fromOffset + slice.count;
+      const from = Math.max(start, minOffset);
+      const entries = this.#index.read(topic, queueId, from, start + BLOCK_ENTRIES - from);
+      if (from + entries.count <= offset) return nothing(offset);
+      block = this.#lite.hashes.put(lite, entries);
+      searchCost = entries.count;
     }
-    return { ...nothing, fromOffset: Math.min(at, lite.endOffset) };
+    const { fromOffset, hashes } = block;
+    const at = hashes.indexOf(hash, offset - fromOffset);
+    if (at < 0) return nothing(fromOffset + hashes.length, searchCost + BLOCK_SEARCH_COST);
+    return { ...this.#index.read(topic, queueId, fromOffset + at, 1), searchCost };
   }
 }
 
-function one(slice: QueueSlice, i: number): QueueSlice {
-  return {
-    fromOffset: slice.fromOffset + i,
-    count: 1,
-    positions: slice.positions.slice(i, i + 1),
-    sizesBytes: slice.sizesBytes.slice(i, i + 1),
-    tagHashes: slice.tagHashes.slice(i, i + 1),
-  };
+function nothing(fromOffset: number, searchCost = 0): DeliverySlice {
+  return { fromOffset, count: 0, positions: NONE, sizesBytes: NONE, tagHashes: NONE, searchCost };
 }

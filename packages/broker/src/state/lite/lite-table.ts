@@ -9,6 +9,7 @@
  */
 
 import { fifoQueueId } from '@raftmq/protocol';
+import { LiteHashCache } from './lite-hash-cache.js';
 import { LITE_QUEUE_ID_MIN } from './lite-queue-ids.js';
 import { LiteClientRow, LiteParentRow, LiteTopicRow } from './lite-rows.js';
 
@@ -51,12 +52,15 @@ interface LiteParent {
 export class LiteTable {
   /** Called during apply, on every replica, when a client loses an exclusive subscription. */
   onEvicted: ((clientId: string, lite: LiteTopicRow, atMs: number) => void) | null = null;
+  /** Not replicated: the leader fills it as it reads lite topics. */
+  readonly hashes: LiteHashCache;
   readonly #tracker: RowTracker;
   readonly #parents = new Map<string, LiteParent>();
   /** The subscriptions of a client in all topics and groups. */
   readonly #ofClient = new Map<string, readonly LiteClientRow[]>();
 
-  constructor(tracker: RowTracker) {
+  constructor(tracker: RowTracker, hashes = new LiteHashCache()) {
+    this.hashes = hashes;
     this.#tracker = tracker;
   }
 
@@ -227,6 +231,7 @@ export class LiteTable {
     const parent = this.#parents.get(topic);
     if (parent === undefined) return;
     this.#parents.delete(topic);
+    this.hashes.dropTopic(topic);
     this.#tracker.dropped(parent.row);
     for (const lite of parent.byId.values()) this.#tracker.dropped(lite);
     for (const client of parent.clients.values()) this.#clientDropped(client);

@@ -389,6 +389,11 @@ export class Tables {
         'Clients that subscribe to lite topics.',
         () => lite.stats().clients,
       ),
+      gauge(
+        'raftmq_lite_cache_blocks',
+        'Cached ConsumeQueue blocks for lite topics with a backlog, up to 4 KiB each. The limit is 8,192.',
+        () => lite.hashes.size,
+      ),
     ]);
   }
 
