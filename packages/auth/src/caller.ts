@@ -1,4 +1,4 @@
-import { type MqError } from '@raftmq/base';
+import { type MqError, type ShareUser } from '@raftmq/base';
 import { type CallContext, type ClientConnection } from '@raftmq/rpc';
 import { type Permission } from './permission.js';
 
@@ -75,6 +75,11 @@ export const INTERNAL_CALLER: Caller = {
   watch: () => () => undefined,
   detached: () => INTERNAL_CALLER,
 };
+
+/** Shares apply to Normal users, while access control is enforced. */
+export function shareUserOf(caller: Caller): ShareUser {
+  return caller.isChecked && !caller.isSuper ? caller.userName : null;
+}
 
 /** The caller of a gRPC call, which `GuardedServer` attaches before the handler runs. */
 export function callerOf(context: CallContext): Caller {

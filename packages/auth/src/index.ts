@@ -23,7 +23,7 @@ export {
   type AccessObserver,
   type Policy,
 } from './authorizer.js';
-export { callerOf, INTERNAL_CALLER, type Caller } from './caller.js';
+export { callerOf, INTERNAL_CALLER, shareUserOf, type Caller } from './caller.js';
 export { evaluate, sourceIpOf } from './evaluate.js';
 export { GuardedServer, type GrpcApi, type GuardedRemotingHandler } from './guarded-server.js';
 export {
