@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, UserShares } from '@raftmq/base';
 import { Producer, SimpleConsumer } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
 import { type FastifyReply, type FastifyRequest } from 'fastify';
@@ -11,20 +11,31 @@ import { checkInput } from './input.js';
 import { type ConsoleOptions } from './options.js';
 import { ResponseCache } from './response-cache.js';
 
-const MAX_REQUESTS = 128;
 const DRY_RUN = { dryRun: Type.Optional(Type.Boolean()) };
 const NEVER_ABORTED = new AbortController().signal;
 
 /** Takes an API request through its checks and to its handler. */
 export class Dispatcher {
   readonly cache = new ResponseCache();
-  inFlight = 0;
+  readonly userShares = new UserShares({
+    name: 'console_requests',
+    unit: 'requests in flight at the console',
+    remedy: 'send fewer requests at once',
+    limit: () => this.#options.maxRequests,
+    used: () => this.#inFlight.api,
+  });
+  /** Requests that need no login have their own limit, so that neither kind blocks the other. */
+  readonly #inFlight = { api: 0, login: 0 };
   readonly #options: Required<ConsoleOptions>;
   readonly #authenticator: Authenticator;
 
   constructor(options: Required<ConsoleOptions>, authenticator: Authenticator) {
     this.#options = options;
     this.#authenticator = authenticator;
+  }
+
+  get inFlight(): number {
+    return this.#inFlight.api + this.#inFlight.login;
   }
 
   /** Runs before the body is read, so that only a caller who may use the route can send one. */
@@ -44,11 +55,9 @@ export class Dispatcher {
   /** @returns the JSON text of the response */
   async dispatch(route: AnyRoute, request: FastifyRequest, reply: FastifyReply): Promise<string> {
     const admission = await this.#admit(route, request);
+    let leave: (() => void) | undefined;
     try {
-      if (this.inFlight++ >= MAX_REQUESTS) {
-        const reason = `the console is handling ${MAX_REQUESTS} requests; retry later`;
-        throw new MqError('TOO_MANY_REQUESTS', reason);
-      }
+      leave = this.#enter(route, admission);
       return await this.#respond(route, request, reply, admission);
     } catch (error) {
       if (!isMqError(error) || error.code !== 'UNAUTHORIZED') throw error;
@@ -56,9 +65,27 @@ export class Dispatcher {
       const { user } = await admission.caller.identify(0);
       throw user === null ? loginRequired() : new MqError('FORBIDDEN', error.message);
     } finally {
-      this.inFlight--;
+      leave?.();
       admission.release();
     }
+  }
+
+  /** Counts a request until the returned function is called. */
+  #enter(route: AnyRoute, { identity: { mode, user } }: Admission): () => void {
+    const { maxRequests } = this.#options;
+    const pool = route.withoutLogin ? 'login' : 'api';
+    if (this.#inFlight[pool] >= maxRequests) {
+      const reason = `the console is handling ${maxRequests} requests; retry later`;
+      throw new MqError('TOO_MANY_REQUESTS', reason);
+    }
+    const name = pool === 'api' && mode === 'enforce' && user?.type === 'Normal' ? user.name : null;
+    const add = (amount: number): void => {
+      this.#inFlight[pool] += amount;
+      this.userShares.add(name, amount);
+    };
+    this.userShares.check(name);
+    add(1);
+    return () => add(-1);
   }
 
   async #respond(

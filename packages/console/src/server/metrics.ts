@@ -1,5 +1,6 @@
-import { createMetricsRegistry, exposeMetrics } from '@raftmq/base';
+import { createMetricsRegistry, exposeMetrics, shareMetrics } from '@raftmq/base';
 import { type Authenticator } from './authenticator.js';
+import { type Connections } from './connections.js';
 import { type Dispatcher } from './dispatcher.js';
 
 /** The metrics of the console itself. They need no login, so they name no user, topic or group. */
@@ -8,7 +9,7 @@ export class ConsoleMetrics {
   readonly #responses = new Map<number, number>();
   readonly contentType = this.#registry.contentType;
 
-  constructor(authenticator: Authenticator, dispatcher: Dispatcher) {
+  constructor(authenticator: Authenticator, dispatcher: Dispatcher, connections: Connections) {
     exposeMetrics(this.#registry, [
       {
         kind: 'counter',
@@ -63,6 +64,13 @@ export class ConsoleMetrics {
         help: 'Series of rates and lag that the console keeps for charts, at most 1200.',
         read: () => authenticator.sampler.seriesCount,
       },
+      {
+        kind: 'counter',
+        name: 'raftmq_console_evicted_connections_total',
+        help: 'Idle connections that the console closed because 1024 were open.',
+        read: () => connections.evicted,
+      },
+      ...shareMetrics([dispatcher.userShares]),
     ]);
   }
 

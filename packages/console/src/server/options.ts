@@ -23,5 +23,9 @@ export interface ConsoleOptions {
   readonly pagesDirectory?: string;
   /** For tests. */
   readonly sampleIntervalMs?: number;
+  /** For tests. */
+  readonly maxRequests?: number;
+  /** For tests. */
+  readonly maxConnections?: number;
   readonly logger?: Logger;
 }

@@ -17,6 +17,7 @@ import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 import { Authenticator, loopbackOnly } from './authenticator.js';
 import { BodyReader } from './body-reader.js';
 import { checkHost, isLoopback, SECURITY_HEADERS } from './browser-guard.js';
+import { Connections } from './connections.js';
 import { Dispatcher } from './dispatcher.js';
 import { ConsoleMetrics } from './metrics.js';
 import { type ConsoleOptions } from './options.js';
@@ -25,6 +26,7 @@ import { Pages } from './pages.js';
 /** A message body of 4 MiB in Base64, with its other fields. */
 const MAX_BODY_BYTES = 6 * 1024 * 1024;
 const MAX_LOGIN_BODY_BYTES = 8 * 1024;
+const MAX_REQUESTS = 128;
 const MAX_CONNECTIONS = 1_024;
 const REQUEST_TIMEOUT_MS = 30_000;
 const CLEANUP_INTERVAL_MS = 60_000;
@@ -92,6 +94,8 @@ function withDefaults(options: ConsoleOptions): Required<ConsoleOptions> {
     https: null,
     pagesDirectory: '',
     sampleIntervalMs: SAMPLE_INTERVAL_MS,
+    maxRequests: MAX_REQUESTS,
+    maxConnections: MAX_CONNECTIONS,
     logger: silentLogger,
     ...options,
     pathPrefix,
@@ -135,7 +139,6 @@ function createApp(options: Required<ConsoleOptions>): FastifyInstance {
     const what = 'the certificate or a trusted proxy is invalid';
     throw new MqError('CONFIG_INVALID', `${what}: ${errorText(error)}`);
   }
-  app.server.maxConnections = MAX_CONNECTIONS;
   // A form on another site can send text/plain, but not JSON.
   app.removeAllContentTypeParsers();
   const parseJson = app.getDefaultJsonParser('error', 'ignore');
@@ -158,7 +161,9 @@ function addRoutes(
   const { pathPrefix } = options;
   const dispatcher = new Dispatcher(options, authenticator);
   const pages = new Pages(options.pagesDirectory, pathPrefix);
-  const metrics = new ConsoleMetrics(authenticator, dispatcher);
+  const connections = new Connections(options.maxConnections);
+  app.server.on('connection', (socket) => connections.add(socket));
+  const metrics = new ConsoleMetrics(authenticator, dispatcher, connections);
   const healthPaths = new Set(['/healthz', `${pathPrefix}/healthz`]);
   app.addHook('onRequest', async (request, reply) => {
     void reply.headers(SECURITY_HEADERS);
@@ -177,7 +182,9 @@ function addRoutes(
       bodyLimit: route.withoutLogin ? MAX_LOGIN_BODY_BYTES : MAX_BODY_BYTES,
       onRequest: (request) => dispatcher.admit(route, request),
       handler: async (request, reply) => {
-        const text = await dispatcher.dispatch(route, request, reply);
+        const text = await connections.use(request.socket, () =>
+          dispatcher.dispatch(route, request, reply),
+        );
         return reply.type('application/json').send(`${text}\n`);
       },
     });
