@@ -104,6 +104,8 @@ const V4_9_4 = 401;
 
 /** The behaviors of the remoting clients. */
 export const remotingSdk = {
+  /** Takes any response to a send-back for success. Only a timeout makes it keep the message. */
+  ignoresSendBackErrors: only('GO'),
   /** What it can decompress. */
   bodyReader: ({ language, version }: Client & { readonly version: number }): BodyReader =>
     language === 'JAVA' && version >= V4_9_4 ? JAVA_REMOTING_READER : ZLIB_READER,

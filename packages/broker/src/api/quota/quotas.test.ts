@@ -65,6 +65,15 @@ test('a large batch is repaid in full at the leader, but not at a follower', asy
   expect(admitted(1)).toBe(1);
 });
 
+test('concurrent send-backs wait for the send rate, and are refused if it takes too long', async () => {
+  set('user', 'app', { sendBytesPerSecond: 1_000 });
+  const all = Promise.allSettled(
+    Array.from({ length: 10 }, () => quotas.admitSendBack(app, '%RETRY%g', 1_200)),
+  );
+  for (let i = 0; i < 30; i++) await fixture.clock.advance(100);
+  expect((await all).filter(({ status }) => status === 'fulfilled')).toHaveLength(3);
+});
+
 test('a request that one quota refuses is charged to no other', () => {
   set('user', 'app', { sendMessagesPerSecond: 10 });
   set('topic', 't', { sendMessagesPerSecond: 2 });

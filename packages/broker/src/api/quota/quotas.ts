@@ -8,8 +8,14 @@
  * See ADR 0040.
  */
 
-import { type AccessObserver, type AuditLog, type Caller } from '@raftmq/auth';
-import { type CancelSignal, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
+import { type AccessObserver, type AuditLog, type Caller, shareUserOf } from '@raftmq/auth';
+import {
+  type CancelSignal,
+  type Clock,
+  type Logger,
+  type ProbedMetric,
+  UserShares,
+} from '@raftmq/base';
 import {
   QUOTA_KINDS,
   QUOTA_LIMITS,
@@ -45,14 +51,23 @@ export interface QuotasOptions {
 
 /** A waiting poll checks its quotas at least this often, because they may have changed. */
 const RECHECK_MS = 1_000;
-/** The limit on polls that wait for a quota. Further ones are refused. */
+/** The limit on polls and send-backs that wait for a quota. Further ones are refused. */
 const WAITING_MAX = 10_000;
+/** Clients wait 3 to 5 s for a send-back. Storing it later would only create a duplicate. */
+const SEND_BACK_WAIT_MS = 2_000;
 /** The limit on tenants in a report that have no quota of their own, for each kind. */
 const REPORTED_MAX = 1_000;
 
 /** Enforces the quotas at one replica. */
 export class Quotas implements AccessObserver {
   readonly table: QuotaTable;
+  readonly userShares = new UserShares({
+    name: 'quota_waits',
+    unit: 'requests that wait for a quota',
+    remedy: 'use fewer consumer threads, or raise the quota with "raftmq quota set"',
+    limit: () => WAITING_MAX,
+    used: () => this.#waiting,
+  });
   readonly #options: QuotasOptions;
   readonly #throttle: Throttle;
   readonly #counts: Readonly<Record<Created, CreationCounts>>;
@@ -142,6 +157,23 @@ export class Quotas implements AccessObserver {
   }
 
   /**
+   * Admits a send-back at the leader, and charges it as a send to `topic`. While a rate is exhausted,
+   * it waits for a short time, because a refusal makes the consumer process the message again.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  async admitSendBack(caller: Caller, topic: string, sizeBytes: number): Promise<void> {
+    const { clock, ownGroup } = this.#options;
+    const startedMs = clock.monotonicMs();
+    for (let nowMs = startedMs; this.#waiting < WAITING_MAX; nowMs = clock.monotonicMs()) {
+      const rates = this.#tenantsOf(userOf(caller), topic).map((one) => one.sends(ownGroup, nowMs));
+      const waitMs = Math.max(0, ...rates.map((rate) => waitMsOf(rate, nowMs)));
+      if (waitMs === 0 || nowMs + waitMs > startedMs + SEND_BACK_WAIT_MS) break;
+      await this.#wait(caller, Math.max(REFUSAL_DELAY_MS, waitMs));
+    }
+    this.admitSend(caller, topic, ownGroup, 1, sizeBytes);
+  }
+
+  /**
    * Admits a poll at the leader. While a rate is exhausted, the poll waits for its polling time.
    * Report what it delivers with {@link consumed}.
    * @returns the poll with the batch size and the polling time that are left
@@ -169,10 +201,8 @@ export class Quotas implements AccessObserver {
         throw this.#refuse(caller, tenant, 'consumeMessagesPerSecond');
       if (!hasWaited) this.#delayedPolls++;
       hasWaited = true;
-      this.#waiting++;
       const waitMs = Math.min(waitMsOf(rate, nowMs), RECHECK_MS, pollingMs);
-      await this.#throttle.sleep(Math.max(REFUSAL_DELAY_MS, waitMs));
-      this.#waiting--;
+      await this.#wait(caller, Math.max(REFUSAL_DELAY_MS, waitMs));
     }
   }
 
@@ -305,6 +335,16 @@ export class Quotas implements AccessObserver {
     }
     found.length = count;
     return found;
+  }
+
+  async #wait(caller: Caller, delayMs: number): Promise<void> {
+    const user = shareUserOf(caller);
+    this.userShares.check(user);
+    this.#waiting++;
+    this.userShares.add(user, 1);
+    await this.#throttle.sleep(delayMs);
+    this.#waiting--;
+    this.userShares.add(user, -1);
   }
 
   #refuse(caller: Caller, tenant: Tenant, limit: QuotaLimit): QuotaExceeded {

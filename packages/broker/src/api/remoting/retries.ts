@@ -12,9 +12,12 @@ import {
   PLAIN_READER,
   prepareStoredMessage,
   propertyName,
+  remotingSdk,
   reservedPropertyNames,
+  responseCode,
   retryTopic,
   retryWaitMs,
+  storedBodySizeBytes,
   storedMessageId,
   storedReconsumeTimes,
   storedTopic,
@@ -46,6 +49,8 @@ import { requireOrigins } from '../common/retry-permissions.js';
 
 /** The delay level of the first retry. Each further retry uses the next level. */
 const FIRST_LEVEL = 3;
+/** The Go client waits 3 s for the response to a send-back. */
+const FAILURE_HOLD_MS = 4_000;
 
 /** What the broker and the consumer have added to a message by the time it is sent again. */
 const ADDED_NAMES: ReadonlySet<string> = new Set([
@@ -73,6 +78,29 @@ export const retryMethods: Methods = {
   CONSUMER_SEND_MSG_BACK: { atLeader: sendBack, stores: true },
 };
 
+/**
+ * Holds the temporary failure of a send-back until its client has timed out, if the client would
+ * take the response for success and commit the offset of a message that has no copy.
+ */
+export async function holdFailedSendBack(
+  { clock }: RemotingServices,
+  { request, signal }: Call,
+  { code }: FrameContent,
+): Promise<void> {
+  const isTemporary =
+    code === responseCode.SYSTEM_BUSY || code === responseCode.SERVICE_NOT_AVAILABLE;
+  if (!isTemporary || !remotingSdk.ignoresSendBackErrors(request) || signal.aborted) return;
+  await new Promise<void>((resolve) => {
+    const end = (): void => {
+      cancel();
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const cancel = clock.setTimer(FAILURE_HOLD_MS, end);
+    signal.addEventListener('abort', end);
+  });
+}
+
 async function sendBack(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging } = services;
   const { fields } = call;
@@ -81,9 +109,18 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const group = fields.group('group');
   const level = fields.integer('delayLevel', 0);
   const position = fields.between('offset', 0, Number.MAX_SAFE_INTEGER);
-  const failed = await recordAt(services, position, fields.text('originMsgId', ''));
-  call.caller.require(onTopic(storedTopic(failed), 'Sub'));
-  requireOrigins(services, call.caller, [failed], 'Sub');
+  const read = async (): Promise<Buffer> => {
+    const record = await recordAt(services, position, fields.text('originMsgId', ''));
+    call.caller.require(onTopic(storedTopic(record), 'Sub'));
+    requireOrigins(services, call.caller, [record], 'Sub');
+    return record;
+  };
+  if (services.quotas.isActive) {
+    // The message is read twice, so that a waiting request does not keep it in memory.
+    const sizeBytes = await read().then((record) => storedBodySizeBytes(record));
+    await services.quotas.admitSendBack(call.caller, retryTopic(group), sizeBytes);
+  }
+  const failed = await read();
   const retries = Math.min(storedReconsumeTimes(failed) + 1, 0x7fff_ffff);
   const isDead =
     level < 0 || retries > retriesMax(services, group, fields.integer('maxReconsumeTimes', -1));
