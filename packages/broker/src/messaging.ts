@@ -1,4 +1,4 @@
-import { MqError, type CancelSignal, type Slicer } from '@raftmq/base';
+import { MqError, type CancelSignal, type Slicer, type ShareUser } from '@raftmq/base';
 import {
   encodeReason,
   type LiteStart,
@@ -104,6 +104,8 @@ export interface GroupQueue {
 }
 
 export interface PullRequest extends GroupQueue {
+  /** The user for whose share a waiting poll counts. */
+  readonly user?: ShareUser;
   /** The offset of the first message to read. */
   readonly offset: number;
   readonly batchSize: number;
@@ -259,6 +261,8 @@ export interface StoredHalf {
 }
 
 export interface ReceiveRequest {
+  /** The user for whose share a waiting poll counts. */
+  readonly user?: ShareUser;
   readonly group: string;
   readonly topic: string;
   /** One queue, or null for all queues of the topic. */
@@ -398,6 +402,7 @@ export interface SendMessaging {
    * its original offset.
    * @param clientId the producer that gets transaction checks first
    * @param slicer slices the work for a large send, which later calls can then overtake
+   * @param user the user for whose share half messages count
    * @throws MqError if nothing was stored, such as TOPIC_NOT_FOUND, FORBIDDEN,
    *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
    */
@@ -406,6 +411,7 @@ export interface SendMessaging {
     messages: readonly SentMessage[],
     clientId?: string,
     slicer?: Slicer,
+    user?: ShareUser,
   ): Promise<SendResult>;
   /**
    * The fast path of {@link send}. The messages go to consecutive offsets of one queue.

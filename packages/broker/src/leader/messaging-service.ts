@@ -23,7 +23,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { defaultsOf, MqError, type Clock, type Logger } from '@raftmq/base';
+import { defaultsOf, MqError, type Clock, type Logger, type UserShares } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -114,6 +114,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly probe: MessagingProbe = createMessagingProbe();
   readonly metadata: TopicsAndGroups;
   readonly sends: Sends;
+  readonly userShares: readonly UserShares[];
   readonly queues: TrimmedQueues;
   readonly retention: TopicRetention;
   readonly timers: TimerService;
@@ -251,6 +252,7 @@ export class MessagingService implements Messaging, StateListener {
       settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });
     this.transactions = new Transactions({ ...shared, queueFor, replication: options.proposer });
+    this.userShares = [polls.userShares, this.transactions.userShares];
     this.sends = new Sends({
       ...shared,
       queueSelector,

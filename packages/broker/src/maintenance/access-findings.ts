@@ -1,3 +1,4 @@
+import { type UserShares } from '@raftmq/base';
 import { type RefusalRow } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type BrokerSettings } from '../config/settings.js';
@@ -43,6 +44,21 @@ export function* refusalFindings(
       { user, host, reason, resource, action, remedy },
       `${who} at ${host} ${verb} (${reason}${need})`,
       `${remedy} ("raftmq audit refusals" lists all clients)`,
+    );
+  }
+}
+
+/** For each table, names the user that holds most among those at their share. */
+export function* shareFindings(all: readonly UserShares[]): Iterable<HealthFinding> {
+  for (const shares of all) {
+    const [largest] = shares.usersAtShare();
+    if (largest === undefined) continue;
+    const { name, unit, limit, remedy } = shares.table;
+    yield finding(
+      'share-reached',
+      { ...largest, table: name, limit: limit() },
+      `user ${largest.user} has ${largest.held} ${unit}, and has reached its share of the limit of ${limit()}`,
+      remedy,
     );
   }
 }

@@ -14,6 +14,8 @@ import {
   type DebugInfo,
   type Logger,
   type ProbedMetric,
+  shareMetrics,
+  type UserShares,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
@@ -58,7 +60,7 @@ import { type RetentionLoop } from '../maintenance/retention-loop.js';
 import { type Scrub } from '../maintenance/scrub.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
-import { refusalFindings, userFindings } from '../maintenance/access-findings.js';
+import { refusalFindings, shareFindings, userFindings } from '../maintenance/access-findings.js';
 import { HANGING_MS } from '../maintenance/disk-findings.js';
 import { findings, type Vitals } from '../maintenance/findings.js';
 import { LossAcceptance } from '../maintenance/loss-acceptance.js';
@@ -136,12 +138,18 @@ interface ServedParts {
 export class Servers {
   readonly readiness: Readiness;
   readonly stopCheck: StopCheck;
+  readonly #orderlyLocks: OrderlyLockTable;
   readonly #parts: ServedParts;
   #server!: GuardedServer['rpc'];
   #observability!: ObservabilityServer;
 
   constructor(parts: ServedParts) {
     this.#parts = parts;
+    this.#orderlyLocks = new OrderlyLockTable(
+      parts.clock,
+      parts.services.peers,
+      parts.messaging.shares,
+    );
     this.readiness = this.#readiness();
     this.stopCheck = openStopCheck(parts);
   }
@@ -258,7 +266,7 @@ export class Servers {
   }
 
   #remotingApi({ users, progress, addresses, stored }: AdminServices): RemotingApi {
-    const { services, settings, live, messaging, replica, retention, clock } = this.#parts;
+    const { services, settings, live, messaging, replica, retention } = this.#parts;
     const { state, checkpoints, consumeQueues } = replica;
     return openRemotingApi({
       ...services,
@@ -277,7 +285,7 @@ export class Servers {
         // A checkpoint drops the entries of deleted segments, and the flush waits for their files.
         queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
       },
-      orderlyLocks: new OrderlyLockTable(clock, services.peers, messaging.shares),
+      orderlyLocks: this.#orderlyLocks,
       storeHost: addresses.storeHost,
       delayLevelsMs: parseDelayLevels(settings.messageDelayLevel),
       hint: () => this.#hint(),
@@ -322,6 +330,16 @@ export class Servers {
     });
   }
 
+  #userShares(): UserShares[] {
+    const { services, messaging } = this.#parts;
+    return [
+      ...services.registry.userShares,
+      ...messaging.userShares,
+      services.quotas.userShares,
+      this.#orderlyLocks.userShares,
+    ];
+  }
+
   #metrics(progress: ConsumerProgress): ProbedMetric[] {
     const parts = this.#parts;
     const { settings, services, messaging } = parts;
@@ -335,6 +353,7 @@ export class Servers {
       services.subscriptions,
       services.forwarder,
       services.quotas,
+      { metrics: () => shareMetrics(this.#userShares()) },
       log,
       consumeQueues,
       messageIndex,
@@ -422,6 +441,7 @@ export class Servers {
         ...parts.nameGuard.findings(),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
+        ...shareFindings(this.#userShares()),
         ...userFindings(users.store, settings),
       ],
       facts: () => nodeFacts({ ...parts, log }, settings.groups),

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { errorText, MqError } from '@raftmq/base';
 import {
   clientType,
@@ -27,10 +28,14 @@ export function heartbeat(
     const type = typeOf(declared, services.registry.grpc.describe(call.clientId)?.clientType ?? 0);
     const consumer = type !== clientType.PRODUCER;
     const groupName = consumer && group !== null ? groupOf(group, call) : null;
-    services.registry.grpc.seen(call.clientId, {
-      clientType: type,
-      ...(groupName === null ? {} : { group: groupName }),
-    });
+    services.registry.grpc.seen(
+      call.clientId,
+      {
+        clientType: type,
+        ...(groupName === null ? {} : { group: groupName }),
+      },
+      shareUserOf(call.caller),
+    );
     if (groupName !== null && services.messaging.role.writable)
       watchRenewals(services, call, groupName, null);
     if (groupName !== null) services.subscriptions.seen(call.clientId, groupName);

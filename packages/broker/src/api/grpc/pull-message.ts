@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   consumeLimits,
@@ -96,6 +97,7 @@ async function pullHere(
   services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
   const requested = {
+    user: shareUserOf(call.caller),
     group: checked.group,
     topic: checked.topic,
     queueId: request.queueId,

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   clientType,
@@ -271,6 +272,7 @@ function poll(
   const { messaging, clock } = services;
   const pollingMs = Math.min(checked.pollingMs, timeToWaitMs(services, call));
   return messaging.consumers.receive({
+    user: shareUserOf(call.caller),
     group: checked.group,
     topic: checked.topic,
     queueId: null,

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { isMqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
@@ -88,7 +89,13 @@ export function sendMessage(services: ApiServices): RawMethod {
         topicTypeFor(messages[0]!.messageType),
       );
       if (creation !== null) await creation;
-      const result = await services.messaging.sends.send(topic, messages, call.clientId, slicer);
+      const result = await services.messaging.sends.send(
+        topic,
+        messages,
+        call.clientId,
+        slicer,
+        shareUserOf(call.caller),
+      );
       if (slicer?.isDue === true) await slicer.pause();
       const { firstQueueOffset, outcomes } = result;
       countStored(services, topic, messages, outcomes);

@@ -1,4 +1,4 @@
-import { type GrpcApi } from '@raftmq/auth';
+import { type GrpcApi, shareUserOf } from '@raftmq/auth';
 import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
@@ -165,7 +165,11 @@ class TelemetrySession implements ClientStream {
     try {
       requireClientId(this.#call);
       this.#services.registry.owners.claim(this.#call.clientId, this.#call.caller);
-      this.#services.registry.grpc.attach(this.#call.clientId, this);
+      this.#services.registry.grpc.attach(
+        this.#call.clientId,
+        this,
+        shareUserOf(this.#call.caller),
+      );
       this.#attached = true;
     } catch (error) {
       // Same as for an unauthorized client: send the status, then end the stream.
@@ -248,7 +252,7 @@ class TelemetrySession implements ClientStream {
     }
     this.#countSettings();
     const { filters, ...description } = describe(settings, this.#call);
-    registry.grpc.seen(this.#call.clientId, description);
+    registry.grpc.seen(this.#call.clientId, description, shareUserOf(this.#call.caller));
     if (filters !== null && description.group !== null && filters.size > 0)
       this.#services.subscriptions.declared(this.#call.clientId, description.group, filters);
     this.#settings = settings;

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { isMqError, MqError } from '@raftmq/base';
 import { jsonResponse, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
@@ -32,7 +33,9 @@ export const clientMethods: Methods = {
     async atLeader(services, call) {
       const { claim, named } = claimOf(services, call);
       return jsonResponse({
-        lockOKMQSet: (await services.orderlyLocks.lock(claim)).map((queue) => named.get(queue)),
+        lockOKMQSet: (await services.orderlyLocks.lock(claim, shareUserOf(call.caller))).map(
+          (queue) => named.get(queue),
+        ),
       });
     },
   },

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   responseCode,
@@ -134,6 +135,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       `group ${group} is not a FIFO group; configure it with --fifo`,
     );
   const requested = {
+    user: shareUserOf(call.caller),
     group,
     topic,
     signal,

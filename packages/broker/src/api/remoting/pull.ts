@@ -1,4 +1,4 @@
-import { onGroup, onTopic } from '@raftmq/auth';
+import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
 import { isMqError, MqError } from '@raftmq/base';
 import {
   checkFlags,
@@ -372,6 +372,7 @@ function pullRequest(services: RemotingServices, call: Call, queue: GroupQueue):
     offset: fields.integer('queueOffset'),
     filter: remotingFilter(fields.text('expressionType', ''), fields.text('subscription', '')),
     signal,
+    user: shareUserOf(call.caller),
     batchSize: Math.max(
       1,
       Math.min(fields.integer('maxMsgNums'), services.settings.maxRemotingPullMessages),

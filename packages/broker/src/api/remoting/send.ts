@@ -1,4 +1,4 @@
-import { onTopic } from '@raftmq/auth';
+import { onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError, type Steps } from '@raftmq/base';
 import {
   checkSendFields,
@@ -181,7 +181,13 @@ async function storeMessages(
           Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)),
         );
   if (creation !== null) await creation;
-  const result = await messaging.sends.send(topic, messages, sender, slicer);
+  const result = await messaging.sends.send(
+    topic,
+    messages,
+    sender,
+    slicer,
+    shareUserOf(call.caller),
+  );
   if (slicer?.isDue === true) await slicer.pause();
   countStored(services, topic, messages, result.outcomes);
   const ids = slicer && (await slicer.run(offsetIdSteps(services, topic, result, messages.length)));

@@ -1,8 +1,9 @@
-import { type Caller, type Permission } from '@raftmq/auth';
-import { MqError, type Clock } from '@raftmq/base';
+import { type Caller, type Permission, shareUserOf } from '@raftmq/auth';
+import { MqError, type Clock, UserShares, type ShareUser } from '@raftmq/base';
 
 interface Owner {
   readonly userName: string;
+  readonly shareUser: ShareUser;
   seenAtMs: number;
   /** Ends the watches of {@link ClientOwners.watch}, by their key. */
   readonly watches: Map<string, () => void>;
@@ -25,6 +26,14 @@ export function foreignClientId({ userName, address }: Caller, clientId: string)
  * expires. The table is empty while access control is off.
  */
 export class ClientOwners {
+  readonly userShares = new UserShares({
+    name: 'client_ids',
+    unit: 'client ids',
+    remedy: 'stop unused clients, or raise the setting maxClients',
+    limit: () => this.#countMax,
+    used: () => this.#owners.size,
+    expire: () => this.#expire(),
+  });
   /** Least recently used first. */
   readonly #owners = new Map<string, Owner>();
   readonly #clock: Clock;
@@ -37,19 +46,32 @@ export class ClientOwners {
     this.#countMax = countMax;
   }
 
-  /** @throws MqError UNAUTHORIZED if the id belongs to another user */
+  /**
+   * @throws MqError UNAUTHORIZED if the id belongs to another user; TOO_MANY_REQUESTS for a new id
+   *   beyond the limit, because evicting an id would let another user take it
+   */
   claim(clientId: string, caller: Caller): void {
     const { userName } = caller;
     if (userName === null) return;
     const nowMs = this.#clock.monotonicMs();
     let owner = this.#owners.get(clientId);
     if (owner?.userName === userName && nowMs - owner.seenAtMs < REFRESH_MS) return;
-    for (const [id, { seenAtMs }] of this.#owners) {
-      const isFull = owner === undefined && this.#owners.size >= this.#countMax;
-      if (!isFull && nowMs - seenAtMs < this.#expiryMs) break;
-      this.release(id);
+    this.#expire();
+    owner = this.#owners.get(clientId);
+    if (owner === undefined) {
+      if (this.#owners.size >= this.#countMax) {
+        // Audit mode serves the request.
+        if (!caller.isChecked) return;
+        throw new MqError(
+          'TOO_MANY_REQUESTS',
+          `${this.#countMax} client ids are in use here, which is the limit; ${this.userShares.table.remedy}`,
+        );
+      }
+      const shareUser = shareUserOf(caller);
+      this.userShares.check(shareUser);
+      this.userShares.add(shareUser, 1);
+      owner = { userName, shareUser, seenAtMs: nowMs, watches: new Map() };
     }
-    owner = this.#owners.get(clientId) ?? { userName, seenAtMs: nowMs, watches: new Map() };
     if (owner.userName !== userName) return caller.refuse(foreignClientId(caller, clientId));
     owner.seenAtMs = nowMs;
     this.#owners.delete(clientId);
@@ -77,7 +99,18 @@ export class ClientOwners {
   }
 
   release(clientId: string): void {
-    for (const stop of this.#owners.get(clientId)?.watches.values() ?? []) stop();
+    const owner = this.#owners.get(clientId);
+    if (owner === undefined) return;
+    for (const stop of owner.watches.values()) stop();
+    this.userShares.add(owner.shareUser, -1);
     this.#owners.delete(clientId);
+  }
+
+  #expire(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const [id, { seenAtMs }] of this.#owners) {
+      if (nowMs - seenAtMs < this.#expiryMs) break;
+      this.release(id);
+    }
   }
 }

@@ -8,15 +8,17 @@
  * The registry is in memory and local to the replica; heartbeats rebuild it after a restart.
  */
 
-import { MqError, gauge, type ProbedMetric } from '@raftmq/base';
-import { type ConnectedClient, type GroupMember } from './connected-client.js';
+import { MqError, gauge, type ProbedMetric, UserShares } from '@raftmq/base';
+import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
 import { RemotingClients } from './remoting-clients.js';
 import { ClientOwners } from './client-owners.js';
 
-export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'checkCapacity'> {
+export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'capacity'> {
   /** The limit on gRPC clients and remoting connections together. */
   readonly maxClients: number;
+  /** The limit on the total size of the remoting clients' last heartbeats. Default: 64 MiB. */
+  readonly maxHeartbeatsBytes?: number;
 }
 
 /** The clients of both protocols at one replica. */
@@ -24,18 +26,32 @@ export class ClientRegistry {
   readonly grpc: GrpcClients;
   readonly remoting: RemotingClients;
   readonly owners: ClientOwners;
+  readonly userShares: readonly UserShares[];
 
-  constructor({ maxClients, ...options }: ClientRegistryOptions) {
-    const checkCapacity = (): void => {
-      if (this.size < maxClients) return;
-      throw new MqError(
-        'TOO_MANY_REQUESTS',
-        `${maxClients} clients are registered here, which is the limit (setting maxClients)`,
-      );
+  constructor({ maxClients, maxHeartbeatsBytes, ...options }: ClientRegistryOptions) {
+    const shares = new UserShares({
+      name: 'clients',
+      unit: 'registered clients',
+      remedy: 'stop unused clients, or raise the setting maxClients',
+      limit: () => maxClients,
+      used: () => this.size,
+    });
+    const capacity: ClientCapacity = {
+      take: (user) => {
+        if (this.size >= maxClients)
+          throw new MqError(
+            'TOO_MANY_REQUESTS',
+            `${maxClients} clients are registered here, which is the limit (setting maxClients)`,
+          );
+        shares.check(user);
+        shares.add(user, 1);
+      },
+      release: (user) => shares.add(user, -1),
     };
-    this.grpc = new GrpcClients({ ...options, checkCapacity });
-    this.remoting = new RemotingClients(checkCapacity);
+    this.grpc = new GrpcClients({ ...options, capacity });
+    this.remoting = new RemotingClients(capacity, maxHeartbeatsBytes);
     this.owners = new ClientOwners(options.clock, options.expiryMs, maxClients);
+    this.userShares = [shares, this.owners.userShares, this.remoting.userShares];
   }
 
   get size(): number {

@@ -1,3 +1,5 @@
+import { type ShareUser } from '@raftmq/base';
+
 /** The wire protocol of a client: gRPC (RocketMQ 5) or remoting (the 4.x protocol). */
 export type ClientProtocol = 'grpc' | 'remoting';
 
@@ -28,4 +30,11 @@ export interface GroupMember {
   readonly clientId: string;
   /** The connection of a remoting member, which holds leases under this name; otherwise ''. */
   readonly connectionId: string;
+}
+
+/** Counts the clients of both protocols against one limit. */
+export interface ClientCapacity {
+  /** Called before a new client is added; throws to reject the client. */
+  take(user: ShareUser): void;
+  release(user: ShareUser): void;
 }

@@ -12,7 +12,7 @@ beforeEach(() => {
   lost = [];
   registry = new GrpcClients({
     clock,
-    checkCapacity: () => undefined,
+    capacity: { take: () => undefined, release: () => undefined },
     streamsMax: 2,
     expiryMs: 120_000,
     scanIntervalMs: 10_000,

@@ -1,7 +1,7 @@
 import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { type CancelTimer, type Clock, type ShareUser } from '@raftmq/base';
 import { type ClientLanguage } from '@raftmq/protocol';
-import { type ConnectedClient, type GroupMember } from './connected-client.js';
+import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 
 /** What a client has reported about itself. */
 export interface ClientDescription {
@@ -36,6 +36,7 @@ export interface ClientStream {
 export type GrpcMember = Pick<ConnectedClient, 'clientId' | 'clientType' | 'language'>;
 
 interface Client {
+  readonly user: ShareUser;
   lastSeenMs: number;
   description: ClientDescription;
   /** Newest last. */
@@ -48,8 +49,7 @@ interface Client {
 
 export interface GrpcClientsOptions {
   readonly clock: Clock;
-  /** Called before a new client is added; throws to reject the client. */
-  readonly checkCapacity: () => void;
+  readonly capacity: ClientCapacity;
   readonly streamsMax: number;
   readonly expiryMs: number;
   readonly scanIntervalMs: number;
@@ -104,8 +104,8 @@ export class GrpcClients {
    * Records a heartbeat or Settings. Fields that are not given keep their value.
    * @throws MqError TOO_MANY_REQUESTS for a new client beyond the limit
    */
-  seen(clientId: string, told?: Partial<ClientDescription>): void {
-    const client = this.#client(clientId);
+  seen(clientId: string, told?: Partial<ClientDescription>, user: ShareUser = null): void {
+    const client = this.#client(clientId, user);
     client.lastSeenMs = this.#options.clock.monotonicMs();
     client.expired = false;
     client.cutOff = false;
@@ -142,8 +142,8 @@ export class GrpcClients {
    * Adds a stream as the client's newest; at the limit the oldest one is displaced.
    * @throws MqError TOO_MANY_REQUESTS for a client beyond the limit
    */
-  attach(clientId: string, stream: ClientStream): void {
-    const client = this.#client(clientId);
+  attach(clientId: string, stream: ClientStream, user: ShareUser = null): void {
+    const client = this.#client(clientId, user);
     client.lastSeenMs = this.#options.clock.monotonicMs();
     client.expired = false;
     client.cutOff = false;
@@ -164,7 +164,7 @@ export class GrpcClients {
     client.streams.splice(at, 1);
     this.#streams--;
     if (client.streams.length > 0) return;
-    if (client.expired) this.#clients.delete(clientId);
+    if (client.expired) this.#remove(clientId, client);
     const { clock, lost } = this.#options;
     if (clock.monotonicMs() - client.lastSeenMs >= LOST_SILENCE_MS) lost(clientId);
     else client.cutOff = true;
@@ -232,7 +232,7 @@ export class GrpcClients {
   terminate(clientId: string): ClientDescription | null {
     const client = this.#clients.get(clientId);
     if (client === undefined) return null;
-    this.#clients.delete(clientId);
+    this.#remove(clientId, client);
     this.#streams -= client.streams.length;
     return client.description;
   }
@@ -247,11 +247,23 @@ export class GrpcClients {
     this.#cancelScan = null;
   }
 
-  #client(clientId: string): Client {
+  #remove(clientId: string, { user }: Client): void {
+    this.#clients.delete(clientId);
+    this.#options.capacity.release(user);
+  }
+
+  #client(clientId: string, user: ShareUser): Client {
     let client = this.#clients.get(clientId);
     if (client === undefined) {
-      this.#options.checkCapacity();
-      client = { lastSeenMs: 0, description: unknown, streams: [], expired: false, cutOff: false };
+      this.#options.capacity.take(user);
+      client = {
+        user,
+        lastSeenMs: 0,
+        description: unknown,
+        streams: [],
+        expired: false,
+        cutOff: false,
+      };
       this.#clients.set(clientId, client);
     }
     return client;
@@ -278,7 +290,7 @@ export class GrpcClients {
       if (client.lastSeenMs > oldestMs || client.expired) continue;
       // Keep the stream: the client may only be suspended, and one SDK never reopens it.
       client.expired = true;
-      if (client.streams.length === 0) this.#clients.delete(clientId);
+      if (client.streams.length === 0) this.#remove(clientId, client);
       this.#options.expired(clientId, client.description.group);
     }
   }

@@ -1,8 +1,8 @@
-import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { onGroup, onTopic, type Caller, type Permission, shareUserOf } from '@raftmq/auth';
+import { MqError, UserShares, type ShareUser } from '@raftmq/base';
 import { clientType, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
-import { type ConnectedClient, type GroupMember } from './connected-client.js';
+import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 import { foreignClientId } from './client-owners.js';
 
 /** A remoting consumer's subscription to one topic. */
@@ -54,6 +54,8 @@ export function requestKey(clientId: string, correlationId = ''): string {
 }
 
 interface Client {
+  /** The user that registered the connection. Later heartbeats count for this user too. */
+  readonly user: ShareUser;
   readonly connection: RemotingConnection;
   identity: Identity;
   caller: Caller;
@@ -87,17 +89,25 @@ const NO_MEMBERSHIP = {
  * is open; the server closes idle connections.
  */
 export class RemotingClients {
+  readonly userShares = new UserShares({
+    name: 'heartbeat_bytes',
+    unit: 'bytes of remoting heartbeats',
+    remedy: 'use fewer clients or subscriptions',
+    limit: () => this.#maxSizeBytes,
+    used: () => this.#sizeBytes,
+  });
   readonly #byConnection = new Map<string, Client>();
   readonly #members = new Map<string, Set<Client>>();
   /** The connection id for each {@link requestKey}, oldest first. */
   readonly #requests = new Map<string, string>();
-  readonly #checkCapacity: () => void;
+  readonly #capacity: ClientCapacity;
+  readonly #maxSizeBytes: number;
   #sizeBytes = 0;
   #sharing: (group: string, isSharing: boolean) => void = () => undefined;
 
-  /** @param checkCapacity called before a new client is added; throws to reject the client */
-  constructor(checkCapacity: () => void) {
-    this.#checkCapacity = checkCapacity;
+  constructor(capacity: ClientCapacity, maxSizeBytes = HEARTBEATS_BYTES_MAX) {
+    this.#capacity = capacity;
+    this.#maxSizeBytes = maxSizeBytes;
   }
 
   get size(): number {
@@ -154,14 +164,16 @@ export class RemotingClients {
     if (this.#isForeign(connection, identity.clientId, caller))
       caller.refuse(foreignClientId(caller, identity.clientId));
     const client = this.#client(connection, identity, caller);
-    const sizeBytes = this.#sizeBytes - client.sizeBytes + declared.sizeBytes;
-    if (sizeBytes > HEARTBEATS_BYTES_MAX) {
+    const addedBytes = declared.sizeBytes - client.sizeBytes;
+    this.userShares.check(client.user, addedBytes);
+    if (this.#sizeBytes + addedBytes > this.#maxSizeBytes) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `the heartbeats of remoting clients take ${HEARTBEATS_BYTES_MAX} bytes here, which is the limit; use fewer clients or subscriptions`,
+        `the heartbeats of remoting clients take ${this.#maxSizeBytes} bytes here, which is the limit; use fewer clients or subscriptions`,
       );
     }
-    this.#sizeBytes = sizeBytes;
+    this.#sizeBytes += addedBytes;
+    this.userShares.add(client.user, addedBytes);
     client.sizeBytes = declared.sizeBytes;
     client.identity = identity;
     this.#watch(client, caller, declared.consumers);
@@ -277,8 +289,10 @@ export class RemotingClients {
   #client(connection: RemotingConnection, identity: Identity, caller: Caller): Client {
     const known = this.#byConnection.get(connection.id);
     if (known !== undefined) return known;
-    this.#checkCapacity();
+    const user = shareUserOf(caller);
+    this.#capacity.take(user);
     const client: Client = {
+      user,
       connection,
       identity,
       caller,
@@ -309,6 +323,8 @@ export class RemotingClients {
     client.connection.signal.removeEventListener('abort', client.remove);
     this.#byConnection.delete(client.connection.id);
     this.#sizeBytes -= client.sizeBytes;
+    this.userShares.add(client.user, -client.sizeBytes);
+    this.#capacity.release(client.user);
     for (const group of client.consumers.keys()) this.#leave(client, group);
   }
 

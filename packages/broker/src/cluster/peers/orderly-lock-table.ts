@@ -1,4 +1,4 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError, type Clock, UserShares, type ShareUser } from '@raftmq/base';
 import { type QueueShares } from '../../leader/receive/queue-shares.js';
 import { type PeerCalls } from './peer-calls.js';
 
@@ -24,11 +24,22 @@ const NOTE_TIMEOUT_MS = 3_000;
  * log: a replica that was down learns of them at their next renewal.
  */
 export class OrderlyLockTable {
+  readonly userShares = new UserShares({
+    name: 'queue_locks',
+    unit: 'queue locks',
+    remedy: 'use fewer orderly groups or queues',
+    limit: () => LOCKS_MAX,
+    used: () => this.#locks.size,
+    expire: () => this.#expire(),
+  });
   readonly #clock: Clock;
   readonly #peers: Pick<PeerCalls, 'askOthers'>;
   readonly #shares: Pick<QueueShares, 'locked'>;
   /** By `group/topic/queueId`, oldest first. */
-  readonly #locks = new Map<string, { readonly clientId: string; readonly untilMs: number }>();
+  readonly #locks = new Map<
+    string,
+    { readonly clientId: string; readonly untilMs: number; readonly user: ShareUser }
+  >();
 
   constructor(
     clock: Clock,
@@ -44,7 +55,7 @@ export class OrderlyLockTable {
    * @returns the queues that the client owns now.
    * @throws MqError TOO_MANY_REQUESTS
    */
-  async lock(claim: QueueClaim): Promise<readonly string[]> {
+  async lock(claim: QueueClaim, user: ShareUser = null): Promise<readonly string[]> {
     this.#expire();
     const owners = claim.queues.map(
       (queue) => this.#locks.get(`${claim.group}/${queue}`)?.clientId,
@@ -55,8 +66,9 @@ export class OrderlyLockTable {
         `${LOCKS_MAX} queues are locked here, which is the limit; use fewer orderly groups or queues`,
       );
     }
+    this.userShares.check(user, owners.filter((owner) => owner === undefined).length);
     const queues = claim.queues.filter((_, i) => (owners[i] ?? claim.clientId) === claim.clientId);
-    await this.#publish({ ...claim, queues, owns: true });
+    await this.#publish({ ...claim, queues, owns: true }, user);
     return queues;
   }
 
@@ -75,26 +87,35 @@ export class OrderlyLockTable {
 
   /** Releases the locks of a deleted consumer group, so that no later group inherits them. */
   forgetGroup(group: string): void {
-    for (const key of this.#locks.keys()) if (key.startsWith(`${group}/`)) this.#locks.delete(key);
+    for (const key of this.#locks.keys()) if (key.startsWith(`${group}/`)) this.#delete(key);
   }
 
   /** Applies a decision of the leader. */
-  note({ group, clientId, queues, owns }: QueueClaim & { readonly owns: boolean }): void {
+  note(
+    { group, clientId, queues, owns }: QueueClaim & { readonly owns: boolean },
+    user: ShareUser = null,
+  ): void {
     this.#expire();
-    const lock = { clientId, untilMs: this.#clock.monotonicMs() + OWNED_MS };
+    const lock = { clientId, user, untilMs: this.#clock.monotonicMs() + OWNED_MS };
     for (const queue of queues) {
       const key = `${group}/${queue}`;
       if (!owns && this.#locks.get(key)?.clientId !== clientId) continue;
-      this.#locks.delete(key);
-      if (owns) this.#locks.set(key, lock);
+      this.#delete(key);
+      if (owns) {
+        this.#locks.set(key, lock);
+        this.userShares.add(user, 1);
+      }
       const [topic = '', queueId] = queue.split('/');
       this.#shares.locked({ group, topic, queueId: Number(queueId) }, owns);
     }
   }
 
-  async #publish(decision: QueueClaim & { readonly owns: boolean }): Promise<void> {
+  async #publish(
+    decision: QueueClaim & { readonly owns: boolean },
+    user: ShareUser = null,
+  ): Promise<void> {
     if (decision.queues.length === 0) return;
-    this.note(decision);
+    this.note(decision, user);
     await new Promise<unknown>((resolve, reject) => {
       const cancel = this.#clock.setTimer(NOTE_WAIT_MS, () => resolve(null));
       this.#peers
@@ -104,11 +125,16 @@ export class OrderlyLockTable {
     });
   }
 
+  #delete(key: string): void {
+    this.userShares.add(this.#locks.get(key)?.user ?? null, -1);
+    this.#locks.delete(key);
+  }
+
   #expire(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [key, { untilMs }] of this.#locks) {
       if (untilMs > nowMs) return;
-      this.#locks.delete(key);
+      this.#delete(key);
     }
   }
 }

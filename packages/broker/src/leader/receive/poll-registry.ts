@@ -1,4 +1,4 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError, type Clock, UserShares, type ShareUser } from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
 import { Alarm } from '../common/alarm.js';
@@ -33,6 +33,7 @@ export interface Poll {
 /** The position of a waiting poll in the registry. */
 export interface PollPlace extends DueItem {
   readonly poll: Poll;
+  readonly user: ShareUser;
   readonly waitQueue: WaitQueue;
 }
 
@@ -80,6 +81,13 @@ interface TopicWaiters {
  * served plus the number of wait queues.
  */
 export class PollRegistry {
+  readonly userShares = new UserShares({
+    name: 'polls',
+    unit: 'waiting polls',
+    remedy: 'use fewer polling threads, or raise the setting maxPollers',
+    limit: () => this.#limits.maxPollers,
+    used: () => this.#size,
+  });
   readonly #clock: Clock;
   readonly #limits: PollLimits;
   readonly #topics = new Map<string, TopicWaiters>();
@@ -113,9 +121,10 @@ export class PollRegistry {
    * @param recheckAtMs the wall-clock time that the poll's last attempt returned
    * @throws MqError TOO_MANY_REQUESTS if too many polls are waiting
    */
-  park(poll: Poll, deadlineMs: number, recheckAtMs: number): void {
+  park(poll: Poll, deadlineMs: number, recheckAtMs: number, user: ShareUser = null): void {
     // An attempt whose filter rejects all records suspends its poll again before it returns.
     this.remove(poll);
+    this.userShares.check(user);
     const pollGroup = this.#pollGroup(poll);
     const queueKey = (poll.queueId ?? -1) + 1;
     const waiting = pollGroup.counts[queueKey] ?? 0;
@@ -129,9 +138,10 @@ export class PollRegistry {
     }
     pollGroup.counts[queueKey] = waiting + 1;
     this.#size++;
+    this.userShares.add(user, 1);
     const waitQueue = waitQueueOf(pollGroup, poll.filterKey);
     waitQueue.polls.add(poll);
-    const place: PollPlace = { poll, waitQueue, dueMs: deadlineMs, heapIndex: -1 };
+    const place: PollPlace = { poll, user, waitQueue, dueMs: deadlineMs, heapIndex: -1 };
     poll.place = place;
     this.#deadlines.set(place, deadlineMs);
     const dueMs = this.#monotonic(recheckAtMs);
@@ -148,6 +158,7 @@ export class PollRegistry {
     const { pollGroup } = waitQueue;
     waitQueue.polls.delete(poll);
     this.#size--;
+    this.userShares.add(place.user, -1);
     pollGroup.counts[(poll.queueId ?? -1) + 1]!--;
     if (waitQueue.polls.size > 0) return;
     this.#recheck.clear(waitQueue);

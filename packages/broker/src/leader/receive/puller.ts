@@ -151,7 +151,7 @@ export class Puller {
     if (recheckAtMs === null) return;
     if (call.deadlineMs <= clock.monotonicMs()) return call.timedOut();
     try {
-      polls.park(call, call.deadlineMs, recheckAtMs);
+      polls.park(call, call.deadlineMs, recheckAtMs, call.request.user);
     } catch (error) {
       probe.receivesRefused++;
       call.failed(error);
@@ -191,7 +191,7 @@ export class Puller {
         call.found(wanted);
       } else if (call.deadlineMs <= clock.monotonicMs()) call.timedOut();
       // A filter may reject a long run of messages, so let other calls run in between.
-      else if (!call.settled) polls.park(call, call.deadlineMs, recheckAtMs);
+      else if (!call.settled) polls.park(call, call.deadlineMs, recheckAtMs, call.request.user);
     } catch (error) {
       if (!isMqError(error)) logger.error({ error: String(error) }, 'pull failed');
       call.failed(error);

@@ -222,7 +222,7 @@ export class Receiver implements ReceiveServer {
     }
     if (deadlineMs <= clock.monotonicMs()) return call.timedOut();
     try {
-      polls.park(call, deadlineMs, recheckAtMs);
+      polls.park(call, deadlineMs, recheckAtMs, call.request.user);
     } catch (error) {
       probe.receivesRefused++;
       call.failed(error);

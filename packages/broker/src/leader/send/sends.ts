@@ -9,7 +9,7 @@
  * Callers: the gRPC and remoting APIs, through the messaging service.
  */
 
-import { assert, isMqError, MqError, type Slicer } from '@raftmq/base';
+import { assert, isMqError, MqError, type Slicer, type ShareUser } from '@raftmq/base';
 import {
   messageType,
   prepareCopy,
@@ -66,6 +66,7 @@ export interface SendsOptions {
       topic: TopicConfig,
       messages: readonly SentMessage[],
       clientId: string,
+      user: ShareUser,
     ): Promise<readonly StoredHalf[]>;
   };
   readonly replication: Pick<Proposer, 'awaitSlave'>;
@@ -93,6 +94,7 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     clientId: string = '',
     slicer?: Slicer,
+    user: ShareUser = null,
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
     const { leadership, tables, placement } = this.#options;
@@ -109,7 +111,8 @@ export class Sends implements SendMessaging {
     let result: SendResult;
     if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer);
     else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
-    else if (path === 'transaction') result = await this.#storeHalves(topic!, messages, clientId);
+    else if (path === 'transaction')
+      result = await this.#storeHalves(topic!, messages, clientId, user);
     else
       result = await sendInParts(messages, (part, timed) =>
         timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
@@ -225,8 +228,9 @@ export class Sends implements SendMessaging {
     topic: TopicRow,
     messages: readonly SentMessage[],
     clientId: string,
+    user: ShareUser,
   ): Promise<SendResult> {
-    const halves = await this.#options.transactions.send(topic.config, messages, clientId);
+    const halves = await this.#options.transactions.send(topic.config, messages, clientId, user);
     const outcomes = halves.map(({ number: offset, transactionId, position }) => {
       return { ...STORED, offset, transactionId, position, isNew: false };
     });

@@ -325,6 +325,20 @@ describe('half messages and decisions', () => {
     expect(await codeOf(send('c'))).toBe('OK');
   });
 
+  test.each<[string, () => unknown]>([
+    ['the topic is deleted', () => service.metadata.deleteTopic('T')],
+    ['the leadership ends', follow],
+  ])("a user's share counts sends in flight, and is released when %s", async (_, release) => {
+    await start({ maxPendingTransactions: '32' });
+    const sends = Array.from({ length: 32 }, (_, i) =>
+      codeOf(transactions.send(topic, [half(`m${i}`)], 'c', 'app')),
+    );
+    expect((await Promise.all(sends)).filter((code) => code === 'OK')).toHaveLength(30);
+    expect(transactions.userShares.usersAtShare()).toEqual([{ user: 'app', held: 30 }]);
+    await release();
+    expect(() => transactions.userShares.check('app', 32)).toThrow('app has 0 pending');
+  });
+
   test('half messages are deleted with their topic', async () => {
     await send('a');
     await service.metadata.deleteTopic('T');

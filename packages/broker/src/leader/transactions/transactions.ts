@@ -10,7 +10,15 @@
  * state/commands/transactions.ts.
  */
 
-import { assert, isMqError, MqError, type Clock, type Logger } from '@raftmq/base';
+import {
+  assert,
+  isMqError,
+  MqError,
+  type Clock,
+  type Logger,
+  UserShares,
+  type ShareUser,
+} from '@raftmq/base';
 import {
   encodeStoredMessage,
   prepareStoredMessage,
@@ -90,6 +98,16 @@ const RESUME_MAX = 1_000;
 /** The entry point for transactional messages on the leader. */
 export class Transactions implements TransactionMessaging {
   readonly probe: TransactionProbe = createTransactionProbe();
+  readonly userShares = new UserShares({
+    name: 'transactions',
+    unit: 'pending transactions',
+    remedy:
+      'commit or roll back some of them ("raftmq transaction list"), or raise the setting maxPendingTransactions',
+    limit: () => this.#options.settings.maxPendingTransactions,
+    used: () => this.#options.tables.halves.pendingCount + this.#arriving,
+  });
+  /** The senders of the pending half messages that this leader has stored, by number. */
+  readonly #users = new Map<number, string>();
   readonly #options: TransactionsOptions;
   readonly #decisions: Decisions;
   readonly #checker: TransactionChecker;
@@ -119,11 +137,15 @@ export class Transactions implements TransactionMessaging {
   stop(): void {
     this.#checker.stop();
     this.#outcomes.stop();
+    for (const number of this.#users.keys()) this.#release(number);
   }
 
   /** Called by the state machine with the half message rows that changed. */
   applied(rows: readonly HalfRow[]): void {
-    for (const row of rows) this.#checker.changed(row);
+    for (const row of rows) {
+      if (row.removed || row.parked) this.#release(row.number);
+      this.#checker.changed(row);
+    }
   }
 
   /**
@@ -135,6 +157,7 @@ export class Transactions implements TransactionMessaging {
     topic: TopicConfig,
     messages: readonly SentMessage[],
     clientId: string,
+    user: ShareUser = null,
   ): Promise<readonly StoredHalf[]> {
     this.#requireLeader();
     assert(messages.length > 0, 'a send call has messages');
@@ -155,7 +178,7 @@ export class Transactions implements TransactionMessaging {
         else if (rows[i] === null) places.push(i);
       }
       this.probe.halvesRepeated += messages.length - places.length;
-      if (places.length > 0) stored = this.#store(topic, messages, places, clientId, halves);
+      if (places.length > 0) stored = this.#store(topic, messages, places, clientId, user, halves);
     });
     await stored;
     for (const half of halves) {
@@ -268,6 +291,7 @@ export class Transactions implements TransactionMessaging {
     messages: readonly SentMessage[],
     places: readonly number[],
     clientId: string,
+    user: ShareUser,
     halves: readonly { readonly transactionId: string; number: number; position: number }[],
   ): Promise<void> {
     const { tables, proposer, settings } = this.#options;
@@ -277,17 +301,20 @@ export class Transactions implements TransactionMessaging {
       this.probe.halvesRefused += places.length;
       throw this.#tooMany();
     }
+    this.userShares.check(user, places.length);
     const prepared = places.map((i) =>
       this.#prepare(topic.name, messages[i]!, halves[i]!.transactionId),
     );
     sendSizeBytes(prepared);
     const records = prepared.map((half, k) => this.#putHalf(half, messages[places[k]!]!, clientId));
     this.#arriving += places.length;
+    this.userShares.add(user, places.length);
     let results: readonly unknown[];
     try {
       results = await proposer.propose(records);
     } finally {
       this.#arriving -= places.length;
+      this.userShares.add(user, -places.length);
     }
     for (let k = 0; k < places.length; k++) {
       const result = results[k] as PutHalfResult | MqError;
@@ -297,10 +324,24 @@ export class Transactions implements TransactionMessaging {
       half.position = result.position;
       if (result.again) this.probe.halvesRepeated++;
       else {
+        this.#hold(result.number, user);
         this.probe.halvesStored++;
         this.probe.storedRate.add(this.#options.clock.wallMs(), 1);
       }
     }
+  }
+
+  #hold(number: number, user: ShareUser): void {
+    const { tables, refusal } = this.#options;
+    // The transaction or the leadership may have ended since the entry was applied.
+    if (user === null || tables.halves.get(number)?.parked !== false || refusal() !== null) return;
+    this.#users.set(number, user);
+    this.userShares.add(user, 1);
+  }
+
+  #release(number: number): void {
+    this.userShares.add(this.#users.get(number) ?? null, -1);
+    this.#users.delete(number);
   }
 
   #prepare(topic: string, message: SentMessage, transactionId: string): PreparedMessage {
