@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText, isMqError } from '@raftmq/base';
+import { errorText, isMqError, MqError } from '@raftmq/base';
 import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
 import { type Command, type CommandContext, type OptionTable } from '../command.js';
 import { CLIENT_OPTIONS, securityOf } from '../connection.js';
@@ -83,7 +83,12 @@ export const quickstartCommand: Command = {
     const admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
     try {
       // A deletion needs every broker group. If one is down, fail while there is nothing to clean up.
-      await admin.brokerGroups.list();
+      const down = (await admin.brokerGroups.list()).find(({ isDown }) => isDown);
+      if (down !== undefined)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `broker group ${down.name} is down, so a temporary topic could not be deleted; start it, or run "raftmq quickstart producer"`,
+        );
       output.note(`using the temporary topic ${topic} and consumer group ${group}`);
       let isComplete: boolean;
       let isClean: boolean;
