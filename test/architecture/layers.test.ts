@@ -7,7 +7,7 @@ import { isTest, packageNames, sources } from './sources.js';
  * before it; type imports count. `.` stands for the files directly in `src/`.
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
-  base: ['.', 'config', 'disk', 'observability'],
+  base: ['.', 'config', 'disk', 'observability', 'shares'],
   rpc: ['generated', '.', 'tls', 'http2', 'remoting', 'client', 'server'],
   protocol: [
     'generated',

@@ -119,7 +119,7 @@ test("DLedger replicas learn each other's client ports, forward sends to the lea
   const namesrvPort = await ports.any();
   await booted(start('mqnamesrv', [`listenPort=${namesrvPort}`]));
   common.push(`namesrvAddr=127.0.0.1:${namesrvPort}`);
-  // The first replica has its own home directory, so mqshutdown can stop it alone.
+  // The first replica has its own HOME, so mqshutdown can stop it alone.
   const first = { HOME: temporaryDirectory(), RAFTMQ_MAX_DRAIN_MS: '10m' };
   const replicas = [];
   // Each replica reports its boot before the next one starts.

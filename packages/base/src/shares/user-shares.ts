@@ -4,9 +4,9 @@
  * A part of the table is reserved for Super users. Of the rest, a Normal user may hold most of what
  * the others do not hold. One user alone can therefore use 91% of a table, but cannot fill it.
  */
-import { MqError } from './errors.js';
-import { counter, gauge, samplesBy } from './observability/metric-kinds.js';
-import { type ProbedMetric } from './observability/metrics.js';
+import { MqError } from '../errors.js';
+import { counter, gauge, samplesBy } from '../observability/metric-kinds.js';
+import { type ProbedMetric } from '../observability/metrics.js';
 
 const RESERVED_FRACTION = 1 / 32;
 /** The part of the capacity available to a user that it must leave to other users. */
