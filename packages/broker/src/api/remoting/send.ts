@@ -92,6 +92,8 @@ function noteProducer(
   const { fields, language, version } = request;
   const text = fields['i'] ?? fields['properties'] ?? '';
   if (!text.includes(propertyName.TRANSACTION_PREPARED) && !text.includes(REPLY_TO)) return;
+  // The send may have waited behind a large one, and nothing would remove this registration.
+  if (connection.signal.aborted) return;
   const properties = parseProperties(text);
   const clientId = new Values({ [REPLY_TO]: properties.get(REPLY_TO) }).label(REPLY_TO, '');
   registry.remoting.produces(
