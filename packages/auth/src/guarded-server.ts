@@ -4,7 +4,7 @@
  * lost access, and keeps the requests of unauthenticated connections small.
  */
 
-import { assert, type CancelSignal, type MqError } from '@raftmq/base';
+import { assert, systemClock, type CancelSignal, type MqError } from '@raftmq/base';
 import {
   HEALTH_SERVICE,
   MethodMemory,
@@ -38,6 +38,7 @@ import { type RequiredPermissions } from './permission.js';
 import { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 import { auditedHandler, auditedMethod, type GrpcAudit } from './audited-requests.js';
 import { type ApiName, type Caller } from './caller.js';
+import { holdFailedSendBack } from './send-back-failures.js';
 
 /** Describes a gRPC service to the authorizer. */
 export interface GrpcApi {
@@ -111,9 +112,11 @@ export class GuardedServer {
       remoting: (request, connection) => {
         const caller = new RemotingAuthRequest(authorizer, request, connection, connection.peer);
         const held = authorizer.hold(caller, request.sizeBytes, () => REMOTING_HOLD_MS);
-        return held === null
-          ? this.#serveRemoting(request, connection, caller)
-          : held.then(() => this.#serveRemoting(request, connection, caller));
+        const response =
+          held === null
+            ? this.#serveRemoting(request, connection, caller)
+            : held.then(() => this.#serveRemoting(request, connection, caller));
+        return holdFailedSendBack(systemClock, request, connection.signal, response);
       },
     });
   }

@@ -66,6 +66,7 @@ export interface RemotingHost {
 
 const SYSTEM_ERROR = 1;
 const SYSTEM_BUSY = 2;
+const CONSUMER_SEND_MSG_BACK = 36;
 /** Responses without a body may exceed the limits by up to this many bytes. */
 const SPARE_BYTES = 1024 * 1024;
 /** An unauthenticated connection with more unread bytes than this is closed. */
@@ -215,11 +216,14 @@ export class RemotingConnection {
     this.#hasReceived = true;
     if ((frame.flag & frameFlag.RESPONSE) !== 0)
       return this.#pendingRequests.get(frame.opaque)?.(frame);
-    if (this.#inFlight >= this.#host.limits.callsPerConnectionMax)
+    if (this.#inFlight >= this.#host.limits.callsPerConnectionMax) {
+      // The Go client takes any response to a send-back for success, so it must time out.
+      if (frame.code === CONSUMER_SEND_MSG_BACK && frame.language === 'GO') return;
       return this.#respond(
         frame,
         this.#busy(`${this.#inFlight} requests of this connection are in flight`),
       );
+    }
     this.#inFlight++;
     this.#host.handler(frame, this).then(
       (response) => {

@@ -52,7 +52,7 @@ import { type Call, type Method, type Methods, type RemotingServices, type RunAt
 import { clientMethods } from './clients.js';
 import { popMethods } from './pop.js';
 import { pullMethods } from './pull.js';
-import { holdFailedSendBack, retryMethods } from './retries.js';
+import { retryMethods } from './retries.js';
 import { sendMethods } from './send.js';
 import { createStaticTopic } from './static-topic.js';
 import { configMethods } from './tool-config.js';
@@ -203,10 +203,6 @@ export class RemotingApi {
       if (hasCapacity) releaseMemory(services, sizeBytes);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
-    const isFailedSendBack =
-      code === requestCode.CONSUMER_SEND_MSG_BACK && response.code !== responseCode.SUCCESS;
-    if (isFailedSendBack && connection !== null && sizeBytes <= SMALL_BYTES_MAX)
-      await holdFailedSendBack(services, call, response);
     if (response.code !== responseCode.SYSTEM_BUSY) return response;
     return services.quotas.slowDown(call.caller, sizeBytes, response);
   }

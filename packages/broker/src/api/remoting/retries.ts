@@ -12,9 +12,7 @@ import {
   PLAIN_READER,
   prepareStoredMessage,
   propertyName,
-  remotingSdk,
   reservedPropertyNames,
-  responseCode,
   retryTopic,
   retryWaitMs,
   storedBodySizeBytes,
@@ -49,8 +47,6 @@ import { requireOrigins } from '../common/retry-permissions.js';
 
 /** The delay level of the first retry. Each further retry uses the next level. */
 const FIRST_LEVEL = 3;
-/** The Go client waits 3 s for the response to a send-back. */
-const FAILURE_HOLD_MS = 4_000;
 
 /** What the broker and the consumer have added to a message by the time it is sent again. */
 const ADDED_NAMES: ReadonlySet<string> = new Set([
@@ -77,29 +73,6 @@ const ADDED_NAMES: ReadonlySet<string> = new Set([
 export const retryMethods: Methods = {
   CONSUMER_SEND_MSG_BACK: { atLeader: sendBack, stores: true },
 };
-
-/**
- * Holds the temporary failure of a send-back until its client has timed out, if the client would
- * take the response for success and commit the offset of a message that has no copy.
- */
-export async function holdFailedSendBack(
-  { clock }: RemotingServices,
-  { request, signal }: Call,
-  { code }: FrameContent,
-): Promise<void> {
-  const isTemporary =
-    code === responseCode.SYSTEM_BUSY || code === responseCode.SERVICE_NOT_AVAILABLE;
-  if (!isTemporary || !remotingSdk.ignoresSendBackErrors(request) || signal.aborted) return;
-  await new Promise<void>((resolve) => {
-    const end = (): void => {
-      cancel();
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const cancel = clock.setTimer(FAILURE_HOLD_MS, end);
-    signal.addEventListener('abort', end);
-  });
-}
 
 async function sendBack(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging } = services;
