@@ -103,6 +103,8 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
     expect(command).toBe('raftmq consumer reset --group audit --topic audit --to 1h');
     await page.getByText('No consumer is connected, and 12 messages are waiting.').waitFor();
     expect(await lag()).toBe(12);
+    // The open page may refresh once more.
+    app.tab.expectStatus(404);
     await app.admin.consumerGroups.delete('audit');
   });
 
