@@ -779,6 +779,7 @@ spec:
       volumes:
       - name: cluster
         secret:
+          defaultMode: 288
           items:
           - key: cluster-secret
             path: secret
@@ -984,6 +985,7 @@ spec:
       volumes:
       - name: cluster
         secret:
+          defaultMode: 288
           items:
           - key: cluster-secret
             path: secret
@@ -1143,6 +1145,7 @@ spec:
       volumes:
       - name: cluster
         secret:
+          defaultMode: 288
           items:
           - key: cluster-secret
             path: secret
@@ -1226,6 +1229,7 @@ spec:
       volumes:
       - name: cluster
         secret:
+          defaultMode: 288
           items:
           - key: cluster-secret
             path: secret
