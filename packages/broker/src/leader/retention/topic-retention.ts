@@ -29,7 +29,12 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
-import { checkLimits, encodeLimits, limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
+import {
+  checkLimits,
+  encodeLimits,
+  limitsOf,
+  type TopicLimits,
+} from '../metadata/retention-limits.js';
 import { TopicSizes } from './topic-sizes.js';
 import { UnreadCounter } from './unread-counter.js';
 
