@@ -100,9 +100,11 @@ export class BrokerLoad implements Load<BrokerApplication> {
       stored: (index) => {
         // A node that has applied the index holds the committed entry, not a replaced one.
         // After a snapshot install, its log can still end before that index.
-        const holder = this.#nodes.find(
+        const holders = this.#nodes.filter(
           (node) => (node.application?.appliedIndex ?? 0) >= index && node.log!.lastIndex >= index,
         );
+        // A node that is stopping may have closed its log.
+        const holder = holders.find(({ serving }) => serving) ?? holders[0];
         if (holder !== undefined && holder.log!.firstIndex <= index) acked(holder, index);
       },
     });
