@@ -161,6 +161,7 @@ export {
   decodeStoredMessage,
   isStoredMessage,
   storedBody,
+  storedBodyCrc,
   storedBodySizeBytes,
   storedMessageId,
   storedPhysicalOffset,

@@ -73,24 +73,29 @@ test('two mirrors of one name store each message once, across leader changes and
   expect(await bodiesAt(standby)).toEqual(sent);
 });
 
-test('an active cluster that was rolled back is an error, even when its queue has grown again', async () => {
-  const backup = temporaryDirectory();
-  const standby = await startSingle();
-  const active = await startSingle();
-  await active.send('a');
-  await active.node.stop();
-  cpSync(active.node.dataDir, backup, { recursive: true });
-  await active.node.restart();
-  await active.send('b');
-  expect(isCaughtUp(await settle(mirrorOf(active, standby)))).toBe(true);
-  await active.node.stop();
+test.each(['another', 'the same'])(
+  'a rollback of the active cluster is an error, even with a new message at %s position',
+  async (position) => {
+    const backup = temporaryDirectory();
+    const standby = await startSingle();
+    const active = await startSingle();
+    await active.send('a');
+    await active.node.stop();
+    cpSync(active.node.dataDir, backup, { recursive: true });
+    await active.node.restart();
+    await active.send('b');
+    expect(isCaughtUp(await settle(mirrorOf(active, standby)))).toBe(true);
+    await active.node.stop();
 
-  await active.node.restart({ dataDir: backup });
-  // The queue is first shorter than the mirror's progress, then as long, then longer.
-  for (const body of ['x', 'y', 'z']) {
-    const { problems } = await settle(mirrorOf(active, standby));
-    expect(problems).toEqual([expect.stringContaining('as after a restore from a backup')]);
-    await active.send(body);
-  }
-  expect(await bodiesAt(standby)).toEqual(['a', 'b']);
-});
+    await active.node.restart({ dataDir: backup });
+    // A mirror writes to the log, which moves the next message.
+    if (position === 'the same') await active.send('w');
+    // The queue is first shorter than the mirror's progress, then as long, then longer.
+    for (const body of ['x', 'y', 'z']) {
+      const { problems } = await settle(mirrorOf(active, standby));
+      expect(problems).toEqual([expect.stringContaining('as after a restore from a backup')]);
+      await active.send(body);
+    }
+    expect(await bodiesAt(standby)).toEqual(['a', 'b']);
+  },
+);

@@ -4,6 +4,8 @@ import { type SourceQueue, type TopicCopy } from '../copy/topic-copy.js';
 export interface CursorNote {
   /** The log position of the last message read. It differs if the source was rolled back. */
   readonly position?: number;
+  /** Its store time and body checksum, because another history can use the same position. */
+  readonly fingerprint?: string;
   /** Messages that the source deleted before they were copied, until an operator accepts that. */
   readonly lost?: number;
   /**

@@ -62,6 +62,9 @@ interface Round {
   readonly failed: Set<string>;
 }
 
+/** How often the last message of an idle queue is read again, to detect a rollback. */
+const VERIFY_INTERVAL_MS = 60_000;
+
 /** Mirrors one active cluster to one standby. Calls must not overlap. */
 export class Mirror {
   readonly #options: MirrorOptions;
@@ -71,6 +74,9 @@ export class Mirror {
   /** The topics that the last round mirrored without an error. */
   #healthy: readonly string[] = [];
   #copied = 0;
+  /** See `Pass.verified`. */
+  readonly #verified = new Set<string>();
+  #verifyAgainAtMs = 0;
   /** How long the last round took to list the timers. */
   listingMs = 0;
 
@@ -96,6 +102,10 @@ export class Mirror {
    */
   async round(isOver: () => boolean = () => false): Promise<MirrorStatus> {
     const report = new Report();
+    if (performance.now() >= this.#verifyAgainAtMs) {
+      this.#verified.clear();
+      this.#verifyAgainAtMs = performance.now() + VERIFY_INTERVAL_MS;
+    }
     const before = await this.#connect();
     const { topics: wanted, retryGraceMs = 5_000 } = this.#options;
     const chosenGroups = groupsOf(wanted, before);
@@ -195,6 +205,7 @@ export class Mirror {
       active: await this.#from.fetchView(withOffsets),
       standby,
       isOver,
+      verified: this.#verified,
       copied: (count) => (this.#copied += count),
     };
   }

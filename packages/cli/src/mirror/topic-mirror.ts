@@ -1,6 +1,12 @@
-import { MqError } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import { type AdminClient, type TopicInfo } from '@raftmq/client';
-import { type CopyOrigin, READ_WRITE, storedPhysicalOffset } from '@raftmq/protocol';
+import {
+  type CopyOrigin,
+  READ_WRITE,
+  storedBodyCrc,
+  storedPhysicalOffset,
+  storedStoreTimestampMs,
+} from '@raftmq/protocol';
 import { type SourceQueue, TIMER_QUEUE_ID, TopicCopy } from '../copy/topic-copy.js';
 import { type ClusterView, type TopicPart } from './cluster-view.js';
 import { changeNote, type CursorNote, noteOf } from './cursor-note.js';
@@ -20,6 +26,8 @@ export interface Pass {
   readonly standby: ClusterView;
   /** Whether the pass has used up its time. */
   readonly isOver: () => boolean;
+  /** The idle source queues whose last message was recently found unchanged. */
+  readonly verified: Set<string>;
   readonly copied: (count: number) => void;
 }
 
@@ -198,6 +206,10 @@ export class TopicMirror {
       const ahead = this.nextOffset(part, queueId) - part.queues[queueId]!.maxOffset;
       const isOther = ahead === 0 && !isLastRead(noteOf(copy, source), part.lastPositions[queueId]);
       if (ahead > 0 || isOther) throw rolledBack(source);
+      const key = `${this.topic}/${part.brokerGroup}/${queueId}`;
+      if (ahead < 0 || this.#pass.verified.has(key)) return;
+      await this.#requireSameHistory(part, queueId);
+      this.#pass.verified.add(key);
     };
     const queues = this.parts.flatMap((part) => part.queues.map((queue) => ({ ...queue, part })));
     await each(
@@ -208,6 +220,24 @@ export class TopicMirror {
       queues.filter(({ queueId }) => queueId === 0),
       open,
     );
+  }
+
+  /** Throws if another message has replaced the one that the mirror read last. */
+  async #requireSameHistory(part: TopicPart, queueId: number): Promise<void> {
+    const source = sourceOf(part, queueId);
+    const { fingerprint } = noteOf(this.#copy!, source);
+    if (fingerprint === undefined) return;
+    const offset = this.nextOffset(part, queueId) - 1;
+    const page = await this.#pass.from.copies
+      .read({ brokerGroup: part.brokerGroup, topic: this.topic, queueId, offset, maxCount: 1 })
+      .catch((error: unknown) => {
+        // The message is damaged or was just deleted, so only its position can be compared.
+        if (isMqError(error) && error.code === 'PRECONDITION_FAILED') return null;
+        throw error;
+      });
+    if (page?.generation !== part.generation || page.fromOffset !== offset) return;
+    const [record] = page.records;
+    if (record === undefined || fingerprintOf(record) !== fingerprint) throw rolledBack(source);
   }
 
   async #copyQueue({ part, ends, layout }: Phase, queueId: number): Promise<void> {
@@ -233,11 +263,15 @@ export class TopicMirror {
       const before = noteOf(copy, source);
       if (!isLastRead(before, page.previousPosition) || page.maxOffset < end)
         throw rolledBack(source);
+      // This follows the read, so that a rollback between the two is noticed too.
+      await this.#requireSameHistory(part, queueId);
       const fromOffset = Math.min(page.fromOffset, end);
       const records = page.records.slice(0, end - fromOffset);
       const last = records.at(-1);
       const note: CursorNote = {
-        ...(last === undefined ? {} : { position: storedPhysicalOffset(last) }),
+        ...(last === undefined
+          ? {}
+          : { position: storedPhysicalOffset(last), fingerprint: fingerprintOf(last) }),
         lost: (before.lost ?? 0) + fromOffset - offset,
       };
       offset = fromOffset + records.length;
@@ -258,10 +292,14 @@ function isLastRead(note: CursorNote, position = -1): boolean {
   return note.position === undefined || position < 0 || position === note.position;
 }
 
+function fingerprintOf(record: Buffer): string {
+  return `${storedStoreTimestampMs(record)}/${storedBodyCrc(record)}`;
+}
+
 function rolledBack({ brokerGroup, queueId }: SourceQueue): MqError {
   return new MqError(
     'BAD_REQUEST',
-    `queue ${queueId} of broker group ${brokerGroup} no longer has the messages that were copied from it, as after a restore from a backup; ` +
+    `queue ${queueId} of broker group ${brokerGroup} no longer has the messages that were copied from it, as after a restore from a backup or a promotion; ` +
       'save what you need from the standby, then delete the topic there',
   );
 }
