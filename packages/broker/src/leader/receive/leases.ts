@@ -165,10 +165,12 @@ export class Leases {
     probe.deliveriesAborted++;
     call.inFlight++;
     const returned = proposer.propose(records).catch((error: unknown) => {
-      attempts.responded(call, leasesOf(plans, grants));
+      const leases = leasesOf(plans, grants);
+      attempts.responded(call, leases);
+      attempts.returnLater(call, leases);
       logger.debug(
         { error: String(error) },
-        'failed to return undelivered messages; they become visible when their lease expires',
+        'failed to return undelivered messages; the leader tries again',
       );
     });
     void returned.then(() => call.proposalSettled());

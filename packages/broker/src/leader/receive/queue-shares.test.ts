@@ -163,3 +163,33 @@ test('the FIFO batch of a lost response returns if its queue is held during the 
   await fixture.clock.advance(HOLD_MS + 1);
   expect((await fixture.receive())[0]).toMatchObject({ body: 'a', attempt: 1 });
 });
+
+test.each(['lost', 'canceled'])(
+  'a refused return of a %s response costs no attempt',
+  async (kind) => {
+    const { node, clock } = fixture;
+    const { shares, metadata } = fixture.service;
+    await fixture.send('a');
+    await metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 1 });
+    const call = { autoRenew: true, attemptId: 'lost', invisibleMs: 60_000 };
+    if (kind === 'lost') {
+      await fixture.receive(call);
+      await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 2, permission: 6 });
+      for (const body of 'bc') await fixture.send(body);
+      shares.used(QUEUE);
+    }
+    node.hold = true;
+    const cancel = new AbortController();
+    const ended = Promise.allSettled([fixture.receive({ ...call, signal: cancel.signal })]);
+    await clock.advance(1);
+    if (kind === 'canceled') cancel.abort();
+    node.hold = false;
+    node.refuse = 'overloaded';
+    node.commit();
+    await ended;
+    await clock.advance(2_500);
+    node.refuse = null;
+    await clock.advance(HOLD_MS + 1);
+    expect((await fixture.receive())[0]).toMatchObject({ body: 'a', attempt: 1 });
+  },
+);

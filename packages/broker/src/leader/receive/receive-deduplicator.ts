@@ -1,3 +1,4 @@
+import { type CancelTimer, type Clock } from '@raftmq/base';
 import { defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type DeliveryName } from '../../state/commands/index.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -34,6 +35,7 @@ export interface ReceiveDeduplicatorOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
   readonly probe: MessagingProbe;
+  readonly clock: Clock;
 }
 
 /**
@@ -47,6 +49,9 @@ const ORDERING_TOLERANCE_MS = 100;
  * likely that the client cannot decode one of the messages.
  */
 const LOST_MAX = 2;
+
+/** The time between two attempts to return messages. */
+const RETURN_RETRY_MS = 1_000;
 
 /** Responses remembered per generation. Two generations are kept. */
 const RESPONSES_MAX = 32 * 1024;
@@ -77,6 +82,8 @@ export class ReceiveDeduplicator {
   #responses = new Map<string, Response>();
   #before = new Map<string, Response>();
   readonly #open = new Map<string, OpenCall>();
+  /** The timers of failed returns, at most one per lease; null unless this replica leads. */
+  #retries: Set<CancelTimer> | null = null;
 
   constructor(options: ReceiveDeduplicatorOptions) {
     this.#options = options;
@@ -85,6 +92,7 @@ export class ReceiveDeduplicator {
   /** Called when leadership begins. Clients may never have received the auto-renewed leases. */
   start(): void {
     this.stop();
+    this.#retries = new Set();
     this.#responses = new Map();
     this.#before = new Map();
     for (const { group, topic, queueId, state } of this.#options.tables.deliveries()) {
@@ -106,6 +114,8 @@ export class ReceiveDeduplicator {
   stop(): void {
     for (const { over } of this.#open.values()) for (const resolve of over) resolve();
     this.#open.clear();
+    for (const cancel of this.#retries ?? []) cancel();
+    this.#retries = null;
   }
 
   /**
@@ -134,11 +144,33 @@ export class ReceiveDeduplicator {
     if (lost !== null) {
       // The retry can pass a FIFO queue, for example one that a remoting member has taken since.
       const left = lost.leases.filter((old) => leases.every((one) => one.queueId !== old.queueId));
-      // After a failure, the messages return when their lease ends.
-      this.#returnMessages(lost, left)?.catch(() => undefined);
+      this.#returnMessages(lost, left)?.catch(() => this.returnLater(call, left));
     }
     const times = (lost?.times ?? 0) + 1;
     this.#put(key, { group, topic, firstQueueId, createdAtMs, times, leases });
+  }
+
+  /**
+   * Repeats a failed return until it succeeds, or the leases or the leadership end. An expired lease
+   * would cost a delivery attempt, although no consumer has its messages.
+   */
+  returnLater(call: ReceiveCall, leases: readonly PlacedLease[]): void {
+    const retries = this.#retries;
+    if (retries === null) return;
+    const cancel = this.#options.clock.setTimer(RETURN_RETRY_MS, () => {
+      retries.delete(cancel);
+      // A FIFO queue may have delivered the same lease to a retry of the call.
+      const latest = this.#find(call.attemptKey)?.leases ?? [];
+      const left = leases.filter((old) =>
+        latest.every((one) => one === old || one.leaseId !== old.leaseId),
+      );
+      this.#returnMessages({ group: call.group, topic: call.topic, leases: left }, left)?.catch(
+        () => {
+          if (retries === this.#retries) this.returnLater(call, left);
+        },
+      );
+    });
+    retries.add(cancel);
   }
 
   /**
@@ -208,7 +240,7 @@ export class ReceiveDeduplicator {
    * @returns null if the leases have no unacknowledged message
    */
   #returnMessages(
-    response: Response,
+    response: Pick<Response, 'group' | 'topic' | 'leases'>,
     leases: readonly PlacedLease[],
     failed = false,
   ): Promise<void> | null {
@@ -228,7 +260,7 @@ export class ReceiveDeduplicator {
   }
 
   async #propose(
-    response: Response,
+    response: Pick<Response, 'leases'>,
     leases: readonly PlacedLease[],
     records: readonly ProposedRecord[],
   ): Promise<void> {
