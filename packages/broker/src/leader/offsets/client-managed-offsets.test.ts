@@ -4,6 +4,7 @@ import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
+import { ClusterDeletions } from '../metadata/cluster-deletions.js';
 import { type PullClient } from './client-managed-offsets.js';
 
 const QUEUE = { group: 'g', topic: 'T', queueId: 0 };
@@ -95,6 +96,19 @@ test.each([
   await a.send('b', 'c');
   expect(await pull(client, 9)).toBe('moved to 1');
   expect(await pull(client, 1)).toBe('bc');
+});
+
+test('a topic counts as recreated although a concurrent update replaced its tombstone', async () => {
+  const { cluster } = a.service;
+  const { record } = cluster.table.row('topic/T')!;
+  const others = { exist: () => true, send: () => Promise.resolve([]) };
+  await new ClusterDeletions(cluster, others).delete('topic', 'T', false);
+  const counter = cluster.table.lastDeletion('topic/T')!.counter + 1;
+  await cluster.merge([{ ...record, version: { counter, brokerGroup: 'broker-b' } }], 0);
+  await cluster.follow();
+  expect(cluster.table.lastDeletion('topic/T')).toBeNull();
+  await a.send('x');
+  expect(await pull(BROADCASTING, 9)).toBe('moved to 0');
 });
 
 test('a pull consumer may seek in a recreated topic, and after it learned of a reset', async () => {
