@@ -252,7 +252,11 @@ export class MessagingService implements Messaging, StateListener {
       settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });
     this.transactions = new Transactions({ ...shared, queueFor, replication: options.proposer });
-    this.userShares = [polls.userShares, this.transactions.userShares];
+    this.userShares = [
+      polls.userShares,
+      this.transactions.userShares,
+      this.transactions.openShares,
+    ];
     this.sends = new Sends({
       ...shared,
       queueSelector,

@@ -79,3 +79,8 @@ test('a finding has the values of its sentence as parameters', () => {
     { nodeId: '1', lagEntries: '499' },
   ]);
 });
+
+test('parked transactions at the limit are named as the cause of refusals', () => {
+  const [found] = findings({ ...healthy, parkedTransactions: 9, refusesTransactions: true });
+  expect(JSON.stringify(found)).toContain('9; new transactions are refused');
+});

@@ -45,6 +45,7 @@ export interface Vitals {
   /** The time since the last complete scrub, if the next one is overdue. */
   readonly overdueScrubAgeMs: number | null;
   readonly parkedTransactions: number;
+  readonly refusesTransactions?: boolean;
   /** A consumer group whose members subscribe differently. */
   readonly inconsistentGroup: string | null;
 }
@@ -278,7 +279,7 @@ function* ofLeader(vitals: Vitals): Iterable<HealthFinding> {
     yield finding(
       'transactions-parked',
       { count: parkedTransactions },
-      `transactions that no producer decides: ${parkedTransactions}`,
+      `transactions that no producer decides: ${parkedTransactions}${vitals.refusesTransactions === true ? '; new transactions are refused (setting maxParkedTransactions)' : ''}`,
       'see "raftmq transaction list --state parked", then commit, rollback or resume them',
     );
   if (inconsistentGroup !== null)

@@ -481,6 +481,7 @@ export class Servers {
       holdsOldFiles: replica.log.holdsOldFiles,
       overdueScrubAgeMs: scrub.isOverdue ? scrub.ageMs : null,
       parkedTransactions: messaging.transactions.parkedCount,
+      refusesTransactions: messaging.transactions.isFull,
     };
   }
 }

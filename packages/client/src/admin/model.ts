@@ -198,7 +198,7 @@ export interface RaftGroupStatus {
 
 /**
  * The state of a transaction. A `parked` transaction is no longer checked. A `discarded` one was
- * dropped at the limit for parked transactions.
+ * dropped by an earlier build, at its limit for parked transactions.
  */
 export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back' | 'discarded';
 

@@ -345,20 +345,19 @@ export class TransactionChecker {
       queues: 1,
       permission: READ_WRITE,
     } as const;
-    const parkedMax = settings.maxParkedTransactions;
+    // Nothing is discarded: only transactions that are open now can be parked before this one.
+    const parkedMax = Math.max(settings.maxParkedTransactions, tables.halves.openCount);
     const proposed = proposer.propose([
       { command: { kind: 'put-topic', ifMissing: true, topic } },
       this.#parkedCopy(record, row),
       { command: { kind: 'park-half', number: row.number, parkedMax } },
     ]);
     this.#parking.add([[row, true]], proposed);
-    const results = await proposed;
+    await proposed;
     probe.parked++;
-    const discarded = results[2] as number;
-    probe.discarded += discarded;
     const { transactionId, checks } = row;
     logger.warn(
-      { topic: row.topic, transactionId, checks, discarded },
+      { topic: row.topic, transactionId, checks },
       'transaction parked after its last check; see "raftmq transaction list --state parked"',
     );
   }

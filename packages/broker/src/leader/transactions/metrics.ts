@@ -69,11 +69,6 @@ export function transactionMetrics(
         () => probe.parked,
       ),
       counter(
-        'raftmq_transaction_discarded_total',
-        'Parked transactions discarded at the limit.',
-        () => probe.discarded,
-      ),
-      counter(
         'raftmq_transaction_resumed_total',
         'Parked transactions resumed.',
         () => probe.resumed,

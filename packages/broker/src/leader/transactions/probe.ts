@@ -9,7 +9,7 @@ export interface TransactionProbe extends BodyProbe {
   readonly storedRate: Meter;
   /** Duplicate half messages, which were not stored again. */
   halvesRepeated: number;
-  /** Half messages rejected because too many transactions are pending. */
+  /** Half messages rejected because too many transactions are open. */
   halvesRefused: number;
   committed: number;
   rolledBack: number;
@@ -22,8 +22,6 @@ export interface TransactionProbe extends BodyProbe {
   /** Times that a check was due and no producer was connected. */
   checksWithoutProducer: number;
   parked: number;
-  /** Parked half messages discarded at the limit. */
-  discarded: number;
   resumed: number;
 }
 
@@ -40,7 +38,6 @@ export function createTransactionProbe(): TransactionProbe {
     checksSent: 0,
     checksWithoutProducer: 0,
     parked: 0,
-    discarded: 0,
     resumed: 0,
     bodiesConverted: 0,
     bodiesFailed: 0,

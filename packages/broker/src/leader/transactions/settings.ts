@@ -48,8 +48,8 @@ export const transactionSettings = subject('Transactional messages', {
     scope: 'cluster',
     live: true,
     doc:
-      'Maximum parked half messages per broker group. Beyond this limit, the oldest are ' +
-      'discarded.',
+      'Parked half messages that a broker group holds in addition to maxPendingTransactions. ' +
+      'Further ones are kept too, but count toward that limit.',
   }),
   transactionOutcomeMs: ms({
     default: 86_400_000,

@@ -55,7 +55,7 @@ const settings = loadConfig(brokerSettings, {
 
 /** One transaction as a person would describe it. */
 interface Reported {
-  state: 'pending' | 'parked' | 'committed' | 'rolled-back' | 'discarded';
+  state: 'pending' | 'parked' | 'committed' | 'rolled-back';
   checks: number;
 }
 
@@ -122,15 +122,9 @@ class NaiveReader {
     const half = this.#open(number);
     if (half?.state !== 'pending') return;
     expect(half.checks).toBe(CHECK_MAX);
-    // Those parked first are at the front.
-    const id = this.#byNumber.get(number)!;
-    this.reported.delete(id);
     half.state = 'parked';
-    this.reported.set(id, half);
     const parked = [...this.reported.values()].filter((other) => other.state === 'parked');
-    for (const old of parked.slice(0, Math.max(0, parked.length - parkedMax))) {
-      old.state = 'discarded';
-    }
+    expect(parked.length).toBeLessThanOrEqual(parkedMax);
   }
 
   #open(number: number): Reported | undefined {

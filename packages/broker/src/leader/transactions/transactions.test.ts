@@ -20,6 +20,7 @@ import {
   unexpectedFatal,
 } from '../../testing/single-node.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
+import { HalfRow } from '../../state/tables/half-table.js';
 import { messageIdOf, outcomeKey, transactionIdOf } from '../../state/tables/transaction-ids.js';
 import { MessagingService } from '../messaging-service.js';
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
@@ -688,19 +689,58 @@ describe('parked transactions', () => {
     expect(visibleIds()).toEqual(['a']);
   });
 
-  test('the oldest are discarded beyond the limit', async () => {
-    for (const id of ['a', 'b', 'c']) {
+  test('are never discarded: new half messages are refused instead', async () => {
+    await startWithLimits('2');
+    for (const id of 'abcd') {
       await send(id);
-      await clock.advance(1_000);
+      await clock.advance(100_000);
     }
-    await clock.advance(100_000);
-    expect(await stateOf('a')).toBe('discarded');
-    expect(transactions.list({ topic: 'T', state: 'parked', countMax: 9 })).toHaveLength(2);
-    await expect(commit('a')).rejects.toThrow(/discarded/);
-    expect(transactions.probe).toMatchObject({ parked: 3, discarded: 1 });
-    expect(await transactions.resume('T', null)).toBe(2);
-    expect(await transactions.resume('T', null)).toBe(0);
+    expect(transactions.parkedCount).toBe(4);
+    await expect(send('e')).rejects.toThrow(/4 are parked.*maxParkedTransactions/);
+    expect(transactions.probe).toMatchObject({ parked: 4, halvesRefused: 1 });
+    await commit('a');
+    expect(visibleIds()).toEqual(['a']);
+    await send('e');
+    expect(await transactions.resume('T', null)).toBe(1);
   });
+
+  test("are never discarded, and count toward their user's share under every leader", async () => {
+    await startWithLimits('32');
+    await service.format.raise(4);
+    let sent = 0;
+    const sendAs = (user: string, length: number) =>
+      transactions.send(
+        topic,
+        Array.from({ length }, () => half(`m${sent++}`)),
+        'c',
+        user,
+      );
+    await sendAs('app', 30);
+    follow();
+    lead();
+    await expect(sendAs('app', 1)).rejects.toThrow('app has 30 pending transactions');
+    await clock.advance(100_000);
+    await sendAs('app', 29);
+    await clock.advance(100_000);
+    follow();
+    lead();
+    await expect(sendAs('app', 1)).rejects.toThrow('app has 59 pending or parked');
+    await sendAs('other', 1);
+    const row = state.tables.halves.get(1)!;
+    expect(HalfRow.decode(row.key, 1, row.encode()).user).toBe('app');
+    await service.metadata.deleteTopic('T');
+    expect(() => transactions.openShares.check('app', 64)).toThrow('app has 0 ');
+  });
+
+  async function startWithLimits(max: string): Promise<void> {
+    service.stop();
+    await start({
+      transactionCheckMax: '2',
+      maxPendingTransactions: max,
+      maxParkedTransactions: max,
+    });
+    producers.producers = [producer];
+  }
 });
 
 describe('outcomes', () => {

@@ -39,6 +39,7 @@ import {
   type TransactionStatus,
 } from '../../messaging.js';
 import { type PutHalfResult } from '../../state/commands/index.js';
+import { HALF_USER_VERSION } from '../../state/commands/transactions.js';
 import {
   decodeOutcome,
   halfKey,
@@ -94,6 +95,8 @@ export interface TransactionsOptions {
 const OUTCOMES_PER_ID_MAX = 100;
 /** Transactions resumed by one command. */
 const RESUME_MAX = 1_000;
+const PARKED_REMEDY =
+  'commit or roll back the parked ones ("raftmq transaction list --state parked"), or raise the setting maxParkedTransactions';
 
 /** The entry point for transactional messages on the leader. */
 export class Transactions implements TransactionMessaging {
@@ -106,8 +109,16 @@ export class Transactions implements TransactionMessaging {
     limit: () => this.#options.settings.maxPendingTransactions,
     used: () => this.#options.tables.halves.pendingCount + this.#arriving,
   });
-  /** The senders of the pending half messages that this leader has stored, by number. */
-  readonly #users = new Map<number, string>();
+  /** Any pending transaction may be parked, so one limit covers both when a transaction begins. */
+  readonly openShares = new UserShares({
+    name: 'open_transactions',
+    unit: 'pending or parked transactions',
+    remedy: PARKED_REMEDY,
+    limit: () => this.#openMax,
+    used: () => this.#options.tables.halves.openCount + this.#arriving,
+  });
+  /** The open transactions that count toward a user's shares, by number. */
+  readonly #held = new Map<number, { readonly user: string; readonly isPending: boolean }>();
   readonly #options: TransactionsOptions;
   readonly #decisions: Decisions;
   readonly #checker: TransactionChecker;
@@ -132,18 +143,19 @@ export class Transactions implements TransactionMessaging {
   start(): void {
     this.#checker.start();
     this.#outcomes.start();
+    for (const row of this.#options.tables.halves.rows()) this.#hold(row.number, row.user);
   }
 
   stop(): void {
     this.#checker.stop();
     this.#outcomes.stop();
-    for (const number of this.#users.keys()) this.#release(number);
+    for (const number of this.#held.keys()) this.#release(number);
   }
 
   /** Called by the state machine with the half message rows that changed. */
   applied(rows: readonly HalfRow[]): void {
     for (const row of rows) {
-      if (row.removed || row.parked) this.#release(row.number);
+      this.#hold(row.number, this.#held.get(row.number)?.user ?? row.user);
       this.#checker.changed(row);
     }
   }
@@ -151,7 +163,7 @@ export class Transactions implements TransactionMessaging {
   /**
    * Stores half messages in one entry. Duplicates of open or ended transactions are not stored.
    * @returns the identifiers of each message, in order
-   * @throws MqError TOO_MANY_REQUESTS if too many transactions are pending
+   * @throws MqError TOO_MANY_REQUESTS if too many transactions are open
    */
   async send(
     topic: TopicConfig,
@@ -285,6 +297,16 @@ export class Transactions implements TransactionMessaging {
     return this.#options.tables.halves.parkedCount;
   }
 
+  /** Whether the pending and parked transactions together leave no capacity for another one. */
+  get isFull(): boolean {
+    return this.#options.tables.halves.openCount >= this.#openMax;
+  }
+
+  get #openMax(): number {
+    const { settings } = this.#options;
+    return settings.maxPendingTransactions + settings.maxParkedTransactions;
+  }
+
   /** @param places the indexes of the messages to store; their numbers are written to `halves` */
   async #store(
     topic: TopicConfig,
@@ -301,20 +323,30 @@ export class Transactions implements TransactionMessaging {
       this.probe.halvesRefused += places.length;
       throw this.#tooMany();
     }
+    if (tables.halves.openCount + this.#arriving + places.length > this.#openMax) {
+      this.probe.halvesRefused += places.length;
+      throw new MqError(
+        'TOO_MANY_REQUESTS',
+        `${open} transactions are pending and ${this.parkedCount} are parked, and the limit for both is ${this.#openMax}; ${PARKED_REMEDY}`,
+      );
+    }
     this.userShares.check(user, places.length);
+    this.openShares.check(user, places.length);
     const prepared = places.map((i) =>
       this.#prepare(topic.name, messages[i]!, halves[i]!.transactionId),
     );
     sendSizeBytes(prepared);
-    const records = prepared.map((half, k) => this.#putHalf(half, messages[places[k]!]!, clientId));
+    const records = prepared.map((half, k) =>
+      this.#putHalf(half, messages[places[k]!]!, clientId, user),
+    );
     this.#arriving += places.length;
-    this.userShares.add(user, places.length);
+    this.#charge(user, places.length, true);
     let results: readonly unknown[];
     try {
       results = await proposer.propose(records);
     } finally {
       this.#arriving -= places.length;
-      this.userShares.add(user, -places.length);
+      this.#charge(user, -places.length, true);
     }
     for (let k = 0; k < places.length; k++) {
       const result = results[k] as PutHalfResult | MqError;
@@ -331,17 +363,26 @@ export class Transactions implements TransactionMessaging {
     }
   }
 
+  /** Counts a transaction toward the user's shares, according to its current state. */
   #hold(number: number, user: ShareUser): void {
+    if (user === null) return;
+    this.#release(number);
     const { tables, refusal } = this.#options;
-    // The transaction or the leadership may have ended since the entry was applied.
-    if (user === null || tables.halves.get(number)?.parked !== false || refusal() !== null) return;
-    this.#users.set(number, user);
-    this.userShares.add(user, 1);
+    const row = tables.halves.get(number);
+    if (row === undefined || refusal() !== null) return;
+    this.#held.set(number, { user, isPending: !row.parked });
+    this.#charge(user, 1, !row.parked);
   }
 
   #release(number: number): void {
-    this.userShares.add(this.#users.get(number) ?? null, -1);
-    this.#users.delete(number);
+    const held = this.#held.get(number);
+    if (held !== undefined) this.#charge(held.user, -1, held.isPending);
+    this.#held.delete(number);
+  }
+
+  #charge(user: ShareUser, count: number, isPending: boolean): void {
+    this.openShares.add(user, count);
+    if (isPending) this.userShares.add(user, count);
   }
 
   #prepare(topic: string, message: SentMessage, transactionId: string): PreparedMessage {
@@ -355,8 +396,13 @@ export class Transactions implements TransactionMessaging {
     });
   }
 
-  #putHalf(prepared: PreparedMessage, message: SentMessage, clientId: string): ProposedRecord {
-    const { settings } = this.#options;
+  #putHalf(
+    prepared: PreparedMessage,
+    message: SentMessage,
+    clientId: string,
+    user: ShareUser,
+  ): ProposedRecord {
+    const { settings, tables } = this.#options;
     // A duration of 0 means that the message does not specify one.
     const recoveryMs = message.transactionRecoveryMs ?? 0;
     return {
@@ -366,6 +412,7 @@ export class Transactions implements TransactionMessaging {
         recoveryMs,
         firstCheckAfterMs: recoveryMs > 0 ? recoveryMs : settings.transactionCheckFirstMs,
         message: encodeStoredMessage(prepared),
+        ...(user && tables.shared.formatVersion >= HALF_USER_VERSION ? { user } : null),
       },
     };
   }

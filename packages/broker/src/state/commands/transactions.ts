@@ -23,7 +23,12 @@ export interface PutHalf {
   readonly recoveryMs: number;
   /** The encoded message, without a queue, offset or position. */
   readonly message: Buffer;
+  /** The Normal user toward whose share the transaction counts. */
+  readonly user?: string;
 }
+
+/** The first format version with `PutHalf.user`. */
+export const HALF_USER_VERSION = 4;
 
 /** The result of `put-half`. A duplicate gets the number of the original. */
 export interface PutHalfResult {
@@ -64,7 +69,7 @@ export interface CountChecks {
 export interface ParkHalf {
   readonly kind: 'park-half';
   readonly number: number;
-  /** Beyond this limit, the oldest parked half messages are discarded. */
+  /** Beyond this number, the oldest are discarded. Only entries of earlier builds reach it. */
   readonly parkedMax: number;
 }
 
@@ -93,14 +98,23 @@ export const putHalfKind: CommandKind<PutHalf> = {
     writer.varint(command.firstCheckAfterMs);
     writer.varint(command.recoveryMs);
     writer.bytes(command.message);
+    if (command.user !== undefined) writer.text(command.user);
   },
+  needs: ({ user }) =>
+    user === undefined
+      ? null
+      : { version: HALF_USER_VERSION, action: 'record the user of a transaction' },
   read: (reader) => {
     const clientId = reader.text();
     const firstCheckAfterMs = reader.varint();
     const recoveryMs = reader.varint();
     const message = reader.bytes();
     if (!isWholeMessage(message)) reader.fail('holds no stored message');
-    return { kind: 'put-half', clientId, firstCheckAfterMs, recoveryMs, message };
+    const command = { kind: 'put-half', clientId, firstCheckAfterMs, recoveryMs, message } as const;
+    if (reader.remainingBytes === 0) return command;
+    const user = reader.text();
+    if (user === '') reader.fail('has an empty user name');
+    return { ...command, user };
   },
   apply: ({ tables, nowMs, position }, command): PutHalfResult | MqError => {
     const { message, clientId, recoveryMs } = command;
@@ -118,6 +132,7 @@ export const putHalfKind: CommandKind<PutHalf> = {
     const bodySizeBytes = storedBodySizeBytes(message);
     const half = { topic, transactionId, clientId, bodySizeBytes, storedAtMs: nowMs, recoveryMs };
     const row = tables.halves.add(half, nowMs + command.firstCheckAfterMs, message);
+    row.user = command.user ?? null;
     return { number: row.number, again: false, position };
   },
   terms: ({ message }, sink, position) => {
@@ -184,17 +199,15 @@ export const parkHalfKind: CommandKind<ParkHalf> = {
     writer.varint(command.parkedMax);
   },
   read: (reader) => ({ kind: 'park-half', number: reader.varint(), parkedMax: reader.varint() }),
-  apply: ({ tables, nowMs }, { number, parkedMax }): number => {
+  apply: ({ tables, nowMs }, { number, parkedMax }) => {
     const { halves } = tables;
     const row = halves.get(number);
-    if (row === undefined || row.parked) return 0;
+    if (row === undefined || row.parked) return null;
     halves.park(row, nowMs);
-    let discarded = 0;
     while (halves.parkedCount > parkedMax) {
       halves.decide(halves.oldestParked()!, outcomeCode.DISCARDED, 0, nowMs);
-      discarded++;
     }
-    return discarded;
+    return null;
   },
 };
 

@@ -52,6 +52,8 @@ export class HalfRow implements DueItem, HalfMessage {
   /** Place in the order of parking; 0 = not parked. */
   parkedNumber = 0;
   parkedAtMs = 0;
+  /** See `PutHalf.user`. */
+  user: string | null = null;
   /** The leader's timer for the next check. Not replicated. */
   dueMs = 0;
   heapIndex = -1;
@@ -79,6 +81,7 @@ export class HalfRow implements DueItem, HalfMessage {
     writer.varint(this.nextCheckMs);
     writer.varint(this.parkedNumber);
     writer.varint(this.parkedAtMs);
+    if (this.user !== null) writer.text(this.user);
     return writer.finish();
   }
 
@@ -89,6 +92,7 @@ export class HalfRow implements DueItem, HalfMessage {
     half.nextCheckMs = reader.varint();
     half.parkedNumber = reader.varint();
     half.parkedAtMs = reader.varint();
+    if (reader.remainingBytes > 0) half.user = reader.text();
     reader.finish();
     return half;
   }
@@ -159,6 +163,11 @@ export class HalfTable {
   /** The number of undecided half messages, excluding parked half messages. */
   get pendingCount(): number {
     return this.#rows.size - this.#parked.size;
+  }
+
+  /** The number of pending and parked half messages. */
+  get openCount(): number {
+    return this.#rows.size;
   }
 
   get parkedCount(): number {
