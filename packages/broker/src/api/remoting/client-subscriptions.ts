@@ -10,7 +10,7 @@ const CACHE_MS = 1_000;
 const OBJECT_KEY = /\{[^{}]*\}:/g;
 
 /** By connection and consumer group. */
-const queries = new WeakMap<RemotingConnection, Map<string, Promise<Subscription[] | null>>>();
+const queries = new WeakMap<RemotingConnection, Map<string, Promise<Subscription[]>>>();
 
 /** Reads RocketMQ's `SubscriptionData`. */
 export function parseSubscription(data: Values): Subscription {
@@ -24,14 +24,13 @@ export function parseSubscription(data: Values): Subscription {
 
 /**
  * Asks a consumer for its subscriptions. After a reconnection, its next heartbeat can take 30 s.
- * @returns null if the response has none
  * @throws MqError PRECONDITION_FAILED without a response; BAD_REQUEST for a malformed one
  */
 export function querySubscriptions(
   clock: Clock,
   connection: RemotingConnection,
   group: string,
-): Promise<Subscription[] | null> {
+): Promise<Subscription[]> {
   if (!queries.has(connection)) queries.set(connection, new Map());
   const recent = queries.get(connection)!;
   if (!recent.has(group)) {
@@ -52,12 +51,12 @@ export function unknownSubscription(group: string): MqError {
 async function query(
   connection: RemotingConnection,
   consumerGroup: string,
-): Promise<Subscription[] | null> {
+): Promise<Subscription[]> {
   const fields = { consumerGroup, clientId: connection.peer };
   const request = { code: requestCode.GET_CONSUMER_RUNNING_INFO, fields };
   const response = await connection.invoke(request, QUERY_TIMEOUT_MS);
   if (response === null) throw unknownSubscription(consumerGroup);
-  if (response.body.length === 0) return null;
+  if (response.body.length === 0) return [];
   const json = Buffer.from(response.body.toString().replace(OBJECT_KEY, '"":'));
   return Values.ofJson(json).objects('subscriptionSet').map(parseSubscription);
 }

@@ -222,9 +222,7 @@ function subscriptionOf(
   };
   if (remotingSdk.filtersByTag(request) && fields.text('expressionType', 'TAG') === 'TAG') {
     if (isGroupTopic(topic)) return { subscription: '*' };
-    return querySubscriptions(clock, connection, group).then((all) =>
-      all === null ? { subscription: '*' } : required(all.find(fits)),
-    );
+    return querySubscriptions(clock, connection, group).then((all) => required(all.find(fits)));
   }
   // The version is a timestamp of the client, so it identifies its heartbeat at another replica.
   const isOwn = (one: Subscription): boolean => one.topic === topic && one.subVersion === version;
@@ -260,8 +258,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   const admitted = quotas.isActive ? await quotas.admitPoll(call.caller, request, signal) : request;
   const found = await keptOffsets.pull(admitted, client, committed);
   if (found.misplaced !== null && isPush) services.resets.rebalanceLater(group);
-  requireOrigins(services, call.caller, found.records, 'Sub');
-  const result = await readablePull(services, found, remotingReader(call.request));
+  const result = await resultFor(services, call, found);
   const { records, nextOffset, misplaced } = result;
   if (misplaced === null) services.probe.traffic.notePull(queue, nextOffset);
   const brokerId =
@@ -276,6 +273,16 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
   }
   deliver(services, call, queue, shown);
   return response;
+}
+
+/** Checks that the caller may read the records, and converts the bodies that its client cannot read. */
+function resultFor(
+  services: RemotingServices,
+  call: Call,
+  found: PullResult,
+): PullResult | Promise<PullResult> {
+  requireOrigins(services, call.caller, found.records, 'Sub');
+  return readablePull(services, found, remotingReader(call.request));
 }
 
 /** @throws MqError FORBIDDEN if the group may not broadcast; BAD_REQUEST for a removed queue */
@@ -320,8 +327,7 @@ async function pullAtFollower(
       throw error;
     });
   if (found === null || found.records.length === 0) return forward();
-  requireOrigins(services, call.caller, found.records, 'Sub');
-  const { records, nextOffset } = await readablePull(services, found, remotingReader(call.request));
+  const { records, nextOffset } = await resultFor(services, call, found);
   const shown = shownRecords(services, request, records);
   const { topicEpoch } = found;
   const read = { topicEpoch, nextOffset, count: shown.length, sizeBytes: bodyBytesOf(shown) };
@@ -342,8 +348,7 @@ async function pullWithoutMaster(services: RemotingServices, call: Call): Promis
   // A consumer that is ahead of this slave waits: only the next master knows where it must continue.
   const isAhead = request.offset > read.nextOffset;
   const found = isAhead ? { records: [], nextOffset: request.offset, misplaced: null } : read;
-  requireOrigins(services, call.caller, found.records, 'Sub');
-  const result = await readablePull(services, found, remotingReader(call.request));
+  const result = await resultFor(services, call, found);
   const shown = deliver(services, call, request, shownRecords(services, request, result.records));
   probe.followerReads += shown.length;
   messaging.replicaReads.notePull(request);
