@@ -25,6 +25,8 @@ import { type Leadership } from '../common/leadership.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { type MessagingSettings } from '../common/settings.js';
 
+const TOMBSTONES_PER_ENTRY = 256;
+
 export interface TopicsAndGroupsOptions {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
@@ -125,9 +127,18 @@ export class TopicsAndGroups implements Metadata {
           : `broker group ${name} cannot be forgotten: the known broker groups are ${known.join(', ')}`,
       );
     }
-    const version = { counter: metadata.clock + 1, brokerGroup: metadata.brokerGroup };
-    const records = [{ key: `broker/${name}`, version, deletion: null, value: null }];
-    await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
+    const keys = [...metadata.records('subscriptions')]
+      .filter(({ key, value }) => value !== null && key.endsWith(`/${name}`))
+      .map(({ key }) => key);
+    // This one is last, so that an interrupted call can be repeated.
+    keys.push(`broker/${name}`);
+    while (keys.length > 0) {
+      const version = { counter: metadata.clock + 1, brokerGroup: metadata.brokerGroup };
+      const records = keys
+        .splice(0, TOMBSTONES_PER_ENTRY)
+        .map((key) => ({ key, version, deletion: null, value: null }));
+      await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
+    }
   }
 
   /** @param refusal returns an error while this broker group may not change its metadata */
