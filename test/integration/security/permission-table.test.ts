@@ -157,6 +157,7 @@ const PEER_ROWS: Record<string, Row> = {
   AskClassicClient: 'B',
   NoteQueueOwner: 'B',
   NoteRemotingGroups: 'B',
+  NoteFilters: 'B',
   AttachSlave: 'B',
   ReportDisk: 'B',
   CompareClaims: 'B',

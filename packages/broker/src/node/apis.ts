@@ -7,6 +7,7 @@ import { type RpcChannel } from '@raftmq/rpc';
 import { isAddressShared, type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { Forwarder } from '../cluster/forwarding/forwarder.js';
 import { GroupDirectory } from '../cluster/nameservers/group-directory.js';
+import { FilterReports } from '../cluster/peers/filter-reports.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { LostClients } from '../cluster/peers/lost-clients.js';
 import { MemberFinder } from '../cluster/peers/member-finder.js';
@@ -26,6 +27,7 @@ import { type QueueShares } from '../leader/receive/queue-shares.js';
 import { type RemotingServices } from '../api/remoting/call.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
 import { LargeSends } from '../api/common/large-sends.js';
+import { type Overlaps } from '../leader/subscriptions/overlaps.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
 
 export interface ApisOptions {
@@ -37,6 +39,7 @@ export interface ApisOptions {
   readonly audit?: AuditLog;
   readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers'>;
   readonly messaging: ApiServices['messaging'] & {
+    readonly overlaps: Pick<Overlaps, 'recording'>;
     readonly keptOffsets: ResetNotifierOptions['offsets'];
     readonly subscriptions: ApiServices['subscriptions'];
     readonly shares: Pick<QueueShares, 'setRemoting'>;
@@ -59,6 +62,7 @@ export interface Apis extends ApiServices {
   readonly disk: RemotingServices['disk'];
   readonly remoting: RemotingFinder;
   readonly membership: RemotingMembership;
+  readonly filterReports: FilterReports;
   readonly resets: ResetNotifier;
   readonly producers: ProducerFinder;
   readonly channel: (address: string) => RpcChannel;
@@ -170,6 +174,12 @@ export function openApis(options: ApisOptions): Apis {
     }),
     registry,
     subscriptions,
+    filterReports: new FilterReports({
+      messaging,
+      peers,
+      clock,
+      isAddressShared: () => isAddressShared(settings, addresses),
+    }),
     clock,
     logger,
     probe,

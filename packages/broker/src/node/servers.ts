@@ -252,6 +252,9 @@ export class Servers {
             return {};
           },
         },
+        NoteFilters: {
+          unary: (report: peerProto.NoteFiltersRequest) => services.filterReports.take(report),
+        },
         GetRetention: { unary: () => this.#parts.groupRetention.describe() },
         ListPullPositions: { unary: () => this.#parts.remoteReaders.ownPositions() },
         ListReaders: { unary: () => this.#parts.remoteReaders.ownReaders() },

@@ -244,6 +244,7 @@ export class ApiFixture {
         peers,
       ),
       clientCommands,
+      filterReports: { report: () => null },
       lostClients: this.lostClients,
       clock,
       logger: silentLogger,

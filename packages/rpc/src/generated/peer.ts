@@ -147,6 +147,8 @@ export declare namespace peerProto {
     /** Its broker group has no other member. */ readonly isAlone: boolean;
     readonly isLeader: boolean;
   }
+  interface NoteFiltersRequest { readonly clientId: string; readonly group: string; readonly filters: readonly TopicFilter[]; }
+  interface NoteFiltersResponse { }
   interface NoteQueueOwnerRequest {
     readonly group: string;
     readonly clientId: string;
@@ -176,6 +178,7 @@ export declare namespace peerProto {
     /** Writes a request to a remoting client of this replica. */ AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
     /** From the leader: a remoting consumer locked or unlocked queues. */ NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
     /** The consumer groups with remoting members at the caller, if all replicas share one address. */ NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
+    /** To the leader: the filters that a member has declared at the caller. Responds when they are recorded. */ NoteFilters: { kind: 'unary'; request: NoteFiltersRequest; response: NoteFiltersResponse };
     /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
     /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
     /** Compares two brokers that may use one name. If they conflict, the later one stops. */ CompareClaims: { kind: 'unary'; request: NameClaim; response: NameClaim };
@@ -252,5 +255,9 @@ export declare namespace peerProto {
   interface SyncResult {
     /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;
     readonly message: string;
+  }
+  interface TopicFilter {
+    readonly topic: string;
+    /** The filter as in a `subscriptions` record. */ readonly key: string;
   }
 }

@@ -23,6 +23,7 @@ import { type ClientCommands } from '../../cluster/clients/client-commands.js';
 import { type ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { type FilterReports } from '../../cluster/peers/filter-reports.js';
 import { type BodyConverter } from '../../leader/common/body-converter.js';
 import { type Quotas } from '../quota/quotas.js';
 import { type UserSync } from '../../cluster/metadata/user-sync.js';
@@ -61,6 +62,7 @@ export interface ApiServices {
   };
   readonly registry: ClientRegistry;
   readonly subscriptions: SubscriptionWatch;
+  readonly filterReports: Pick<FilterReports, 'report'>;
   /** Finds and calls consumers that are connected to any replica of this broker group. */
   readonly members: MemberFinder;
   /** Sends Telemetry commands to this replica's gRPC clients and awaits their responses. */

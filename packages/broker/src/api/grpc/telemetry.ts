@@ -75,7 +75,7 @@ export function telemetry(services: ApiServices): RawMethod {
       const startedMs = clock.monotonicMs();
       stream.listen({
         message: (bytes) => session.received(bytes),
-        ended: () => stream.end(),
+        ended: () => session.inOrder(() => stream.end()),
         closed: () => {
           session.closed();
           countCall(probe, session.code, clock.monotonicMs() - startedMs);
@@ -143,6 +143,8 @@ class TelemetrySession implements ClientStream {
   /** The last Settings from the client, and the response to them; null before the first. */
   #settings: SettingsMessage | null = null;
   #sentSettings: SettingsMessage | null = null;
+  /** Resolves when the delayed responses to Settings are written; null if there are none. */
+  #pending: Promise<void> | null = null;
   #cancelRepeats: CancelTimer[] = [];
   #windowStartedMs = 0;
   #settingsInWindow = 0;
@@ -188,6 +190,18 @@ class TelemetrySession implements ClientStream {
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  /** Writes to the stream after the delayed responses, and after `wait`. */
+  inOrder(write: () => void, wait: Promise<unknown> | null = null): void {
+    if (this.#pending === null && wait === null) return write();
+    const pending = Promise.all([this.#pending, wait])
+      .then(() => {
+        if (this.#pending === pending) this.#pending = null;
+        if (this.#attached && !this.#stream.closed) write();
+      })
+      .catch((error: unknown) => this.#fail(error));
+    this.#pending = pending;
   }
 
   /** Sends the last Settings again, to a client of the language that needs it. */
@@ -253,8 +267,16 @@ class TelemetrySession implements ClientStream {
     this.#countSettings();
     const { filters, ...description } = describe(settings, this.#call);
     registry.grpc.seen(this.#call.clientId, description, shareUserOf(this.#call.caller));
-    if (filters !== null && description.group !== null && filters.size > 0)
-      this.#services.subscriptions.declared(this.#call.clientId, description.group, filters);
+    const { group } = description;
+    let recorded = null;
+    if (filters !== null && group !== null && filters.size > 0) {
+      this.#services.subscriptions.declared(this.#call.clientId, group, filters);
+      recorded = this.#services.filterReports.report(this.#call.clientId, group, 'settings');
+    }
+    this.inOrder(() => this.#respond(settings), recorded);
+  }
+
+  #respond(settings: SettingsMessage): void {
     this.#settings = settings;
     this.#sentSettings = settingsFor(this.#services, this.#call, settings);
     const first = this.#reply === null;

@@ -126,6 +126,10 @@ async function heartbeat(
       if (!isMqError(error)) throw error;
     });
   }
+  const reports = consumers.flatMap(
+    ({ group }) => services.filterReports.report(identity.clientId, group, 'heartbeat') ?? [],
+  );
+  if (reports.length > 0) await Promise.all(reports);
   // A stuck broadcasting consumer sends nothing but heartbeats.
   for (const { group, subscriptions } of consumers)
     for (const { topic } of subscriptions)

@@ -63,12 +63,14 @@ export class Puller {
     ) {
       const { nextOffset, count } = request.followerRead;
       this.#options.probe.messagesPulled += count;
-      return Promise.resolve({ records: [], nextOffset, misplaced: null, isFollowerRead: true });
+      const agreed = { records: [], nextOffset, misplaced: null, isFollowerRead: true } as const;
+      return this.#options.overlaps.afterRecording(request.group, Promise.resolve(agreed));
     }
-    return new Promise((resolve, reject) => {
+    const response = new Promise<PullResult>((resolve, reject) => {
       const deadlineMs = clock.monotonicMs() + request.pollingMs;
       this.#serve(new PullCall(request, deadlineMs, this, polls, { resolve, reject }));
     });
+    return this.#options.overlaps.afterRecording(request.group, response);
   }
 
   /** Whether the leader itself could respond with what the follower has read. */

@@ -132,7 +132,7 @@ export class Receiver implements ReceiveServer {
     } catch (error) {
       call.failed(error);
     }
-    return response;
+    return this.#options.overlaps.afterRecording(request.group, response);
   }
 
   /** Sends an empty response. That ends the attempt id, so its leases are returned first. */

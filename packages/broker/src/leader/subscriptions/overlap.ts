@@ -1,6 +1,9 @@
-import { ALL_MESSAGES, filterOfKey, type MessageFilter } from '@raftmq/protocol';
+import { createHash } from 'node:crypto';
+import { type Steps } from '@raftmq/base';
+import { ALL_MESSAGES, filterOfKey, type MessageFilter, type TopicReader } from '@raftmq/protocol';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
+import { type Tables } from '../../state/tables/tables.js';
 import { type FilterCounts } from './subscription-watch.js';
 
 /** How long a message waits for a member that selects it, before it becomes a dead letter. */
@@ -9,8 +12,10 @@ export const WAIT_MS_MAX = 30 * 60_000;
 const ENDED_KEPT_MS = 2 * WAIT_MS_MAX;
 /** The limit on filters per topic. A further filter counts as `*`, which skips nothing. */
 const FILTERS_MAX = 32;
-/** The first byte of a record. A truncated record has `*` in place of filters that did not fit. */
+/** The first byte of a record. A truncated record has a digest in place of each topic's filters. */
 const recordState = { ACTIVE: 1, AGREED: 2, TRUNCATED: 3 } as const;
+/** More than one topic takes in a truncated record. With less space left, topics may be missing. */
+const DIGEST_ENTRY_BYTES_MAX = 256;
 
 /** A filter with which members read a topic. Times are Unix milliseconds. */
 export interface Subscription {
@@ -27,6 +32,14 @@ export interface Subscription {
   /** Only another broker group knows a member with this filter. */
   isRemote?: boolean;
 }
+
+interface TopicFilter {
+  readonly topic: string;
+  readonly key: string;
+}
+
+/** A subscription as it is recorded. */
+type Entry = TopicFilter & Pick<Subscription, 'sinceMs' | 'endedAtMs' | 'isBlocking'>;
 
 /** Where a reader has stopped in a queue, because the message is for another member. */
 export interface Stop {
@@ -49,32 +62,41 @@ export class Overlap {
   readonly topics = new Map<string, Map<string, Subscription>>();
   /** By queue and reader. Not replicated. */
   readonly stops = new Map<string, Stop>();
+  /** Until this time, a topic that the previous leader could not record counts as read with `*`. */
+  #incompleteUntilMs = 0;
 
   /** Reads what {@link encode} wrote. Anything else gives an empty overlap. */
   static decode(value: Buffer | null, assumedUntilMs: number): Overlap {
     const overlap = new Overlap();
-    if (value === null || !Object.values<number>(recordState).includes(value[0]!)) return overlap;
+    if (!isRecord(value)) return overlap;
     overlap.isActive = value[0] !== recordState.AGREED;
-    const reader = new BinaryReader(value, 1, value.length, 'subscriptions');
-    while (reader.remainingBytes > 0) {
-      const [topic, filter] = [reader.text(), filterOfKey(reader.bytes().toString())];
-      const [sinceMs, endedAtMs] = [reader.varint(), reader.varint() || Infinity];
+    if (mayLackTopics(value)) overlap.#incompleteUntilMs = assumedUntilMs;
+    for (const { topic, key, sinceMs, endedAtMs, isBlocking } of entriesOf(value)) {
+      const filter = value[0] === recordState.TRUNCATED ? ALL_MESSAGES : filterOfKey(key);
       const times = {
         sinceMs,
         endedAtMs,
         assumedUntilMs: endedAtMs < Infinity ? 0 : assumedUntilMs,
       };
-      overlap
-        .#filters(topic)
-        .set(filter.key, { topic, filter, ...times, isBlocking: reader.flag() });
+      overlap.#filters(topic).set(filter.key, { topic, filter, ...times, isBlocking });
     }
     return overlap;
   }
 
-  /** The subscriptions that have members according to the record of another broker group. */
-  static liveIn(value: Buffer | null): Subscription[] {
-    if (value?.[0] === recordState.TRUNCATED) return [];
-    return Overlap.decode(value, 0).subscriptions().filter(isLive);
+  /**
+   * The filters that have members according to the record of another broker group. Those that did
+   * not fit count as `*`, unless the members here have the same ones.
+   */
+  static liveIn(value: Buffer | null, counts: FilterCounts): TopicFilter[] {
+    if (value?.[0] !== recordState.TRUNCATED) return [...entriesOf(value)].filter(isLive);
+    const digests = new Map(Array.from(entriesOf(value), ({ topic, key }) => [topic, key]));
+    return [...counts]
+      .filter(([topic, keys]) =>
+        digests.has(topic)
+          ? digests.get(topic) !== digestOf([...keys.keys()])
+          : mayLackTopics(value),
+      )
+      .map(([topic]) => ({ topic, key: ALL_MESSAGES.key }));
   }
 
   /** Whether a topic has several live filters. */
@@ -100,13 +122,16 @@ export class Overlap {
    * Adds the filters of the live members, and ends those that no member has.
    * @param remote see {@link liveIn}
    */
-  update(counts: FilterCounts, remote: readonly Subscription[], nowMs: number): void {
+  update(counts: FilterCounts, remote: readonly TopicFilter[], nowMs: number): void {
+    for (const topic of nowMs < this.#incompleteUntilMs ? counts.keys() : [])
+      if (!this.topics.has(topic))
+        this.#add(topic, ALL_MESSAGES.key, nowMs).assumedUntilMs = this.#incompleteUntilMs;
     const here = new Set(this.subscriptions().filter((one) => nowMs < one.assumedUntilMs));
     for (const [topic, keys] of counts)
       for (const key of keys.keys()) here.add(this.#add(topic, key, nowMs));
     const elsewhere = new Set<Subscription>();
-    for (const { topic, filter } of remote)
-      if (counts.has(topic)) elsewhere.add(this.#add(topic, filter.key, nowMs));
+    for (const { topic, key } of remote)
+      if (counts.has(topic)) elsewhere.add(this.#add(topic, key, nowMs));
     for (const one of this.subscriptions()) {
       one.isRemote = elsewhere.has(one) && !here.has(one);
       if (here.has(one) || one.isRemote) one.endedAtMs = Infinity;
@@ -134,19 +159,26 @@ export class Overlap {
     }
   }
 
-  /** See `docs/internals/formats/commands.md`. If the filters do not fit, each topic gets `*`. */
+  /** See `docs/internals/formats/commands.md`. */
   encode(): Buffer {
     let state: number = this.isActive ? recordState.ACTIVE : recordState.AGREED;
     // Otherwise two broker groups would keep a filter live for each other.
     let parts = this.subscriptions()
       .filter((one) => one.isRemote !== true)
-      .map(encodeSubscription);
+      // Activation sets the start, so a member that leaves and returns need not change the record.
+      .map((one) =>
+        encodeEntry({ ...one, key: one.filter.key, sinceMs: this.isActive ? one.sinceMs : 0 }),
+      );
     if (parts.reduce((sum, part) => sum + part.length, 1) > VALUE_BYTES_MAX) {
-      const all = { filter: ALL_MESSAGES, endedAtMs: Infinity, isBlocking: false };
       state = recordState.TRUNCATED;
       let freeBytes = VALUE_BYTES_MAX - 1;
       parts = [...this.topics.keys()]
-        .map((topic) => encodeSubscription({ ...this.subscriptions(topic)[0]!, ...all }))
+        .map((topic) => {
+          const all = this.subscriptions(topic);
+          const own = all.filter((one) => isLive(one) && one.isRemote !== true);
+          const key = digestOf(own.map(({ filter }) => filter.key));
+          return encodeEntry({ ...all[0]!, key, endedAtMs: Infinity, isBlocking: false });
+        })
         .filter((part) => (freeBytes -= part.length) >= 0);
     }
     return Buffer.concat([Buffer.of(state), ...parts]);
@@ -168,14 +200,51 @@ export class Overlap {
   }
 }
 
-export function isLive({ endedAtMs }: Subscription): boolean {
+export function isLive({ endedAtMs }: Pick<Subscription, 'endedAtMs'>): boolean {
   return endedAtMs === Infinity;
 }
 
-function encodeSubscription(one: Subscription): Buffer {
+/** The topics to which the members of each consumer group subscribe, at any broker group. */
+export function* recordedReaders({ metadata, groups }: Tables): Steps<TopicReader[]> {
+  const readers = new Map<string, TopicReader>();
+  for (const { key, value } of metadata.records('subscriptions')) {
+    const [, group = '', brokerGroup = ''] = key.split('/');
+    if (groups.has(group) && metadata.value(`broker/${brokerGroup}`) !== null)
+      for (const { topic } of [...entriesOf(value)].filter(isLive))
+        readers.set(`${topic}/${group}`, { topic, group });
+    yield;
+  }
+  return [...readers.values()];
+}
+
+function isRecord(value: Buffer | null): value is Buffer {
+  return value !== null && Object.values<number>(recordState).includes(value[0]!);
+}
+
+function mayLackTopics(value: Buffer): boolean {
+  return (
+    value[0] === recordState.TRUNCATED && value.length > VALUE_BYTES_MAX - DIGEST_ENTRY_BYTES_MAX
+  );
+}
+
+function digestOf(keys: string[]): string {
+  return createHash('sha256').update(JSON.stringify(keys.sort())).digest('base64').slice(0, 12);
+}
+
+function* entriesOf(value: Buffer | null): Iterable<Entry> {
+  if (!isRecord(value)) return;
+  const reader = new BinaryReader(value, 1, value.length, 'subscriptions');
+  while (reader.remainingBytes > 0) {
+    const [topic, key] = [reader.text(), reader.bytes().toString()];
+    const [sinceMs, endedAtMs] = [reader.varint(), reader.varint() || Infinity];
+    yield { topic, key, sinceMs, endedAtMs, isBlocking: reader.flag() };
+  }
+}
+
+function encodeEntry(one: Entry): Buffer {
   const writer = new BinaryWriter();
   writer.text(one.topic);
-  writer.bytes(Buffer.from(one.filter.key));
+  writer.bytes(Buffer.from(one.key));
   writer.varint(Math.floor(one.sinceMs));
   writer.varint(isLive(one) ? 0 : Math.ceil(one.endedAtMs));
   writer.flag(one.isBlocking);

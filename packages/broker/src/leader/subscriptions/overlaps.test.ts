@@ -1,4 +1,5 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
+import { MqError } from '@raftmq/base';
 import { filterOfKey, storedBody } from '@raftmq/protocol';
 import { type PullMember, type PullRequest, type ReceiveRequest } from '../../messaging.js';
 import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
@@ -449,4 +450,53 @@ test.each([
   expect(await consume(later === '*' ? 'old' : 'new')).toBe('a1');
   expect(await consume(later === '*' ? 'old' : 'new')).toBe('a2');
   expect(await letters()).toHaveLength(count);
+});
+
+describe('the record of another broker group', () => {
+  const long = `TAG b || ${'x'.repeat(70_000)}`;
+  const many = Array.from({ length: 600 }, (_, i) => [`${i}`.padEnd(127, 'x'), '*'] as const);
+
+  async function startSecond(filter: string): Promise<void> {
+    const { table } = f.service.cluster;
+    await start({ filters: [filter, filter], name: 'broker-b' });
+    await f.service.cluster.merge([...table.records('broker'), table.row(RECORD)!.record], 0);
+  }
+
+  test.each([
+    ['count as *', 'TAG a', ['a1', 2]],
+    ['defer nothing if the members agree', long, ['b1', 0]],
+  ])('has filters that do not fit, which %s', async (_, filter, expected) => {
+    await start({ filters: [long, long] });
+    await startSecond(filter);
+    await send('b1 c1 a1');
+    expect([await pull('old'), f.service.probe.messagesDeferred]).toEqual(expected);
+  });
+
+  test('has topics that do not fit, which count as read with *', async () => {
+    await start({ filters: ['*', '*'] });
+    leave('old');
+    f.service.subscriptions.declared('new', 'g', new Map(many));
+    await settle();
+    await startSecond('TAG a');
+    await send('b1 a1');
+    expect([await pull('old'), f.service.probe.messagesDeferred]).toEqual(['a1', 1]);
+  });
+
+  test('is deleted with that broker group', async () => {
+    await start();
+    await startSecond('TAG a');
+    await f.service.metadata.forgetBrokerGroup('broker-a');
+    expect(f.service.cluster.table.value(RECORD)).toBeNull();
+  });
+});
+
+test.each([consume, pull])('a poll succeeds only if its filter is recorded: %p', async (read) => {
+  await start();
+  const publish = jest.spyOn(f.service.cluster, 'publish');
+  publish.mockRejectedValue(new MqError('HA_NOT_AVAILABLE', 'no majority'));
+  join('new', 'TAG c');
+  expect(await codeOf(read('new'))).toBe('HA_NOT_AVAILABLE');
+  publish.mockRestore();
+  await read('new');
+  expect(f.service.cluster.table.value(RECORD)!.includes('TAG c')).toBe(true);
 });

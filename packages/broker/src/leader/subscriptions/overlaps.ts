@@ -41,7 +41,8 @@ export class Overlaps {
   readonly #groups = new Map<string, Overlap>();
   /** The groups whose record may be out of date. */
   readonly #unsaved = new Set<string>();
-  readonly #saving = new Set<string>();
+  /** The writes in flight. Each resolves with its error, if it fails. */
+  readonly #saving = new Map<string, Promise<MqError | void>>();
   /** The pending writes for groups whose last member has left. */
   readonly #idleTimers = new Map<string, CancelTimer>();
   readonly #unreadRetries: UnreadRetries;
@@ -78,6 +79,7 @@ export class Overlaps {
   }
 
   stop(): void {
+    this.#options.watch.forgetPulls();
     this.#groups.clear();
     this.#unsaved.clear();
     this.#unreadRetries.clear();
@@ -93,6 +95,24 @@ export class Overlaps {
     this.#groups.get(group)?.stops.clear();
     this.#unreadRetries.forget(group);
     if (this.#options.leadership.serves) this.#update(group);
+  }
+
+  /** The write of the group's record, which resolves with its error; null if none is in flight. */
+  recording(group: string): Promise<MqError | void> | null {
+    return this.#saving.get(group) ?? null;
+  }
+
+  /**
+   * Delays the response to a poll that has just started until the next leader would know its filter.
+   * @throws MqError if the record may not have been stored
+   */
+  afterRecording<T>(group: string, response: Promise<T>): Promise<T> {
+    if (!this.#unsaved.has(group)) return response;
+    this.#save(group);
+    return Promise.all([response, this.recording(group)]).then(([result, error]) => {
+      if (isMqError(error)) throw error;
+      return result;
+    });
   }
 
   /** @returns null if the call's own filter decides, because no other member selects more */
@@ -225,9 +245,10 @@ export class Overlaps {
 
   /** @param differs whether the members are known to differ, if only in their topics */
   #refresh(group: string, overlap: Overlap, differs: boolean): Overlap {
-    const remote = this.#remoteRecords(group).flatMap((value) => Overlap.liveIn(value));
+    const counts = this.#options.watch.filterCounts(group);
+    const remote = this.#remoteRecords(group).flatMap((value) => Overlap.liveIn(value, counts));
     if (differs) overlap.activate(this.#nowMs());
-    overlap.update(this.#options.watch.filterCounts(group), remote, this.#nowMs());
+    overlap.update(counts, remote, this.#nowMs());
     return overlap;
   }
 
@@ -302,9 +323,11 @@ export class Overlaps {
   #save(group: string): void {
     this.#unsaved.add(group);
     if (this.#saving.has(group) || !this.#mayWrite()) return;
-    this.#saving.add(group);
     // This may run during apply, which must not propose.
-    queueMicrotask(() => void this.#write(group));
+    this.#saving.set(
+      group,
+      Promise.resolve().then(() => this.#write(group)),
+    );
   }
 
   #mayWrite(): boolean {
@@ -313,7 +336,7 @@ export class Overlaps {
     return serves && metadata.joined && shared.formatVersion >= formatVersionOf.subscriptionRecords;
   }
 
-  async #write(group: string): Promise<void> {
+  async #write(group: string): Promise<MqError | void> {
     const { tables, cluster } = this.#options;
     const key = this.#key(group);
     try {
@@ -335,6 +358,7 @@ export class Overlaps {
       }
     } catch (error) {
       if (!isMqError(error)) throw error;
+      return error;
     } finally {
       this.#saving.delete(group);
     }

@@ -9,6 +9,7 @@ import {
   type ProbedMetric,
 } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
+import { type GroupQueue } from '../../messaging.js';
 
 /** One way in which members of a group subscribe to a topic. */
 interface SubscriptionChoice {
@@ -47,6 +48,8 @@ interface Member {
   /** A gRPC client of this replica, which the client registry expires. */
   isRegistered: boolean;
   lastSeenMs: number;
+  /** Where its gRPC pulls continue, by topic and queue ID. */
+  pulled?: Map<string, Map<number, number>>;
 }
 
 interface Group {
@@ -182,8 +185,9 @@ export class SubscriptionWatch {
     if (member === null) return;
     const isKnown = member.declared && sameTopics(member.topics, topics);
     member.declared = true;
-    member.isRegistered = source === 'settings';
+    if (source !== 'report') member.isRegistered = source === 'settings';
     if (isKnown) return;
+    member.pulled?.clear();
     for (const topic of member.topics.keys()) this.#setFilter(group, member, topic, null);
     for (const [topic, filter] of topics) {
       if (member.topics.size < TOPICS_MAX) this.#setFilter(group, member, topic, filter);
@@ -217,6 +221,29 @@ export class SubscriptionWatch {
       );
     this.#setFilter(group, member, topic, filter);
     this.#changed(group, this.#compare(group, member, [topic]));
+  }
+
+  /** Notes where a gRPC member continues, because it may never commit an offset. */
+  pulled(clientId: string, { group, topic, queueId }: GroupQueue, nextOffset: number): void {
+    const member = this.#groups.get(group)?.members.get(clientId);
+    if (member?.topics.has(topic) !== true) return;
+    member.pulled ??= new Map();
+    if (!member.pulled.has(topic)) member.pulled.set(topic, new Map());
+    member.pulled.get(topic)!.set(queueId, nextOffset);
+  }
+
+  /** What {@link pulled} has noted for the current members. */
+  *pullPositions(): Iterable<GroupQueue & { readonly offset: number }> {
+    for (const [group, { members }] of this.#groups)
+      for (const { pulled } of members.values())
+        for (const [topic, offsets] of pulled ?? NONE)
+          for (const [queueId, offset] of offsets) yield { group, topic, queueId, offset };
+  }
+
+  /** Called when leadership ends: the members continue elsewhere. */
+  forgetPulls(): void {
+    for (const { members } of this.#groups.values())
+      for (const { pulled } of members.values()) pulled?.clear();
   }
 
   /** Keeps a member that sends heartbeats, but may be too busy to poll. */

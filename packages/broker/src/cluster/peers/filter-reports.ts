@@ -1,0 +1,67 @@
+import { type Clock } from '@raftmq/base';
+import { type peerProto } from '@raftmq/rpc';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { type PeerCalls } from './peer-calls.js';
+
+interface FilterReportsOptions {
+  readonly messaging: Pick<MessagingService, 'role' | 'subscriptions'> & {
+    readonly overlaps: Pick<MessagingService['overlaps'], 'recording'>;
+  };
+  readonly peers: Pick<PeerCalls, 'ask'>;
+  readonly clock: Clock;
+  /** Whether routes name one address for all replicas. */
+  readonly isAddressShared: () => boolean;
+}
+
+/** Clients wait 3 s for the response to a heartbeat. */
+const WAIT_MS = 1_000;
+
+/**
+ * Has the leader record the filters that a member declares at any replica (ADR 0069). A failure is
+ * not an error: refused Settings hang the start of most SDKs, and a heartbeat also registers
+ * producers and the readers of a slave. The member's first poll then records its filter.
+ */
+export class FilterReports {
+  readonly #options: FilterReportsOptions;
+
+  constructor(options: FilterReportsOptions) {
+    this.#options = options;
+  }
+
+  /** @returns what the response to the declaration must wait for, or null. Never rejects. */
+  report(
+    clientId: string,
+    group: string,
+    source: 'settings' | 'heartbeat',
+  ): Promise<unknown> | null {
+    const { messaging, peers, isAddressShared } = this.#options;
+    const { role, leaderId } = messaging.role;
+    const own = messaging.subscriptions.ofMember(clientId, group);
+    if (own.size === 0) return null;
+    if (role === 'leader') return this.#recorded(group);
+    // A remoting consumer sends its heartbeat to every address in its route.
+    if (leaderId === null || (source === 'heartbeat' && !isAddressShared())) return null;
+    const filters = Array.from(own, ([topic, key]) => ({ topic, key }));
+    return peers.ask(leaderId, 'NoteFilters', { clientId, group, filters }, WAIT_MS);
+  }
+
+  /** Handles the report of a follower. */
+  async take({ clientId, group, filters }: peerProto.NoteFiltersRequest): Promise<object> {
+    const topics = new Map(filters.map(({ topic, key }) => [topic, key]));
+    this.#options.messaging.subscriptions.declared(clientId, group, topics, 'report');
+    await this.#recorded(group);
+    return {};
+  }
+
+  #recorded(group: string): Promise<void> | null {
+    const recording = this.#options.messaging.overlaps.recording(group);
+    if (recording === null) return null;
+    return new Promise((resolve) => {
+      const cancel = this.#options.clock.setTimer(WAIT_MS, resolve);
+      void recording.then(() => {
+        cancel();
+        resolve();
+      });
+    });
+  }
+}
