@@ -192,7 +192,16 @@ export class MessagingService implements Messaging, StateListener {
     const queues = new DeliveryQueues(consumeQueues, tables.lite);
     const polls = new PollRegistry(clock, settings);
     const shares = (this.shares = new QueueShares({ ...shared, polls }));
-    const cursors = (this.#cursors = new PullCursors({ ...shared, consumeQueues, polls }));
+    const { maxClients = Infinity } = options;
+    const expiryMs = settings.clientExpiryMs;
+    const subscriptions = new SubscriptionWatch({ clock, logger, maxClients, expiryMs });
+    this.subscriptions = subscriptions;
+    const cursors = (this.#cursors = new PullCursors({
+      ...shared,
+      consumeQueues,
+      polls,
+      subscriptions,
+    }));
     this.format = new GroupFormat(shared);
     this.cluster = new ClusterMetadata(shared);
     const names = new TopicsAndGroups({ ...shared, consumeQueues });
@@ -218,9 +227,6 @@ export class MessagingService implements Messaging, StateListener {
     const copies = (this.failedCopies = new FailedCopies(shared));
     const deadLetters = new DeadLetters({ ...shared, copies, consumeQueues: queues });
     const groupOffsets = new GroupOffsets({ ...shared, consumeQueues, cursors });
-    const { maxClients = Infinity } = options;
-    const expiryMs = settings.clientExpiryMs;
-    this.subscriptions = new SubscriptionWatch({ clock, logger, maxClients, expiryMs });
     const overlaps = (this.overlaps = new Overlaps({
       ...moving,
       copies,

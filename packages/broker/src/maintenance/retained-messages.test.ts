@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
 import { ALL_MESSAGES, liteAction, mirrorGroup } from '@raftmq/protocol';
+import { countRemainingData } from '../leader/reassignment/remaining-data.js';
+import { encodeBrokerGroup } from '../state/tables/config-codec.js';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { findRetained } from './retained-messages.js';
 
@@ -29,6 +31,22 @@ async function consume(group: string, topic: string, batchSize: number): Promise
   const targets = messages.map(({ handle }) => ({ messageId: '', receiptHandle: handle }));
   await fixture.service.receipts.ack(group, topic, targets);
 }
+
+test('retention and decommissioning wait for a subscriber that has no offset yet', async () => {
+  const { cluster, metadata, subscriptions, keptOffsets: cursors } = fixture.service;
+  await cluster.open('broker-a', true);
+  await cluster.put('broker/broker-a', encodeBrokerGroup([]));
+  await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  await metadata.createGroup('late');
+  subscriptions.declared('c', 'late', new Map([['T', '*']]));
+  await fixture.send('a');
+  await consume('g', 'T', 1);
+  expect(holders()).toEqual(['T@0 late']);
+  const store = { tables: fixture.state.tables, consumeQueues: fixture.consumeQueues, cursors };
+  expect(atOnce(countRemainingData(store, []))).toMatchObject([{ group: 'late', count: 1 }]);
+  subscriptions.pulled('c', { group: 'late', topic: 'T', queueId: 0 }, 1);
+  expect([holders(), atOnce(countRemainingData(store, []))]).toEqual([[], []]);
+});
 
 test('a copy by a mirror is awaited, but does not make a message consumed', async () => {
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });

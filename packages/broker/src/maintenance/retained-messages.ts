@@ -1,6 +1,7 @@
 import { type Steps } from '@raftmq/base';
 import { isMirrorGroup, TRACE_TOPIC } from '@raftmq/protocol';
 import { liteOffsets } from '../leader/lite/lite-counts.js';
+import { recordedReaders } from '../leader/subscriptions/overlap.js';
 import { type GroupQueue } from '../messaging.js';
 import { type GroupRow, type Tables, type TopicRow } from '../state/tables/tables.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
@@ -30,8 +31,9 @@ type Backlog = readonly [queueId: number, offset: number, group: string | null];
 
 /**
  * Finds the oldest unconsumed message of each topic. A message is consumed when every consumer
- * group that has read its topic has committed past it. The messages of a topic that no group reads
- * are unconsumed, except traces, and dead letters that were resent. A mirror alone is no such group.
+ * group that has read its topic, or subscribes to it, has committed past it. The messages of a topic
+ * that no group reads are unconsumed, except traces, and dead letters that were resent.
+ * A mirror alone is no such group.
  * @param queues the ConsumeQueues with their purged messages
  * @param pulling the positions of consumers that have no offsets here; see `RemoteReaders`
  */
@@ -47,6 +49,14 @@ export function* findRetained(
     yield;
   }
   const readers = yield* readersByTopic(tables);
+  for (const { topic, group } of yield* recordedReaders(tables)) {
+    yield;
+    const row = tables.groups.get(group);
+    if (row === undefined || row.deliveries.has(topic)) continue;
+    if (pulled.get(topic)?.some(([, , puller]) => puller === group) === true) continue;
+    if (!readers.has(topic)) readers.set(topic, []);
+    readers.get(topic)!.push(row);
+  }
   const unconsumed: UnconsumedTopic[] = [];
   let hasPurged = false;
   for (const [name, topic] of tables.topics) {

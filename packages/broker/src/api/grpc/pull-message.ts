@@ -124,6 +124,7 @@ async function pullHere(
   requireOrigins(services, call.caller, found.records, 'Sub');
   messaging.lostOffsets.pulled(requested, found.nextOffset, client);
   const result = await readablePull(services, found, grpcSdk.bodyReader(call));
+  services.subscriptions.pulled(call.clientId, requested, result.nextOffset);
   const status = statusOfPull(request, result, call.language);
   writer.write(encodeStatusResponse(status));
   let sizeBytes = 0;

@@ -232,8 +232,22 @@ describe('expiration', () => {
     await leader.checkpoint();
     await leader.failOver();
     await leader.clock.advance(2 * settings.liteTopicIdleMs);
+    for (const group of 'gh') await leader.subscribe('one', [], COMPLETE_ADD, null, group);
+    await leader.clock.advance(60_000);
     expect(names()).toEqual(['c']);
     expect(await finish('c', 'h')).toEqual(['c0']);
+  });
+
+  test('waits for an offline group whose offset an earlier expiry has removed', async () => {
+    await send('a0', 'b0');
+    await leader.subscribe('offline', ['b'], COMPLETE_ADD, null, 'h');
+    for (const group of 'gh') await finish('a', group);
+    await leader.clock.advance(2 * settings.liteTopicIdleMs);
+    expect(names()).toEqual(['b']);
+    await send('a1');
+    await finish('a');
+    await leader.clock.advance(2 * settings.liteTopicIdleMs);
+    expect(await finish('a', 'h')).toEqual(['a1']);
   });
 
   test('waits for unread messages, also those of a bound group that has not subscribed', async () => {

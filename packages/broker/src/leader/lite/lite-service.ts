@@ -18,7 +18,7 @@ import {
   type Logger,
   type Steps,
 } from '@raftmq/base';
-import { liteAction, type LiteStart } from '@raftmq/protocol';
+import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import {
@@ -32,6 +32,7 @@ import { type GroupRow, type Tables } from '../../state/tables/tables.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
 import { newRecord } from '../placement/placement-records.js';
+import { recordedReaders } from '../subscriptions/overlap.js';
 import { offsetBefore, type LiteOffsetSource } from './lite-offsets.js';
 import { type LiteSettings } from './settings.js';
 
@@ -308,8 +309,11 @@ export class LiteService {
     });
   }
 
-  /** The groups that have read the topic's lite topics, subscribe to any, or are bound to it. */
-  *#readers(topic: string): Steps<GroupRow[]> {
+  /**
+   * The groups that have read the topic's lite topics, subscribe to it, or are bound to it; and the
+   * names of those that have a lite subscriber here.
+   */
+  *#readers(topic: string, recorded: readonly TopicReader[]): Steps<[GroupRow[], Set<string>]> {
     const { lite, groups, metadata } = this.#options.tables;
     const subscribed = new Set<string>();
     let scanned = 0;
@@ -317,18 +321,29 @@ export class LiteService {
       subscribed.add(group);
       if (++scanned % ITEMS_PER_STEP === 0) yield;
     }
+    const declared = new Set(recorded.filter((one) => one.topic === topic).map((one) => one.group));
     const readers: GroupRow[] = [];
     for (const [name, group] of groups) {
       const isBound = toolOptionsOf(metadata, 'group', name).liteBindTopic === topic;
-      if (isBound || subscribed.has(name) || group.deliveries.readsLiteTopics(topic))
+      const isDeclared = declared.has(name) && !group.deliveries.readsQueues(topic);
+      if (isBound || isDeclared || subscribed.has(name) || group.deliveries.readsLiteTopics(topic))
         readers.push(group);
       if (++scanned % ITEMS_PER_STEP === 0) yield;
     }
-    return readers;
+    return [readers, subscribed];
   }
 
-  /** Whether a reader of the parent may need a lite topic. One without offsets may need any. */
-  #mayNeed({ config, deliveries }: GroupRow, topic: string, id: number): boolean {
+  /**
+   * Whether a reader of the parent may need a lite topic. One without offsets may need any. So may one
+   * without a subscriber: a move, an upgrade or an earlier expiry can have left it without an offset.
+   */
+  #mayNeed(
+    { config, deliveries }: GroupRow,
+    topic: string,
+    id: number,
+    subscribed: ReadonlySet<string>,
+  ): boolean {
+    if (!subscribed.has(config.name)) return true;
     if (!this.#recordsReaders || config.liteWildcard === true) return true;
     return deliveries.hasOffset(topic, id) || !deliveries.readsLiteTopics(topic);
   }
@@ -337,9 +352,9 @@ export class LiteService {
    * The idle lite topics that may expire. Expiry makes the stored messages unreachable, so it waits
    * until each of its readers has finished them, or retention has deleted them.
    */
-  *#expirable(topic: string, beforeMs: number): Steps<number[]> {
+  *#expirable(topic: string, beforeMs: number, recorded: readonly TopicReader[]): Steps<number[]> {
     const { tables, queues } = this.#options;
-    const readers = yield* this.#readers(topic);
+    const [readers, subscribed] = yield* this.#readers(topic, recorded);
     // A wildcard group keeps one lite topic, whose offset records that it reads the parent.
     const unrecorded = new Set(readers.filter(({ config }) => config.liteWildcard === true));
     const ids: number[] = [];
@@ -347,7 +362,7 @@ export class LiteService {
     for (const { id, queueId, lastMs, endOffset } of tables.lite.topicsOf(topic)) {
       if (++scanned % ITEMS_PER_STEP === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
-      const own = readers.filter((group) => this.#mayNeed(group, topic, id));
+      const own = readers.filter((group) => this.#mayNeed(group, topic, id, subscribed));
       let isUnread = own.length === 0;
       let isRecord = false;
       for (const group of own) {
@@ -363,9 +378,11 @@ export class LiteService {
 
   *#expireTopics(): Steps<void> {
     const { tables, proposer, logger, clock } = this.#options;
+    let recorded: TopicReader[] | undefined;
     for (const topic of tables.lite.parents()) {
+      recorded ??= yield* recordedReaders(tables);
       const beforeMs = clock.wallMs() - this.idleMs(topic);
-      const ids = yield* this.#expirable(topic, beforeMs);
+      const ids = yield* this.#expirable(topic, beforeMs, recorded);
       if (ids.length === 0) continue;
       proposer.command({ kind: 'lite-expire', topic, ids, beforeMs }).catch((error: unknown) => {
         logger.debug({ error: errorText(error) }, 'failed to expire idle lite topics; will retry');

@@ -21,6 +21,11 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type RecordsProposer } from '../common/proposals.js';
 
 export interface PullCursorsOptions {
+  /** See `SubscriptionWatch`. */
+  readonly subscriptions: {
+    filterCounts(group: string): ReadonlyMap<string, unknown>;
+    pullPositions(): Iterable<GroupQueue & { readonly offset: number }>;
+  };
   readonly tables: Tables;
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset'>;
   readonly proposer: RecordsProposer;
@@ -147,17 +152,23 @@ export class PullCursors {
     return entry;
   }
 
-  /** For each group and queue, the lowest next offset of the running consumers that commit none. */
+  /** The next offsets of the running consumers that commit none. */
   *uncommitted(): Iterable<GroupQueue & { readonly offset: number }> {
-    const { tables, clock } = this.#options;
+    const { tables, clock, subscriptions } = this.#options;
+    for (const one of subscriptions.pullPositions())
+      if (tables.groups.get(one.group)?.deliveries.has(one.topic) === false) yield one;
     const sinceMs = clock.monotonicMs() - IDLE_MS;
     for (const entry of this.#entries.values()) {
       const { group, topic } = entry;
+      const isSubscribed = subscriptions.filterCounts(group).has(topic);
       const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
       for (const [queueId, cursors] of entry.queues) {
         let offset = Infinity;
         for (const { isBroadcasting, isPush, pulledAtMs, nextOffset } of cursors.values())
-          if ((isBroadcasting || (isPush && !hasOffsets)) && pulledAtMs >= sinceMs)
+          if (
+            (isBroadcasting || ((isPush || isSubscribed) && !hasOffsets)) &&
+            pulledAtMs >= sinceMs
+          )
             offset = Math.min(offset, nextOffset);
         if (offset < Infinity) yield { group, topic, queueId, offset };
       }

@@ -10,6 +10,7 @@ import {
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { type PullCursors } from '../offsets/pull-cursors.js';
+import { recordedReaders } from '../subscriptions/overlap.js';
 
 interface Store {
   readonly tables: Tables;
@@ -38,7 +39,8 @@ export function* countRemainingData(
     { kind: 'transactions', topic: '', group: '', count: halves.pendingCount + halves.parkedCount },
   ];
   const readers = new Map<string, Set<string>>();
-  for (const { topic, group } of [...remoteReaders, ...(yield* readersOf(tables))])
+  const subscribers = yield* subscribersOf(store);
+  for (const { topic, group } of [...remoteReaders, ...subscribers, ...(yield* readersOf(tables))])
     readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(group));
   yield* addLiteTopics(store, readers, remains);
   for (const isDead of [false, true]) {
@@ -61,6 +63,18 @@ export function* countRemainingData(
   const unpulled = yield* countUnpulled(store);
   for (const { topic, group } of counted) unpulled.delete(`${topic}/${group}`);
   return [...counted, ...unpulled.values()];
+}
+
+/** The groups with a recorded subscription, except those that {@link countUnpulled} counts. */
+function* subscribersOf({ tables, cursors }: Store): Steps<TopicReader[]> {
+  const pulling = new Set<string>();
+  for (const { topic, group } of cursors.uncommitted()) {
+    pulling.add(`${topic}/${group}`);
+    yield;
+  }
+  return (yield* recordedReaders(tables)).filter(
+    ({ topic, group }) => !pulling.has(`${topic}/${group}`),
+  );
 }
 
 /** The backlog of running consumers that commit no offsets, by `topic/group`. */
