@@ -232,6 +232,8 @@ export interface LogVerificationStore {
   readonly logUnverified: boolean;
   /** With an unverified log: the last entry that can be missing, if that is known (R40). */
   readonly lastLostEntry?: EntryId | null;
+  /** The log has no other copy, and is unverified only because its last write looked torn. */
+  readonly isOnlyTorn?: boolean;
   /**
    * Records that a leader caught this replica up, or that it was elected. Resolves when durable.
    * Callers need not wait: losing this write only repeats the recovery.

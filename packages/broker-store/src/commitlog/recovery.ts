@@ -355,6 +355,7 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   const end = segment.offsetOf(segment.end);
   const lost = lostTail(segment.end, fileEnd, durableEnd, marks);
   if (lost !== 'nothing' && hasPeers) await peers.tailLost(lost);
+  if (lost !== 'nothing' && !hasPeers) await peers?.lastWriteLost?.();
   if (lost !== 'nothing' || segment.end < fileEnd) {
     const cutBytes = fileEnd - segment.end;
     logger.warn(

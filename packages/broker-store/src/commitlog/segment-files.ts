@@ -34,6 +34,8 @@ export interface PeerRecovery {
    * @param last the last entry that it can have lost; null if that is unknown
    */
   readonly tailLost: (last: EntryId | null) => Promise<void>;
+  /** Takes the place of `tailLost` if the log has no other copy. */
+  readonly lastWriteLost?: () => Promise<void>;
 }
 
 export interface RecoveryOptions {

@@ -181,6 +181,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       mayAwaitOperator:
         mustExist && (settings.forgetPeers || !(settings.join || isPairRole(settings.brokerRole))),
       tailLost: (last) => manifest.markLogUnverified(last),
+      lastWriteLost: async () => {
+        if (mustExist && !settings.forgetPeers) await manifest.markLastWriteLost();
+      },
     },
     onDamage: faults.logChanged,
     onLoss: faults.lossAccepted,

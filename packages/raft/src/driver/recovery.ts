@@ -78,6 +78,8 @@ export class Recovery {
   }
 
   #electedByAll(core: RaftCore): void {
+    // A torn write is normal after a crash, and its truncation has been logged.
+    if (this.#options.logVerification?.isOnlyTorn === true && core.voters.length === 1) return;
     this.#options.probe.electionsByAll++;
     this.#options.onPossibleLoss?.();
     this.#options.logger.error(

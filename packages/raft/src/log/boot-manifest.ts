@@ -82,6 +82,7 @@ export class BootManifest implements LogVerificationStore {
   #lastRun: LastRun = 'none';
   #unsynced = false;
   #logUnverified = false;
+  #isOnlyTorn = false;
   #lastLostEntry: EntryId | null = null;
   #lagMs = 0;
   #isFlushed = false;
@@ -130,8 +131,24 @@ export class BootManifest implements LogVerificationStore {
   async markLogUnverified(last: EntryId | null): Promise<void> {
     this.#lastLostEntry = this.#logUnverified ? null : last;
     this.#logUnverified = true;
+    this.#isOnlyTorn = false;
     await this.#save(false);
     this.#report();
+  }
+
+  /** Not saved, like {@link lastLostEntry}. */
+  get isOnlyTorn(): boolean {
+    return this.#isOnlyTorn;
+  }
+
+  /**
+   * Records that a log without another copy is about to lose its last write. Clients may have seen
+   * it, so the next election must record a divergence (ADR 0067). Resolves when that is durable.
+   */
+  async markLastWriteLost(): Promise<void> {
+    if (this.#logUnverified) return;
+    this.#logUnverified = this.#isOnlyTorn = true;
+    await this.#save(false);
   }
 
   markLogVerified(): Promise<void> {
