@@ -131,6 +131,7 @@ export class ClientManagedOffsets {
     }
     cursor.pulledAtMs = clock.monotonicMs();
     cursor.isPush = client.isPush;
+    if (cursor.isBroadcasting) cursors.broadcasts(entry);
     const limit = this.#checkHistory(entry, request, assumed, cursor);
     if (limit !== null) return leadBack(request, client, limit);
     if (cursor.phase === 'stale') {

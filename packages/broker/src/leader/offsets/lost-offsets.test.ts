@@ -81,6 +81,16 @@ test('a broadcasting consumer returns once, to the first divergence that it has 
   expect(await pull(other, 6)).toBe('w');
 });
 
+test('after a restart, the backlog of a broadcasting group is needed for two minutes', async () => {
+  await a.send('a', 'b');
+  await a.service.keptOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
+  await a.send('c');
+  a = await a.successor();
+  expect([...a.service.keptOffsets.uncommitted()]).toEqual([{ ...QUEUE, group: 'new', offset: 0 }]);
+  a.clock.nowMs += 120_000;
+  expect([...a.service.keptOffsets.uncommitted()]).toEqual([]);
+});
+
 test('a group without an offset that starts at the end returns only to the divergence', async () => {
   await diverge();
   expect(await a.service.keptOffsets.start(QUEUE, PUSH)).toBeNull();

@@ -44,6 +44,8 @@ const CURSORS_MAX = 200_000;
 const IDLE_MS = 10 * 60_000;
 /** How long a consumer may be absent and still be corrected when it returns. */
 export const ABSENT_MS = 24 * 3_600_000;
+/** How long a new leader waits for broadcasting consumers, which refresh routes every 30 s. */
+const RETURN_MS = 120_000;
 const SWEEP_INTERVAL_MS = 60_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
@@ -105,8 +107,10 @@ export class TopicCursors {
   readonly verified = new Map<string, Map<number, number>>();
   /** The topic was deleted while the group read it, so the group reads all of its successor. */
   startsAtFirst = false;
-  /** The wall-clock time of the last reset, purge, deletion or divergence. */
+  /** The wall-clock time of the last reset, purge, deletion, divergence or first broadcast. */
   changedAtMs = -Infinity;
+  /** Until this monotonic time, consumers of the previous leader may return with any offset. */
+  awaitedUntilMs = -Infinity;
   /** Resolves when the reset in flight has been applied or has failed. */
   resetting: Promise<unknown> | null = null;
   saving: 'no' | 'yes' | 'again' = 'no';
@@ -162,6 +166,11 @@ export class PullCursors {
       const { group, topic } = entry;
       const isSubscribed = subscriptions.filterCounts(group).has(topic);
       const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
+      if (!hasOffsets && clock.monotonicMs() < entry.awaitedUntilMs) {
+        for (const queueId of tables.topics.get(topic)?.queues.keys() ?? [])
+          yield { group, topic, queueId, offset: 0 };
+        continue;
+      }
       for (const [queueId, cursors] of entry.queues) {
         let offset = Infinity;
         for (const { isBroadcasting, isPush, pulledAtMs, nextOffset } of cursors.values())
@@ -257,6 +266,11 @@ export class PullCursors {
   changed(entry: TopicCursors): void {
     entry.changedAtMs = this.#options.clock.wallMs();
     this.save(entry);
+  }
+
+  /** Ensures that the entry has a record, so that the next leader waits for its consumers. */
+  broadcasts(entry: TopicCursors): void {
+    if (entry.changedAtMs === -Infinity) this.changed(entry);
   }
 
   /** Records that a consumer's offset is valid after the divergence at `atMs`; see `LostOffsets`. */
@@ -377,6 +391,7 @@ export class PullCursors {
     const { tables, clock } = this.#options;
     const hasVerified = reader.byte() === VERIFIED_VERSION;
     entry.changedAtMs = reader.varint();
+    entry.awaitedUntilMs = clock.monotonicMs() + RETURN_MS;
     const isSameTopic = reader.varint() === tables.topics.get(entry.topic)?.epoch;
     entry.startsAtFirst = reader.flag();
     for (let left = reader.count(2); left > 0; left--)
@@ -408,14 +423,17 @@ export class PullCursors {
     for (const entry of this.#entries.values()) {
       const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;
       const countBefore = this.#count;
+      let isBroadcast = false;
       for (const [cursor, queueId, name] of entry.all()) {
+        isBroadcast ||= cursor.isBroadcasting && nowMs < cursor.pulledAtMs + IDLE_MS;
         const isKept = cursor.isBroadcasting || (isRecent && cursor.phase === 'stale');
         if (nowMs < cursor.seenAtMs + (isKept ? ABSENT_MS : IDLE_MS)) this.#count++;
         else entry.queues.get(queueId)!.delete(name);
       }
-      if (isRecent) continue;
+      if (isRecent || nowMs < entry.awaitedUntilMs) continue;
       if (this.#count === countBefore) this.#drop(entry);
       else if (entry.changedAtMs !== -Infinity) this.#expire(entry);
+      if (isBroadcast) this.broadcasts(entry);
     }
   }
 
