@@ -143,6 +143,8 @@ export interface FollowerRead {
 }
 
 export interface PullResult {
+  /** The consumer's offset is no longer valid, and it must continue at `nextOffset`. */
+  readonly isMoved?: boolean;
   /**
    * Stored records by ascending offset; empty on timeout. Views, valid until the response is
    * encoded.
@@ -331,7 +333,7 @@ export interface Messaging {
   readonly transactions: TransactionMessaging;
   readonly consumers: ConsumerMessaging;
   readonly receipts: ReceiptMessaging;
-  readonly lostOffsets: LostOffsetChecks;
+  readonly keptOffsets: GrpcPulls;
   readonly failedCopies: { originOf(record: Buffer, group: string): { readonly topic: string } };
 }
 
@@ -346,15 +348,13 @@ export interface OffsetHolder {
 }
 
 /**
- * Recognizes the offsets that clients may have from before a promotion or a restore. The checks
- * throw MqError TOPIC_NOT_FOUND, or FORBIDDEN for a queue that does not exist.
+ * Checks the offsets of gRPC clients, which may predate a reset, the recreation of a topic or a
+ * divergence. Throws MqError TOPIC_NOT_FOUND, or FORBIDDEN for a queue that does not exist.
  */
-export interface LostOffsetChecks {
-  /** @returns the lower offset at which the client must continue, or null if it may pull */
-  admitPull(queue: GroupQueue, offset: number, client: OffsetHolder): number | null;
-  admitsCommit(queue: GroupQueue, offset: number, client: OffsetHolder): boolean;
-  /** Records the next offset of an admitted pull. */
-  pulled(queue: GroupQueue, offset: number, client: OffsetHolder): void;
+export interface GrpcPulls {
+  /** Like `ConsumerMessaging.pull`, but moves a client that has such an offset. */
+  pullAs(request: PullRequest, clientId: string): Promise<PullResult>;
+  admitsCommit(queue: GroupQueue, offset: number, clientId: string): boolean;
 }
 
 /** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */

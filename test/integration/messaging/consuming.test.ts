@@ -224,7 +224,7 @@ describe('reset', () => {
       target,
     });
     await sendAll('pulled-again', 10, 1);
-    await take(22);
+    await take(21);
     expect([...new Set(seen)]).toHaveLength(11);
     await consumer.close();
   });

@@ -1,6 +1,6 @@
 /* What clients keep from the log entries that a promotion, a restore or `forgetPeers` loses. */
 
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { TopicCopy } from '@raftmq/cli';
@@ -70,7 +70,24 @@ const trustCopy: Loss = async (cluster) => {
   return cluster.leader();
 };
 
+const damageLastWrite: Loss = async (cluster, work) => {
+  const node = cluster.node();
+  await work(node);
+  await node.kill();
+  const path = join(node.dataDir, 'commitlog', '0'.repeat(20));
+  const bytes = readFileSync(path);
+  bytes.write('LOST', bytes.lastIndexOf('lost'));
+  writeFileSync(path, bytes);
+  // A checkpoint may have covered the write, which would prove that it was not torn.
+  rmSync(join(node.dataDir, 'state'), { recursive: true });
+  await node.start();
+  await node.ready();
+  expect(await cluster.metricSum(/^raftmq_raft_elections_by_all_total/)).toBe(0);
+  return node;
+};
+
 test.each([
+  ['a damaged last write', { processes: true }, damageLastWrite],
   ['a promotion', { pair: 'ASYNC_MASTER' }, promote],
   ['a restore', {}, restore],
   ['forgetPeers', { replicas: 3 }, forgetPeers],
@@ -110,6 +127,42 @@ test.each([
     await late.ok('GET_MAX_OFFSET', { topic: TOPIC, queueId: 0 });
     const atEnd = await late.call('PULL_MESSAGE', { ...pullFields(TOPIC), queueOffset: 3 });
     expect(atEnd.fields['nextBeginOffset']).toBe('1');
+  },
+);
+
+test.each(['reset', 'recreation'])(
+  'a gRPC pull or commit skips nothing after a %s',
+  async (change) => {
+    const cluster = await startCluster();
+    await cluster.createTopic(TOPIC);
+    const consumer = await cluster.pullConsumer({ group: 'audit' });
+    const [queue] = await consumer.queues(TOPIC);
+    const poll = async () => (await consumer.poll(30_000)).map(({ body }) => body.toString());
+    await send(cluster.node(), 'x');
+    consumer.assign([queue!]);
+    consumer.seek(queue!, 0);
+    expect(await poll()).toEqual(['x']);
+    consumer.assign([]);
+    if (change === 'reset') {
+      const target = { kind: 'beginning' } as const;
+      await cluster.admin.consumerGroups.resetOffsets({
+        consumerGroup: 'audit',
+        topic: TOPIC,
+        target,
+      });
+    } else {
+      await cluster.admin.topics.delete(TOPIC);
+      await cluster.createTopic(TOPIC);
+      await send(cluster.node(), 'x');
+    }
+    await send(cluster.node(), 'y');
+    consumer.assign([queue!]);
+    consumer.seek(queue!, 1);
+    await expect(consumer.commit()).rejects.toMatchObject({ code: 'ILLEGAL_OFFSET' });
+    consumer.seek(queue!, 1);
+    expect(await poll()).toEqual(['x', 'y']);
+    await consumer.commit();
+    expect(await consumer.committed(queue!)).toBe(2);
   },
 );
 

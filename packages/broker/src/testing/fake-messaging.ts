@@ -211,14 +211,13 @@ export class FakeMessaging
     return 77;
   }
 
-  readonly lostOffsets = {
-    admitPull: (): null => null,
+  readonly keptOffsets = {
+    pullAs: (request: PullRequest) => this.consumers.pull(request),
     admitsCommit: (): boolean => true,
-    pulled: (): void => undefined,
+    // No remoting consumer pulls here.
+    addBroadcasting: (): void => undefined,
+    unannounced: (): never[] => [],
   };
-
-  /** No remoting consumer pulls here. */
-  readonly keptOffsets = { addBroadcasting: (): void => undefined, unannounced: (): never[] => [] };
   readonly shares = { setRemoting: (): void => undefined };
 
   async resetOffset(

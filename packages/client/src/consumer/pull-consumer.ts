@@ -181,7 +181,11 @@ export class PullConsumer {
    */
   async poll(timeoutMs: number, messagesMax = 1_024): Promise<readonly MessageView[]> {
     this.#core.checkRunning();
-    if (this.#autoCommit) await this.commit();
+    if (this.#autoCommit)
+      await this.commit().catch((error: unknown) => {
+        // After this refusal, the consumer has already returned to a valid offset.
+        if (!isMqError(error) || decodeReason(error).reason !== 'lost-offset') throw error;
+      });
     const endsAtMs = performance.now() + timeoutMs;
     for (;;) {
       const failed = [...this.#assigned.values()].find(({ failure }) => failure !== null);
@@ -208,7 +212,7 @@ export class PullConsumer {
    * group's offset was reset to an earlier one, the consumer seeks there instead of committing.
    * @param queues default: all assigned queues
    * @throws MqError of the first queue that failed, after all queues were attempted;
-   * `ILLEGAL_OFFSET` if the position may count messages that a promotion or a restore has lost, in
+   * `ILLEGAL_OFFSET` if the position predates a reset, a recreation, a promotion or a restore, in
    * which case the consumer returns to the group's offset
    */
   async commit(queues: readonly PullQueue[] = this.assignment): Promise<void> {

@@ -32,8 +32,7 @@ export function updateOffset(services: ApiServices): RawMethod {
       requireTopic(services, topic);
       if (services.quotas.isActive) await services.quotas.admitGroupOnDemand(call.caller, group);
       const queue = { group, topic, queueId };
-      const client = { clientId: call.clientId, connectionId: call.clientId };
-      if (!services.messaging.lostOffsets.admitsCommit(queue, offset, client))
+      if (!services.messaging.keptOffsets.admitsCommit(queue, offset, call.clientId))
         throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
       const committed = await services.messaging.consumers.updateOffset(queue, offset);
       if (committed === offset) return encodeStatusResponse(OK_STATUS);

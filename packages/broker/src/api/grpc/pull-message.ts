@@ -107,22 +107,20 @@ async function pullHere(
     filter: checked.filter,
     signal: call.context.signal,
   };
-  const client = { clientId: call.clientId, connectionId: call.clientId };
-  const limit = messaging.lostOffsets.admitPull(requested, request.offset, client);
-  if (limit !== null) {
+  const found = await messaging.keptOffsets.pullAs(
+    quotas.isActive ? await quotas.admitPoll(call.caller, requested, requested.signal) : requested,
+    call.clientId,
+  );
+  if (found.isMoved === true) {
     const refusal = statusOf(
-      lostOffset(requested, request.offset, `continue at ${limit}`),
+      lostOffset(requested, request.offset, `continue at ${found.nextOffset}`),
       call.language,
     );
     writer.write(encodeStatusResponse(refusal));
-    writer.write(encodePullNextOffset(limit));
+    writer.write(encodePullNextOffset(found.nextOffset));
     return refusal.code;
   }
-  const found = await messaging.consumers.pull(
-    quotas.isActive ? await quotas.admitPoll(call.caller, requested, requested.signal) : requested,
-  );
   requireOrigins(services, call.caller, found.records, 'Sub');
-  messaging.lostOffsets.pulled(requested, found.nextOffset, client);
   const result = await readablePull(services, found, grpcSdk.bodyReader(call));
   services.subscriptions.pulled(call.clientId, requested, result.nextOffset);
   const status = statusOfPull(request, result, call.language);

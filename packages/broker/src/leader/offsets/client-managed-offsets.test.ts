@@ -159,6 +159,10 @@ test('the record of stale consumers expires after a day', async () => {
   expect(record()).not.toBeNull();
   await a.clock.advance(24 * 3_600_000);
   await failOver();
+  // A new leader first waits for broadcasting consumers.
+  await a.clock.advance(120_000);
+  await a.service.keptOffsets.commit(QUEUE, 0);
+  await a.send('next');
   expect(record()).toBeNull();
 });
 

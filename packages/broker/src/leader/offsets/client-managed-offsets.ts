@@ -63,7 +63,7 @@ const PROMOTION_MS = 300_000;
 
 /**
  * Pulls, commits and start positions of consumers that track their own offsets, as remoting
- * consumers do.
+ * consumers and gRPC pull consumers do.
  *
  * Invariant: after an offset reset, a purge or the deletion of its topic, such a consumer gets no
  * message and commits nothing until it has pulled from its new position. See ADR 0031.
@@ -209,6 +209,27 @@ export class ClientManagedOffsets {
     )
       await groupOffsets.goBack(queue, offset);
     return true;
+  }
+
+  /** See `GrpcPulls`. */
+  pullAs(request: PullRequest, clientId: string): Promise<PullResult> {
+    return this.pull(request, grpcClient(clientId), null);
+  }
+
+  /** See `GrpcPulls`. */
+  admitsCommit(queue: GroupQueue, offset: number, clientId: string): boolean {
+    const { cursors, groupOffsets, lostOffsets, probe } = this.#options;
+    const client = grpcClient(clientId);
+    if (!lostOffsets.admitsCommit(queue, offset, client)) return false;
+    const entry = cursors.find(queue.group, queue.topic);
+    const cursor = entry && this.#find(entry, queue.queueId, client);
+    if (cursor === undefined) return true;
+    const hasNoEffect = offset <= (groupOffsets.committed(queue) ?? 0);
+    const isValid = !isStale(cursor) && accepts(cursor, offset);
+    if (isValid && offset > cursor.fromOffset) cursor.phase = 'current';
+    if (entry!.resetting === null && (isValid || hasNoEffect)) return true;
+    probe.staleCommits++;
+    return false;
   }
 
   /**
@@ -387,7 +408,12 @@ export class ClientManagedOffsets {
     cursor.notifiedAtMs = clock.monotonicMs();
     cursor.nextOffset = request.offset;
     probe.stalePulls++;
-    return { records: [], nextOffset: this.#target(entry, request, cursor), misplaced };
+    return {
+      records: [],
+      nextOffset: this.#target(entry, request, cursor),
+      misplaced,
+      isMoved: true,
+    };
   }
 
   /** The new position of a stale cursor. */
@@ -548,7 +574,11 @@ export class ClientManagedOffsets {
 function leadBack(queue: GroupQueue, { isPush, model }: PullClient, offset: number): PullResult {
   if (isPush && model === '') throw unknownClient(queue);
   // PULL_OFFSET_MOVED would make a push consumer drop the earlier messages in its cache.
-  return { records: [], nextOffset: offset, misplaced: isPush ? null : 'behind' };
+  return { records: [], nextOffset: offset, misplaced: isPush ? null : 'behind', isMoved: true };
+}
+
+function grpcClient(clientId: string): PullClient {
+  return { clientId, connectionId: '', model: '', isPush: false, commitsPeriodically: false };
 }
 
 function unknownClient({ group, topic }: GroupQueue): MqError {

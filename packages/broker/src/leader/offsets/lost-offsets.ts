@@ -1,6 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
 import { encodeReason } from '@raftmq/protocol';
-import { type GroupQueue, type LostOffsetChecks, type OffsetHolder } from '../../messaging.js';
+import { type GroupQueue, type OffsetHolder } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type MessagingProbe } from '../common/probe.js';
@@ -25,7 +25,7 @@ const OFFSETS_MAX = 200_000;
  * Invariant: for `ABSENT_MS` after a divergence, a client pulls and commits beyond it only if it
  * got there in the present history. A wrong guess repeats messages and skips none. See ADR 0067.
  */
-export class LostOffsets implements LostOffsetChecks {
+export class LostOffsets {
   readonly #options: LostOffsetsOptions;
   /** The highest offset that the pulls of a client have reached at this leader. */
   readonly #pulled = new Map<string, number>();
@@ -46,6 +46,7 @@ export class LostOffsets implements LostOffsetChecks {
     return position >= (this.#options.tables.divergences.list[0]?.position ?? Infinity);
   }
 
+  /** @returns the lower offset at which the client must continue, or null if it may pull */
   admitPull(queue: GroupQueue, offset: number, client: OffsetHolder): number | null {
     if (!this.isActive) return null;
     const maySeek = client.isPush !== true && this.hasPulled(queue, client);
@@ -68,6 +69,7 @@ export class LostOffsets implements LostOffsetChecks {
     return this.#reached(queue, client) !== undefined;
   }
 
+  /** Records the next offset of an admitted pull. */
   pulled(queue: GroupQueue, offset: number, client: OffsetHolder): void {
     if (!this.isActive) return;
     const { tables, cursors, consumeQueues } = this.#options;
@@ -136,7 +138,7 @@ function keyOf({ group, topic, queueId }: GroupQueue, name: string): string {
   return `${topic}/${group}/${queueId}/${name}`;
 }
 
-/** The error for a gRPC pull or commit that {@link LostOffsets} has not admitted. */
+/** The error for a gRPC pull or commit whose offset is no longer valid. */
 export function lostOffset(
   { topic, queueId }: GroupQueue,
   offset: number,
@@ -146,7 +148,7 @@ export function lostOffset(
     'ILLEGAL_OFFSET',
     encodeReason(
       'lost-offset',
-      `offset ${offset} of queue ${queueId} of topic ${topic} may count messages that a promotion, a restore or a failure has lost, and would skip new ones; ${advice}`,
+      `offset ${offset} of queue ${queueId} of topic ${topic} may predate an offset reset, a recreation of the topic, a promotion, a restore or a failure, and could skip messages; ${advice}`,
     ),
   );
 }
