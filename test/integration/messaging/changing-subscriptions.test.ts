@@ -124,16 +124,14 @@ test('a POP member leaves a new tag to a gRPC member', async () => {
 test('a filter counts when a follower has responded to the Settings, before the first poll', async () => {
   await cluster.createTopic('settings');
   const old = await grpcMember('settings', 'a', await cluster.leader());
-  const { grpc } = await cluster.follower();
-  const subscriptions = { settings: 'b' };
-  const next = await cluster.simpleConsumer({
-    endpoints: grpc,
-    group: 'settings',
-    awaitMs: 50,
-    subscriptions,
-  });
+  const subscriptions = [{ topic: { name: 'settings' }, expression: { type: 1, expression: 'b' } }];
+  const settings = { clientType: 3, subscription: { group: { name: 'settings' }, subscriptions } };
+  const follower = await cluster.follower();
+  await cluster.grpc(follower).open('Telemetry', { settings }).first;
   await send(cluster.node(), 'settings', 'b1', 'a1');
-  expect([await consume(old, 1), await consume(next, 1)]).toEqual([['a1'], ['b1']]);
+  expect(await consume(old, 1)).toEqual(['a1']);
+  const options = { group: 'settings', awaitMs: 50, subscriptions: { settings: 'b' } };
+  expect(await consume(await cluster.simpleConsumer(options), 1)).toEqual(['b1']);
 });
 
 test('a new tag reaches its gRPC member across a failover', async () => {
@@ -171,10 +169,10 @@ test('a Java member that pulls before its heartbeat is served only with the filt
     return client.call('PULL_MESSAGE', { ...pullFields(name), sysFlag: 0 });
   };
   expect(bodiesOf(await pull('a || b'))).toEqual(['a1', 'b1']);
-  // This client would discard a1, and commit past it.
-  expect((await pull('b')).remark).toContain('retry after the next heartbeat');
   const unknown = cluster.remoting(await cluster.follower());
   unknown.respond = () => ({ code: responseCode.SYSTEM_ERROR });
   const response = await unknown.call('PULL_MESSAGE', { ...pullFields(name), sysFlag: 0 });
   expect(response.remark).toContain('retry after the next heartbeat');
+  // This client would discard a1, and commit past it.
+  expect((await pull('b')).remark).toContain('retry after the next heartbeat');
 });
