@@ -22,11 +22,13 @@ const TIERS = {
   compat: { projects: ['compat'], minutes: 15, maySkip: true },
   // On two cores, a third worker makes the official clients time out. The simulations have no
   // real-time limits, so they run beside the other tests, at a low CPU priority.
-  ci: { projects: ['unit', 'smoke', 'integration', 'slow', 'compat'], minutes: 45 },
+  ci: { projects: ['unit', 'smoke', 'integration', 'compat'], minutes: 40 },
   // Its soak tests and benchmarks each need the whole machine.
   nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
   coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
 };
+/** These tests mostly wait for elections and timers, so two workers would leave the cores idle. */
+const CI_SLOW = { projects: ['slow'], workers: 3 };
 const CI_BACKGROUND = {
   projects: ['sim'],
   inBackground: true,
@@ -105,6 +107,7 @@ for (const name of tiers) {
   console.error(`Running the ${name} tier ...`);
   add(await runTier(name, TIERS[name], jestArgs));
 }
+if (tiers.includes('ci')) add(await runTier('ci-slow', CI_SLOW, jestArgs));
 await Promise.all(background);
 const { passed, failed, skipped } = totals;
 if (passed + failed === 0) console.error('No test ran.');
