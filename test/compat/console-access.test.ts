@@ -41,13 +41,14 @@ describeWith('chromium')('the console on a secured cluster', () => {
     return page;
   }
 
-  /** Checks both themes. The second differs only in its colors. */
-  async function violations(tab: ConsoleTab): Promise<string[]> {
+  /** Checks both themes in English. Colors do not depend on the language. */
+  async function violations(tab: ConsoleTab, language: 'en' | 'zh'): Promise<string[]> {
+    if (language === 'zh') return tab.accessibilityViolations('without colors');
     const found: string[] = [];
     for (const colorScheme of ['dark', 'light'] as const) {
       await tab.page.emulateMedia({ colorScheme });
       await tab.page.locator(`html[data-mantine-color-scheme=${colorScheme}]`).waitFor();
-      const rules = colorScheme === 'dark' ? ['color-contrast', 'link-in-text-block'] : undefined;
+      const rules = colorScheme === 'dark' ? 'colors' : 'all';
       found.push(
         ...(await tab.accessibilityViolations(rules)).map((one) => `${colorScheme} ${one}`),
       );
@@ -100,15 +101,15 @@ describeWith('chromium')('the console on a secured cluster', () => {
   });
 
   test.each(['en', 'zh'] as const)(
-    'every view fits into 1280 px, and passes axe-core in both themes: %s',
+    'every view fits into 1280 px, and passes axe-core: %s',
     async (language) => {
       const tab = await ConsoleTab.create(app.browser, app.url, { language, widthPx: 1280 });
       await tab.open('/');
-      const found = await violations(tab);
+      const found = await violations(tab, language);
       const page = await logIn('admin', '/', tab);
       let actions = 0;
       for await (const view of everyView(tab)) {
-        found.push(...(await violations(tab)).map((one) => `${view} ${one}`));
+        found.push(...(await violations(tab, language)).map((one) => `${view} ${one}`));
         const excessPx = await page.evaluate<number>(EXCESS_WIDTH_PX);
         if (excessPx > 0) found.push(`${view} scrolls sideways by ${excessPx} px`);
         actions += await page.locator(ACTIONS).count();

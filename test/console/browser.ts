@@ -6,6 +6,15 @@ import { runTool } from '../tools.js';
 /** Only ends a wait that hangs. */
 const TIMEOUT_MS = 60_000;
 
+const COLOR_RULES = ['color-contrast', 'link-in-text-block'];
+const AXE_RULES = {
+  all: {},
+  colors: { runOnly: COLOR_RULES },
+  'without colors': {
+    rules: Object.fromEntries(COLOR_RULES.map((id) => [id, { enabled: false }])),
+  },
+};
+
 export function launchChromium(): Promise<Browser> {
   const executablePath = runTool('sh', ['-c', 'command -v chromium']).trim();
   return chromium.launch({ executablePath, args: ['--disable-gpu'] });
@@ -85,11 +94,11 @@ export class ConsoleTab {
     await this.page.keyboard.press('Enter');
   }
 
-  /** Runs axe-core's default rules, or only the given ones, and returns a line per violation. */
-  async accessibilityViolations(rules?: readonly string[]): Promise<string[]> {
+  /** Runs axe-core's default rules, or a part of them, and returns a line per violation. */
+  async accessibilityViolations(rules: keyof typeof AXE_RULES = 'all'): Promise<string[]> {
     if (await this.page.evaluate('globalThis.axe === undefined'))
       await this.page.evaluate(axe.source);
-    const options = { resultTypes: ['violations'], preload: false, runOnly: rules };
+    const options = { resultTypes: ['violations'], preload: false, ...AXE_RULES[rules] };
     const violations = await this.page.evaluate<axe.Result[]>(
       `axe.run(${JSON.stringify(options)}).then(({ violations }) => violations)`,
     );
