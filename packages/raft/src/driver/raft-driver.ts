@@ -590,7 +590,7 @@ export class RaftDriver {
     this.#committedThrough = effects.committedThrough;
     const { appends, sendNow, reads } = effects;
     if (appends.length > 0) this.#checkApplied(appends[0]!.index, core.role === 'leader');
-    this.#recovery.stepped(effects);
+    this.#recovery.stepped(effects, core);
     if (effects.roleChanged) this.#publishRole(core);
     this.#disk.execute(effects, core.term);
     this.#members.update(core, effects.roleChanged);

@@ -28,14 +28,18 @@ export class Recovery {
   readonly #logLimiter = new LogRateLimiter(WAIT_LOG_INTERVAL_MS);
   /** Non-null while an admission is being persisted. */
   #held: Message[] | null = null;
+  #isVerificationPending = false;
 
   constructor(options: RecoveryOptions) {
     this.#options = options;
   }
 
-  stepped({ admittedAt, logVerified }: Effects): void {
+  stepped({ admittedAt, logVerified }: Effects, core: RaftCore): void {
     if (admittedAt !== null) this.#admitted(admittedAt);
-    if (logVerified) this.#markLogVerified();
+    if (!logVerified && !this.#isVerificationPending) return;
+    // The no-op records the loss (ADR 0067). A crash before it is durable must repeat the recovery.
+    this.#isVerificationPending = core.electedByAll && core.durableIndex < core.noopIndex!;
+    if (!this.#isVerificationPending) this.#markLogVerified();
   }
 
   /**
