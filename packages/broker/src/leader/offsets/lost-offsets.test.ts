@@ -91,6 +91,18 @@ test('after a restart, the backlog of a broadcasting group is needed for two min
   expect([...a.service.keptOffsets.uncommitted()]).toEqual([]);
 });
 
+test('a refused write of the cursors is repeated', async () => {
+  await a.send('a', 'b');
+  await a.service.metadata.putGroup({ name: 'new', fifo: false, maxAttempts: 3 });
+  a.node.refuse = 'overloaded';
+  await a.service.keptOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
+  await a.clock.advance(1_500);
+  a.node.refuse = null;
+  await a.clock.advance(1_500);
+  a = await a.successor();
+  expect([...a.service.keptOffsets.uncommitted()]).toEqual([{ ...QUEUE, group: 'new', offset: 0 }]);
+});
+
 test('a group without an offset that starts at the end returns only to the divergence', async () => {
   await diverge();
   expect(await a.service.keptOffsets.start(QUEUE, PUSH)).toBeNull();

@@ -47,6 +47,7 @@ export const ABSENT_MS = 24 * 3_600_000;
 /** How long a new leader waits for broadcasting consumers, which refresh routes every 30 s. */
 const RETURN_MS = 120_000;
 const SWEEP_INTERVAL_MS = 60_000;
+const SAVE_RETRY_MS = 1_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
 /** The version of a record with verified consumers. */
@@ -114,6 +115,7 @@ export class TopicCursors {
   /** Resolves when the reset in flight has been applied or has failed. */
   resetting: Promise<unknown> | null = null;
   saving: 'no' | 'yes' | 'again' = 'no';
+  cancelRetry: (() => void) | null = null;
 
   constructor(group: string, topic: string) {
     this.group = group;
@@ -315,6 +317,7 @@ export class PullCursors {
   }
 
   async #flush(entry: TopicCursors): Promise<void> {
+    entry.cancelRetry?.();
     // Another entry may have replaced a dropped one, and then owns the record.
     const current = this.find(entry.group, entry.topic);
     const isOwner = current === entry || (current === undefined && entry.changedAtMs === -Infinity);
@@ -324,6 +327,9 @@ export class PullCursors {
     } catch (error) {
       if (!isMqError(error)) throw error;
       this.#options.probe.cursorsDropped++;
+      entry.cancelRetry = this.#options.clock.setTimer(SAVE_RETRY_MS, () => {
+        if (this.find(entry.group, entry.topic) === entry) this.save(entry);
+      });
     }
     const isChanged = entry.saving === 'again';
     entry.saving = 'no';
