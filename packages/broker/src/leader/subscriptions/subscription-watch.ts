@@ -187,7 +187,7 @@ export class SubscriptionWatch {
     member.declared = true;
     if (source !== 'report') member.isRegistered = source === 'settings';
     if (isKnown) return;
-    member.pulled?.clear();
+    for (const topic of member.topics.keys()) if (!topics.has(topic)) member.pulled?.delete(topic);
     for (const topic of member.topics.keys()) this.#setFilter(group, member, topic, null);
     for (const [topic, filter] of topics) {
       if (member.topics.size < TOPICS_MAX) this.#setFilter(group, member, topic, filter);
