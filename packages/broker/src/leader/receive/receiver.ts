@@ -108,7 +108,13 @@ export class Receiver implements ReceiveServer {
    * @throws MqError see `Messaging.receive`
    */
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
-    const { tables, polls, leadership } = this.#options;
+    const { tables, polls, leadership, overlaps } = this.#options;
+    // A failure after the lease would cost a delivery attempt.
+    const recorded = overlaps.recorded(request.group);
+    if (recorded !== null) {
+      await recorded;
+      leadership.requireLeader();
+    }
     if (request.signal.aborted) return [];
     // The members of a wildcard group wait together, like those of any other group.
     const lite =
@@ -132,7 +138,7 @@ export class Receiver implements ReceiveServer {
     } catch (error) {
       call.failed(error);
     }
-    return this.#options.overlaps.afterRecording(request.group, response);
+    return response;
   }
 
   /** Sends an empty response. That ends the attempt id, so its leases are returned first. */

@@ -500,3 +500,23 @@ test.each([consume, pull])('a poll succeeds only if its filter is recorded: %p',
   await read('new');
   expect(f.service.cluster.table.value(RECORD)!.includes('TAG c')).toBe(true);
 });
+
+test('a receive whose filter cannot be recorded leases nothing', async () => {
+  await start();
+  const publish = jest.spyOn(f.service.cluster, 'publish');
+  publish.mockRejectedValue(new MqError('HA_NOT_AVAILABLE', 'no majority'));
+  join('new', 'TAG c');
+  await send('c1');
+  expect(await codeOf(consume('new'))).toBe('HA_NOT_AVAILABLE');
+  publish.mockRestore();
+  expect(await consume('new')).toBe('c1');
+});
+
+test('a member that adds a topic keeps its pull positions in the others', async () => {
+  await start();
+  const { subscriptions } = f.service;
+  const queue = { group: 'g', topic: 'T', queueId: 0 };
+  subscriptions.pulled('new', queue, 5);
+  subscriptions.declared('new', 'g', new Map(Object.entries({ T: '*', U: '*' })));
+  expect([...subscriptions.pullPositions()]).toEqual([{ ...queue, offset: 5 }]);
+});

@@ -103,16 +103,23 @@ export class Overlaps {
   }
 
   /**
-   * Delays the response to a poll that has just started until the next leader would know its filter.
+   * Resolves when the next leader would know the group's filters; null if it already would.
    * @throws MqError if the record may not have been stored
    */
-  afterRecording<T>(group: string, response: Promise<T>): Promise<T> {
-    if (!this.#unsaved.has(group)) return response;
+  recorded(group: string): Promise<void> | null {
+    if (!this.#unsaved.has(group)) return null;
     this.#save(group);
-    return Promise.all([response, this.recording(group)]).then(([result, error]) => {
+    const recording = this.recording(group);
+    if (recording === null) return null;
+    return recording.then((error) => {
       if (isMqError(error)) throw error;
-      return result;
     });
+  }
+
+  /** Delays the response to a pull until its filter is {@link recorded}. */
+  afterRecording<T>(group: string, response: Promise<T>): Promise<T> {
+    const recorded = this.recorded(group);
+    return recorded === null ? response : Promise.all([response, recorded]).then(([one]) => one);
   }
 
   /** @returns null if the call's own filter decides, because no other member selects more */
