@@ -212,7 +212,7 @@ export class FakeMessaging
   }
 
   readonly keptOffsets = {
-    pullAs: (request: PullRequest) => this.consumers.pull(request),
+    pullAs: (request: PullRequest): Promise<PullResult> => this.consumers.pull(request),
     admitsCommit: (): boolean => true,
     // No remoting consumer pulls here.
     addBroadcasting: (): void => undefined,
