@@ -99,8 +99,13 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
     ),
     counter(
       'raftmq_pull_cursors_dropped_total',
-      'Positions of remoting consumers that were not tracked or replicated, so a reset may miss them.',
+      'Positions of pulling consumers that were evicted or not replicated. These consumers may receive messages again.',
       () => probe.cursorsDropped,
+    ),
+    counter(
+      'raftmq_pull_cursors_refused_total',
+      'Requests refused because the leader tracks 200,000 positions of pulling consumers.',
+      () => probe.cursorsRefused,
     ),
     counter(
       'raftmq_shared_group_changes_total',

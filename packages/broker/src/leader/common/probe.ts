@@ -43,6 +43,8 @@ export interface MessagingProbe {
   lostOffsets: number;
   /** Consumer positions that were not tracked or replicated, because of a limit or a failure. */
   cursorsDropped: number;
+  /** Requests refused at the limit on cursors. */
+  cursorsRefused: number;
   /** Topics that were not created because of `maxTopics`. */
   topicsRefused: number;
 }
@@ -76,6 +78,7 @@ export function createMessagingProbe(): MessagingProbe {
     staleCommits: 0,
     lostOffsets: 0,
     cursorsDropped: 0,
+    cursorsRefused: 0,
     topicsRefused: 0,
   };
 }

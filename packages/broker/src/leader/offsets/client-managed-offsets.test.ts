@@ -285,3 +285,26 @@ test('a commit that goes back stops at the first retained message', async () => 
   await a.service.keptOffsets.commit(QUEUE, 0, null, async () => true);
   expect(await a.service.consumers.committedOffset(QUEUE)).toBe(2);
 });
+
+test('at the limit on cursors, a new consumer is refused and known consumers continue', async () => {
+  await a.send('a');
+  expect(await pull(PUSH, 0)).toBe('a');
+  for (let i = 1; i < 200_000; i++) a.service.keptOffsets.addBroadcasting('g', 'T', `c${i}`, '');
+  const late = { ...BROADCASTING, clientId: 'late', connectionId: 'late:1' };
+  expect(await codeOf(pull(late, 0))).toBe('TOO_MANY_REQUESTS');
+  expect(await pull(PUSH, 0)).toBe('a');
+});
+
+test('the next leader corrects stale consumers that did not fit into the record', async () => {
+  await a.send('a', 'b');
+  const clients = Array.from({ length: 400 }, (_, i) => {
+    return { ...BROADCASTING, clientId: String(i).padStart(200, 'c'), connectionId: `host:${i}` };
+  });
+  for (const client of clients) await pull(client, 0);
+  await reset('beginning');
+  await failOver();
+  expect(await pull(clients[399]!, 2)).toBe('moved to 0');
+  expect(await pull(clients[399]!, 0)).toBe('ab');
+  await failOver();
+  expect(await pull(clients[398]!, 2)).toBe('moved to 0');
+});

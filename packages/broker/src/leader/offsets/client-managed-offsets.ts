@@ -485,8 +485,11 @@ export class ClientManagedOffsets {
       return this.#find(entry, queueId, client)!;
     }
     const isPastEnd = offset > this.#options.consumeQueues.maxOffset(topic, queueId);
+    const movedTo = entry.resetOffsets.get(queueId) ?? (entry.startsAtFirst ? 0 : Infinity);
     const isSuspect =
-      (isPastEnd && this.#isRecreated(topic)) || this.#isSuspect(entry, request, client, isChanged);
+      (entry.hasOmittedConsumers && offset > movedTo) ||
+      (isPastEnd && this.#isRecreated(topic)) ||
+      this.#isSuspect(entry, request, client, isChanged);
     return this.#add(entry, queueId, client, isSuspect);
   }
 
@@ -560,7 +563,8 @@ export class ClientManagedOffsets {
     const { cursors, clock } = this.#options;
     const cursor = new Cursor(clientId !== '', clock.monotonicMs());
     cursor.isBroadcasting = model === 'BROADCASTING';
-    if (!cursors.add(entry, queueId, clientId || connectionId, cursor) || !isSuspect) return cursor;
+    cursors.add(entry, queueId, clientId || connectionId, cursor);
+    if (!isSuspect) return cursor;
     cursor.invalidate();
     entry.startsAtFirst ||= !entry.resetOffsets.has(queueId);
     // A suspect is not a new change, and must not extend the time in which consumers are suspect.

@@ -8,7 +8,7 @@
  * Callers: client-managed-offsets.ts, which has the rules for pulls and commits.
  */
 
-import { isMqError, type Clock } from '@raftmq/base';
+import { isMqError, MqError, type Clock } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type PlacedQueue } from '../../state/commands/index.js';
 import { type ResetOffsets } from '../../state/commands/offsets.js';
@@ -38,7 +38,7 @@ export interface PullCursorsOptions {
   readonly probe: MessagingProbe;
 }
 
-/** The limit on cursors. Further consumers are served, but their positions are not checked. */
+/** The limit on cursors. Further consumers are refused, because they could miss a reset. */
 const CURSORS_MAX = 200_000;
 /** A clustering consumer commits every 5 s, so after this time it no longer has the queue. */
 const IDLE_MS = 10 * 60_000;
@@ -54,6 +54,8 @@ const RECORD_VERSION = 1;
 const VERIFIED_VERSION = 2;
 /** For each group and topic. A consumer that is evicted gets messages again after a failover. */
 const VERIFIED_CONSUMERS_MAX = 1_000;
+/** Ends a record that omits stale consumers: a consumer with no name and no queues. */
+const OMISSION = Buffer.alloc(4);
 
 /** One consumer's position in one queue. Times are on the monotonic clock; -1 is "unknown". */
 export class Cursor {
@@ -108,6 +110,8 @@ export class TopicCursors {
   readonly verified = new Map<string, Map<number, number>>();
   /** The topic was deleted while the group read it, so the group reads all of its successor. */
   startsAtFirst = false;
+  /** An earlier leader had more stale consumers than fit into the record. */
+  hasOmittedConsumers = false;
   /** The wall-clock time of the last reset, purge, deletion, divergence or first broadcast. */
   changedAtMs = -Infinity;
   /** Until this monotonic time, consumers of the previous leader may return with any offset. */
@@ -186,16 +190,14 @@ export class PullCursors {
     }
   }
 
-  /** @returns false at the limit on cursors */
-  add(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): boolean {
-    if (this.#count >= CURSORS_MAX) {
-      this.#options.probe.cursorsDropped++;
-      return false;
-    }
-    this.#count++;
-    const cursors = entry.queues.get(queueId) ?? new Map<string, Cursor>();
-    entry.queues.set(queueId, cursors.set(name, cursor));
-    return true;
+  /** @throws MqError TOO_MANY_REQUESTS at the limit on cursors */
+  add(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
+    if (this.#count < CURSORS_MAX) return this.#insert(entry, queueId, name, cursor);
+    this.#options.probe.cursorsRefused++;
+    throw new MqError(
+      'TOO_MANY_REQUESTS',
+      `this broker group tracks its limit of ${CURSORS_MAX} positions, one for each pulling consumer and queue; delete unused consumer groups, or use fewer consumers or queues`,
+    );
   }
 
   /** Proposes a reset, in one entry with the cursors that it invalidates. */
@@ -316,6 +318,12 @@ export class PullCursors {
     this.#count = 0;
   }
 
+  #insert(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
+    this.#count++;
+    const cursors = entry.queues.get(queueId) ?? new Map<string, Cursor>();
+    entry.queues.set(queueId, cursors.set(name, cursor));
+  }
+
   async #flush(entry: TopicCursors): Promise<void> {
     entry.cancelRetry?.();
     // Another entry may have replaced a dropped one, and then owns the record.
@@ -366,13 +374,14 @@ export class PullCursors {
     }
     const parts = [writer.finish()];
     if (entry.verified.size > 0) parts.push(this.#encodeVerified(entry));
-    let sizeBytes = parts[0]!.length + (parts[1]?.length ?? 0);
+    let sizeBytes = parts[0]!.length + (parts[1]?.length ?? 0) + OMISSION.length;
     for (const [name, cursors] of consumers) {
       const part = encodeConsumer(name, cursors);
       sizeBytes += part.length;
       if (sizeBytes <= VALUE_BYTES_MAX) parts.push(part);
       else this.#options.probe.cursorsDropped += cursors.length;
     }
+    if (sizeBytes > VALUE_BYTES_MAX || entry.hasOmittedConsumers) parts.push(OMISSION);
     return Buffer.concat(parts);
   }
 
@@ -411,11 +420,12 @@ export class PullCursors {
     }
     while (reader.remainingBytes > 0) {
       const [name, hasClientId, isBroadcasting] = [reader.text(), reader.flag(), reader.flag()];
+      entry.hasOmittedConsumers = name === '';
       for (let left = reader.count(2); left > 0; left--) {
         const cursor = new Cursor(hasClientId, clock.monotonicMs() - IDLE_MS);
         cursor.invalidate();
         cursor.isBroadcasting = isBroadcasting;
-        this.add(entry, reader.varint(), name, cursor);
+        this.#insert(entry, reader.varint(), name, cursor);
         cursor.nextOffset = reader.varint() - 1;
       }
     }
@@ -452,6 +462,7 @@ export class PullCursors {
   #expire(entry: TopicCursors): void {
     entry.changedAtMs = -Infinity;
     entry.startsAtFirst = false;
+    entry.hasOmittedConsumers = false;
     entry.verified.clear();
     this.save(entry);
   }
