@@ -5,6 +5,7 @@ import { Producer } from '@raftmq/client';
 import { isOk, messagingPath, statusToError } from '@raftmq/client/internal';
 import { decodeStatusResponse, encodeGroupOffsetRequest } from '@raftmq/protocol';
 import { RpcChannel } from '@raftmq/rpc';
+import { signedHeaders } from './harness/grpc-caller.js';
 import { type Cluster } from './harness/index.js';
 
 export const TIMEOUT_MS = 60_000;
@@ -24,9 +25,15 @@ export async function inParallel(
 }
 
 /** A raw call that must succeed. */
-export async function call(channel: RpcChannel, path: string, request: Buffer, clientId: string) {
+export async function call(
+  channel: RpcChannel,
+  path: string,
+  request: Buffer,
+  clientId: string,
+  signature = {},
+) {
   const deadlineMs = Date.now() + TIMEOUT_MS;
-  const headers = { 'x-mq-client-id': clientId };
+  const headers = { ...signature, 'x-mq-client-id': clientId };
   const status = decodeStatusResponse(await channel.unary(path, request, { deadlineMs, headers }));
   if (!isOk(status)) throw statusToError(status);
 }
@@ -50,15 +57,16 @@ export const LAGGING_TOPICS = 50;
  */
 export async function fillCluster(cluster: Cluster, topics: number, groups: number): Promise<void> {
   const channel = new RpcChannel({ address: (await cluster.leader()).grpc, tls: null });
+  const headers = signedHeaders(cluster.credentials);
   const admin = channel.service('raftmq.admin.v1.Admin');
   await inParallel(topics, 256, (i) =>
     admin.unary(
       'PutTopic',
       { topic: { name: `t-${i}`, queues: 8 } },
-      { deadlineMs: Date.now() + TIMEOUT_MS },
+      { deadlineMs: Date.now() + TIMEOUT_MS, headers },
     ),
   );
-  const producer = new Producer({ endpoints: cluster.endpoints });
+  const producer = new Producer(cluster.clientOptions);
   await producer.start();
   await inParallel(LAGGING_TOPICS, LAGGING_TOPICS, async (i) => {
     for (let n = 0; n <= i; n++) await producer.send({ topic: `t-${i}`, body: 'x' });
@@ -72,7 +80,7 @@ export async function fillCluster(cluster: Cluster, topics: number, groups: numb
       queueId: 0,
       offset: 0,
     });
-    return call(channel, messagingPath.updateOffset, request, 'fill');
+    return call(channel, messagingPath.updateOffset, request, 'fill', headers);
   });
   channel.close();
 }

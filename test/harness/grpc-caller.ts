@@ -34,18 +34,18 @@ export interface OpenCall {
 /** Makes single gRPC calls as one user and one client, without the logic of an SDK. */
 export class GrpcCaller {
   readonly channel: RpcChannel;
-  readonly #headers: Record<string, string>;
+  readonly headers: Record<string, string>;
 
   constructor(address: string, credentials: ClientCredentials | null, clientId?: string) {
     this.channel = new RpcChannel({ address, tls: null });
     clientId ??= `client-of-${credentials?.accessKey}`;
-    this.#headers = { ...signedHeaders(credentials), 'x-mq-client-id': clientId };
+    this.headers = { ...signedHeaders(credentials), 'x-mq-client-id': clientId };
   }
 
   /** Starts a call with one request. Only a bidirectional stream stays open for more. */
   open(name: string, request: object = {}, service = MESSAGING): OpenCall {
     const method = loadService(service).get(name)!;
-    const stream = this.channel.bidi(method.path, { deadlineMs: null, headers: this.#headers });
+    const stream = this.channel.bidi(method.path, { deadlineMs: null, headers: this.headers });
     let [heard, ended] = [(_: unknown): void => undefined, (_: unknown): void => undefined];
     const call: OpenCall = {
       responses: [],

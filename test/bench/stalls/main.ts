@@ -1,133 +1,112 @@
 /*
- * Finds work that stalls a broker. For each row, it reports each broker's longest turn of the event
- * loop in CPU time (the leader first), the longest wait of another client's sends, and elections.
+ * Finds work that stalls a node. For each row, it reports each node's longest turn of the event
+ * loop in CPU time, the median and the longest wait of another client's sends, and elections.
  *
- *   npm run bench -- stalls [--rows A,B] [--base COMMIT|CHECKOUT] [--max-turn-ms N] [--profile DIR]
+ *   npm run bench -- stalls [--rows PREFIX,...] [--tables none|NAME,...] [--max-turn-ms N]
+ *                           [--base COMMIT|CHECKOUT] [--rounds N] [--profile DIR]
  *
- * `--base` also runs each row on another build. `--profile` writes a CPU profile of each broker.
+ * `--base` also runs each row on another build, in turns. `--profile` writes CPU profiles.
  * Exits with code 1 if a row of this build fails, causes an election or exceeds `--max-turn-ms`.
- * To add rows, write a file like sends.ts and list it in `ROWS`.
+ * See docs/internals/event-loop.md.
  */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { errorText } from '@raftmq/base';
-import { waitFor } from '@raftmq/base/testing';
 import { buildCommit, launcherOf } from '../../baseline.js';
-import { compiled } from '../../checkout.js';
-import { RAFTMQ, startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
-import { numberOf, selected } from '../turns.js';
-import { type Row, type Rows } from './row.js';
-import { SEND_ROWS } from './sends.js';
-
-const ROWS: Rows = { ...SEND_ROWS };
-
-const OTHER_TOPIC = 'other-client';
-const SEND_INTERVAL_MS = 5;
-/** Followers apply and index after the response. */
-const AFTERWARD_MS = 1_000;
+import { RAFTMQ } from '../../harness/index.js';
+import { median } from '../../percentile.js';
+import { medianRatio, numberOf, selected, takeTurns } from '../turns.js';
+import { MeasuredCluster, type Result } from './measured-cluster.js';
+import { ROWS } from './rows.js';
+import { TABLES } from './tables.js';
 
 const { values } = parseArgs({
   options: {
     rows: { type: 'string', default: '' },
+    tables: { type: 'string', default: '' },
+    'max-turn-ms': { type: 'string', default: '100' },
     base: { type: 'string' },
-    'max-turn-ms': { type: 'string', default: 'Infinity' },
+    rounds: { type: 'string', default: '1' },
     profile: { type: 'string' },
   },
 });
+const tables = values.tables === 'none' ? [] : selected('--tables', values.tables, TABLES);
+const maxTurnMs = numberOf('--max-turn-ms', values['max-turn-ms'], 1);
+const rounds = numberOf('--rounds', values.rounds, 1);
 
-interface Result {
-  readonly turnsMs: readonly number[];
-  readonly waitMs: number;
-  readonly elections: number;
-  readonly failure: string | null;
+interface Build {
+  readonly name: string;
+  readonly launcher: string;
+  /** The cluster that rows share, once one has needed it. */
+  shared?: MeasuredCluster;
 }
 
-/** Starts or ends the measurement of turn-preload.ts. */
-async function longestTurnMs(node: ClusterNode, directory: string): Promise<number> {
-  const file = join(directory, String(node.pid));
-  rmSync(file, { force: true });
-  node.signal('SIGURG');
-  await waitFor(() => existsSync(file), `${node.name} reports its longest turn`);
-  return Number(readFileSync(file, 'utf8'));
+const FIGURES: readonly ((result: Result) => number)[] = [
+  ({ turnsMs }) => Math.max(...turnsMs),
+  ({ waitsMs }) => median(waitsMs),
+  ({ waitsMs }) => Math.max(...waitsMs),
+];
+
+function printLine(row: string, build: string, figures: readonly string[], verdict = ''): void {
+  const cells = figures.map((figure, i) => figure.padStart(i === 0 ? 22 : 19)).join('');
+  process.stdout.write(`${row.padEnd(52)}${build.padEnd(6)}${cells}  ${verdict}\n`);
 }
 
-async function measure(row: Row, cluster: Cluster, directory: string): Promise<Result> {
-  await cluster.createTopic(OTHER_TOPIC);
-  const leader = await cluster.leader();
-  const brokers = [...new Set([leader, ...cluster.brokers()])];
-  const turns = () => Promise.all(brokers.map((node) => longestTurnMs(node, directory)));
-  const terms = () => Promise.all(brokers.map((node) => node.metric('raftmq_raft_term')));
-  const work = await row.prepare(cluster, leader);
-  const other = cluster.remoting(leader);
-  for (let i = 0; i < 20; i++) await other.send(OTHER_TOPIC, 'warm-up');
-  const termsBefore = await terms();
-  await turns();
-
-  let failure: string | null = null;
-  const fail = (error: unknown): void => void (failure ??= errorText(error));
-  let endMs = Infinity;
-  void work()
-    .catch(fail)
-    .then(() => (endMs = performance.now() + AFTERWARD_MS));
-  let waitMs = 0;
-  while (performance.now() < endMs) {
-    const sentAtMs = performance.now();
-    await other.send(OTHER_TOPIC, 'small').catch(fail);
-    waitMs = Math.max(waitMs, performance.now() - sentAtMs);
-    await sleep(SEND_INTERVAL_MS);
-  }
-  const turnsMs = await turns();
-  const elections = Math.max(...(await terms()).map((term, i) => term - termsBefore[i]!));
-  return { turnsMs, waitMs, elections, failure };
+function verdictOf(name: string, { turnsMs, elections, failure }: Result): string {
+  if (failure !== null) return `FAILED: ${failure}`;
+  if (elections > (ROWS[name]!.elections ?? 0)) return `ELECTIONS: ${elections}`;
+  return Math.max(...turnsMs) > maxTurnMs ? 'LONG TURN' : 'ok';
 }
 
-function printLine(name: string, build: string, ...cells: readonly (string | number)[]): void {
-  const figures = cells.map((cell) => ` ${String(cell).padStart(20)}`).join('');
-  process.stdout.write(`${name.padEnd(26)}${build.padEnd(6)}${figures}\n`);
-}
-
-async function run(name: string, build: string, launcher: string): Promise<Result> {
+async function run(name: string, build: Build): Promise<Result> {
   const row = ROWS[name]!;
-  const directory = mkdtempSync(join(tmpdir(), 'raftmq-turns-'));
-  const profiles = values.profile === undefined ? '' : resolve(values.profile, name, build);
-  if (profiles !== '') mkdirSync(profiles, { recursive: true });
-  const variables = {
-    NODE_OPTIONS: `--require ${JSON.stringify(compiled('bench/stalls/turn-preload.ts'))}`,
-    RAFTMQ_TEST_TURNS: directory,
-    RAFTMQ_TEST_PROFILES: profiles,
-  };
-  const options = { replicas: 3, ...row.cluster, processes: true, launcher, variables };
-  const cluster = await startCluster(options);
+  const options = { ...row.cluster, launcher: build.launcher };
+  const start = () => MeasuredCluster.start(options, values.profile !== undefined);
+  const cluster = row.cluster === undefined ? (build.shared ??= await start()) : await start();
   try {
-    const result = await measure(row, cluster, directory);
-    const { turnsMs, waitMs, elections, failure } = result;
-    const turns = turnsMs.map(Math.round).join(' / ');
-    printLine(name, build, turns, Math.round(waitMs), elections, failure ?? 'ok');
+    if (cluster === build.shared) await cluster.fill(tables);
+    const result = await cluster.run(row);
+    if (values.profile !== undefined)
+      await cluster.saveProfiles(resolve(values.profile, name, build.name));
+    const waits = FIGURES.slice(1).map((of) => of(result).toFixed(1));
+    const turns = result.turnsMs.map(Math.round).join(' / ');
+    printLine(name, build.name, [turns, ...waits], verdictOf(name, result));
     return result;
   } finally {
-    await cluster.stop();
-    rmSync(directory, { recursive: true });
+    if (cluster !== build.shared) await cluster.stop();
   }
+}
+
+function selectedRows(): string[] {
+  const [all, prefixes] = [Object.keys(ROWS), values.rows.split(',')];
+  const unknown = prefixes.find((prefix) => !all.some((name) => name.startsWith(prefix)));
+  if (unknown !== undefined)
+    throw new Error(`no row starts with "${unknown}"; the rows are ${all.join(', ')}`);
+  return all.filter((name) => prefixes.some((prefix) => name.startsWith(prefix)));
 }
 
 async function main(): Promise<void> {
-  const names = selected('--rows', values.rows, ROWS);
-  const maxTurnMs = numberOf('--max-turn-ms', values['max-turn-ms'], 1);
-  let { base } = values;
-  if (base !== undefined && !existsSync(launcherOf(base))) base = buildCommit(base);
-  printLine('row', 'build', 'turns (CPU ms)', 'other client (ms)', 'elections', 'result');
-  for (const name of names) {
-    const { turnsMs, waitMs, elections, failure } = await run(name, 'this', RAFTMQ);
-    const turnMs = Math.max(...turnsMs);
-    if (failure !== null || elections > 0 || turnMs > maxTurnMs) process.exitCode = 1;
-    if (base === undefined) continue;
-    const old = await run(name, 'base', launcherOf(base));
-    const ratios = [turnMs / Math.max(...old.turnsMs), waitMs / old.waitMs];
-    printLine(name, 'ratio', ...ratios.map((ratio) => ratio.toFixed(2)));
+  const names = selectedRows();
+  const builds: Build[] = [{ name: 'this', launcher: RAFTMQ }];
+  if (values.base !== undefined) {
+    const checkout = existsSync(launcherOf(values.base)) ? values.base : buildCommit(values.base);
+    builds.push({ name: 'base', launcher: launcherOf(checkout) });
   }
+  printLine('row', 'build', ['turns (CPU ms)', 'median wait (ms)', 'longest wait (ms)'], 'result');
+  let failed = 0;
+  try {
+    for (const name of names) {
+      const [own = [], base] = await takeTurns(builds, rounds, (build) => run(name, build));
+      if (own.some((result) => verdictOf(name, result) !== 'ok')) failed++;
+      if (base === undefined) continue;
+      const ratios = FIGURES.map((of) => medianRatio(own.map(of), base.map(of)).toFixed(2));
+      printLine(name, 'ratio', ratios);
+    }
+  } finally {
+    for (const { shared } of builds) await shared?.stop();
+  }
+  process.stdout.write(`${names.length - failed} rows passed, ${failed} failed\n`);
+  if (failed > 0) process.exitCode = 1;
 }
 
 void main();

@@ -1,5 +1,5 @@
 /*
- * Loaded into each broker with `--require`. SIGURG starts a measurement, and the next SIGURG ends
+ * Loaded into each node with `--require`. SIGURG starts a measurement, and the next SIGURG ends
  * it. After each signal, the file `$RAFTMQ_TEST_TURNS/PID` has the longest turn in ms of CPU time.
  */
 import { existsSync, openSync, readSync, renameSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { isMainThread } from 'node:worker_threads';
 
 const SCHEDSTAT = '/proc/thread-self/schedstat';
 const schedstat = existsSync(SCHEDSTAT) ? openSync(SCHEDSTAT, 'r') : null;
+const file = join(process.env['RAFTMQ_TEST_TURNS']!, String(process.pid));
 const line = Buffer.alloc(64);
 
 /** On Linux, the CPU time of this thread, exact to a scheduler tick; otherwise that of the process. */
@@ -20,26 +21,26 @@ function cpuMs(): number {
 }
 
 /** @returns a function that ends the profile and writes it */
-function startProfile(directory: string): () => void {
+function startProfile(): () => void {
   const session = new Session();
   session.connect();
   session.post('Profiler.enable');
   session.post('Profiler.start');
   return () =>
     session.post('Profiler.stop', (_, { profile }) => {
-      writeFileSync(join(directory, `${process.pid}.cpuprofile`), JSON.stringify(profile));
+      writeFileSync(`${file}.cpuprofile`, JSON.stringify(profile));
+      session.disconnect();
     });
 }
 
 function report(turnMs: number): void {
-  const file = join(process.env['RAFTMQ_TEST_TURNS']!, String(process.pid));
   writeFileSync(`${file}.next`, String(turnMs));
   renameSync(`${file}.next`, file);
 }
 
-function measure(): void {
-  const directory = process.env['RAFTMQ_TEST_PROFILES'] ?? '';
-  const endProfile = directory === '' ? null : startProfile(directory);
+/** @returns a function that ends the measurement and returns the longest turn */
+function measure(): () => number {
+  const endProfile = process.env['RAFTMQ_TEST_PROFILES'] === 'true' ? startProfile() : null;
   let longestMs = 0;
   let lastMs = cpuMs();
   const sample = (): void => {
@@ -47,13 +48,21 @@ function measure(): void {
     longestMs = Math.max(longestMs, nowMs - lastMs);
     lastMs = nowMs;
   };
-  setInterval(sample, 1).unref();
-  process.once('SIGURG', () => {
+  const timer = setInterval(sample, 1).unref();
+  return () => {
     sample();
+    clearInterval(timer);
     endProfile?.();
-    report(longestMs);
-  });
-  report(0);
+    return longestMs;
+  };
 }
 
-if (isMainThread) process.once('SIGURG', measure);
+let end: (() => number) | null = null;
+
+function toggle(): void {
+  const turnMs = end?.() ?? 0;
+  end = end === null ? measure() : null;
+  report(turnMs);
+}
+
+if (isMainThread) process.on('SIGURG', toggle);
