@@ -1,13 +1,12 @@
 import { expect, test } from '@jest/globals';
-import { Registry } from 'prom-client';
 import { keepLogLine } from '../logger.js';
 import { debugInfo } from './debug-info.js';
-import { exposeMetrics } from './metrics.js';
+import { createMetricsRegistry, exposeMetrics } from './metrics.js';
 
 test('hides sensitive values, and limits the size of the log and the metrics', async () => {
   for (let n = 0; n < 3_000; n++) keepLogLine(JSON.stringify({ n, text: 'x'.repeat(1_000) }));
   keepLogLine(JSON.stringify({ user: { password: 'dummy-1' }, body: 'dummy-2' }));
-  const registry = new Registry();
+  const registry = createMetricsRegistry();
   const samples = Array.from({ length: 3_000 }, (_, n) => ({
     labels: { topic: String(n).padEnd(1_000, 't') },
     value: 1,
@@ -23,7 +22,7 @@ test('hides sensitive values, and limits the size of the log and the metrics', a
     adminPasswordFile: '',
     port: 1,
   });
-  expect(info.metrics).toMatch(/^# omitted because of its size: large\n[^]*\nsmall 7\n$/);
+  expect(info.metrics).toMatch(/\n# omitted because of its size: large\n[^]*\nsmall 7\n$/);
   expect(info.log).toContain('"n":2999');
   expect(info.log.length).toBeLessThan(1.01 * 1024 ** 2);
 });

@@ -36,7 +36,8 @@ export function samplesBy(label: string, values: Iterable<readonly [string, numb
 export function withLabels(constant: Sample['labels'], metrics: ProbedMetric[]): ProbedMetric[] {
   const add = <T extends Pick<Sample, 'labels'>>(sample: T): T => ({
     ...sample,
-    labels: { ...constant, ...sample.labels },
+    // Several times as fast as two spreads.
+    labels: Object.assign({}, constant, sample.labels),
   });
   return metrics.map((metric) => {
     const labels = [...Object.keys(constant), ...(metric.labels ?? [])];

@@ -1,15 +1,43 @@
-import { collectDefaultMetrics, Counter, Gauge, type Metric, Registry } from 'prom-client';
+import { setImmediate } from 'node:timers/promises';
+import { collectDefaultMetrics, Registry } from 'prom-client';
+import { assert } from '../assert.js';
 import { type DurationHistogram } from './duration-histogram.js';
 
-/** All metrics of one process. */
-export type MetricsRegistry = Registry;
+/** A scrape yields to the event loop after this many series, and after each slow metric. */
+const SERIES_PER_TURN = 2_048;
+const SLOW_METRIC_MS = 2;
+
+/** All metrics of one process. It formats them itself, because prom-client does not yield. */
+export class MetricsRegistry {
+  readonly contentType = Registry.PROMETHEUS_CONTENT_TYPE;
+  readonly #ofNode = new Registry();
+  readonly #probed = new Map<string, ProbedMetric>();
+
+  constructor() {
+    // Each sample wakes the process. The default of 10 ms would dominate an idle broker's CPU use.
+    collectDefaultMetrics({ register: this.#ofNode, eventLoopMonitoringPrecision: 500 });
+  }
+
+  add(metric: ProbedMetric): void {
+    assert(!this.#probed.has(metric.name), `metric ${metric.name} is registered once`);
+    this.#probed.set(metric.name, metric);
+  }
+
+  /** The Prometheus text format. */
+  async metrics(): Promise<string> {
+    const parts = [await this.#ofNode.metrics()];
+    for (const metric of this.#probed.values()) {
+      const startedAtMs = performance.now();
+      parts.push(await textOf(metric));
+      if (performance.now() - startedAtMs >= SLOW_METRIC_MS) await setImmediate();
+    }
+    return parts.join('\n');
+  }
+}
 
 /** Creates a registry with the Node.js metrics: CPU, memory, garbage collection, event loop lag. */
 export function createMetricsRegistry(): MetricsRegistry {
-  const registry = new Registry();
-  // Each sample wakes the process. The default of 10 ms would dominate an idle broker's CPU use.
-  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: 500 });
-  return registry;
+  return new MetricsRegistry();
 }
 
 /** One value of a metric with its labels; a metric's values all carry the same label names. */
@@ -49,57 +77,52 @@ interface ProbedNumber extends MetricHead {
 
 /** Registers metrics that cost nothing between scrapes. Throws if a name is already registered. */
 export function exposeMetrics(registry: MetricsRegistry, metrics: readonly ProbedMetric[]): void {
-  for (const metric of metrics) {
-    if (metric.kind === 'histogram') {
-      registry.registerMetric(histogram(metric));
-      continue;
-    }
-    const { name, help, kind, labels = [], read } = metric;
-    const samples = async (): Promise<readonly Sample[]> => {
-      const now = await read();
-      return typeof now === 'number' ? [{ labels: {}, value: now }] : now;
-    };
-    const common = { name, help, labelNames: [...labels], registers: [registry] };
-    if (kind === 'counter') {
-      new Counter({
-        ...common,
-        async collect() {
-          const now = await samples();
-          this.reset();
-          for (const sample of now) this.inc({ ...sample.labels }, sample.value);
-        },
-      });
-    } else {
-      new Gauge({
-        ...common,
-        async collect() {
-          const now = await samples();
-          this.reset();
-          for (const sample of now) this.set({ ...sample.labels }, sample.value);
-        },
-      });
-    }
-  }
+  for (const metric of metrics) registry.add(metric);
 }
 
-/**
- * Bypasses prom-client's histogram, which is costly per observation. A registry needs only `get`.
- */
-function histogram({ name, help, read }: ProbedHistogram): Metric {
-  const get = (): Promise<unknown> => {
-    const values = read().flatMap(({ labels, durations }) => {
-      const buckets = durations.buckets();
-      return [
-        ...buckets.map(({ le, count }) => ({
-          metricName: `${name}_bucket`,
-          labels: { ...labels, le },
-          value: count,
-        })),
-        { metricName: `${name}_sum`, labels, value: durations.sumSeconds },
-        { metricName: `${name}_count`, labels, value: buckets.at(-1)!.count },
-      ];
-    });
-    return Promise.resolve({ name, help, type: 'histogram', values, aggregator: 'sum' });
-  };
-  return { name, get } as unknown as Metric;
+async function textOf(metric: ProbedMetric): Promise<string> {
+  const { name, help, kind } = metric;
+  const read = kind === 'histogram' ? histogramSamples(metric) : await metric.read();
+  const samples: Iterable<NamedSample> =
+    typeof read === 'number' ? [{ labels: {}, value: read }] : read;
+  const values = new Map<string, number>();
+  let count = 0;
+  for (const { suffix = '', labels, value } of samples) {
+    const pairs = Object.entries(labels).map(
+      ([label, text]) => `${label}="${escaped(String(text)).replaceAll('"', '\\"')}"`,
+    );
+    const series = name + suffix + (pairs.length === 0 ? '' : `{${pairs.join(',')}}`);
+    values.set(series, kind === 'counter' ? value + (values.get(series) ?? 0) : value);
+    if (++count % SERIES_PER_TURN === 0) await setImmediate();
+  }
+  let text = `# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${kind}\n`;
+  for (const [series, value] of values) {
+    text += `${series} ${value === Infinity ? '+Inf' : value === -Infinity ? '-Inf' : value}\n`;
+    if (++count % SERIES_PER_TURN === 0) await setImmediate();
+  }
+  return text;
+}
+
+interface NamedSample extends Sample {
+  /** Follows the name of the metric. */
+  readonly suffix?: string;
+}
+
+function histogramSamples({ read }: ProbedHistogram): NamedSample[] {
+  return read().flatMap(({ labels, durations }) => {
+    const buckets = durations.buckets();
+    return [
+      ...buckets.map(({ le, count }) => ({
+        suffix: '_bucket',
+        labels: { ...labels, le: String(le) },
+        value: count,
+      })),
+      { suffix: '_sum', labels, value: durations.sumSeconds },
+      { suffix: '_count', labels, value: buckets.at(-1)!.count },
+    ];
+  });
+}
+
+function escaped(text: string): string {
+  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
 }

@@ -172,3 +172,15 @@ test('idle connections are closed, oldest first, so that health checks get throu
   expect(server.metrics()[0]!.read()).toBeGreaterThanOrEqual(5);
   for (const socket of sockets) socket.destroy();
 });
+
+test('concurrent scrapes share their collections', async () => {
+  let reads = 0;
+  exposeMetrics(registry, [{ name: 'reads', help: 'Reads.', kind: 'gauge', read: () => ++reads }]);
+  const socket = connect(server.port, '127.0.0.1');
+  let text = '';
+  socket.on('data', (bytes) => (text += bytes.toString()));
+  socket.write('GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(10));
+  await waitFor(() => text.match(/^reads /gm)?.length === 10);
+  socket.destroy();
+  expect(reads).toBeLessThan(3);
+});

@@ -56,6 +56,8 @@ export class ObservabilityServer {
   /** The open connections, least recently used first, with their requests in flight. */
   readonly #sockets = new Map<Socket, number>();
   #evicted = 0;
+  #lastScrape: Promise<unknown> = Promise.resolve();
+  #nextScrape: Promise<Buffer> | null = null;
   #port: number;
 
   constructor(options: ObservabilityOptions) {
@@ -174,6 +176,20 @@ export class ObservabilityServer {
     });
   }
 
+  /** One collection runs at a time. The requests that arrive during it share the next one. */
+  #scrape(): Promise<Buffer> {
+    if (this.#nextScrape !== null) return this.#nextScrape;
+    this.#nextScrape = this.#lastScrape.then(async () => {
+      this.#nextScrape = null;
+      return Buffer.from(await this.#options.registry.metrics());
+    });
+    this.#lastScrape = this.#nextScrape.then(
+      () => null,
+      () => null,
+    );
+    return this.#nextScrape;
+  }
+
   async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       send(response, 405, 'application/json', JSON.stringify({ error: 'only GET is allowed' }), {
@@ -191,7 +207,7 @@ export class ObservabilityServer {
       case '/metrics': {
         const { registry, tls } = this.#options;
         const error = tls?.refusalOf(request.socket) ?? null;
-        if (error === null) send(response, 200, registry.contentType, await registry.metrics());
+        if (error === null) send(response, 200, registry.contentType, await this.#scrape());
         else send(response, 403, 'application/json', JSON.stringify({ error }));
         break;
       }
@@ -222,7 +238,7 @@ function send(
   response: ServerResponse,
   status: number,
   type: string,
-  body: string,
+  body: string | Buffer,
   headers: Record<string, string> = {},
 ): void {
   response.writeHead(status, {
