@@ -44,6 +44,11 @@ export abstract class Heap<T extends HeapItem> {
     if (last !== item) this.#place(last, at);
   }
 
+  clear(): void {
+    for (const item of this.#items) item.heapIndex = -1;
+    this.#items.length = 0;
+  }
+
   /** Restores the order after the key of `item` changed. The item must be in this heap. */
   moved(item: T): void {
     this.#place(item, item.heapIndex);

@@ -70,7 +70,7 @@ export { TLS_HANDSHAKE, type PortTls } from './port-tls.js';
 export { createPrng, type Prng } from './prng.js';
 export { RingQueue } from './ring-queue.js';
 export { Pacer } from './pacer.js';
-export { atOnce, runYielding, pauseOn, Slicer, type Steps } from './steps.js';
+export { atOnce, eachInSteps, runYielding, pauseOn, Slicer, type Steps } from './steps.js';
 export { shareMetrics, UserShares, type ShareUser } from './shares/user-shares.js';
 export { stopSignal } from './stop-signal.js';
 export {

@@ -6,6 +6,22 @@ export type Steps<T> = Generator<undefined, T>;
 /** A millisecond or two of work. */
 const STEPS_PER_TURN = 16;
 
+/**
+ * Visits the items in steps. An expensive item counts as several steps.
+ * @param visit returns the item's cost, in any unit; default 1
+ */
+export function* eachInSteps<T>(
+  items: Iterable<T>,
+  costPerStep: number,
+  visit: (item: T) => number | void,
+): Steps<void> {
+  let cost = 0;
+  for (const item of items) {
+    cost += Math.min(visit(item) ?? 1, costPerStep * STEPS_PER_TURN);
+    for (; cost >= costPerStep; cost -= costPerStep) yield;
+  }
+}
+
 /** Runs all steps synchronously. */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {

@@ -43,7 +43,7 @@ export class Alarm<T extends DueItem> {
   stop(): void {
     this.#cancel();
     this.#armedForMs = Infinity;
-    while (this.#items.pop() !== undefined);
+    this.#items.clear();
   }
 
   #arm(): void {
