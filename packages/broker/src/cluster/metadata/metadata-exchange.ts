@@ -31,8 +31,8 @@ export interface MetadataExchangeOptions {
   readonly logger: Logger;
 }
 
-/** A response ends after the bucket that reaches this count. */
-const RECORDS_PER_RESPONSE = 1_000;
+/** A request or a response ends after the bucket that exceeds this count or size of values. */
+const [BATCH_RECORDS, BATCH_BYTES] = [1_000, 1024 * 1024];
 const KEY_LENGTH_MAX = 600;
 const COUNTER_MAX = 2 ** 50;
 
@@ -54,7 +54,7 @@ export class MetadataExchange {
   ): Promise<OtherState> {
     const { cluster, brokerGroup, metadata } = this.#options;
     const { table } = metadata;
-    let records: readonly peerProto.MetadataRecord[] = [];
+    let records: peerProto.MetadataRecord[] = [];
     for (let fromBucket = 0; ;) {
       const checksums = encodeChecksums(table.checksums);
       const { forgotten } = table;
@@ -71,13 +71,15 @@ export class MetadataExchange {
       if (!response.open) return { state: 'closed', formatVersion };
       const remoteRecords = response.records.map(fromWire);
       const versions = new Map(remoteRecords.map(({ key, version }) => [key, version]));
-      records = response.buckets.flatMap((bucket) =>
-        [...table.inBucket(bucket)]
-          .filter(({ key, version }) => isNewer(version, versions.get(key) ?? null))
-          .flatMap((record) => withPlacement(table, record)),
-      );
-      await this.#take(remoteRecords, response.forgotten);
-      const last = response.buckets.at(-1);
+      records = [];
+      let last: number | undefined;
+      for (last of response.buckets) {
+        for (const record of table.inBucket(last))
+          if (isNewer(record.version, versions.get(record.key) ?? null))
+            records.push(...withPlacement(table, record));
+        if (batchEnd(records, 0) < records.length) break;
+      }
+      await this.#take(response.records, response.forgotten);
       if (last === undefined) return { state: response.joined ? 'joined' : 'new', formatVersion };
       fromBucket = Math.max(last, fromBucket) + 1;
     }
@@ -113,7 +115,7 @@ export class MetadataExchange {
     const { isOpen: open, joined } = table;
     const own = { open, joined, formatVersion: joined ? format.version : initialFormatVersion };
     if (!open) return { ...own, buckets: [], records: [], forgotten: 0 };
-    await this.#take(request.records.map(fromWire), request.forgotten);
+    await this.#take(request.records, request.forgotten);
     const checksums = encodeChecksums(table.checksums);
     const buckets: number[] = [];
     const records: peerProto.MetadataRecord[] = [];
@@ -122,12 +124,22 @@ export class MetadataExchange {
         continue;
       buckets.push(at);
       for (const record of table.inBucket(at)) records.push(...withPlacement(table, record));
-      if (records.length >= RECORDS_PER_RESPONSE) break;
+      if (batchEnd(records, 0) < records.length) break;
     }
     return { ...own, buckets, records, forgotten: table.forgotten };
   }
 
-  async #take(records: readonly MetadataRecord[], forgotten: number): Promise<void> {
+  /** Merges each batch in its own entry. */
+  async #take(records: readonly peerProto.MetadataRecord[], forgotten: number): Promise<void> {
+    let at = 0;
+    do {
+      const end = batchEnd(records, at);
+      await this.#merge(records.slice(at, end).map(fromWire), end < records.length ? 0 : forgotten);
+      at = end;
+    } while (at < records.length);
+  }
+
+  async #merge(records: readonly MetadataRecord[], forgotten: number): Promise<void> {
     const { metadata, logger } = this.#options;
     const { table } = metadata;
     const newer = records
@@ -157,6 +169,18 @@ function withoutForgottenDeletion(
   const isOnDemand = table.row(record.key)?.record.version.counter === 0;
   if (!isOnDemand || deletion === null || deletion.counter > table.forgotten) return record;
   return record.value === null ? null : { ...record, deletion: null };
+}
+
+/** The end of the batch that starts at `from`. A topic stays with its placement record. */
+function batchEnd(records: readonly peerProto.MetadataRecord[], from: number): number {
+  let end = from;
+  for (
+    let sizeBytes = 0;
+    end < records.length && end - from < BATCH_RECORDS && sizeBytes < BATCH_BYTES;
+  )
+    sizeBytes += records[end++]!.value.length;
+  const name = records[end - 1]?.key.slice('topic/'.length) ?? '';
+  return records[end]?.key === placementKey(name) ? end + 1 : end;
 }
 
 /** Only records that every replica can decode may enter the log. */

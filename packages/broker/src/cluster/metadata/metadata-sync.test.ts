@@ -355,3 +355,25 @@ test.each(['limit', 'topic'])(
     expect(limitsOf(cluster.table, 'orders')).toEqual(none);
   },
 );
+
+test('many records reach an empty broker group in several calls and entries', async () => {
+  const [a, b] = [await start('a'), await start('b')];
+  await until(() => joined(a) && joined(b));
+  const version = { counter: 1, brokerGroup: 'a' };
+  const recordsOf = (kind: string) =>
+    Array.from({ length: 2_500 }, (_, i) => {
+      return { key: `${kind}/${i}`, version, deletion: null, value: Buffer.of(1) };
+    });
+  await a.fixture.service.cluster.merge(recordsOf('compared'), 0);
+  let largest = 0;
+  await a.sync.exchange.run((request) => {
+    largest = Math.max(largest, request.records.length);
+    return b.sync.exchange.respond(request);
+  });
+  const { node, service } = b.fixture;
+  const { lastIndex } = node.log;
+  await b.sync.exchange.respond(a.sync.exchange.pushOf(recordsOf('pushed')));
+  expect([largest < 1_100, node.log.lastIndex - lastIndex]).toEqual([true, 3]);
+  for (const kind of ['compared', 'pushed'])
+    expect([...service.cluster.table.records(kind)]).toHaveLength(2_500);
+});
