@@ -1,4 +1,14 @@
-import { errorText, isMqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import {
+  eachInSteps,
+  errorText,
+  isMqError,
+  pauseOn,
+  runYielding,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  type Steps,
+} from '@raftmq/base';
 import {
   encodeRecoverOrphanedTransaction,
   PARKED_TRANSACTIONS_TOPIC,
@@ -50,6 +60,9 @@ export interface CheckerOptions {
 
 /** The limit on concurrent checks and parkings, so that a burst cannot fill the memory. */
 const ACTIVE_MAX = 32;
+/** A check may need no I/O, so a backlog pauses after this many. */
+const CHECKS_PER_TURN = 128;
+const ROWS_PER_STEP = 64;
 /** The maximum number of checks recorded by one command. */
 const COUNTED_MAX = 1_000;
 /** The retry delay for transient conditions: no producer, a pending decision, a failed proposal. */
@@ -61,7 +74,7 @@ interface TopicProducers {
   foundAtMs: number;
   finding: Promise<void> | null;
   /** Half messages whose check is due while no producer is available. */
-  readonly waiting: Set<HalfRow>;
+  waiting: HalfRow[];
   cancelRetry: CancelTimer | null;
 }
 
@@ -91,6 +104,10 @@ export class TransactionChecker {
   #counting = false;
   /** Parkings in flight. Parking a row twice would create a second copy. */
   readonly #parking: OpenProposals<HalfRow, true>;
+  #scheduling: Steps<void> | null = null;
+  /** The rows that have changed since {@link start}, until it has scheduled all others. */
+  #scheduled: Set<HalfRow> | null = null;
+  #cancelPause: CancelTimer | null = null;
   #leading = false;
   /** A local counter that changes with leadership, to ignore work from an earlier term. */
   #term = 0;
@@ -111,10 +128,22 @@ export class TransactionChecker {
   start(): void {
     this.stop();
     this.#leading = true;
-    for (const row of this.#options.tables.halves.rows()) this.changed(row);
+    void runYielding((this.#scheduling = this.#scheduleAll()), pauseOn(this.#options.clock));
+  }
+
+  *#scheduleAll(): Steps<void> {
+    const scheduled = (this.#scheduled = new Set());
+    yield* eachInSteps(this.#options.tables.halves.rows(), ROWS_PER_STEP, (row) => {
+      if (!scheduled.has(row)) this.#schedule(row);
+    });
+    this.#scheduled = null;
   }
 
   stop(): void {
+    this.#scheduling?.return();
+    this.#scheduled = null;
+    this.#cancelPause?.();
+    this.#cancelPause = null;
     this.#leading = false;
     this.#term++;
     this.#active = 0;
@@ -130,6 +159,11 @@ export class TransactionChecker {
   /** Called by the state machine when a row was added, changed or removed. */
   changed(row: HalfRow): void {
     if (!this.#leading) return;
+    this.#scheduled?.add(row);
+    this.#schedule(row);
+  }
+
+  #schedule(row: HalfRow): void {
     if (row.removed || row.parked) return this.#alarm.clear(row);
     this.#setIn(row, row.nextCheckMs - this.#logTimeMs());
   }
@@ -150,9 +184,18 @@ export class TransactionChecker {
   }
 
   #pump(): void {
-    while (this.#active < ACTIVE_MAX && this.#nextDue < this.#due.length) {
+    while (
+      this.#cancelPause === null &&
+      this.#active < ACTIVE_MAX &&
+      this.#nextDue < this.#due.length
+    ) {
       const row = this.#due[this.#nextDue++]!;
       this.#active++;
+      if (this.#nextDue % CHECKS_PER_TURN === 0)
+        this.#cancelPause = this.#options.clock.setTimer(0, () => {
+          this.#cancelPause = null;
+          this.#pump();
+        });
       void this.#handle(row, this.#term);
     }
     if (this.#nextDue < this.#due.length) return;
@@ -250,7 +293,7 @@ export class TransactionChecker {
         list: [],
         foundAtMs: -Infinity,
         finding: null,
-        waiting: new Set(),
+        waiting: [],
         cancelRetry: null,
       };
       this.#topics.set(name, topic);
@@ -271,19 +314,18 @@ export class TransactionChecker {
   /** Waits for a producer. All waiting rows of the topic are retried together after a second. */
   #wait(row: HalfRow, topic: TopicProducers): void {
     this.#options.probe.checksWithoutProducer++;
-    topic.waiting.add(row);
+    topic.waiting.push(row);
     topic.cancelRetry ??= this.#options.clock.setTimer(RETRY_MS, () => {
       topic.cancelRetry = null;
-      const { waiting } = topic;
-      const rows = [...waiting].filter((other) => !other.removed && !other.parked);
-      waiting.clear();
+      const rows = topic.waiting.filter((other) => !other.removed && !other.parked);
+      topic.waiting = [];
       // One lookup serves all rows: they are all checked if it finds a producer, or all wait again.
-      const [first, ...others] = rows;
+      const first = rows[0];
       if (first === undefined) {
         this.#topics.delete(audienceOf(row));
         return;
       }
-      void this.#retry(topic, first, others, this.#term);
+      void this.#retry(topic, first, rows.slice(1), this.#term);
     });
   }
 
@@ -296,10 +338,11 @@ export class TransactionChecker {
     await this.#find(audienceOf(first)).catch(() => undefined);
     if (term !== this.#term) return;
     if (topic.list.length === 0) {
-      for (const other of others) topic.waiting.add(other);
+      topic.waiting = topic.waiting.concat(others);
       return this.#wait(first, topic);
     }
-    this.#due.push(first, ...others);
+    // A row that changed while it waited has become due a second time.
+    for (const row of new Set([first].concat(others))) this.#due.push(row);
     this.#pump();
   }
 

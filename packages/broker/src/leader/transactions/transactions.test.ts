@@ -822,3 +822,22 @@ describe('the state', () => {
     expect(visibleIds()).toEqual(['a', 'c']);
   });
 });
+
+test('a new leader checks many waiting transactions once each, in several turns', async () => {
+  const messages = Array.from({ length: 1_500 }, (_, i) => half(`m-${i}`));
+  await transactions.send(topic, messages, 'client-1');
+  follow();
+  lead();
+  await clock.advance(8_000);
+  producers.producers = [{ clientId: 'p', nodeId: 0 }];
+  let inFirstTurn = 0;
+  const sendCheck = producers.sendCheck.bind(producers);
+  producers.sendCheck = (...check) => {
+    setImmediate(() => (inFirstTurn ||= producers.checksSent.length));
+    return sendCheck(...check);
+  };
+  await clock.advance(3_000);
+  expect(new Set(producers.checksSent.map(({ id }) => id)).size).toBe(1_500);
+  expect(producers.checksSent).toHaveLength(1_500);
+  expect(inFirstTurn).toBeLessThan(500);
+});

@@ -12,11 +12,14 @@
 
 import {
   assert,
+  eachInSteps,
   isMqError,
   MqError,
+  pauseOn,
+  runYielding,
+  UserShares,
   type Clock,
   type Logger,
-  UserShares,
   type ShareUser,
 } from '@raftmq/base';
 import {
@@ -143,7 +146,9 @@ export class Transactions implements TransactionMessaging {
   start(): void {
     this.#checker.start();
     this.#outcomes.start();
-    for (const row of this.#options.tables.halves.rows()) this.#hold(row.number, row.user);
+    const { tables, clock } = this.#options;
+    const steps = eachInSteps(tables.halves.rows(), 256, (row) => this.#hold(row.number, row.user));
+    void runYielding(steps, pauseOn(clock));
   }
 
   stop(): void {
