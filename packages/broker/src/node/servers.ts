@@ -24,7 +24,6 @@ import { isPairRole, type GroupClock, raftMetrics } from '@raftmq/raft';
 import {
   Health,
   newWrongPortResponder,
-  protoMethods,
   type NodeTls,
   type peerProto,
   type RawMethod,
@@ -88,6 +87,7 @@ import { QuotaChanges } from '../api/quota/quota-changes.js';
 import { type Users } from '../api/common/services.js';
 import { DeadLetterCounts } from '../leader/dead-letters/counts.js';
 import { DelayedMessages } from '../leader/query/delayed-messages.js';
+import { peerMethods } from '../cluster/peers/long-messages.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -239,7 +239,7 @@ export class Servers {
   #peerMethods(admin: AdminServices, remoting: RemotingApi): RawMethod[] {
     const { services, replica, users, groupDisks, pairChanges, metadataSync } = this.#parts;
     return [
-      ...protoMethods(PEER_SERVICE, {
+      ...peerMethods(PEER_SERVICE, {
         ...peerHandlers(services),
         ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),

@@ -329,14 +329,17 @@ export class RpcService {
   }
 
   /** @throws RpcError with the status of the call */
+  /** @param decode replaces the synchronous decoding of the response */
   async unary<Response extends object>(
     method: string,
     request: object,
     settings: CallSettings,
+    decode?: (codec: ProtoMethod['response'], bytes: Buffer) => Promise<object>,
   ): Promise<Response> {
     const { path, request: out, response } = this.#method(method);
-    return response.decode(
-      await this.#channel.unary(path, out.encode(request), settings),
+    const bytes = await this.#channel.unary(path, out.encode(request), settings);
+    return (
+      decode === undefined ? response.decode(bytes) : await decode(response, bytes)
     ) as Response;
   }
 

@@ -3,6 +3,7 @@ import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { MEMBERS_MAX } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
 import { type ApiServices } from '../common/services.js';
+import { collect } from '../../cluster/peers/long-messages.js';
 
 /** The methods of `raftmq.peer.v1.Peer` that give other replicas access to local gRPC clients. */
 export function peerHandlers({
@@ -29,7 +30,7 @@ export function peerHandlers({
         members: registry.grpc.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
       }),
     },
-    ListMembers: { unary: () => ({ members: registry.members() }) },
+    ListMembers: { unary: async () => ({ members: await collect(registry.members()) }) },
     AskClient: {
       unary: async (question) => {
         try {
@@ -41,8 +42,8 @@ export function peerHandlers({
       },
     },
     ClientsLost: {
-      unary({ clientIds }) {
-        lostClients.take(clientIds);
+      async unary({ clientIds }) {
+        await lostClients.take(clientIds);
         return {};
       },
     },

@@ -66,7 +66,7 @@ describe('producers available for transaction checks', () => {
     const { FindProducers, HandCommand } = peerHandlers({
       registry,
       clientCommands: new ClientCommands(registry.grpc, clock),
-      lostClients: { take: () => undefined },
+      lostClients: { take: () => Promise.resolve() },
     }) as unknown as Record<string, { unary: (request: object) => object }>;
     expect(FindProducers!.unary({ topic: 'orders', countMax: 5 })).toEqual({ clientIds: ['a'] });
     const command = Buffer.from('command');

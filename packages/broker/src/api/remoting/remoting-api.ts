@@ -62,6 +62,7 @@ import { metadataMethods } from './tool-metadata.js';
 import { toolQueryMethods } from './tool-queries.js';
 import { statusMethods } from './tool-status.js';
 import { userMethods } from './tool-users.js';
+import { collect } from '../../cluster/peers/long-messages.js';
 
 const METHODS: Methods = {
   ...sendMethods,
@@ -139,7 +140,9 @@ export class RemotingApi {
         unary: ({ frame }, context) => this.#forwarded(frame, context),
       },
       FindClassicClients: {
-        unary: (search) => ({ clients: registry.remoting.find(search as ClientSearch) }),
+        unary: async (search) => ({
+          clients: await collect(registry.remoting.search(search as ClientSearch)),
+        }),
       },
       AskClassicClient: {
         async unary(question) {

@@ -65,8 +65,9 @@ export class ClientRegistry {
   }
 
   /** The connected members of all consumer groups. */
-  members(): GroupMember[] {
-    return [...this.grpc.members(), ...this.remoting.members()];
+  *members(): Iterable<GroupMember> {
+    yield* this.grpc.members();
+    yield* this.remoting.members();
   }
 
   /** The client that holds leases as `holder`: a gRPC client id, or a remoting connection id. */

@@ -47,3 +47,18 @@ test('a client that reconnects or sends heartbeats is not lost', async () => {
   }
   expect(lost).toEqual([]);
 });
+
+test('a scan pauses when its time is used up, and continues', async () => {
+  for (const clientId of ['a', 'b']) {
+    registry.attach(clientId, stream);
+    registry.detach(clientId, stream);
+  }
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  clock.monotonicMs = () => {
+    if (lost.length === 1) queueMicrotask(() => (hasPaused ||= lost.length === 1));
+    return monotonicMs() + 10 * lost.length;
+  };
+  let hasPaused = false;
+  await clock.advance(45_000);
+  expect([hasPaused, lost]).toEqual([true, ['a', 'b']]);
+});

@@ -1,5 +1,5 @@
 import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
-import { type CancelTimer, type Clock, type ShareUser } from '@raftmq/base';
+import { Slicer, type CancelTimer, type Clock, type ShareUser, type Steps } from '@raftmq/base';
 import { type ClientLanguage } from '@raftmq/protocol';
 import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 
@@ -86,6 +86,7 @@ export class GrpcClients {
   readonly #clients = new Map<string, Client>();
   #streams = 0;
   #cancelScan: CancelTimer | null = null;
+  #scanning: Steps<void> | null = null;
 
   constructor(options: GrpcClientsOptions) {
     this.#options = options;
@@ -243,6 +244,7 @@ export class GrpcClients {
   }
 
   close(): void {
+    this.#scanning?.return();
     this.#cancelScan?.();
     this.#cancelScan = null;
   }
@@ -272,12 +274,11 @@ export class GrpcClients {
   #schedule(): void {
     const { clock, scanIntervalMs } = this.#options;
     this.#cancelScan = clock.setTimer(scanIntervalMs, () => {
-      this.#scan();
-      this.#schedule();
+      void new Slicer(clock).run((this.#scanning = this.#scan()));
     });
   }
 
-  #scan(): void {
+  *#scan(): Steps<void> {
     const nowMs = this.#options.clock.monotonicMs();
     const oldestMs = nowMs - this.#options.expiryMs;
     for (const [clientId, client] of this.#clients) {
@@ -287,11 +288,14 @@ export class GrpcClients {
       }
       // An open stream alone proves nothing: a half-open connection looks the same. Heartbeats come
       // every 10 to 30 s.
-      if (client.lastSeenMs > oldestMs || client.expired) continue;
-      // Keep the stream: the client may only be suspended, and one SDK never reopens it.
-      client.expired = true;
-      if (client.streams.length === 0) this.#remove(clientId, client);
-      this.#options.expired(clientId, client.description.group);
+      if (client.lastSeenMs <= oldestMs && !client.expired) {
+        // Keep the stream: the client may only be suspended, and one SDK never reopens it.
+        client.expired = true;
+        if (client.streams.length === 0) this.#remove(clientId, client);
+        this.#options.expired(clientId, client.description.group);
+      }
+      yield;
     }
+    this.#schedule();
   }
 }

@@ -238,30 +238,38 @@ export class RemotingClients {
     return this.#byConnection.get(connectionId)?.connection;
   }
 
-  find({ kind, name, publishesTo = '' }: ClientSearch): RemotingClientInfo[] {
+  find(search: ClientSearch): RemotingClientInfo[] {
+    return [...this.search(search)];
+  }
+
+  /** Like {@link find}. The caller may pause while it iterates. */
+  *search({ kind, name, publishesTo = '' }: ClientSearch): Iterable<RemotingClientInfo> {
     if (kind === 'requester') {
       const { identity, connection } = this.#byConnection.get(this.#requests.get(name) ?? '') ?? {};
-      if (identity === undefined) return [];
-      return [{ ...identity, ...NO_MEMBERSHIP, group: '', connectionId: connection!.id }];
+      if (identity === undefined) return;
+      yield { ...identity, ...NO_MEMBERSHIP, group: '', connectionId: connection!.id };
+      return;
     }
     const publishing = publishesTo === '' ? null : onTopic(publishesTo, 'Pub');
     const clients =
       kind === 'consumer' && name !== ''
         ? (this.#members.get(name) ?? [])
         : this.#byConnection.values();
-    return [...clients].flatMap(({ connection, identity, caller, consumers, producers }) => {
-      if (publishing !== null && !caller.may(publishing)) return [];
+    for (const { connection, identity, caller, consumers, producers } of clients) {
+      if (publishing !== null && !caller.may(publishing)) continue;
       const member = (group: string): RemotingClientInfo => ({
         ...identity,
         ...(kind === 'consumer' ? consumers.get(group)! : NO_MEMBERSHIP),
         group,
         connectionId: connection.id,
       });
-      if (kind === 'client') return identity.clientId === name ? [member('')] : [];
+
       const groups = kind === 'consumer' ? consumers : producers;
-      if (name === '') return [...groups.keys()].map(member);
-      return groups.has(name) ? [member(name)] : [];
-    });
+      if (kind === 'client') {
+        if (identity.clientId === name) yield member('');
+      } else if (name === '') for (const group of groups.keys()) yield member(group);
+      else if (groups.has(name)) yield member(name);
+    }
   }
 
   /** Makes the group's local members rebalance, and reports that to {@link watchClustering}. */

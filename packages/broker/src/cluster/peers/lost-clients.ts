@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { Slicer, type Clock } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type Messaging } from '../../messaging.js';
 import { LOST_SILENCE_MS, type GrpcClients } from '../clients/grpc-clients.js';
@@ -35,12 +35,12 @@ export class LostClients {
   }
 
   /** Handles a replica's report of lost clients. Has an effect only on the leader. */
-  take(clientIds: readonly string[]): void {
-    const { registry, messaging } = this.#options;
-    for (const clientId of clientIds) {
+  take(clientIds: readonly string[]): Promise<void> {
+    const { registry, messaging, clock } = this.#options;
+    return new Slicer(clock).each(clientIds, (clientId) => {
       const isHere = registry.streamOf(clientId) !== null;
       if (!isHere) messaging.consumers.clientLost(clientId, LOST_SILENCE_MS);
-    }
+    });
   }
 
   async #report(): Promise<void> {
@@ -48,7 +48,7 @@ export class LostClients {
     const clientIds = this.#gathered;
     this.#gathered = [];
     const { leaderId } = role();
-    if (leaderId === peers.nodeId) this.take(clientIds);
+    if (leaderId === peers.nodeId) await this.take(clientIds);
     // If the leader is unreachable, it expires the clients later.
     else if (leaderId !== null)
       await peers.ask(leaderId, 'ClientsLost', { clientIds }, REPORT_TIMEOUT_MS);

@@ -32,7 +32,7 @@ beforeEach(() => {
   const handlers = peerHandlers({
     registry: other,
     clientCommands: remoteCommands,
-    lostClients: { take: () => undefined },
+    lostClients: { take: () => Promise.resolve() },
   }) as Record<string, { readonly unary: (request: object) => object }>;
   const ask = async (nodeId: number, method: string, request: object) =>
     nodeId === 1 ? handlers[method]!.unary(request) : null;

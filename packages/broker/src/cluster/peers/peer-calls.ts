@@ -18,6 +18,7 @@ import {
   RpcChannel,
 } from '@raftmq/rpc';
 import { type ReplicaAddress } from '../../messaging.js';
+import { decodeLong, LONG_METHODS } from './long-messages.js';
 
 /** The gRPC service for calls between replicas. */
 export const PEER_SERVICE = 'raftmq.peer.v1.Peer';
@@ -72,9 +73,14 @@ export class PeerCalls {
     const { nodeId } = replica;
     try {
       const stub = channel(formatHostPort(replica.host, replica.port)).service(PEER_SERVICE);
-      return await stub.unary<PeerResponse<M>>(method, request, {
-        deadlineMs: Date.now() + timeoutMs,
-      });
+      return await stub.unary<PeerResponse<M>>(
+        method,
+        request,
+        {
+          deadlineMs: Date.now() + timeoutMs,
+        },
+        LONG_METHODS.has(method) ? decodeLong : undefined,
+      );
     } catch (error) {
       logger.debug({ replica: nodeId, method, error: errorText(error) }, 'peer call failed');
       return null;

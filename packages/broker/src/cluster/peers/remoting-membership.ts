@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { Slicer, type CancelTimer, type Clock } from '@raftmq/base';
 import { type PeerCalls } from './peer-calls.js';
 
 /** `raftmq.peer.v1.NoteRemotingGroupsRequest`. */
@@ -70,10 +70,11 @@ export class RemotingMembership {
     }
     const joined = groups.filter((group) => before?.groups.has(group) !== true);
     const left = [...(before?.groups ?? [])].filter((group) => !after.has(group));
-    for (const group of new Set([...changed, ...joined, ...left])) {
+    const affected = [...new Set([...changed, ...joined, ...left])];
+    void new Slicer(this.#options.clock).each(affected, (group) => {
       this.#update(group);
       this.#options.rebalance(group);
-    }
+    });
   }
 
   close(): void {
