@@ -52,6 +52,8 @@ const SCAN_INTERVAL_MS = 30_000;
 const ITEMS_PER_STEP = 64;
 /** The maximum number of lite topics expired by one command. */
 const EXPIRE_BATCH = 1_000;
+/** The maximum number of lite topics times readers in one command. */
+const EXPIRE_OFFSETS = 32_000;
 
 /**
  * Manages subscriptions to lite topics. Clients repeat their subscriptions every 30 s, which writes
@@ -358,9 +360,11 @@ export class LiteService {
     // A wildcard group keeps one lite topic, whose offset records that it reads the parent.
     const unrecorded = new Set(readers.filter(({ config }) => config.liteWildcard === true));
     const ids: number[] = [];
+    const topicsPerStep = Math.ceil(ITEMS_PER_STEP / Math.max(1, readers.length / 16));
+    const idsMax = Math.min(EXPIRE_BATCH, Math.ceil(EXPIRE_OFFSETS / readers.length));
     let scanned = 0;
     for (const { id, queueId, lastMs, endOffset } of tables.lite.topicsOf(topic)) {
-      if (++scanned % ITEMS_PER_STEP === 0) yield;
+      if (++scanned % topicsPerStep === 0) yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
       const own = readers.filter((group) => this.#mayNeed(group, topic, id, subscribed));
       let isUnread = own.length === 0;
@@ -371,7 +375,7 @@ export class LiteService {
         if (committedOffset + open > 0 && unrecorded.delete(group)) isRecord = true;
       }
       if (isRecord || (isUnread && endOffset > queues.minOffset(topic, queueId))) continue;
-      if (ids.push(id) === EXPIRE_BATCH) break;
+      if (ids.push(id) === idsMax) break;
     }
     return ids;
   }

@@ -14,6 +14,8 @@ import { type ProposedRecord, type RecordsProposer } from '../common/proposals.j
 
 /** The maximum number of records in one proposal. */
 const RECORDS_MAX = 256;
+/** The maximum number of leases in one record, and about that in one proposal. */
+const LEASES_MAX = 1_024;
 /** Rows and leases scanned before yielding to the event loop. */
 const ITEMS_PER_STEP = 64;
 
@@ -191,9 +193,7 @@ export class LeaseRenewer {
   async #propose(batch: RenewBatch): Promise<void> {
     const { proposer, probe, logger } = this.#options;
     try {
-      for (let at = 0; at < batch.records.length; at += RECORDS_MAX) {
-        await proposer.propose(batch.records.slice(at, at + RECORDS_MAX));
-      }
+      for (const records of batch.proposals()) await proposer.propose(records);
       probe.leasesRenewed += batch.renewed;
       probe.leasesReleased += batch.released;
     } catch (error) {
@@ -254,7 +254,7 @@ type RenewKind = 'renew' | 'confirm' | 'release';
 
 /** Collects renew commands, one per queue, duration and kind. */
 class RenewBatch {
-  readonly records: ProposedRecord[] = [];
+  readonly #records: (ProposedRecord & { command: { leaseIds: readonly number[] } })[] = [];
   renewed = 0;
   released = 0;
   readonly #lists = new Map<string, number[]>();
@@ -262,16 +262,28 @@ class RenewBatch {
   add(row: DeliveryRow, leaseId: number, invisibleMs: number, kind: RenewKind): void {
     const key = `${row.key}/${invisibleMs}/${kind}`;
     let leaseIds = this.#lists.get(key);
-    if (leaseIds === undefined) {
+    if (leaseIds === undefined || leaseIds.length === LEASES_MAX) {
       this.#lists.set(key, (leaseIds = []));
       const name = { group: row.group, topic: row.topic, queueId: row.queueId };
       const flags = { release: kind === 'release', known: kind === 'confirm' };
-      this.records.push({
+      this.#records.push({
         command: { kind: 'renew-leases', ...name, leaseIds, invisibleMs, ...flags },
       });
     }
     leaseIds.push(leaseId);
     if (kind === 'release') this.released++;
     else this.renewed++;
+  }
+
+  *proposals(): Iterable<ProposedRecord[]> {
+    const records: ProposedRecord[] = [];
+    let leases = 0;
+    for (const record of this.#records) {
+      leases += record.command.leaseIds.length;
+      if (records.push(record) < RECORDS_MAX && leases < LEASES_MAX) continue;
+      leases = 0;
+      yield records.splice(0);
+    }
+    if (records.length > 0) yield records;
   }
 }

@@ -1,4 +1,12 @@
-import { type Clock, errorText, type Logger, pauseOn, runYielding, type Steps } from '@raftmq/base';
+import {
+  errorText,
+  pauseOn,
+  runYielding,
+  Slicer,
+  type Clock,
+  type Logger,
+  type Steps,
+} from '@raftmq/base';
 import { type CommitLogReader, ReadFailure } from '@raftmq/broker-store';
 import { retryTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
@@ -61,10 +69,13 @@ export class UnreadCounter {
    * @returns false if a count is not committed, so that the segment must wait for the next pass
    */
   async beforeDeletion(endPosition: number): Promise<boolean> {
-    const { tables, proposer, logger } = this.#options;
+    const { tables, proposer, logger, clock } = this.#options;
+    const slicer = new Slicer(clock);
     for (const topic of tables.topics.values()) {
       if (topic.config.type !== 'LITE' || !this.#isActive) continue;
-      const offsets = Array.from(topic.queues, (_, id) => this.#offsetAt(topic, id, endPosition));
+      const offsets = await slicer.map(topic.queues, (_, id) =>
+        this.#offsetAt(topic, id, endPosition),
+      );
       const [command] = await this.commandsFor(topic, offsets);
       if (command === undefined || command.liteCounts.length === 0) continue;
       try {

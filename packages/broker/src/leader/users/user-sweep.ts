@@ -1,3 +1,4 @@
+import { eachInSteps, runYielding } from '@raftmq/base';
 import { setImmediate } from 'node:timers/promises';
 import { keyIdOf } from '@raftmq/auth';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
@@ -9,6 +10,7 @@ import { type UserStore } from './user-store.js';
 /** Beyond this number, the oldest deletion markers become tombstones, which expire. */
 const MARKERS_MAX = 100_000;
 const RECORDS_PER_ENTRY = 1_000;
+const MARKERS_PER_STEP = 128;
 const REVISION_DIGITS = 6;
 
 /**
@@ -38,10 +40,17 @@ export async function sweepUsers(
     }
   }
   if (store.markers.size <= MARKERS_MAX) return;
-  const oldest = [...store.markers]
-    .map((key) => table.row(key)!.record)
-    .sort((a, b) => a.version.counter - b.version.counter)
-    .slice(0, RECORDS_PER_ENTRY);
+  let oldest: MetadataRecord[] = [];
+  const prune = (): void => {
+    oldest = oldest
+      .sort((a, b) => a.version.counter - b.version.counter)
+      .slice(0, RECORDS_PER_ENTRY);
+  };
+  const steps = eachInSteps(store.markers, MARKERS_PER_STEP, (key) => {
+    if (oldest.push(table.row(key)!.record) === 2 * RECORDS_PER_ENTRY) prune();
+  });
+  await runYielding(steps, () => setImmediate());
+  prune();
   await metadata.publish(oldest.map((record) => revised(record, null)));
 }
 

@@ -149,13 +149,14 @@ export const liteExpireKind: CommandKind<LiteExpire> = {
     return { kind: 'lite-expire', topic, ids, beforeMs };
   },
   apply: ({ tables }, { topic, ids, beforeMs }) => {
+    const readers = tables.readersOf(topic);
     let dropped = 0;
     for (const id of ids) {
       const lite = tables.lite.byId(topic, id);
       if (lite === undefined || lite.lastMs >= beforeMs || tables.lite.subscribed(topic, id)) {
         continue;
       }
-      tables.dropDeliveries(topic, id);
+      tables.dropDeliveries(readers, topic, id);
       tables.lite.dropTopic(lite);
       dropped++;
     }

@@ -265,9 +265,9 @@ export class Tables {
     return row;
   }
 
-  /** Deletes the delivery state of all consumer groups in one queue. */
-  dropDeliveries(topic: string, queueId: number): void {
-    for (const group of this.groups.values()) {
+  /** Deletes the delivery state of these consumer groups in one queue. */
+  dropDeliveries(groups: readonly GroupRow[], topic: string, queueId: number): void {
+    for (const group of groups) {
       for (const key of group.deliveries.drop(topic, queueId)) this.#drop({ key });
     }
   }
