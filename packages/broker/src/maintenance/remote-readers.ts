@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { runYielding, type Clock, type Steps } from '@raftmq/base';
+import { eachInSteps, runYielding, type Clock, type Steps } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
@@ -10,14 +10,16 @@ import { type Tables } from '../state/tables/tables.js';
 interface RemoteReadersOptions {
   readonly tables: Tables;
   readonly metadata: Pick<Metadata, 'brokerGroups'>;
-  readonly cursors: { uncommitted(): Iterable<peerProto.PullPosition> };
+  readonly cursors: { uncommitted(): Iterable<peerProto.PullPosition | undefined> };
   readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly role: () => Pick<RoleStatus, 'role' | 'term' | 'leaderId' | 'writable'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
 const GROUP_CALL_INTERVAL_MS = 5_000;
-const CALL_TIMEOUT_MS = 1_000;
+/** A busy leader needs many turns for a long list. */
+const CALL_TIMEOUT_MS = 3_000;
+const POSITIONS_PER_STEP = 512;
 /** After a failover, remoting consumers find the new leader within 30 s by default. */
 const POSITIONS_KEPT_MS = 120_000;
 
@@ -55,7 +57,7 @@ export class RemoteReaders {
   }
 
   /** The offsets from which these consumers need the queues of this broker group. */
-  *positions(): Iterable<peerProto.PullPosition> {
+  *positions(): Iterable<peerProto.PullPosition | undefined> {
     const { tables, cursors } = this.#options;
     yield* cursors.uncommitted();
     for (const { positions } of this.#pulling.values()) yield* positions;
@@ -70,10 +72,18 @@ export class RemoteReaders {
   }
 
   /** The response to `ListPullPositions`. */
-  ownPositions(): peerProto.ListPullPositionsResponse {
-    const { role, term } = this.#options.role();
-    if (role !== 'leader') return { term: 0, positions: [] };
-    return { term, positions: [...this.#options.cursors.uncommitted()] };
+  async ownPositions(): Promise<peerProto.ListPullPositionsResponse> {
+    const { cursors, role } = this.#options;
+    const { term } = role();
+    const leads = (): boolean => role().role === 'leader' && role().term === term;
+    if (!leads()) return { term: 0, positions: [] };
+    const positions: peerProto.PullPosition[] = [];
+    const steps = eachInSteps(cursors.uncommitted(), POSITIONS_PER_STEP, (one) =>
+      one === undefined ? POSITIONS_PER_STEP : void positions.push(one),
+    );
+    await runYielding(steps, () => setImmediate());
+    // The end of the term has cleared the cursors, so the list would be incomplete.
+    return leads() ? { term, positions } : { term: 0, positions: [] };
   }
 
   /** The response to `ListReaders`. */

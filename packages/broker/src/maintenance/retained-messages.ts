@@ -40,20 +40,24 @@ type Backlog = readonly [queueId: number, offset: number, group: string | null];
 export function* findRetained(
   tables: Tables,
   queues: Queues,
-  pulling: Iterable<GroupQueue & { readonly offset: number }> = [],
+  pulling: Iterable<(GroupQueue & { readonly offset: number }) | undefined> = [],
 ): Steps<RetainedMessages> {
   const pulled = new Map<string, Backlog[]>();
-  for (const { topic, queueId, offset, group } of pulling) {
+  const pullers = new Set<string>();
+  for (const one of pulling) {
+    yield;
+    if (one === undefined) continue;
+    const { topic, queueId, offset, group } = one;
     if (!pulled.has(topic)) pulled.set(topic, []);
     pulled.get(topic)!.push([queueId, offset, group]);
-    yield;
+    pullers.add(`${topic}/${group}`);
   }
   const readers = yield* readersByTopic(tables);
   for (const { topic, group } of yield* recordedReaders(tables)) {
     yield;
     const row = tables.groups.get(group);
     if (row === undefined || row.deliveries.has(topic)) continue;
-    if (pulled.get(topic)?.some(([, , puller]) => puller === group) === true) continue;
+    if (pullers.has(`${topic}/${group}`)) continue;
     if (!readers.has(topic)) readers.set(topic, []);
     readers.get(topic)!.push(row);
   }
@@ -157,6 +161,8 @@ function* liteBacklogs(
   for (const lite of tables.lite.topicsOf(topic)) {
     const offsets: Map<string | null, number> = liteOffsets(lite, readers);
     if (offsets.size === 0 && !hasQueueReader) offsets.set(null, 0);
+    // An empty backlog lets the caller pause.
+    if (offsets.size === 0) yield [lite.queueId, Infinity, null];
     for (const [group, committedOffset] of offsets) {
       const { offset } = lite.nextFrom(Math.max(committedOffset, keptFrom(lite.queueId)));
       yield [lite.queueId, offset < 0 ? Infinity : offset, group];

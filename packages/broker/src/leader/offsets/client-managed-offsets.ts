@@ -1,4 +1,4 @@
-import { isMqError, MqError, formatVersionOf, type Clock, type Logger } from '@raftmq/base';
+import { formatVersionOf, isMqError, MqError, Slicer, type Clock, type Logger } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type ConsumerMessaging,
@@ -60,6 +60,7 @@ const OWNS_MS = 15_000;
 const NOTIFY_AGAIN_MS = 45_000;
 /** Running consumers find a promoted slave within this time: they refresh routes every 30 s. */
 const PROMOTION_MS = 300_000;
+const SLAVE_OFFSETS_PER_ENTRY = 250;
 
 /**
  * Pulls, commits and start positions of consumers that track their own offsets, as remoting
@@ -237,6 +238,14 @@ export class ClientManagedOffsets {
    * @throws MqError HA_NOT_AVAILABLE
    */
   async commitFromSlave(offsets: readonly SlaveOffset[]): Promise<void> {
+    const slicer = new Slicer(this.#options.clock);
+    for (let at = 0; at === 0 || at < offsets.length; at += SLAVE_OFFSETS_PER_ENTRY) {
+      if (slicer.isDue) await slicer.pause();
+      await this.#commitTogether(offsets.slice(at, at + SLAVE_OFFSETS_PER_ENTRY));
+    }
+  }
+
+  async #commitTogether(offsets: readonly SlaveOffset[]): Promise<void> {
     const { groupOffsets, cursors, leadership } = this.#options;
     const commits = offsets.map(async ({ offset, baseOffset, topicEpoch, ...queue }) => {
       const { epoch } = groupOffsets.queueRow(queue.topic, queue.queueId);

@@ -8,7 +8,15 @@
  * Callers: client-managed-offsets.ts, which has the rules for pulls and commits.
  */
 
-import { isMqError, MqError, type Clock } from '@raftmq/base';
+import {
+  eachInSteps,
+  isMqError,
+  MqError,
+  pauseOn,
+  runYielding,
+  type Clock,
+  type Steps,
+} from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type PlacedQueue } from '../../state/commands/index.js';
 import { type ResetOffsets } from '../../state/commands/offsets.js';
@@ -47,6 +55,8 @@ export const ABSENT_MS = 24 * 3_600_000;
 /** How long a new leader waits for broadcasting consumers, which refresh routes every 30 s. */
 const RETURN_MS = 120_000;
 const SWEEP_INTERVAL_MS = 60_000;
+/** In units of one cursor. Loading or dropping an entry costs as much as many of them. */
+const [ENTRY_COST, COST_PER_STEP] = [32, 512];
 const SAVE_RETRY_MS = 1_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
@@ -118,12 +128,21 @@ export class TopicCursors {
   awaitedUntilMs = -Infinity;
   /** Resolves when the reset in flight has been applied or has failed. */
   resetting: Promise<unknown> | null = null;
+  /** The number of sweeps that had begun at its last use. */
+  usedAtSweep = 0;
   saving: 'no' | 'yes' | 'again' = 'no';
   cancelRetry: (() => void) | null = null;
 
   constructor(group: string, topic: string) {
     this.group = group;
     this.topic = topic;
+  }
+
+  /** The number of cursors. */
+  get size(): number {
+    let size = 0;
+    for (const cursors of this.queues.values()) size += cursors.size;
+    return size;
   }
 
   /** Resolves when no reset is in flight. */
@@ -141,34 +160,48 @@ export class TopicCursors {
 export class PullCursors {
   readonly #options: PullCursorsOptions;
   readonly #entries = new Map<string, TopicCursors>();
-  /** An upper bound, which each sweep makes exact. */
+  /** An upper bound, which each sweep corrects. */
   #count = 0;
   #sweptAtMs = -Infinity;
   #lastCounter = 0;
+  #sweeps = 0;
+  #sweeping: Steps<void> | null = null;
+  /** The cursors that the last sweep has kept, and those that were added since it began. */
+  #recount = 0;
+  /** The keys whose records have been read in this term; null once all have. */
+  #loaded: Set<string> | null = null;
 
   constructor(options: PullCursorsOptions) {
     this.#options = options;
   }
 
   find(group: string, topic: string): TopicCursors | undefined {
+    if (this.#loaded !== null) this.#load(group, topic);
     return this.#entries.get(`${topic}/${group}`);
   }
 
   open(group: string, topic: string): TopicCursors {
-    if (this.#options.clock.monotonicMs() >= this.#sweptAtMs + SWEEP_INTERVAL_MS) this.#sweep();
+    if (this.#options.clock.monotonicMs() >= this.#sweptAtMs + SWEEP_INTERVAL_MS)
+      this.#startSweep();
     let entry = this.find(group, topic);
     if (entry === undefined)
       this.#entries.set(`${topic}/${group}`, (entry = new TopicCursors(group, topic)));
+    entry.usedAtSweep = this.#sweeps;
     return entry;
   }
 
-  /** The next offsets of the running consumers that commit none. */
-  *uncommitted(): Iterable<GroupQueue & { readonly offset: number }> {
+  /** The next offsets of the running consumers that commit none; undefined marks a step of work. */
+  *uncommitted(): Iterable<(GroupQueue & { readonly offset: number }) | undefined> {
     const { tables, clock, subscriptions } = this.#options;
-    for (const one of subscriptions.pullPositions())
+    let cost = 0;
+    for (const one of subscriptions.pullPositions()) {
       if (tables.groups.get(one.group)?.deliveries.has(one.topic) === false) yield one;
+      else if (++cost % COST_PER_STEP === 0) yield;
+    }
+    yield* this.#loadAll();
     const sinceMs = clock.monotonicMs() - IDLE_MS;
     for (const entry of this.#entries.values()) {
+      for (cost += 1 + entry.size; cost >= COST_PER_STEP; cost -= COST_PER_STEP) yield;
       const { group, topic } = entry;
       const isSubscribed = subscriptions.filterCounts(group).has(topic);
       const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
@@ -232,6 +265,7 @@ export class PullCursors {
 
   /** Invalidates the cursors of consumers that may still hold purged messages. */
   topicPurged(topic: string): void {
+    this.#loadNamed(topic);
     for (const entry of this.#entries.values()) {
       if (entry.topic !== topic) continue;
       let isChanged = false;
@@ -249,6 +283,7 @@ export class PullCursors {
 
   /** Call while the topic's long polls still wait: their groups are reading the topic too. */
   topicDeleted(topic: string): void {
+    this.#loadNamed(topic);
     const { tables, polls } = this.#options;
     for (const group of polls.groupsOf(topic))
       if (tables.groups.get(group)?.config.consumeFrom !== undefined) this.open(group, topic);
@@ -263,6 +298,7 @@ export class PullCursors {
   }
 
   groupDeleted(group: string): void {
+    this.#loadNamed(group);
     for (const entry of this.#entries.values()) if (entry.group === group) this.#drop(entry);
   }
 
@@ -299,27 +335,58 @@ export class PullCursors {
     queueMicrotask(() => void this.#flush(entry));
   }
 
-  /** Called when leadership begins. Loads the stale cursors of the previous leader. */
+  /**
+   * Called when leadership begins. Loads the stale cursors of the previous leader in steps. An entry
+   * that is needed sooner is loaded on demand.
+   */
   start(): void {
-    const { metadata, groups } = this.#options.tables;
-    for (const { key, value } of metadata.records(RECORD_KIND)) {
-      const [, topic = '', group = '', brokerGroup] = key.split('/');
-      if (value === null || brokerGroup !== metadata.brokerGroup) continue;
-      if (value[0] !== RECORD_VERSION && value[0] !== VERIFIED_VERSION) continue;
-      const entry = new TopicCursors(group, topic);
-      this.#entries.set(`${topic}/${group}`, entry);
-      if (groups.has(group)) this.#decode(entry, new BinaryReader(value, 0, value.length, key));
-    }
-    this.#sweep();
+    this.#loaded = new Set();
+    this.#startSweep();
   }
 
   stop(): void {
+    this.#sweeping?.return();
+    this.#loaded = null;
     this.#entries.clear();
     this.#count = 0;
   }
 
+  *#loadAll(): Steps<void> {
+    if (this.#loaded === null) return;
+    const records = this.#options.tables.metadata.records(RECORD_KIND);
+    yield* eachInSteps(records, COST_PER_STEP, ({ key }) => ENTRY_COST + this.#loadKey(key));
+  }
+
+  /** Loads the entries of a topic or a group. */
+  #loadNamed(name: string): void {
+    if (this.#loaded === null) return;
+    const part = `/${name}/`;
+    for (const { key } of this.#options.tables.metadata.records(RECORD_KIND))
+      if (key.includes(part)) this.#loadKey(key);
+  }
+
+  #loadKey(key: string): number {
+    const [, topic = '', group = '', brokerGroup] = key.split('/');
+    return brokerGroup === this.#options.tables.metadata.brokerGroup ? this.#load(group, topic) : 0;
+  }
+
+  /** @returns the number of cursors that it has added */
+  #load(group: string, topic: string): number {
+    const { metadata, groups } = this.#options.tables;
+    const key = `${RECORD_KIND}/${topic}/${group}/${metadata.brokerGroup}`;
+    if (this.#loaded === null || this.#loaded.has(key)) return 0;
+    this.#loaded.add(key);
+    const value = metadata.value(key);
+    if (value?.[0] !== RECORD_VERSION && value?.[0] !== VERIFIED_VERSION) return 0;
+    const entry = new TopicCursors(group, topic);
+    this.#entries.set(`${topic}/${group}`, entry);
+    if (groups.has(group)) this.#decode(entry, new BinaryReader(value, 0, value.length, key));
+    return entry.size;
+  }
+
   #insert(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
     this.#count++;
+    this.#recount++;
     const cursors = entry.queues.get(queueId) ?? new Map<string, Cursor>();
     entry.queues.set(queueId, cursors.set(name, cursor));
   }
@@ -431,26 +498,46 @@ export class PullCursors {
     }
   }
 
-  /** Removes expired cursors and records. */
-  #sweep(): void {
+  #startSweep(): void {
     const { clock } = this.#options;
-    const nowMs = (this.#sweptAtMs = clock.monotonicMs());
-    this.#count = 0;
-    for (const entry of this.#entries.values()) {
-      const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;
-      const countBefore = this.#count;
-      let isBroadcast = false;
-      for (const [cursor, queueId, name] of entry.all()) {
+    this.#sweptAtMs = clock.monotonicMs();
+    this.#sweeps++;
+    this.#sweeping?.return();
+    void runYielding((this.#sweeping = this.#sweep()), pauseOn(clock));
+  }
+
+  /** Removes expired cursors and records. */
+  *#sweep(): Steps<void> {
+    yield* this.#loadAll();
+    this.#loaded = null;
+    this.#recount = 0;
+    yield* eachInSteps(this.#entries.values(), COST_PER_STEP, (entry) => {
+      const { size } = entry;
+      this.#sweepEntry(entry);
+      return ENTRY_COST + size;
+    });
+    this.#count = Math.min(this.#count, this.#recount);
+  }
+
+  #sweepEntry(entry: TopicCursors): void {
+    const { clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;
+    let isBroadcast = false;
+    for (const cursors of entry.queues.values()) {
+      for (const [name, cursor] of cursors) {
         isBroadcast ||= cursor.isBroadcasting && nowMs < cursor.pulledAtMs + IDLE_MS;
         const isKept = cursor.isBroadcasting || (isRecent && cursor.phase === 'stale');
-        if (nowMs < cursor.seenAtMs + (isKept ? ABSENT_MS : IDLE_MS)) this.#count++;
-        else entry.queues.get(queueId)!.delete(name);
+        if (nowMs >= cursor.seenAtMs + (isKept ? ABSENT_MS : IDLE_MS)) cursors.delete(name);
       }
-      if (isRecent || nowMs < entry.awaitedUntilMs) continue;
-      if (this.#count === countBefore) this.#drop(entry);
-      else if (entry.changedAtMs !== -Infinity) this.#expire(entry);
-      if (isBroadcast) this.broadcasts(entry);
     }
+    const { size } = entry;
+    this.#recount += size;
+    if (isRecent || nowMs < entry.awaitedUntilMs) return;
+    // A request that opened the entry during this sweep may be about to add a cursor.
+    if (size === 0 && entry.usedAtSweep < this.#sweeps) this.#drop(entry);
+    else if (entry.changedAtMs !== -Infinity) this.#expire(entry);
+    if (isBroadcast) this.broadcasts(entry);
   }
 
   #drop(entry: TopicCursors): void {

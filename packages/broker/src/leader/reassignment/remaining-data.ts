@@ -68,8 +68,8 @@ export function* countRemainingData(
 /** The groups with a recorded subscription, except those that {@link countUnpulled} counts. */
 function* subscribersOf({ tables, cursors }: Store): Steps<TopicReader[]> {
   const pulling = new Set<string>();
-  for (const { topic, group } of cursors.uncommitted()) {
-    pulling.add(`${topic}/${group}`);
+  for (const one of cursors.uncommitted()) {
+    if (one !== undefined) pulling.add(`${one.topic}/${one.group}`);
     yield;
   }
   return (yield* recordedReaders(tables)).filter(
@@ -80,13 +80,15 @@ function* subscribersOf({ tables, cursors }: Store): Steps<TopicReader[]> {
 /** The backlog of running consumers that commit no offsets, by `topic/group`. */
 function* countUnpulled({ tables, consumeQueues, cursors }: Store): Steps<Map<string, Remainder>> {
   const remains = new Map<string, Remainder>();
-  for (const { topic, group, queueId, offset } of cursors.uncommitted()) {
+  for (const one of cursors.uncommitted()) {
+    yield;
+    if (one === undefined) continue;
+    const { topic, group, queueId, offset } = one;
     const endOffset = tables.topics.get(topic)?.queues[queueId]?.endOffset ?? 0;
     const left = endOffset - Math.max(offset, consumeQueues.minOffset(topic, queueId));
     const key = `${topic}/${group}`;
     const count = left + (remains.get(key)?.count ?? 0);
     if (left > 0) remains.set(key, { kind: 'backlog', topic, group, count });
-    yield;
   }
   return remains;
 }

@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { pauseOn, runYielding, type CancelTimer, type Clock, type Steps } from '@raftmq/base';
 import { defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type DeliveryName } from '../../state/commands/index.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -55,6 +55,7 @@ const RETURN_RETRY_MS = 1_000;
 
 /** Responses remembered per generation. Two generations are kept. */
 const RESPONSES_MAX = 32 * 1024;
+const LEASES_PER_STEP = 64;
 
 /**
  * Makes receive calls idempotent by remembering recent responses by attempt id.
@@ -84,6 +85,9 @@ export class ReceiveDeduplicator {
   readonly #open = new Map<string, OpenCall>();
   /** The timers of failed returns, at most one per lease; null unless this replica leads. */
   #retries: Set<CancelTimer> | null = null;
+  /** Set while the responses of the previous leader are read from the leases. */
+  #loading: Steps<void> | null = null;
+  #loaded = Promise.resolve();
 
   constructor(options: ReceiveDeduplicatorOptions) {
     this.#options = options;
@@ -95,8 +99,15 @@ export class ReceiveDeduplicator {
     this.#retries = new Set();
     this.#responses = new Map();
     this.#before = new Map();
+    this.#loaded = runYielding((this.#loading = this.#load()), pauseOn(this.#options.clock));
+  }
+
+  *#load(): Steps<void> {
+    let scanned = 0;
     for (const { group, topic, queueId, state } of this.#options.tables.deliveries()) {
+      if (++scanned % LEASES_PER_STEP === 0) yield;
       for (const { clientId, leaseId, attemptId } of state.renewable()) {
+        if (++scanned % LEASES_PER_STEP === 0) yield;
         const key = attemptKey({ attemptId, clientId, group, topic });
         if (key === null) continue;
         const place = { queueId, leaseId };
@@ -108,10 +119,13 @@ export class ReceiveDeduplicator {
         }
       }
     }
+    this.#loading = null;
   }
 
   /** Called when leadership ends. The next leader sees the proposals that were in flight. */
   stop(): void {
+    this.#loading?.return();
+    this.#loading = null;
     for (const { over } of this.#open.values()) for (const resolve of over) resolve();
     this.#open.clear();
     for (const cancel of this.#retries ?? []) cancel();
@@ -130,9 +144,11 @@ export class ReceiveDeduplicator {
     for (const resolve of open.over) resolve();
   }
 
-  /** Whether a call with this attempt key is open or has received messages. */
+  /** Whether a call with this attempt key is open or may have received messages. */
   knows(key: string | null): boolean {
-    return key !== null && (this.#open.has(key) || this.#find(key) !== null);
+    return (
+      key !== null && (this.#loading !== null || this.#open.has(key) || this.#find(key) !== null)
+    );
   }
 
   /** Records the leases of the call's response. */
@@ -184,6 +200,7 @@ export class ReceiveDeduplicator {
   begin(call: ReceiveCall): Promise<void> | null {
     const { attemptKey: key, createdAtMs } = call;
     if (key === null) return null;
+    if (this.#loading !== null) return this.#loaded;
     const open = this.#open.get(key);
     const response = this.#find(key);
     const lastCreatedAtMs = Math.max(

@@ -13,7 +13,16 @@
  * Callers: the planner of receive calls and the puller, before every scan.
  */
 
-import { isMqError, MqError, formatVersionOf, type CancelTimer } from '@raftmq/base';
+import {
+  eachInSteps,
+  formatVersionOf,
+  isMqError,
+  MqError,
+  pauseOn,
+  runYielding,
+  type CancelTimer,
+  type Steps,
+} from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
@@ -31,6 +40,8 @@ export interface OverlapsOptions extends MemberViewOptions {
 
 const RECORD_KIND = 'subscriptions';
 const SWEEP_INTERVAL_MS = 5_000;
+/** In units of one topic of a group. */
+const [GROUP_COST, COST_PER_STEP] = [8, 64];
 /** Shorter than the restart of a consumer, and longer than the pause between two HTTP polls. */
 const IDLE_SAVE_DELAY_MS = 200;
 
@@ -46,6 +57,9 @@ export class Overlaps {
   /** The pending writes for groups whose last member has left. */
   readonly #idleTimers = new Map<string, CancelTimer>();
   readonly #unreadRetries: UnreadRetries;
+  /** The groups that {@link start} has yet to load, and whether their members differ. */
+  readonly #unloaded = new Map<string, boolean>();
+  #sweeping: Steps<void> | null = null;
   #startedAtMs = 0;
   #cancelSweep: CancelTimer | null = null;
 
@@ -71,14 +85,30 @@ export class Overlaps {
     for (const { key, value } of tables.metadata.records(RECORD_KIND)) {
       const group = key.split('/')[1]!;
       if (value === null || key !== this.#key(group)) continue;
-      this.#groups.set(group, this.#saved(key));
+      this.#unloaded.set(group, false);
     }
-    const differing = new Set(watch.inconsistentGroupNames());
-    for (const group of new Set([...this.#groups.keys(), ...present]))
-      this.#update(group, differing.has(group));
+    for (const group of present) this.#unloaded.set(group, false);
+    for (const group of watch.inconsistentGroupNames()) this.#unloaded.set(group, true);
+    const load = (group: string): number => GROUP_COST + this.#get(group)!.topics.size;
+    const steps = eachInSteps(this.#unloaded.keys(), COST_PER_STEP, load);
+    void runYielding(steps, pauseOn(this.#options.clock));
+  }
+
+  /** Loads the group first, if {@link start} has not reached it yet. */
+  #get(group: string): Overlap | undefined {
+    const differs = this.#unloaded.size === 0 ? undefined : this.#unloaded.get(group);
+    if (differs !== undefined) {
+      this.#unloaded.delete(group);
+      this.#groups.set(group, this.#saved(this.#key(group)));
+      this.#update(group, differs);
+    }
+    return this.#groups.get(group);
   }
 
   stop(): void {
+    this.#sweeping?.return();
+    this.#sweeping = null;
+    this.#unloaded.clear();
     this.#options.watch.forgetPulls();
     this.#groups.clear();
     this.#unsaved.clear();
@@ -91,14 +121,15 @@ export class Overlaps {
 
   /** The members may still run and create the group again, so their subscriptions remain. */
   groupDeleted(group: string): void {
-    this.#groups.get(group)?.forgetEnded(Infinity);
-    this.#groups.get(group)?.stops.clear();
+    this.#get(group)?.forgetEnded(Infinity);
+    this.#get(group)?.stops.clear();
     this.#unreadRetries.forget(group);
     if (this.#options.leadership.serves) this.#update(group);
   }
 
   /** The write of the group's record, which resolves with its error; null if none is in flight. */
   recording(group: string): Promise<MqError | void> | null {
+    if (this.#unloaded.size > 0) this.#get(group);
     return this.#saving.get(group) ?? null;
   }
 
@@ -107,6 +138,7 @@ export class Overlaps {
    * @throws MqError if the record may not have been stored
    */
   recorded(group: string): Promise<void> | null {
+    if (this.#unloaded.size > 0) this.#get(group);
     if (!this.#unsaved.has(group)) return null;
     this.#save(group);
     const recording = this.recording(group);
@@ -165,7 +197,7 @@ export class Overlaps {
    */
   yielding(group: string): (clientId: string) => boolean {
     const { watch } = this.#options;
-    const overlap = this.#groups.get(group);
+    const overlap = this.#get(group);
     if (overlap?.isActive !== true) return () => false;
     const all = [overlap, ...this.#remoteRecords(group).map((value) => Overlap.decode(value, 0))];
     const blocks = (topic: string, key: string): boolean =>
@@ -180,13 +212,13 @@ export class Overlaps {
 
   /** Since when, in Unix milliseconds, a group with an overlap subscribes to a topic; or null. */
   subscribedSinceMs(group: string, topic: string): number | null {
-    const overlap = this.#groups.get(group);
+    const overlap = this.#get(group);
     return overlap?.isActive === true ? overlap.sinceMs(topic) : null;
   }
 
   /** A topic whose messages wait for a member, which may have left; null if there is none. */
   waitingTopic(group: string): string | null {
-    for (const [key, { topic, offset }] of this.#groups.get(group)?.stops ?? []) {
+    for (const [key, { topic, offset }] of this.#get(group)?.stops ?? []) {
       const [storedIn, queueId] = key.split('/');
       const row = this.#options.tables.delivery(group, storedIn!, Number(queueId));
       if (row?.state.isConsumed(offset) !== true) return topic;
@@ -220,7 +252,7 @@ export class Overlaps {
     const { leadership, watch } = this.#options;
     if (leadership.serves) {
       if (this.#unsaved.has(group)) this.#save(group);
-      return this.#groups.get(group) ?? null;
+      return this.#get(group) ?? null;
     }
     // A slave has no sweep, so `conflicts` must expire the silent members here.
     return this.#refresh(group, this.#saved(this.#key(group)), watch.conflicts(group).length > 0);
@@ -260,7 +292,7 @@ export class Overlaps {
   }
 
   #update(group: string, differs = false): void {
-    const overlap = this.#refresh(group, this.#groups.get(group) ?? new Overlap(), differs);
+    const overlap = this.#refresh(group, this.#get(group) ?? new Overlap(), differs);
     this.#groups.set(group, overlap);
     const isIdle = !overlap.isActive && overlap.topics.size === 0;
     if (isIdle && this.#options.tables.groups.has(group)) this.#saveIdle(group);
@@ -286,30 +318,40 @@ export class Overlaps {
   #extendAssumed(group: string): void {
     const nowMs = this.#nowMs();
     if (nowMs >= this.#startedAtMs + WAIT_MS_MAX) return;
-    for (const one of this.#groups.get(group)?.subscriptions() ?? [])
+    for (const one of this.#get(group)?.subscriptions() ?? [])
       if (nowMs < one.assumedUntilMs)
         one.assumedUntilMs = nowMs + this.#options.settings.clientExpiryMs;
   }
 
   #scheduleSweep(): void {
-    this.#cancelSweep ??= this.#options.clock.setTimer(SWEEP_INTERVAL_MS, () => this.#sweep());
+    this.#cancelSweep ??= this.#options.clock.setTimer(SWEEP_INTERVAL_MS, () => {
+      this.#cancelSweep = null;
+      if (this.#sweeping === null)
+        void runYielding((this.#sweeping = this.#sweep()), pauseOn(this.#options.clock));
+    });
   }
 
   /** Expires members and assumed filters, repeats failed writes, and ends overlaps. */
-  #sweep(): void {
-    const { tables, watch } = this.#options;
-    this.#cancelSweep = null;
-    watch.expire();
-    for (const [group, overlap] of this.#groups) {
-      if (overlap.isActive) this.#sweepActive(group, overlap);
-      else if (overlap.topics.size > watch.filterCounts(group).size) this.#update(group);
-      else if (this.#unsaved.has(group)) this.#save(group);
-      if (overlap.isActive || overlap.topics.size > 0) continue;
-      if (this.#unsaved.has(group) && tables.metadata.value(this.#key(group)) !== null) continue;
-      this.#groups.delete(group);
-      this.#unsaved.delete(group);
-    }
+  *#sweep(): Steps<void> {
+    yield* this.#options.watch.expireSteps();
+    yield* eachInSteps(this.#groups, COST_PER_STEP, ([group, overlap]) => {
+      const { size } = overlap.topics;
+      this.#sweepGroup(group, overlap);
+      return GROUP_COST + size;
+    });
+    this.#sweeping = null;
     if (this.#groups.size > 0) this.#scheduleSweep();
+  }
+
+  #sweepGroup(group: string, overlap: Overlap): void {
+    const { tables, watch } = this.#options;
+    if (overlap.isActive) this.#sweepActive(group, overlap);
+    else if (overlap.topics.size > watch.filterCounts(group).size) this.#update(group);
+    else if (this.#unsaved.has(group)) this.#save(group);
+    if (overlap.isActive || overlap.topics.size > 0) return;
+    if (this.#unsaved.has(group) && tables.metadata.value(this.#key(group)) !== null) return;
+    this.#groups.delete(group);
+    this.#unsaved.delete(group);
   }
 
   #sweepActive(group: string, overlap: Overlap): void {
@@ -348,7 +390,7 @@ export class Overlaps {
     const key = this.#key(group);
     try {
       while (this.#mayWrite()) {
-        const overlap = this.#groups.get(group) ?? new Overlap();
+        const overlap = this.#get(group) ?? new Overlap();
         const saved = tables.metadata.value(key);
         const exists = tables.groups.has(group);
         // A heartbeat can name any group. Once the group exists, its first read writes the record.

@@ -121,6 +121,21 @@ export class SubscriptionWatch {
     return [...this.#groups.keys()];
   }
 
+  /** Like {@link expire}, in steps. */
+  *expireSteps(): Steps<void> {
+    const oldestMs = this.#options.clock.monotonicMs() - this.#options.expiryMs;
+    let cost = 0;
+    for (const [group, { members }] of this.#groups) {
+      for (const { clientId, topics, isRegistered, lastSeenMs } of members.values()) {
+        if (!isRegistered && lastSeenMs < oldestMs) {
+          cost += 1 + topics.size;
+          this.#forget(clientId, group);
+        }
+        for (cost++; cost >= MEMBERS_PER_STEP; cost -= MEMBERS_PER_STEP) yield;
+      }
+    }
+  }
+
   /** Whether {@link ofMember} has all of a member's topics. */
   isDeclared(clientId: string, group: string): boolean {
     return this.#groups.get(group)?.members.get(clientId)?.declared === true;

@@ -1,0 +1,90 @@
+/* A leader loads and sweeps large tables in several turns. The fake clock holds it after the first. */
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { ALL_MESSAGES } from '@raftmq/protocol';
+import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
+import { settle } from '../testing/single-node.js';
+import { Cursor } from './offsets/pull-cursors.js';
+import { Overlap } from './subscriptions/overlap.js';
+
+const GROUPS = Array.from({ length: 600 }, (_, i) => `g-${i}`);
+const LAST = GROUPS.at(-1)!;
+const CLIENT = {
+  clientId: 'a',
+  connectionId: 'host:1',
+  model: 'BROADCASTING',
+  isPush: true,
+  commitsPeriodically: false,
+};
+
+let a: ServiceFixture;
+
+const inAllGroups = (work: (group: string) => unknown) => Promise.all(GROUPS.map(work));
+
+function pull(group: string, offset: number) {
+  const { signal } = new AbortController();
+  const request = { group, topic: 'T', queueId: 0, offset, batchSize: 1, pollingMs: 0, signal };
+  return a.service.keptOffsets.pull({ ...request, filter: ALL_MESSAGES }, CLIENT, null);
+}
+
+beforeEach(async () => {
+  a = await ServiceFixture.start({ maxPollers: 1_000 });
+  await a.service.cluster.open('broker-a', true);
+  await a.service.metadata.putTopic({ name: 'T', type: 'MIXED', queues: 1, permission: 6 });
+  await inAllGroups((name) => a.service.metadata.putGroup({ name, fifo: false, maxAttempts: 9 }));
+  await a.publish(testMessage('m', { tag: 'x' }));
+});
+
+afterEach(() => {
+  a.service.stop();
+  jest.restoreAllMocks();
+});
+
+test('stale cursors count before the new leader has loaded them', async () => {
+  await inAllGroups(async (group) => {
+    await pull(group, 0);
+    await a.service.consumers.resetOffset(group, 'T', null, { kind: 'beginning' }, false);
+  });
+  const loaded = jest.spyOn(Cursor.prototype, 'invalidate');
+  a = await a.successor();
+  expect(loaded.mock.calls.length).toBeLessThan(500);
+  expect(await pull(LAST, 1)).toMatchObject({ isMoved: true, nextOffset: 0 });
+  await a.service.metadata.deleteGroup('g-598');
+  await settle();
+  expect(a.state.tables.metadata.value('cursors/T/g-598/broker-a')).toBeNull();
+  expect([...a.service.keptOffsets.uncommitted()].filter(Boolean)).toHaveLength(599);
+  await a.clock.advance(1);
+  expect(loaded).toHaveBeenCalledTimes(599);
+});
+
+test('recorded filters count before the new leader has loaded them', async () => {
+  const declare = (clientId: string, group: string, filter: string) =>
+    a.service.subscriptions.declared(clientId, group, new Map([['T', filter]]));
+  await inAllGroups((group) => declare('old', group, 'TAG x'));
+  const loaded = jest.spyOn(Overlap, 'decode');
+  a = await a.successor();
+  expect(loaded.mock.calls.length).toBeLessThan(500);
+  declare('new', LAST, 'TAG y');
+  expect(a.service.overlaps.subscribedSinceMs(LAST, 'T')).not.toBeNull();
+  await a.clock.advance(1);
+  expect(loaded).toHaveBeenCalledTimes(600);
+});
+
+test('a repeated receive waits until the new leader knows all leases', async () => {
+  const receive = (group: string) => a.receive({ group, autoRenew: true, attemptId: 'lost' });
+  await inAllGroups(receive);
+  a = await a.successor();
+  const repeated = receive(LAST);
+  expect(await Promise.race([repeated, settle()])).toBeUndefined();
+  await a.clock.advance(1);
+  expect(await repeated).toMatchObject([{ body: 'm', attempt: 1 }]);
+});
+
+test('the offsets of a slave are committed in several entries', async () => {
+  const queue = { topic: 'T', queueId: 0, offset: 1, baseOffset: -1, topicEpoch: 0 };
+  const commit = jest.spyOn(a.service.keptOffsets, 'commit');
+  const done = a.service.keptOffsets.commitFromSlave(GROUPS.map((group) => ({ ...queue, group })));
+  const atFirst = commit.mock.calls.length;
+  await done;
+  expect(atFirst).toBeLessThan(500);
+  expect(await a.service.consumers.committedOffset({ ...queue, group: LAST })).toBe(1);
+});
