@@ -33,7 +33,11 @@ export { RecentSends } from './state/recent-sends.js';
 export { openBrokerState } from './state/recovery.js';
 export { stateSettings, type StateSettings } from './state/settings.js';
 export { type BrokerStateMachine } from './state/state-machine.js';
-export { decodeClusterGroup, decodeClusterTopic } from './state/tables/config-codec.js';
+export {
+  decodeClusterGroup,
+  decodeClusterTopic,
+  encodeClusterTopic,
+} from './state/tables/config-codec.js';
 export {
   isNewer,
   type MetadataRecord,
