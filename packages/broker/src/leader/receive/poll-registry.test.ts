@@ -176,3 +176,42 @@ describe('the poll registry', () => {
     expect(events).toEqual(['a TOPIC_NOT_FOUND', 'b HA_NOT_AVAILABLE']);
   });
 });
+
+describe('many polls', () => {
+  const names = Array.from({ length: 500 }, (_, i) => `p${i}`);
+
+  beforeEach(() => {
+    polls = new PollRegistry(clock, { maxPollersPerQueue: 1_000, maxPollers: 1_000 });
+  });
+
+  test('are served over several turns, in order, and do not delay another topic', async () => {
+    for (const name of names) park(new TestPoll(name));
+    park(new TestPoll('other', 'u'));
+    messages = Infinity;
+    polls.wake('t', null);
+    polls.wake('u', null);
+    expect(events.length).toBeLessThan(100);
+    expect(events.pop()).toBe('other served');
+    await clock.advance(100);
+    expect(events).toEqual(names.map((name) => `${name} served`));
+  });
+
+  test('with slow attempts share the time of one turn, and each is attempted', async () => {
+    const monotonicMs = clock.monotonicMs.bind(clock);
+    clock.monotonicMs = () => monotonicMs() + attempts;
+    for (const name of names) park(new TestPoll(name, 't', name), 60_000);
+    for (const name of names) polls.wake('t', name);
+    expect(attempts).toBeLessThan(10);
+    await clock.advance(1_000);
+    expect(attempts).toBe(names.length);
+  });
+
+  test('leave the registry at once when they fail, and get their errors over several turns', async () => {
+    for (const name of names) park(new TestPoll(name));
+    polls.failAll(new MqError('HA_NOT_AVAILABLE'));
+    expect(polls.size).toBe(0);
+    expect(events.length).toBeLessThan(names.length);
+    await clock.advance(100);
+    expect(events).toEqual(names.map((name) => `${name} HA_NOT_AVAILABLE`));
+  });
+});

@@ -1,10 +1,27 @@
-import { MqError, type Clock, UserShares, type ShareUser } from '@raftmq/base';
+import {
+  MqError,
+  type Clock,
+  UserShares,
+  type ShareUser,
+  pauseOn,
+  runYielding,
+  type CancelTimer,
+  type Steps,
+} from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
 import { Alarm } from '../common/alarm.js';
 
 /** The prefix of a pull call's {@link Poll.filterKey}. */
 export const PULL_KEY = 'pull/';
+
+/** The time for attempts in one turn of the event loop. */
+const SLICE_MS = 4;
+/** The polls that one wake-up serves at once. Their responses are written after it is timed. */
+const SERVED_MAX = 64;
+/** A poll counts once more for each this many bytes of its messages. */
+const BYTES_PER_POLL = 128 * 1024;
+const FAILURES_PER_STEP = 8;
 
 /** A long polling receive or pull call that waits for messages. */
 export interface Poll {
@@ -18,6 +35,8 @@ export interface Poll {
   readonly filterKey: string;
   /** Maintained by the registry. */
   place: PollPlace | null;
+  /** The size of the messages that the last successful attempt selected. */
+  readonly selectedBytes?: number;
   /**
    * Tries to serve the poll now.
    * @returns null if the poll is being served and no longer waits; otherwise the wall-clock time of
@@ -55,6 +74,8 @@ interface WaitQueue extends DueItem {
   readonly key: string;
   readonly pollGroup: PollGroup;
   readonly polls: Set<Poll>;
+  /** Whether there was a wake-up since the last attempt. */
+  isWoken: boolean;
 }
 
 /** All wait queues on one topic of one consumer group, or of one consumer of lite topics. */
@@ -65,6 +86,8 @@ interface PollGroup {
   readonly waitQueues: Map<string, WaitQueue>;
   /** Counts of waiting polls: index 0 for polls on all queues, then one index per queue. */
   readonly counts: number[];
+  /** All its wait queues are woken and deferred, so that another wake-up has no effect. */
+  isDeferred: boolean;
 }
 
 /** The waiters on one topic: groups by name, and consumers of lite topics by {@link clientKey}. */
@@ -78,7 +101,7 @@ interface TopicWaiters {
  *
  * Polls that the same messages can serve share one wait queue. A wake-up serves each wait queue
  * from the front and stops at the first poll that finds nothing, so its cost is the number of polls
- * served plus the number of wait queues.
+ * served plus the number of wait queues. What does not fit into one turn is deferred.
  */
 export class PollRegistry {
   readonly userShares = new UserShares({
@@ -99,6 +122,15 @@ export class PollRegistry {
   /** Consumer groups whose polls must be retried in all topics. */
   #changedGroups = new Set<string>();
   #changedClients: LiteClient[] = [];
+  /** The number of poll groups of each consumer group. */
+  readonly #groupCounts = new Map<string, number>();
+  /** The wait queues to serve in later turns, by topic. The topics take turns. */
+  readonly #deferred = new Map<string, Set<WaitQueue>>();
+  #cancelDeferred: CancelTimer | null = null;
+  /** The time of recent attempts, less the time between them, as of `#countedAtMs`. */
+  #spentMs = 0;
+  #countedAtMs = 0;
+  #served = 0;
 
   constructor(clock: Clock, limits: PollLimits) {
     this.#clock = clock;
@@ -107,7 +139,10 @@ export class PollRegistry {
       this.remove(place.poll);
       place.poll.timedOut();
     });
-    this.#recheck = new Alarm(clock, (waitQueue) => this.#serve(waitQueue));
+    this.#recheck = new Alarm(clock, (waitQueue) => {
+      this.#beginSlice();
+      this.#serve(waitQueue);
+    });
   }
 
   /** The number of waiting polls. */
@@ -141,6 +176,7 @@ export class PollRegistry {
     this.userShares.add(user, 1);
     const waitQueue = waitQueueOf(pollGroup, poll.filterKey);
     waitQueue.polls.add(poll);
+    pollGroup.isDeferred = false;
     const place: PollPlace = { poll, user, waitQueue, dueMs: deadlineMs, heapIndex: -1 };
     poll.place = place;
     this.#deadlines.set(place, deadlineMs);
@@ -191,6 +227,7 @@ export class PollRegistry {
   wake(topic: string, group: string | null): void {
     const groups = this.#topics.get(topic)?.groups;
     if (groups === undefined) return;
+    this.#beginSlice();
     if (group === null)
       for (const pollGroup of [...groups.values()]) this.#servePollGroup(pollGroup);
     else this.#servePollGroup(groups.get(group));
@@ -198,11 +235,16 @@ export class PollRegistry {
 
   /** Retries the polls of a consumer of lite topics. */
   wakeClient({ topic, group, clientId }: LiteClient): void {
-    this.#servePollGroup(this.#topics.get(topic)?.clients.get(clientKey(group, clientId)));
+    const pollGroup = this.#topics.get(topic)?.clients.get(clientKey(group, clientId));
+    if (pollGroup === undefined) return;
+    this.#beginSlice();
+    this.#servePollGroup(pollGroup);
   }
 
   /** Retries all polls of a consumer group after its configuration changed. */
   wakeGroup(group: string): void {
+    if (!this.#groupCounts.has(group)) return;
+    this.#beginSlice();
     for (const { groups, clients } of [...this.#topics.values()]) {
       this.#servePollGroup(groups.get(group));
       for (const pollGroup of [...clients.values()])
@@ -238,24 +280,25 @@ export class PollRegistry {
     }
   }
 
-  /** Fails every poll, or those of one topic. */
+  /** Fails every poll, or those of one topic. Many polls get the error over several turns. */
   failAll(error: MqError, topic: string | null = null): void {
-    for (const [name, { groups, clients }] of [...this.#topics]) {
-      if (topic !== null && name !== topic) continue;
-      const polls = [...groups.values(), ...clients.values()].flatMap((pollGroup) =>
-        [...pollGroup.waitQueues.values()].flatMap((waitQueue) => [...waitQueue.polls]),
-      );
-      for (const poll of polls) {
-        this.remove(poll);
-        poll.failed(error);
-      }
+    const failed: Poll[] = [];
+    for (const waiters of topic === null ? this.#topics.values() : [this.#topics.get(topic)]) {
+      if (waiters === undefined) continue;
+      for (const { waitQueues } of [...waiters.groups.values(), ...waiters.clients.values()])
+        for (const { polls } of waitQueues.values()) for (const poll of polls) failed.push(poll);
     }
+    for (const poll of failed) this.remove(poll);
+    void runYielding(failEach(failed, error), pauseOn(this.#clock));
   }
 
   /** Cancels all timers. Call {@link failAll} first. */
   stop(): void {
     this.#deadlines.stop();
     this.#recheck.stop();
+    this.#cancelDeferred?.();
+    this.#cancelDeferred = null;
+    this.#deferred.clear();
   }
 
   #wakeAffected(): void {
@@ -273,19 +316,69 @@ export class PollRegistry {
     for (const client of changedClients) this.wakeClient(client);
   }
 
+  /** One turn can have many wake-ups, so a slice gets back only the time since the last one. */
+  #beginSlice(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#spentMs = Math.max(0, this.#spentMs - (nowMs - this.#countedAtMs));
+    this.#countedAtMs = nowMs;
+    this.#served = 0;
+  }
+
+  get #isSliceOver(): boolean {
+    return this.#spentMs >= SLICE_MS || this.#served >= SERVED_MAX;
+  }
+
+  #defer(waitQueue: WaitQueue): void {
+    const { topic } = waitQueue.pollGroup;
+    this.#deferred.set(topic, (this.#deferred.get(topic) ?? new Set<WaitQueue>()).add(waitQueue));
+    this.#scheduleDeferred();
+  }
+
+  #scheduleDeferred(): void {
+    this.#cancelDeferred ??= this.#clock.setTimer(0, () => this.#serveDeferred());
+  }
+
+  #serveDeferred(): void {
+    this.#cancelDeferred = null;
+    this.#spentMs = 0;
+    this.#beginSlice();
+    for (const [topic, waitQueues] of this.#deferred) {
+      if (this.#isSliceOver) return this.#scheduleDeferred();
+      for (const waitQueue of waitQueues) {
+        waitQueues.delete(waitQueue);
+        this.#serve(waitQueue);
+        if (this.#isSliceOver) break;
+      }
+      this.#deferred.delete(topic);
+      if (waitQueues.size > 0) this.#deferred.set(topic, waitQueues);
+    }
+  }
+
   #servePollGroup(pollGroup: PollGroup | undefined): void {
-    if (pollGroup === undefined) return;
-    for (const waitQueue of [...pollGroup.waitQueues.values()]) this.#serve(waitQueue);
+    if (pollGroup === undefined || pollGroup.isDeferred) return;
+    const isDeferred = this.#isSliceOver;
+    for (const waitQueue of [...pollGroup.waitQueues.values()]) {
+      waitQueue.isWoken = true;
+      this.#serve(waitQueue);
+    }
+    pollGroup.isDeferred = isDeferred;
   }
 
   #serve(waitQueue: WaitQueue): void {
+    waitQueue.pollGroup.isDeferred = false;
     for (const poll of waitQueue.polls) {
+      if (this.#isSliceOver) return this.#defer(waitQueue);
       const { place } = poll;
       const recheckAtMs = poll.attempt();
+      const nowMs = this.#clock.monotonicMs();
+      this.#spentMs += nowMs - this.#countedAtMs;
+      this.#countedAtMs = nowMs;
+      waitQueue.isWoken = false;
       if (recheckAtMs !== null) {
         this.#recheck.set(waitQueue, this.#monotonic(recheckAtMs));
         return;
       }
+      this.#served += 1 + Math.floor((poll.selectedBytes ?? 0) / BYTES_PER_POLL);
       if (poll.place === place) this.remove(poll);
     }
   }
@@ -304,7 +397,8 @@ export class PollRegistry {
     const [among, key] = placeOf(waiters, group, clientId);
     let pollGroup = among.get(key);
     if (pollGroup === undefined) {
-      pollGroup = { topic, group, clientId, waitQueues: new Map(), counts: [0] };
+      pollGroup = { topic, group, clientId, waitQueues: new Map(), counts: [0], isDeferred: false };
+      this.#groupCounts.set(group, (this.#groupCounts.get(group) ?? 0) + 1);
       among.set(key, pollGroup);
     }
     return pollGroup;
@@ -315,7 +409,17 @@ export class PollRegistry {
     if (waitQueues.size > 0 || waiters === undefined) return;
     const [among, key] = placeOf(waiters, group, clientId);
     among.delete(key);
+    const count = this.#groupCounts.get(group)! - 1;
+    if (count === 0) this.#groupCounts.delete(group);
+    else this.#groupCounts.set(group, count);
     if (waiters.groups.size + waiters.clients.size === 0) this.#topics.delete(topic);
+  }
+}
+
+function* failEach(polls: readonly Poll[], error: MqError): Steps<void> {
+  for (const [i, poll] of polls.entries()) {
+    poll.failed(error);
+    if ((i + 1) % FAILURES_PER_STEP === 0) yield;
   }
 }
 
@@ -334,7 +438,14 @@ function clientKey(group: string, clientId: string): string {
 function waitQueueOf(pollGroup: PollGroup, key: string): WaitQueue {
   let waitQueue = pollGroup.waitQueues.get(key);
   if (waitQueue === undefined) {
-    waitQueue = { key, pollGroup, polls: new Set(), dueMs: Infinity, heapIndex: -1 };
+    waitQueue = {
+      key,
+      pollGroup,
+      polls: new Set(),
+      isWoken: false,
+      dueMs: Infinity,
+      heapIndex: -1,
+    };
     pollGroup.waitQueues.set(key, waitQueue);
   }
   return waitQueue;

@@ -34,6 +34,7 @@ export abstract class WaitingCall<T> implements Poll {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   place: PollPlace | null = null;
+  selectedBytes = 0;
   /** Whether the call has its response or error. */
   settled = false;
   readonly #signal: CancelSignal;
@@ -128,6 +129,8 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   sawLocked = false;
   /** The last attempt was held back by too many unacknowledged messages. */
   sawLimit = false;
+  /** The last attempt used up its budget before it had scanned everything. */
+  isUnfinished = false;
   /** Set if, at the last attempt, other members selected messages that this call does not. */
   view: MemberView | null = null;
   /** The number of in-flight proposals that grant or return this call's leases. */
