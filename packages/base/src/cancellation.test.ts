@@ -41,3 +41,16 @@ test('listeners removed from a long-lived signal are freed by the next minor col
   }
   expect(oldBytes() - beforeBytes).toBeLessThan(4 * 2 ** 20);
 });
+
+test('a cancellation in steps does not notify a listener that was removed in between', () => {
+  const cancellation = new Cancellation();
+  const notified: number[] = [];
+  const listeners = Array.from({ length: 40 }, (_, i) => () => void notified.push(i));
+  for (const listener of listeners) cancellation.addEventListener('abort', listener);
+  const steps = cancellation.abortInSteps();
+  steps.next();
+  expect([cancellation.aborted, notified.length]).toEqual([true, 16]);
+  cancellation.removeEventListener('abort', listeners.pop()!);
+  while (steps.next().done !== true);
+  expect(notified).toEqual([...listeners.keys()]);
+});

@@ -1,4 +1,7 @@
 import { InFlightMap } from './in-flight-map.js';
+import { type Steps } from './steps.js';
+
+const LISTENERS_PER_STEP = 16;
 
 /** Called once on cancellation. */
 type CancelListener = (() => void) | { handleEvent(): void };
@@ -30,6 +33,19 @@ export class Cancellation implements CancelSignal {
 
   removeEventListener(_type: 'abort', listener: CancelListener): void {
     this.#listeners?.delete(listener);
+  }
+
+  /** Like {@link abort}, for many listeners. One that is removed between two steps is not called. */
+  *abortInSteps(): Steps<void> {
+    this.aborted = true;
+    let count = 0;
+    for (const listener of this.#listeners?.values() ?? []) {
+      if (this.#listeners?.get(listener) === undefined) continue;
+      this.#listeners.delete(listener);
+      if (typeof listener === 'function') listener();
+      else listener.handleEvent();
+      if (++count % LISTENERS_PER_STEP === 0) yield;
+    }
   }
 
   /** Calls the current listeners in the order they were added. Later calls do nothing. */

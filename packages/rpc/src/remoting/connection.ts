@@ -8,7 +8,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { type Socket } from 'node:net';
-import { Cancellation, LayoutKeeper, type CancelSignal } from '@raftmq/base';
+import { Cancellation, LayoutKeeper, type CancelSignal, runYielding } from '@raftmq/base';
 import { type ByteBudget } from '../http2/message-memory.js';
 import { pauseReads } from '../paused-reads.js';
 import {
@@ -310,7 +310,7 @@ export class RemotingConnection {
     this.#reader.release();
     this.#socket.destroy();
     for (const settle of this.#pendingRequests.values()) settle(null);
-    this.#ended.abort();
+    void runYielding(this.#ended.abortInSteps(), () => new Promise((next) => setImmediate(next)));
     this.#host.left(this, reason, error);
   }
 }

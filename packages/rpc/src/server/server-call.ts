@@ -168,6 +168,13 @@ export class ServerCall extends GrpcStream implements CallContext {
     return this.#abort;
   }
 
+  /** Hands over the call's signal, if it has one. The end of the call then does not abort it. */
+  takeSignal(): Cancellation | null {
+    const signal = this.#abort;
+    this.#abort = null;
+    return signal;
+  }
+
   watchResponse(watch: ResponseWatch): void {
     if (this.closed) watch('cut off');
     else this.#watch = watch;

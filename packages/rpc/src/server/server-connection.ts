@@ -1,5 +1,5 @@
 import { type Socket } from 'node:net';
-import { Cancellation, LayoutKeeper } from '@raftmq/base';
+import { Cancellation, LayoutKeeper, runYielding, type Steps } from '@raftmq/base';
 import { type RawMethod } from '../call.js';
 import { rpcStatus } from '../status.js';
 import { SLOW_READER_DETAILS, failedResponse, refusals } from './response-blocks.js';
@@ -34,6 +34,9 @@ import {
   type UnauthenticatedConnections,
 } from '../remoting/unauthenticated.js';
 import { UnconfirmedResponses } from './unconfirmed-responses.js';
+
+/** The calls of a lost connection that are aborted together. */
+const ABORTS = { atOnceMax: 256, perStep: 16 };
 
 /** Enough for health checks, and for clients that wait for a starting replica. */
 const UNAUTHENTICATED_CALLS_MAX = 256;
@@ -187,6 +190,14 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     return false;
   }
 
+  /** All calls end at once. If there are many, their handlers learn of it over several turns. */
+  protected override lost(reason: string): void {
+    if (this.streams.size <= ABORTS.atOnceMax) return super.lost(reason);
+    const signals = [...this.streams.values()].map((call) => (call as ServerCall).takeSignal());
+    super.lost(reason);
+    void runYielding(abortEach(signals), () => new Promise((next) => setImmediate(next)));
+  }
+
   protected get mayPing(): boolean {
     return true;
   }
@@ -331,5 +342,12 @@ export class ServerConnection extends Connection implements ServerCallOwner {
       this.probe.idleClosed++;
       this.drain();
     }
+  }
+}
+
+function* abortEach(signals: readonly (Cancellation | null)[]): Steps<void> {
+  for (const [i, signal] of signals.entries()) {
+    signal?.abort();
+    if ((i + 1) % ABORTS.perStep === 0) yield;
   }
 }
