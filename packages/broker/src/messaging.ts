@@ -287,9 +287,8 @@ export interface ReceiveRequest {
    * The caller is a remoting consumer, which is in the member list and reads `%RETRY%group` itself.
    */
   readonly isRemoting?: true;
-  /** Selects the leased retries that the caller may have, and releases the rest. Default: all. */
-  readonly permitRetries?:
-    ((leased: readonly DeliveredMessage[]) => readonly DeliveredMessage[]) | undefined;
+  /** Default: the caller may have all retries. */
+  readonly retryAccess?: RetryAccess | undefined;
   /** The caller is known to be an ordinary consumer, not a consumer of lite topics. */
   readonly isOrdinary?: boolean;
   /** The queues whose backlog a group skips if it is new to the topic and has no start position. */
@@ -569,4 +568,16 @@ export interface TransactionMessaging {
    * @returns how many were resumed
    */
   resume(topic: string | null, transactionId: string | null): Promise<number>;
+}
+
+/** Which messages of its group's retry topic a caller may consume. */
+export interface RetryAccess {
+  /** The original topic of a retry. */
+  originOf(record: Buffer): string;
+  mayRead(origin: string): boolean;
+  /**
+   * Selects the leased retries that the caller may have, and releases the rest.
+   * @throws MqError UNAUTHORIZED if all were released
+   */
+  permit(leased: readonly DeliveredMessage[]): readonly DeliveredMessage[];
 }

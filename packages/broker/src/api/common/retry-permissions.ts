@@ -6,7 +6,7 @@
 import { onTopic, type Action, type Caller, type Permission } from '@raftmq/auth';
 import { groupOfGroupTopic, retryTopic, storedTopic } from '@raftmq/protocol';
 import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
-import { type DeliveredMessage } from '../../messaging.js';
+import { type DeliveredMessage, type RetryAccess } from '../../messaging.js';
 import { abandonDelivery } from './readable-bodies.js';
 import { type ApiServices } from './services.js';
 
@@ -86,4 +86,14 @@ export function permittedDeliveries(
   if (permitted.length === 0 && leased.length > 0)
     requireOrigins(services, caller, [leased[0]!.record], 'Sub');
   return permitted;
+}
+
+/** What a receive call may take from the retry topic of its group. */
+export function retryAccessOf(services: ApiServices, caller: Caller, group: string): RetryAccess {
+  return {
+    originOf: (record) => services.messaging.failedCopies.originOf(record, group).topic,
+    mayRead: (origin) => origin === '' || caller.may(onTopic(origin, 'Sub')),
+    permit: (leased) =>
+      permittedDeliveries(services, caller, { group, topic: retryTopic(group) }, leased),
+  };
 }

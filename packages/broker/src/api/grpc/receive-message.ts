@@ -11,7 +11,6 @@ import {
   grpcSdk,
   OK_STATUS,
   parseMessageFilter,
-  retryTopic,
   statusCode,
   storedBodySizeBytes,
   type MessageFilter,
@@ -31,7 +30,7 @@ import { groupOfBrokerName } from './route-entries.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
-import { permittedDeliveries } from '../common/retry-permissions.js';
+import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
 
 /** The request timeout, past its polling time, at a broker group that the client did not address. */
 const OTHER_GROUP_TIMEOUT_MS = 10_000;
@@ -282,11 +281,8 @@ function poll(
     isOrdinary:
       call.clientType === clientType.SIMPLE_CONSUMER ||
       call.clientType === clientType.PUSH_CONSUMER,
-    permitRetries: call.caller.isChecked
-      ? (leased) => {
-          const source = { group: checked.group, topic: retryTopic(checked.group) };
-          return permittedDeliveries(services, call.caller, source, leased);
-        }
+    retryAccess: call.caller.isChecked
+      ? retryAccessOf(services, call.caller, checked.group)
       : undefined,
     isSequential: grpcSdk.consumesSequentially(call),
     clientId: call.clientId,

@@ -1,14 +1,14 @@
-import { isMqError } from '@raftmq/base';
+import { isMqError, type Clock } from '@raftmq/base';
 import { ALL_MESSAGES, retryTopic, storedReconsumeTimes } from '@raftmq/protocol';
 import { READABLE, type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { namedTopic } from '../dead-letters/failed-copies.js';
 import { type Receiver } from './receiver.js';
 import { attemptKey } from './waiting-calls.js';
+import { DeniedRetries, type DeniedRetriesOptions } from './denied-retries.js';
 
-export interface RetryTopicDrainerOptions {
-  readonly tables: Tables;
+export interface RetryTopicDrainerOptions extends DeniedRetriesOptions {
+  readonly clock: Clock;
   readonly receiver: Receiver;
   readonly probe: MessagingProbe;
 }
@@ -23,9 +23,11 @@ export interface RetryTopicDrainerOptions {
  */
 export class RetryTopicDrainer {
   readonly #options: RetryTopicDrainerOptions;
+  readonly #denied: DeniedRetries;
 
   constructor(options: RetryTopicDrainerOptions) {
     this.#options = options;
+    this.#denied = new DeniedRetries(options);
   }
 
   /** Whether {@link receive} could return messages. */
@@ -51,13 +53,22 @@ export class RetryTopicDrainer {
    * delivery attempt continues from the remoting reconsume count.
    */
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
-    const { tables, receiver, probe } = this.#options;
+    const { tables, receiver, probe, clock } = this.#options;
+    const { group, retryAccess } = request;
+    const nowMs = Math.max(clock.wallMs(), tables.appliedAtMs);
+    if (retryAccess !== undefined && this.#denied.areAll(group, retryAccess, nowMs)) return [];
     const topic = retryTopic(request.group);
     const leased = receiver.receive(
       { ...request, topic, queueId: null, pollingMs: 0, filter: ALL_MESSAGES },
       sinceMs,
     );
-    const permitted = request.permitRetries ? leased.then(request.permitRetries) : leased;
+    const permitted =
+      retryAccess === undefined
+        ? leased
+        : leased.then((all) => {
+            this.#denied.note(group, all, retryAccess);
+            return retryAccess.permit(all);
+          });
     const messages = await permitted.catch((error: unknown) => {
       // Too many retries are unacknowledged, so continue with the call's own topic.
       if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS') return [];
