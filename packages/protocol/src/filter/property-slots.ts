@@ -17,6 +17,8 @@ export class PropertySlots {
   readonly #ends: Int32Array;
   readonly #numbers: Float64Array;
   readonly #numberStates: Uint8Array;
+  /** Decoded once for each message, because hundreds of conditions may name one long value. */
+  readonly #texts: (string | null)[];
   #record: Buffer = NO_RECORD;
 
   /** @param names ASCII, each once */
@@ -27,6 +29,7 @@ export class PropertySlots {
     this.#ends = new Int32Array(names.length);
     this.#numbers = new Float64Array(names.length);
     this.#numberStates = new Uint8Array(names.length);
+    this.#texts = names.map(() => null);
   }
 
   /** Selects the message at the start of `record`, which must not change until {@link release}. */
@@ -53,6 +56,7 @@ export class PropertySlots {
   /** Lets go of the message, which may be a view of a large log entry. */
   release(): void {
     this.#record = NO_RECORD;
+    for (let slot = 0; slot < this.#texts.length; slot++) this.#texts[slot] = null;
   }
 
   missing(slot: number): boolean {
@@ -62,7 +66,11 @@ export class PropertySlots {
   /** null when the message has no such property. */
   text(slot: number): string | null {
     if (this.missing(slot)) return null;
-    return this.#record.toString('utf8', this.#starts[slot], this.#ends[slot]);
+    return (this.#texts[slot] ??= this.#record.toString(
+      'utf8',
+      this.#starts[slot],
+      this.#ends[slot],
+    ));
   }
 
   /** NaN when it is missing or no number. */

@@ -10,7 +10,13 @@ export interface SqlFilter {
   readonly expression: string;
   /** Whether the expression is TRUE for a stored message. UNKNOWN does not match. */
   matches(record: Buffer): boolean;
+  /** An estimate of the longest time that {@link matches} takes for properties of this size. */
+  costNs(propertiesSizeBytes: number): number;
 }
+
+const NS_PER_EXPRESSION_CHARACTER = 25;
+/** For one pass over a message's properties. Each CONTAINS makes another pass. */
+const NS_PER_PROPERTY_BYTE = 4;
 
 /** An LRU cache by expression, least recently used first. */
 const compiled = new Map<string, SqlFilter>();
@@ -44,11 +50,20 @@ class CompiledFilter implements SqlFilter {
   readonly expression: string;
   readonly #slots: PropertySlots;
   readonly #test: Test;
+  readonly #passes: number;
 
   constructor(expression: string, slots: PropertySlots, test: Test) {
     this.expression = expression;
     this.#slots = slots;
     this.#test = test;
+    this.#passes = 1 + (expression.match(/contains/gi)?.length ?? 0);
+  }
+
+  costNs(propertiesSizeBytes: number): number {
+    return (
+      this.expression.length * NS_PER_EXPRESSION_CHARACTER +
+      propertiesSizeBytes * this.#passes * NS_PER_PROPERTY_BYTE
+    );
   }
 
   matches(record: Buffer): boolean {

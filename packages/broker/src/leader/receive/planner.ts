@@ -58,6 +58,15 @@ const CALLS_TOGETHER_MAX = 32;
 const LITE_TOPICS_MAX = 256;
 /** The older lite topics that one scan adds for a wildcard group. */
 const UNSEEN_PER_SCAN = 4_096;
+/** The part of the scan budget for examining a lite topic, and for one that is not idle. */
+const LITE_TOPIC_COST = { examined: 4, ready: 5 };
+
+/** A scan of a reader's lite topics that takes several attempts. */
+interface LitePass {
+  /** The number of lite topics still to examine. */
+  left: number;
+  recheckAtMs: number;
+}
 
 /** The queues that a call may read. The scan starts at index `first` and wraps around. */
 interface ScanOrder {
@@ -68,6 +77,8 @@ interface ScanOrder {
 /** Selects the messages that a receive call may take. It does not lease them. */
 export class Planner {
   readonly #options: PlannerOptions;
+  /** By the set of lite topics, whose rotation is the position of the pass. */
+  readonly #passes = new WeakMap<ReadonlySet<number>, LitePass>();
 
   constructor(options: PlannerOptions) {
     this.#options = options;
@@ -99,17 +110,40 @@ export class Planner {
       group.config.liteWildcard === true ? lite.wildcard(call.topic, call.group) : undefined;
     const { ready } = wildcard ?? lite.client(call.topic, call.group, call.request.clientId) ?? {};
     if (ready === undefined) return Infinity;
-    let recheckAtMs =
-      wildcard !== undefined && addUnseen(wildcard) ? this.#options.clock.wallMs() : Infinity;
+    const nowMs = this.#options.clock.wallMs();
+    const isGrowing = wildcard !== undefined && wildcard.unseen !== null;
+    const recheckAtMs = isGrowing && addUnseen(wildcard) ? nowMs : Infinity;
+    // After a wake-up, a lite topic that the pass has examined may have a message to deliver.
+    const continues = !isGrowing && call.place?.waitQueue.isWoken === false;
+    const pass = (continues ? this.#passes.get(ready) : null) ?? { left: ready.size, recheckAtMs };
+    this.#passes.delete(ready);
+    const budget = { left: SCAN_BUDGET };
     // Lite topics that wait for acknowledgments must not hide those after them.
-    for (let left = ready.size; left > 0; left -= LITE_TOPICS_MAX) {
-      const queues = this.#readyLiteTopics(call.topic, ready, group, own);
-      const found = this.#scan(call, topic, group, own, cachedRecordLookup, { queues, first: 0 });
+    while (pass.left > 0) {
+      if (budget.left <= 0) {
+        this.#passes.set(ready, pass);
+        call.isUnfinished = true;
+        return nowMs;
+      }
+      const sizeBefore = ready.size;
+      const queues = this.#readyLiteTopics(call.topic, ready, group, own, budget);
+      pass.left -= queues.length + sizeBefore - ready.size;
+      const scanBudget = { left: SCAN_BUDGET };
+      const found = this.#scan(
+        call,
+        topic,
+        group,
+        own,
+        cachedRecordLookup,
+        { queues, first: 0 },
+        scanBudget,
+      );
       if (typeof found !== 'number') return found;
-      recheckAtMs = Math.min(recheckAtMs, found);
+      budget.left -= SCAN_BUDGET - scanBudget.left;
+      pass.recheckAtMs = Math.min(pass.recheckAtMs, found);
       if (queues.length === ready.size) break;
     }
-    return recheckAtMs;
+    return pass.recheckAtMs;
   }
 
   #scan(
@@ -119,9 +153,9 @@ export class Planner {
     own: GroupQueues,
     cachedRecordLookup: CachedRecordLookup,
     { queues, first }: ScanOrder,
+    scanBudget: ScanBudget = { left: SCAN_BUDGET },
   ): readonly QueuePlan[] | number {
     const batchSize = call.batchSizeMax;
-    const scanBudget = { left: SCAN_BUDGET };
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
     const heldFor = this.#options.shares.heldFor(call);
     // A FIFO push consumer processes a batch sequentially, so a hung listener would block every
@@ -184,6 +218,7 @@ export class Planner {
     call.sawLimit = limitedQueues > 0 && limitedQueues === queues.length && plans.length === 0;
     if (plans.length > 0) return plans;
     if (unread !== null) return [unread];
+    call.isUnfinished ||= scanBudget.left <= 0;
     // If the filter used up the scan budget, serve other calls and then continue immediately.
     return scanBudget.left <= 0 ? this.#options.clock.wallMs() : recheckAtMs;
   }
@@ -331,10 +366,13 @@ export class Planner {
     ids: Set<number>,
     group: GroupRow,
     own: GroupQueues,
+    budget: ScanBudget,
   ): QueueLock[] {
     const { lite: liteTopics } = this.#options.tables;
     const ready: QueueLock[] = [];
     for (const id of ids) {
+      if (budget.left <= 0) break;
+      budget.left -= LITE_TOPIC_COST.examined;
       const lite = liteTopics.byId(topic, id);
       // Start at the committed offset, not the first undelivered offset: a redelivered FIFO batch
       // may be smaller than the original batch.
@@ -351,6 +389,7 @@ export class Planner {
       const lock = known ?? newLock(id, true);
       own.lite.set(id, lock);
       ready.push(lock);
+      budget.left -= LITE_TOPIC_COST.ready;
       if (ready.length >= LITE_TOPICS_MAX) break;
     }
     // Rotate the list, so that the next call starts with other lite topics.

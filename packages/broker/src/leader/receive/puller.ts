@@ -1,6 +1,6 @@
 import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
-import { consumeLimits, passesFilter } from '@raftmq/protocol';
+import { consumeLimits, passesFilter, type MessageFilter } from '@raftmq/protocol';
 import { PULL_KEY, type PollRegistry } from './poll-registry.js';
 import { type FollowerRead, type PullRequest, type PullResult } from '../../messaging.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -12,7 +12,7 @@ import { STOP_CHECK_MS, type MemberView } from '../subscriptions/member-view.js'
 import { type Overlaps } from '../subscriptions/overlaps.js';
 import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
-import { scanQueue, type Candidate } from './selection.js';
+import { scanQueue, type Candidate, filterCost, SCAN_BUDGET } from './selection.js';
 import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
 
@@ -140,6 +140,7 @@ export class Puller {
       // The scan has a budget. If it ran out, continue after other calls have been served.
       return found.more || endOffset === end ? 0 : Infinity;
     }
+    call.selectedBytes = candidates.reduce((total, { sizeBytes }) => total + sizeBytes, 0);
     void this.#respond(call, candidates, endOffset, view);
     return null;
   }
@@ -175,7 +176,14 @@ export class Puller {
       const fromOffset = call.nextOffset;
       const isDeliverable = (record: Buffer): boolean =>
         passesFilter(filter, record) && !isExpired(record, call.topic, nowMs, probe);
-      let wanted: readonly Buffer[] = pick(call, candidates, records, endOffset, isDeliverable);
+      let wanted: readonly Buffer[] = pick(
+        call,
+        candidates,
+        records,
+        endOffset,
+        filter,
+        isDeliverable,
+      );
       let recheckAtMs = 0;
       if (view !== null) {
         // A call that ends before the copies are stored must not pass their originals.
@@ -207,12 +215,18 @@ function pick(
   candidates: readonly Candidate[],
   records: readonly (Buffer | null)[],
   endOffset: number,
+  filter: MessageFilter,
   isDeliverable: (record: Buffer) => boolean,
 ): Buffer[] {
   const { batchSize } = call.request;
   const wanted: Buffer[] = [];
-  for (let i = 0; i < candidates.length; i++) {
+  for (let i = 0, cost = 0; i < candidates.length; i++) {
+    if (cost >= SCAN_BUDGET) {
+      call.nextOffset = candidates[i]!.offset;
+      return wanted;
+    }
     const record = records[i]!;
+    if (record !== null) cost += filterCost(filter, record);
     // null means that retention deleted the record after the ConsumeQueue was read.
     if (record === null || !isDeliverable(record)) continue;
     if (wanted.length === batchSize) {

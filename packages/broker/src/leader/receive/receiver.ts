@@ -174,6 +174,7 @@ export class Receiver implements ReceiveServer {
     }
     call.sawLocked = false;
     call.sawLimit = false;
+    call.isUnfinished = false;
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
     call.view = this.#options.overlaps.ofReceive(call.request);
@@ -195,9 +196,11 @@ export class Receiver implements ReceiveServer {
       queueMicrotask(() => void this.#deliver(together));
     }
     calls.push({ call, plans });
+    call.selectedBytes = 0;
     call.inFlight++;
     for (const { lock, shareable, selection } of plans) {
       lock.locked = true;
+      call.selectedBytes += selection.sizeBytes;
       const { fresh, retries, dropped, exhausted, unread, endOffset } = selection;
       if (!shareable || exhausted.length + unread.length > 0) {
         lock.open = null;
@@ -222,6 +225,7 @@ export class Receiver implements ReceiveServer {
     if (recheckAtMs === null) return;
     let { deadlineMs } = call;
     if (call.sawLocked && call.request.pollingMs === 0) deadlineMs += settings.queueLockWaitMs;
+    if (call.isUnfinished) deadlineMs = Math.max(deadlineMs, call.workUntilMs);
     if (call.sawLimit) {
       probe.receivesRefused++;
       return call.failed(limitError(call, settings.maxOpenMessages));
@@ -292,7 +296,7 @@ export class Receiver implements ReceiveServer {
   async #load({ call, plans }: PlannedCall): Promise<LoadedCall> {
     const { tables, log, clock, probe } = this.#options;
     await this.#moveExhausted(call, plans);
-    const records = new SelectedRecords(log, probe);
+    const records = new SelectedRecords(log, probe, clock);
     const loaded: LoadedPlan[] = [];
     for (const plan of plans) {
       if (plan.selection.unread.length > 0) {

@@ -1,3 +1,4 @@
+import { pauseOn, type Clock } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   isGroupTopic,
@@ -7,7 +8,13 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { type MessagingProbe } from '../common/probe.js';
-import { type Candidate, type CachedRecordLookup, type Selection } from './selection.js';
+import {
+  type Candidate,
+  type CachedRecordLookup,
+  type Selection,
+  filterCost,
+  SCAN_BUDGET,
+} from './selection.js';
 
 export type RecordLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
 
@@ -37,10 +44,14 @@ export interface WantedRecords {
 export class SelectedRecords {
   readonly #log: RecordLog;
   readonly #probe: MessagingProbe;
+  readonly #clock: Clock;
+  /** The cost of filtering since the last pause. */
+  #cost = 0;
   /** The result of the last disk read, by position; null if the log no longer has the record. */
   readonly #read = new Map<number, Buffer | null>();
 
-  constructor(log: RecordLog, probe: MessagingProbe) {
+  constructor(log: RecordLog, probe: MessagingProbe, clock: Clock) {
+    this.#clock = clock;
     this.#log = log;
     this.#probe = probe;
   }
@@ -65,6 +76,7 @@ export class SelectedRecords {
     const records = new Map<number, Buffer>();
     const missing: Candidate[] = [];
     const keep = ({ offset }: Candidate, record: Buffer | null, passes: boolean): void => {
+      if (record !== null && !passes) this.#cost += filterCost(filter, record);
       if (
         record !== null &&
         this.#isDeliverable(record, wanted) &&
@@ -77,6 +89,7 @@ export class SelectedRecords {
       // The scan has already applied the SQL filter to new messages.
       const passes = filter.sql !== null && candidates === fresh;
       for (const candidate of candidates) {
+        if (this.#cost >= SCAN_BUDGET) await this.#pause();
         const record = this.lookUpCached(candidate.position, candidate.sizeBytes);
         if (record === undefined) missing.push(candidate);
         else keep(candidate, record, passes);
@@ -84,10 +97,17 @@ export class SelectedRecords {
     }
     if (missing.length > 0) {
       await this.read(missing);
-      for (const candidate of missing)
+      for (const candidate of missing) {
+        if (this.#cost >= SCAN_BUDGET) await this.#pause();
         keep(candidate, this.#read.get(candidate.position) ?? null, false);
+      }
     }
     return { records, dropped };
+  }
+
+  #pause(): Promise<void> {
+    this.#cost = 0;
+    return pauseOn(this.#clock)();
   }
 
   #isDeliverable(record: Buffer, { topic, lite, nowMs }: WantedRecords): boolean {

@@ -1,5 +1,10 @@
 import { type QueueSlice } from '@raftmq/broker-store';
-import { ALL_MESSAGES, passesFilter, type MessageFilter } from '@raftmq/protocol';
+import {
+  ALL_MESSAGES,
+  passesFilter,
+  type MessageFilter,
+  storedBodySizeBytes,
+} from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type GroupConfig } from '../../messaging.js';
 import { type DeliveryPlan } from '../../state/deliveries/delivery.js';
@@ -79,11 +84,12 @@ export interface SelectRequest {
 /** ConsumeQueue entries read at a time. */
 const SCAN_CHUNK = 256;
 /**
- * The budget of one scan, about 1 ms. A ConsumeQueue entry costs 1, and a record that the filter
- * evaluates costs `RECORD_SCAN_COST`.
+ * The budget of one scan, 1 to 4 ms. A ConsumeQueue entry costs 1, and a record that the filter
+ * evaluates costs at least `RECORD_SCAN_COST`.
  */
 export const SCAN_BUDGET = 20_000;
 const RECORD_SCAN_COST = 10;
+const FILTER_NS_PER_UNIT = 200;
 /** The count and size limits for one disk read by a filter. At least one record is read. */
 const READ_MAX = 64;
 const READ_BYTES_MAX = 2 * 1024 * 1024;
@@ -339,11 +345,18 @@ class Scan {
 
   #passes(filter: MessageFilter, slice: QueueSlice, i: number): boolean | undefined {
     const { cachedRecordLookup, scanBudget } = this.#request;
-    scanBudget.left -= RECORD_SCAN_COST;
     const record = cachedRecordLookup(slice.positions[i]!, slice.sizesBytes[i]!);
+    scanBudget.left -= record ? filterCost(filter, record) : RECORD_SCAN_COST;
     if (record === undefined) return undefined;
     return record !== null && passesFilter(filter, record);
   }
+}
+
+/** The part of a {@link SCAN_BUDGET} that filtering one record takes; 0 without an SQL filter. */
+export function filterCost({ sql }: MessageFilter, record: Buffer): number {
+  if (sql === null) return 0;
+  const costNs = sql.costNs(record.length - storedBodySizeBytes(record));
+  return Math.max(RECORD_SCAN_COST, Math.floor(costNs / FILTER_NS_PER_UNIT));
 }
 
 /** The next batch of records that the SQL filter needs from disk. */

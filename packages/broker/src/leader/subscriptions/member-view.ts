@@ -7,7 +7,6 @@ import {
   propertyName,
   storedQueueOffset,
   storedStoreTimestampMs,
-  tagFilter,
   type MessageFilter,
 } from '@raftmq/protocol';
 import { type ReceiveRequest } from '../../messaging.js';
@@ -300,8 +299,14 @@ export class MemberView {
 /** A filter for scans only: it cannot be rebuilt from its key. */
 function anyOf(filters: readonly MessageFilter[]): MessageFilter {
   if (filters.includes(ALL_MESSAGES)) return ALL_MESSAGES;
-  if (filters.every(({ sql }) => sql === null))
-    return tagFilter(filters.flatMap(({ tags }) => tags ?? []));
+  if (filters.every(({ sql }) => sql === null)) {
+    const tagHashes = new Set<number>();
+    for (const one of filters) for (const hash of one.tagHashes ?? []) tagHashes.add(hash);
+    const tags = ([] as string[]).concat(...filters.map((one) => one.tags ?? []));
+    return { key: '', tags, tagHashes, sql: null };
+  }
+  const costNs = (sizeBytes: number): number =>
+    filters.reduce((total, { sql }) => total + (sql?.costNs(sizeBytes) ?? 0), 0);
   const matches = (record: Buffer): boolean => filters.some((one) => passesFilter(one, record));
-  return { key: '', tags: null, tagHashes: null, sql: { expression: '', matches } };
+  return { key: '', tags: null, tagHashes: null, sql: { expression: '', matches, costNs } };
 }

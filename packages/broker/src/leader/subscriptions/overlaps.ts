@@ -438,5 +438,6 @@ export class Overlaps {
 /** Whether `own` is known to select every message that `other` selects. */
 function covers(own: MessageFilter, other: MessageFilter): boolean {
   if (own === ALL_MESSAGES || own.key === other.key) return true;
-  return other.tags?.every((tag) => own.tags?.includes(tag)) === true;
+  const tags = new Set(own.tags);
+  return other.tags?.every((tag) => tags.has(tag)) === true;
 }
