@@ -17,6 +17,7 @@ import {
   type CancelTimer,
   type Logger,
   type Steps,
+  Slicer,
 } from '@raftmq/base';
 import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
@@ -230,7 +231,9 @@ export class LiteService {
     const { tables } = this.#options;
     const groupStart = this.#groupStart(change);
     const starts: number[] = [];
+    const slicer = names.length > ITEMS_PER_STEP ? new Slicer(this.#options.clock) : null;
     for (const name of change.action === liteAction.COMPLETE_REMOVE ? [] : names) {
+      if (slicer?.isDue === true) await slicer.pause();
       const lite = tables.lite.byName(topic, name);
       const hasOffset =
         lite !== undefined &&
