@@ -21,3 +21,16 @@ test("a user's locks count once, until they are released or expire", async () =>
   await clock.advance(60_000);
   expect(locks.userShares.usersAtShare()).toEqual([]);
 });
+
+test('many locks expire over several requests, and none counts after its time', async () => {
+  const clock = new FakeClock();
+  const peers = { askOthers: async () => [] };
+  const locks = new OrderlyLockTable(clock, peers, { locked: () => undefined });
+  const queues = Array.from({ length: 35_000 }, (_, i) => `t/${i}`);
+  await locks.lock({ group: 'g', clientId: 'first', queues });
+  await clock.advance(60_000);
+  expect(locks.hasLocks('g')).toBe(false);
+  expect(locks.userShares.table.used()).toBeGreaterThan(0);
+  const last = queues.slice(-1);
+  expect(await locks.lock({ group: 'g', clientId: 'second', queues: last })).toEqual(last);
+});

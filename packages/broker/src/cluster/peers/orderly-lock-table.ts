@@ -13,6 +13,8 @@ export interface QueueClaim {
 /** Clients renew their locks every 20 s and stop consuming 30 s after the last renewal. */
 const OWNED_MS = 60_000;
 const LOCKS_MAX = 100_000;
+/** The expired locks that are removed at once: more than one request can add. */
+const EXPIRED_MAX = 10_000;
 /** How long a response waits for the followers; the client's own timeout is 1 s. */
 const NOTE_WAIT_MS = 300;
 /** A slower follower is still informed after the response. */
@@ -57,9 +59,11 @@ export class OrderlyLockTable {
    */
   async lock(claim: QueueClaim, user: ShareUser = null): Promise<readonly string[]> {
     this.#expire();
-    const owners = claim.queues.map(
-      (queue) => this.#locks.get(`${claim.group}/${queue}`)?.clientId,
-    );
+    const nowMs = this.#clock.monotonicMs();
+    const owners = claim.queues.map((queue) => {
+      const lock = this.#locks.get(`${claim.group}/${queue}`);
+      return lock !== undefined && lock.untilMs > nowMs ? lock.clientId : undefined;
+    });
     if (this.#locks.size >= LOCKS_MAX && owners.includes(undefined)) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
@@ -81,7 +85,9 @@ export class OrderlyLockTable {
   hasLocks(group: string): boolean {
     this.#expire();
     const prefix = `${group}/`;
-    for (const key of this.#locks.keys()) if (key.startsWith(prefix)) return true;
+    const nowMs = this.#clock.monotonicMs();
+    for (const key of this.#locks.keys())
+      if (key.startsWith(prefix) && this.#locks.get(key)!.untilMs > nowMs) return true;
     return false;
   }
 
@@ -132,8 +138,9 @@ export class OrderlyLockTable {
 
   #expire(): void {
     const nowMs = this.#clock.monotonicMs();
+    let left = EXPIRED_MAX;
     for (const [key, { untilMs }] of this.#locks) {
-      if (untilMs > nowMs) return;
+      if (untilMs > nowMs || left-- === 0) return;
       this.#delete(key);
     }
   }

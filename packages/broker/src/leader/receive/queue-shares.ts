@@ -36,6 +36,8 @@ interface TopicShares {
 
 /** Remoting consumers stop consuming this long after they last locked a queue. */
 const LOCKED_MS = 30_000;
+/** Expired locks are removed at most once in this interval, and at most this many. */
+const LOCK_SWEEP = { intervalMs: 5, countMax: 8_192 };
 /**
  * The longest time a remoting consumer needs to rebalance and commit offsets for its new queues.
  */
@@ -71,6 +73,7 @@ export class QueueShares {
   /** The same for `group/topic/queueId`, if this replica did not know the queue or the member yet. */
   readonly #earlyLocksUntilMs = new Map<string, number>();
   readonly #startedAtMs: number;
+  #locksSweptAtMs = -Infinity;
   #changed: (group: string) => void = () => undefined;
 
   constructor(options: QueueSharesOptions) {
@@ -222,11 +225,14 @@ export class QueueShares {
 
   #noteLock(locksUntilMs: Map<string, number>, key: string): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [other, untilMs] of locksUntilMs) {
-      if (untilMs > nowMs) break;
-      locksUntilMs.delete(other);
+    if (nowMs >= this.#locksSweptAtMs + LOCK_SWEEP.intervalMs) {
+      this.#locksSweptAtMs = nowMs;
+      for (const locks of [this.#orderlyUntilMs, this.#earlyLocksUntilMs])
+        dropExpired(locks, nowMs);
     }
-    locksUntilMs.delete(key);
+    // A Map is slow at deleting and adding one key thousands of times.
+    if ((locksUntilMs.get(key) ?? Infinity) < this.#locksSweptAtMs + LOCKED_MS)
+      locksUntilMs.delete(key);
     locksUntilMs.set(key, nowMs + LOCKED_MS);
   }
 
@@ -274,6 +280,14 @@ export class QueueShares {
     if (shares === undefined && this.#options.tables.topics.has(topic))
       topics.set(topic, (shares = { holds: [], receivers: new Map(), sharedUntilMs: -Infinity }));
     return shares;
+  }
+}
+
+function dropExpired(locksUntilMs: Map<string, number>, nowMs: number): void {
+  let left = LOCK_SWEEP.countMax;
+  for (const [key, untilMs] of locksUntilMs) {
+    if (untilMs > nowMs || left-- === 0) return;
+    locksUntilMs.delete(key);
   }
 }
 
