@@ -3,6 +3,7 @@ import { INTERNAL_CALLER, type Caller } from '@raftmq/auth';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { FakeClock } from '../../testing/api-fixture.js';
 import { ClientRegistry } from './client-registry.js';
+import { RemotingClients, type Membership } from './remoting-clients.js';
 
 const user = (userName: string): Caller => ({
   ...INTERNAL_CALLER,
@@ -47,6 +48,27 @@ test('large heartbeats of one user leave capacity for others, and count until th
   closed.abort();
   for (const shares of registry.userShares)
     expect(() => shares.check('a', 2_000)).toThrow('user a has 0');
+});
+
+test('a large group is notified over several turns, and every member after the last change', async () => {
+  const capacity = { take: () => undefined, release: () => undefined };
+  const clients = new RemotingClients(capacity, clock);
+  const notified = new Set<string>();
+  const consumers = [{ group: 'g', subscriptions: [] } as unknown as Membership];
+  for (let i = 0; i < 300; i++) {
+    const [id, { signal }] = [`c${i}`, new AbortController()];
+    clients.heartbeat(
+      { id, signal, invokeOneway: () => notified.add(id) } as unknown as RemotingConnection,
+      { clientId: id, language: 'JAVA', version: 0, seenAtMs: 0 },
+      { consumers, producers: [], sizeBytes: 1 },
+      INTERNAL_CALLER,
+    );
+  }
+  notified.clear();
+  clients.unregister('c0', '', 'g');
+  expect(notified.size).toBeLessThan(200);
+  for (let turn = 0; turn < 10; turn++) await clock.advance(1);
+  expect(notified.size).toBe(299);
 });
 
 test('a full table evicts no client id, and refuses nothing in audit mode', () => {

@@ -49,7 +49,7 @@ export class ClientRegistry {
       release: (user) => shares.add(user, -1),
     };
     this.grpc = new GrpcClients({ ...options, capacity });
-    this.remoting = new RemotingClients(capacity, maxHeartbeatsBytes);
+    this.remoting = new RemotingClients(capacity, options.clock, maxHeartbeatsBytes);
     this.owners = new ClientOwners(options.clock, options.expiryMs, maxClients);
     this.userShares = [shares, this.owners.userShares, this.remoting.userShares];
   }

@@ -1,5 +1,13 @@
 import { onGroup, onTopic, type Caller, type Permission, shareUserOf } from '@raftmq/auth';
-import { MqError, UserShares, type ShareUser } from '@raftmq/base';
+import {
+  MqError,
+  UserShares,
+  type ShareUser,
+  pauseOn,
+  runYielding,
+  type Clock,
+  type Steps,
+} from '@raftmq/base';
 import { clientType, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
@@ -75,6 +83,8 @@ const REQUESTS_MAX = 100_000;
 const CORRELATION_ID_LENGTH_MAX = 64;
 /** Sends register at most this many producer groups per connection. */
 const PRODUCER_GROUPS_MAX = 64;
+/** Each notification is a write to a socket. */
+const NOTIFIED_PER_STEP = 8;
 /** The Java client registers this producer group in every process, for its own use. */
 const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
 const NO_MEMBERSHIP = {
@@ -100,13 +110,17 @@ export class RemotingClients {
   readonly #members = new Map<string, Set<Client>>();
   /** The connection id for each {@link requestKey}, oldest first. */
   readonly #requests = new Map<string, string>();
+  /** The groups whose members are being notified, and whether that must be repeated. */
+  readonly #rebalancing = new Map<string, boolean>();
+  readonly #pause: () => Promise<void>;
   readonly #capacity: ClientCapacity;
   readonly #maxSizeBytes: number;
   #sizeBytes = 0;
   #sharing: (group: string, isSharing: boolean) => void = () => undefined;
 
-  constructor(capacity: ClientCapacity, maxSizeBytes = HEARTBEATS_BYTES_MAX) {
+  constructor(capacity: ClientCapacity, clock: Clock, maxSizeBytes = HEARTBEATS_BYTES_MAX) {
     this.#capacity = capacity;
+    this.#pause = pauseOn(clock);
     this.#maxSizeBytes = maxSizeBytes;
   }
 
@@ -180,12 +194,12 @@ export class RemotingClients {
     client.producers = new Set(declared.producers);
     const before = client.consumers;
     client.consumers = new Map(declared.consumers.map((one) => [one.group, one]));
-    for (const group of before.keys()) if (!client.consumers.has(group)) this.#leave(client, group);
-    for (const group of client.consumers.keys()) {
-      if (before.has(group)) continue;
+    const left = [...before.keys()].filter((group) => !client.consumers.has(group));
+    const joined = [...client.consumers.keys()].filter((group) => !before.has(group));
+    for (const group of joined)
       this.#members.set(group, (this.#members.get(group) ?? new Set<Client>()).add(client));
-      this.notify(group);
-    }
+    this.#leave(client, left);
+    void runYielding(this.#notifyAll(joined), this.#pause);
   }
 
   /**
@@ -222,7 +236,7 @@ export class RemotingClients {
   unregister(connectionId: string, producerGroup: string, consumerGroup: string): void {
     const client = this.#byConnection.get(connectionId);
     client?.producers.delete(producerGroup);
-    if (client?.consumers.delete(consumerGroup) === true) this.#leave(client, consumerGroup);
+    if (client?.consumers.delete(consumerGroup) === true) this.#leave(client, [consumerGroup]);
   }
 
   membership(connectionId: string, group: string): Membership | undefined {
@@ -282,15 +296,34 @@ export class RemotingClients {
    * @returns whether there are any in CLUSTERING mode
    */
   rebalance(consumerGroup: string): boolean {
-    const sharing = [...(this.#members.get(consumerGroup) ?? [])].filter(
-      ({ consumers }) => consumers.get(consumerGroup)!.messageModel !== 'BROADCASTING',
-    );
-    for (const { connection } of sharing)
-      connection.invokeOneway({
-        code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED,
-        fields: { consumerGroup },
-      });
-    return sharing.length > 0;
+    const isRunning = this.#rebalancing.has(consumerGroup);
+    this.#rebalancing.set(consumerGroup, true);
+    if (!isRunning) void runYielding(this.#tellMembers(consumerGroup), this.#pause);
+    for (const client of this.#members.get(consumerGroup) ?? [])
+      if (isClustering(client, consumerGroup)) return true;
+    return false;
+  }
+
+  /** In a large group, all changes during one round of notifications share the next round. */
+  *#tellMembers(consumerGroup: string): Steps<void> {
+    const request = { code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } };
+    for (let count = 0; this.#rebalancing.get(consumerGroup) === true;) {
+      this.#rebalancing.set(consumerGroup, false);
+      for (const client of this.#members.get(consumerGroup) ?? []) {
+        if (isClustering(client, consumerGroup)) client.connection.invokeOneway(request);
+        if (++count % NOTIFIED_PER_STEP === 0) yield;
+      }
+    }
+    this.#rebalancing.delete(consumerGroup);
+  }
+
+  *#notifyAll(groups: readonly string[]): Steps<void> {
+    let count = 0;
+    for (const group of groups) {
+      this.notify(group);
+      count += this.#members.get(group)?.size ?? 1;
+      for (; count >= NOTIFIED_PER_STEP; count -= NOTIFIED_PER_STEP) yield;
+    }
   }
 
   /** Finds or registers the client of an open connection. */
@@ -333,7 +366,7 @@ export class RemotingClients {
     this.#sizeBytes -= client.sizeBytes;
     this.userShares.add(client.user, -client.sizeBytes);
     this.#capacity.release(client.user);
-    for (const group of client.consumers.keys()) this.#leave(client, group);
+    this.#leave(client, [...client.consumers.keys()]);
   }
 
   /** Whether another user has registered this id on another connection. */
@@ -345,12 +378,18 @@ export class RemotingClients {
     return false;
   }
 
-  #leave(client: Client, group: string): void {
-    const members = this.#members.get(group)!;
-    members.delete(client);
-    if (members.size === 0) this.#members.delete(group);
-    this.notify(group);
+  #leave(client: Client, groups: readonly string[]): void {
+    for (const group of groups) {
+      const members = this.#members.get(group)!;
+      members.delete(client);
+      if (members.size === 0) this.#members.delete(group);
+    }
+    void runYielding(this.#notifyAll(groups), this.#pause);
   }
+}
+
+function isClustering({ consumers }: Client, group: string): boolean {
+  return consumers.get(group)!.messageModel !== 'BROADCASTING';
 }
 
 /** The gRPC client type that corresponds to a remoting consumer. */
