@@ -1,5 +1,5 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode, sentTopic, Values } from '@raftmq/protocol';
+import { type requestCode, sentTopic, Values, heartbeatBody, lockBody } from '@raftmq/protocol';
 import {
   NO_PERMISSIONS,
   onCluster,
@@ -40,8 +40,7 @@ function member(values: Values, groupName: string, listName: string): Permission
   return [group, ...Array.from(topics, (name) => onTopic(name, 'Sub'))];
 }
 
-const lock: RemotingPermissions = ({ body }) =>
-  member(Values.ofJson(body), 'consumerGroup', 'mqSet');
+const lock: RemotingPermissions = ({ body }) => member(lockBody(body), 'consumerGroup', 'mqSet');
 
 /** One permission for each object of a list in the body. */
 const listed =
@@ -71,7 +70,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
 
     // Consumers.
     HEART_BEAT: ({ body }) =>
-      Values.ofJson(body)
+      heartbeatBody(body)
         .objects('consumerDataSet')
         .flatMap((one) => member(one, 'groupName', 'subscriptionDataSet')),
     UNREGISTER_CLIENT: (request) =>

@@ -208,7 +208,15 @@ export {
   tagFilter,
   type MessageFilter,
 } from './filter/message-filter.js';
-export { brokerDefaults, consumeLimits, protocolLimits, settingsDefaults } from './model/limits.js';
+export { checkRequestSize, checkTelemetryLists } from './grpc/request-limits.js';
+export { heartbeatBody, lockBody } from './remoting/client-bodies.js';
+export {
+  brokerDefaults,
+  clientLimits,
+  consumeLimits,
+  protocolLimits,
+  settingsDefaults,
+} from './model/limits.js';
 export { DEFAULT_DELAY_LEVELS, delayOfLevel, parseDelayLevels } from './model/delay-levels.js';
 export { fifoBrokerGroup, fifoQueueId, javaStringHashCode } from './model/fifo-queue.js';
 export { parseClientLanguage, type ClientLanguage } from './model/language.js';

@@ -95,6 +95,20 @@ export const consumeLimits = {
   maxPollers: 100_000,
 } as const;
 
+/** Ours: limits of the requests that a broker checks and applies in one turn of the event loop. */
+export const clientLimits = {
+  /** Consumer groups of one remoting heartbeat. The same limit applies to its producer groups. */
+  heartbeatGroupsMax: 2_048,
+  /** Subscriptions of all groups of one remoting heartbeat. */
+  heartbeatSubscriptionsMax: 8_192,
+  /** Queues of one LOCK_BATCH_MQ or UNLOCK_BATCH_MQ request. */
+  lockedQueuesMax: 8_192,
+  /** Topics or subscriptions in the Settings of a gRPC client. */
+  settingsEntriesMax: 8_192,
+  /** A request of the messaging service other than SendMessage and Telemetry. */
+  requestSizeBytesMax: 4 * MIB,
+} as const;
+
 /** What the Settings reply carries, and how long clients are remembered. */
 export const settingsDefaults = {
   producerMaxAttempts: 3,

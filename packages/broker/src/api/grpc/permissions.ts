@@ -29,6 +29,7 @@ import {
   resolveTopic,
   statusOf,
   type Resource,
+  checkRequestSize,
 } from '@raftmq/protocol';
 import { decodeTelemetryCommand, resourceOf } from '../../cluster/clients/telemetry-command.js';
 
@@ -44,6 +45,7 @@ function on(
   ...actions: Action[]
 ): (request: GrpcRequest) => Permission[] {
   return ({ bytes, context }) => {
+    checkRequestSize(bytes);
     const { group, topic } = decode(bytes);
     const namespace = context.header('x-mq-namespace') ?? '';
     return [
@@ -56,14 +58,16 @@ function on(
 /** The permissions for one Telemetry command. Only Settings name resources. */
 function telemetry(request: GrpcRequest): Permission[] {
   const { publishing, subscription } = decodeTelemetryCommand(request.bytes).settings ?? {};
-  const need = (named: Named, action: Action): Permission[] => on(() => named, action)(request);
+  const namespace = request.context.header('x-mq-namespace') ?? '';
+  const need = (topic: Resource, action: Action): Permission =>
+    onTopic(resolveTopic(topic, namespace), action);
   return [
-    ...(publishing?.topics ?? []).map((topic) => need({ topic: resourceOf(topic) }, 'Pub')),
-    ...(subscription ? [need({ group: resourceOf(subscription.group) }, 'Sub')] : []),
-    ...(subscription?.subscriptions ?? []).map(({ topic }) =>
-      need({ topic: resourceOf(topic) }, 'Sub'),
-    ),
-  ].flat();
+    ...(publishing?.topics ?? []).map((topic) => need(resourceOf(topic), 'Pub')),
+    ...(subscription
+      ? [onGroup(resolveGroup(resourceOf(subscription.group), namespace), 'Sub')]
+      : []),
+    ...(subscription?.subscriptions ?? []).map(({ topic }) => need(resourceOf(topic), 'Sub')),
+  ];
 }
 
 /** A producer belongs to no group, whatever its heartbeat says. */

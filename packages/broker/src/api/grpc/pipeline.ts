@@ -5,6 +5,7 @@ import {
   statusOf,
   type Status,
   peekStatusCode,
+  checkRequestSize,
 } from '@raftmq/protocol';
 import {
   type CallContext,
@@ -125,6 +126,7 @@ export function replyingMethod(
       try {
         requireClientId(reply.call);
         requireOwnGroup(reply.call, services.ownGroup);
+        if (method !== 'SendMessage') checkRequestSize(request);
         handle(reply);
       } catch (error) {
         reply.fail(error);
@@ -167,6 +169,7 @@ export function streamMethod(
       try {
         requireClientId(call);
         requireOwnGroup(call, services.ownGroup);
+        checkRequestSize(request);
         code = await handle(call, request, writer);
       } catch (error) {
         const status = failureStatus(services, method, call, error);

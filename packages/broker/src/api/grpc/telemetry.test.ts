@@ -112,6 +112,22 @@ describe('settings', () => {
     ]);
   });
 
+  it.each([true, false])(
+    'that are large are registered later, in order (open: %s)',
+    async (isOpen) => {
+      Object.assign(api.services.settings, { maxSettingsBytes: 20_000 });
+      const stream = open();
+      stream.receive(consumer('a'.repeat(16_384)));
+      stream.receive(consumer('b'));
+      expect(stream.sent).toEqual([]);
+      if (!isOpen) stream.listener!.closed(null);
+      for (let turn = 0; turn < 10; turn++) await api.clock.advance(1);
+      expect(stream.sent).toHaveLength(isOpen ? 2 : 0);
+      const filters = api.services.subscriptions.ofMember('c1', 'workers');
+      expect(filters.get('orders')).toBe(isOpen ? 'TAG b' : undefined);
+    },
+  );
+
   it('get a response each time, and register the client', () => {
     const stream = open();
     stream.receive(consumer());

@@ -1,5 +1,5 @@
 import { type GrpcApi, shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError, type CancelTimer } from '@raftmq/base';
+import { isMqError, MqError, type CancelTimer, atOnce, Slicer, type Steps } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   clientType,
@@ -34,6 +34,7 @@ import {
   resourceOf,
   telemetryCommandCodec,
   type TelemetryCommand,
+  SMALL_COMMAND_BYTES_MAX,
 } from '../../cluster/clients/telemetry-command.js';
 
 /**
@@ -131,6 +132,8 @@ export function endTelemetry(registry: GrpcClients): void {
   for (const stream of registry.openStreams()) stream.displace();
 }
 
+type Described = ClientDescription & { readonly filters: ReadonlyMap<string, string> | null };
+
 /** One open stream. */
 class TelemetrySession implements ClientStream {
   /** Status code that the stream ended with, for the counters. */
@@ -148,6 +151,8 @@ class TelemetrySession implements ClientStream {
   #cancelRepeats: CancelTimer[] = [];
   #windowStartedMs = 0;
   #settingsInWindow = 0;
+  /** The number of Settings that wait for their registration. */
+  #unregistered = 0;
 
   constructor(services: ApiServices, call: ApiCall, stream: RpcStream<Buffer, Buffer>) {
     this.#services = services;
@@ -247,7 +252,7 @@ class TelemetrySession implements ClientStream {
   }
 
   #handle(bytes: Buffer): void {
-    const { settings: limits, registry, probe, clientCommands } = this.#services;
+    const { settings: limits, probe, clientCommands } = this.#services;
     if (bytes.length > limits.maxSettingsBytes) {
       const error = new MqError(
         'PAYLOAD_TOO_LARGE',
@@ -265,15 +270,40 @@ class TelemetrySession implements ClientStream {
       return;
     }
     this.#countSettings();
-    const { filters, ...description } = describe(settings, this.#call);
-    registry.grpc.seen(this.#call.clientId, description, shareUserOf(this.#call.caller));
+    const registered =
+      bytes.length > SMALL_COMMAND_BYTES_MAX || this.#unregistered > 0
+        ? this.#registerInSlices(settings)
+        : this.#register(atOnce(describe(settings, this.#call)));
+    this.inOrder(() => this.#respond(settings), registered);
+  }
+
+  /** Large Settings, and those that follow them, are registered in the order of their arrival. */
+  async #registerInSlices(settings: SettingsMessage): Promise<void> {
+    const slicer = new Slicer(this.#services.clock);
+    this.#unregistered++;
+    await this.#pending;
+    await slicer.pause();
+    const described = this.#attached ? await slicer.run(describe(settings, this.#call)) : null;
+    this.#unregistered--;
+    if (described === null || !this.#attached) return;
+    await this.#register(described);
+    await slicer.pause();
+  }
+
+  /** @returns what the response must wait for, or null */
+  #register({ filters, ...description }: Described): Promise<unknown> | null {
+    this.#services.registry.grpc.seen(
+      this.#call.clientId,
+      description,
+      shareUserOf(this.#call.caller),
+    );
     const { group } = description;
     let recorded = null;
     if (filters !== null && group !== null && filters.size > 0) {
       this.#services.subscriptions.declared(this.#call.clientId, group, filters);
       recorded = this.#services.filterReports.report(this.#call.clientId, group, 'settings');
     }
-    this.inOrder(() => this.#respond(settings), recorded);
+    return recorded;
   }
 
   #respond(settings: SettingsMessage): void {
@@ -357,10 +387,10 @@ function differsBeyondWaits(before: SettingsMessage | null, now: SettingsMessage
  * Validates Settings and extracts what the registry stores.
  * @throws MqError for the first invalid field
  */
-function describe(
+function* describe(
   settings: NonNullable<TelemetryCommand['settings']>,
   call: ApiCall,
-): ClientDescription & { readonly filters: ReadonlyMap<string, string> | null } {
+): Steps<Described> {
   checkClientProperties(settings.clientProperties ?? {});
   const type = settings.clientType ?? 0;
   if (settings.publishing) {
@@ -380,6 +410,7 @@ function describe(
       topics.add(name);
       const key = filterKey(expression, call);
       if (key !== null) filters.set(name, key);
+      yield;
     }
     const groupName = groupOf(resourceOf(group), call);
     return { clientType: type, group: groupName, topics: [...topics], filters };

@@ -1,12 +1,23 @@
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError } from '@raftmq/base';
-import { jsonResponse, retryTopic, SUCCESS, TOOLS_GROUP, Values } from '@raftmq/protocol';
+import { isMqError, MqError, atOnce, Slicer, type Steps } from '@raftmq/base';
+import {
+  jsonResponse,
+  retryTopic,
+  SUCCESS,
+  TOOLS_GROUP,
+  heartbeatBody,
+  lockBody,
+  type Values,
+} from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type QueueClaim } from '../../cluster/peers/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 import { parseSubscription } from './client-subscriptions.js';
 import { remotingFilter } from './pull.js';
+
+/** A larger heartbeat is handled in slices. */
+const SMALL_BYTES_MAX = 16 * 1024;
 
 /** Heartbeats, consumer group membership, and queue locks for orderly consumption. */
 export const clientMethods: Methods = {
@@ -57,9 +68,12 @@ export async function memberIds(services: RemotingServices, group: string): Prom
   const { remoting, messaging } = services;
   const members = await remoting.members(group);
   // If the replicas share an address, the leader does not get the heartbeats of all members.
-  for (const member of members)
-    if (member.nodeId !== services.settings.nodeId)
-      declare(services, member.clientId, member, 'report');
+  const reported = members.filter(({ nodeId }) => nodeId !== services.settings.nodeId);
+  const slicer = new Slicer(services.clock);
+  for (const member of reported) {
+    const steps = declare(services, member.clientId, member, 'report');
+    while (steps.next().done !== true) if (slicer.isDue) await slicer.pause();
+  }
   const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
   topics.delete(retryTopic(group));
   const yields = messaging.overlaps.yielding(group);
@@ -70,12 +84,13 @@ export async function memberIds(services: RemotingServices, group: string): Prom
 }
 
 /** Records the subscriptions of a member that shares its group's queues. */
-function declare(
+function* declare(
   services: RemotingServices,
   clientId: string,
   { group, messageModel, subscriptions }: Membership,
   source: 'heartbeat' | 'report',
-): void {
+  isCurrent = (): boolean => true,
+): Steps<void> {
   if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) return;
   const filters = new Map<string, string>();
   for (const { topic, expressionType, subString } of subscriptions) {
@@ -86,8 +101,10 @@ function declare(
       // The member's pulls report an invalid filter.
       if (!isMqError(error)) throw error;
     }
+    yield;
   }
-  if (filters.size > 0) services.subscriptions.declared(clientId, group, filters, source);
+  if (filters.size > 0 && isCurrent())
+    services.subscriptions.declared(clientId, group, filters, source);
 }
 
 function memberList(group: string, consumerIdList: readonly string[]): FrameContent {
@@ -101,7 +118,8 @@ async function heartbeat(
   connection: RemotingConnection,
 ): Promise<FrameContent> {
   const { language, version, sizeBytes } = request;
-  const body = Values.ofJson(request.body);
+  const slicer = sizeBytes > SMALL_BYTES_MAX ? new Slicer(services.clock) : null;
+  const body = heartbeatBody(request.body);
   const identity = {
     clientId: body.label('clientID'),
     language,
@@ -116,24 +134,37 @@ async function heartbeat(
     { consumers, producers, sizeBytes },
     caller,
   );
-  for (const consumer of consumers) declare(services, identity.clientId, consumer, 'heartbeat');
+  for (const consumer of consumers) {
+    // During a pause, the client may leave the group or send another heartbeat.
+    const isCurrent = (): boolean =>
+      services.registry.remoting.membership(connection.id, consumer.group) === consumer;
+    const steps = declare(services, identity.clientId, consumer, 'heartbeat', isCurrent);
+    if (slicer === null) atOnce(steps);
+    else await slicer.run(steps);
+  }
   // Admin tools discover a group through its retry topic. If the leader gets no heartbeats, because
   // the replicas share an address, the first pull creates the topic.
   for (const { group, messageModel } of services.messaging.role.writable ? consumers : []) {
     if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) continue;
+    if (slicer?.isDue === true) await slicer.pause();
     await openGroupTopic(services, { caller }, group, retryTopic(group)).catch((error: unknown) => {
       // Do not fail the client's other groups; this group's pulls report the error.
       if (!isMqError(error)) throw error;
     });
   }
-  const reports = consumers.flatMap(
-    ({ group }) => services.filterReports.report(identity.clientId, group, 'heartbeat') ?? [],
-  );
+  const reports: Promise<unknown>[] = [];
+  for (const { group } of consumers) {
+    if (slicer?.isDue === true) await slicer.pause();
+    const report = services.filterReports.report(identity.clientId, group, 'heartbeat');
+    if (report !== null) reports.push(report);
+  }
   if (reports.length > 0) await Promise.all(reports);
   // A stuck broadcasting consumer sends nothing but heartbeats.
   for (const { group, subscriptions } of consumers)
-    for (const { topic } of subscriptions)
+    for (const { topic } of subscriptions) {
+      if (slicer?.isDue === true) await slicer.pause();
       await services.resets.remind(group, topic, { ...identity, connectionId: connection.id });
+    }
   return SUCCESS;
 }
 
@@ -163,7 +194,7 @@ function claimOf(
   { ownGroup: brokerName }: RemotingServices,
   { request }: Call,
 ): { claim: QueueClaim; named: Map<string, object> } {
-  const body = Values.ofJson(request.body);
+  const body = lockBody(request.body);
   const named = new Map<string, object>();
   for (const queue of body.objects('mqSet')) {
     const [topic, queueId] = [queue.topic(), queue.integer('queueId')];

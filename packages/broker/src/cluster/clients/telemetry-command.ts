@@ -1,5 +1,10 @@
 import { errorText, MqError } from '@raftmq/base';
-import { type Resource, type ResourceMessage, type SettingsMessage } from '@raftmq/protocol';
+import {
+  type Resource,
+  type ResourceMessage,
+  type SettingsMessage,
+  checkTelemetryLists,
+} from '@raftmq/protocol';
 import { loadMessage, type MessageCodec } from '@raftmq/rpc';
 
 /**
@@ -21,6 +26,8 @@ export interface TelemetryCommand {
   readonly printThreadStackTraceCommand?: { readonly nonce: string } | null;
 }
 
+/** Large commands, which the authorizer and the handler both read. */
+const decoded = new WeakMap<Buffer, TelemetryCommand>();
 let codec: MessageCodec<TelemetryCommand> | null = null;
 
 /** The codec of Telemetry's messages, loaded at first use. */
@@ -29,8 +36,20 @@ export function telemetryCommandCodec(): MessageCodec<TelemetryCommand> {
   return codec;
 }
 
-/** @throws MqError BAD_REQUEST */
+/** A smaller command cannot have too many entries, and is handled in one turn. */
+export const SMALL_COMMAND_BYTES_MAX = 16 * 1024;
+
+/** @throws MqError BAD_REQUEST; PAYLOAD_TOO_LARGE if a list is too long */
 export function decodeTelemetryCommand(bytes: Buffer): TelemetryCommand {
+  if (bytes.length <= SMALL_COMMAND_BYTES_MAX) return decode(bytes);
+  if (!decoded.has(bytes)) {
+    checkTelemetryLists(bytes);
+    decoded.set(bytes, decode(bytes));
+  }
+  return decoded.get(bytes)!;
+}
+
+function decode(bytes: Buffer): TelemetryCommand {
   try {
     return telemetryCommandCodec().decode(bytes);
   } catch (error) {

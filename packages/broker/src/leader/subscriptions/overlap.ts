@@ -72,7 +72,7 @@ export class Overlap {
     overlap.isActive = value[0] !== recordState.AGREED;
     if (mayLackTopics(value)) overlap.#incompleteUntilMs = assumedUntilMs;
     for (const { topic, key, sinceMs, endedAtMs, isBlocking } of entriesOf(value)) {
-      const filter = value[0] === recordState.TRUNCATED ? ALL_MESSAGES : filterOfKey(key);
+      const filter = value[0] === recordState.TRUNCATED ? ALL_MESSAGES : lazyFilter(key);
       const times = {
         sinceMs,
         endedAtMs,
@@ -189,7 +189,7 @@ export class Overlap {
     const key = filters.has(wanted) || filters.size < FILTERS_MAX ? wanted : ALL_MESSAGES.key;
     if (!filters.has(key)) {
       const times = { sinceMs, endedAtMs: Infinity, assumedUntilMs: 0 };
-      filters.set(key, { topic, filter: filterOfKey(key), ...times, isBlocking: false });
+      filters.set(key, { topic, filter: lazyFilter(key), ...times, isBlocking: false });
     }
     return filters.get(key)!;
   }
@@ -198,6 +198,32 @@ export class Overlap {
     if (!this.topics.has(topic)) this.topics.set(topic, new Map());
     return this.topics.get(topic)!;
   }
+}
+
+/** Parsed on first use: while the members of a group agree, only the key is read. */
+class LazyFilter implements MessageFilter {
+  readonly key: string;
+  #parsed: MessageFilter | null = null;
+
+  constructor(key: string) {
+    this.key = key;
+  }
+
+  get tags(): MessageFilter['tags'] {
+    return (this.#parsed ??= filterOfKey(this.key)).tags;
+  }
+
+  get tagHashes(): MessageFilter['tagHashes'] {
+    return (this.#parsed ??= filterOfKey(this.key)).tagHashes;
+  }
+
+  get sql(): MessageFilter['sql'] {
+    return (this.#parsed ??= filterOfKey(this.key)).sql;
+  }
+}
+
+function lazyFilter(key: string): MessageFilter {
+  return key === ALL_MESSAGES.key ? ALL_MESSAGES : new LazyFilter(key);
 }
 
 export function isLive({ endedAtMs }: Pick<Subscription, 'endedAtMs'>): boolean {
