@@ -1,0 +1,117 @@
+/* Many long polls that are woken, expire or lose their connection together. */
+import { requestCode, responseCode } from '@raftmq/protocol';
+import { encodeFrame, frameFlag, signedRequest } from '@raftmq/rpc';
+import { pullFields, type Fields } from '../../harness/remoting-client.js';
+import { inParallel } from '../../large-cluster.js';
+import {
+  consumerRow,
+  fill,
+  RECEIVE,
+  streamed,
+  times,
+  type ConsumerContext,
+} from './consumer-fixture.js';
+import { grpcCall, type Row, type Rows } from './row.js';
+
+/** Almost the most calls of one connection, in groups with almost the most polls of one queue. */
+const [GROUPS, POLLS_PER_GROUP] = [16, 1_000];
+
+const pollFields = (name: string, group: number): Fields => ({
+  ...pullFields(name),
+  consumerGroup: `g-${group}`,
+  sysFlag: 6,
+});
+const received = ({ remoting, name }: ConsumerContext, client = remoting) =>
+  client.ok('GET_MAX_OFFSET', { topic: name, queueId: 0 });
+
+/** Creates the groups of the table `wide` if necessary, and gives them an offset. */
+const openGroups = ({ grpc, names }: ConsumerContext, count: number) =>
+  inParallel(count, 128, (i) =>
+    grpcCall(grpc, 'UpdateOffset', { ...names(), group: { name: `g-${i}` } })(),
+  );
+
+/** Pulls that a send wakes, or that expire at the same time. */
+const pulls = (ending: 'woken' | 'expired'): Row =>
+  consumerRow(async (context) => {
+    await openGroups(context, GROUPS);
+    const endMs = Date.now() + 4_000;
+    const waiting: Promise<{ readonly code: number }>[] = [];
+    for (let group = 0; group < GROUPS; group++) {
+      const client = context.connect();
+      const suspendTimeoutMillis = ending === 'woken' ? 20_000 : Math.max(500, endMs - Date.now());
+      const fields = { ...pollFields(context.name, group), suspendTimeoutMillis };
+      waiting.push(...times(POLLS_PER_GROUP, () => client.call('PULL_MESSAGE', fields)));
+      await received(context, client);
+    }
+    return async () => {
+      if (ending === 'woken') await fill(context, 1, 1_000);
+      for (const { code } of await Promise.all(waiting))
+        if (code !== responseCode.SUCCESS && code !== responseCode.PULL_NOT_FOUND)
+          throw new Error(`a pull failed with code ${code}`);
+    };
+  });
+
+/** One message for the waiting receive calls of many groups. */
+const wokenReceives = (groups: number, bodyBytes: number): Row =>
+  consumerRow(async (context) => {
+    const { grpc, names } = context;
+    await openGroups(context, groups);
+    const waiting: Promise<unknown>[] = [];
+    await inParallel(groups, 128, (i) => {
+      const own = { ...names(), group: { name: `g-${i}` } };
+      const longPollingTimeout = { seconds: 20 };
+      waiting.push(streamed(grpc, 'ReceiveMessage', { ...own, ...RECEIVE, longPollingTimeout }));
+      return grpcCall(grpc, 'UpdateOffset', own)();
+    });
+    return () => Promise.all([fill(context, 1, bodyBytes), ...waiting]);
+  });
+
+const pollsEnded = ({ cluster, leader }: ConsumerContext) =>
+  cluster.eventually(
+    'the polls end',
+    async () => (await leader.metric('raftmq_poll_waiting')) === 0,
+  );
+
+async function closedRemoting(context: ConsumerContext) {
+  const { remoting, credentials, name } = context;
+  await openGroups(context, GROUPS);
+  await received(context);
+  for (let group = 0; group < GROUPS; group++) {
+    const pairs = Object.entries(pollFields(name, group));
+    const fields = Object.fromEntries(pairs.map(([key, value]) => [key, String(value)]));
+    const request = signedRequest({ code: requestCode.PULL_MESSAGE, fields }, credentials);
+    // The test client cannot wait for this many responses.
+    const frame = encodeFrame(request, { opaque: 0, flag: frameFlag.ONE_WAY, compact: true });
+    remoting.socket.write(Buffer.concat(times(POLLS_PER_GROUP, () => frame)));
+    await received(context);
+  }
+  return () => {
+    remoting.close();
+    return pollsEnded(context);
+  };
+}
+
+async function closedGrpc(context: ConsumerContext) {
+  const { cluster, leader, credentials, names } = context;
+  const grpc = cluster.grpc(leader, credentials);
+  await openGroups(context, GROUPS);
+  for (let i = 0; i < GROUPS; i++) {
+    const own = { ...names(), group: { name: `g-${i}` } };
+    const request = { ...own, ...RECEIVE, longPollingTimeout: { seconds: 20 } };
+    times(POLLS_PER_GROUP, () => grpc.open('ReceiveMessage', request));
+    await grpcCall(grpc, 'GetOffset', own)();
+  }
+  return () => {
+    grpc.close();
+    return pollsEnded(context);
+  };
+}
+
+export const POLL_ROWS: Rows = {
+  'remoting/PULL_MESSAGE:polls-woken': pulls('woken'),
+  'remoting/PULL_MESSAGE:polls-expired': pulls('expired'),
+  'remoting/PULL_MESSAGE:polls-closed': consumerRow(closedRemoting),
+  'grpc/ReceiveMessage:polls-woken': wokenReceives(2_000, 1_000),
+  'grpc/ReceiveMessage:polls-woken-large': wokenReceives(32, 4_000_000),
+  'grpc/ReceiveMessage:polls-closed': consumerRow(closedGrpc),
+};
