@@ -93,9 +93,10 @@ export function remotingRequest(
 
 /** Parses a JSON body. Accepts the numeric keys that RocketMQ writes without quotes. */
 export function parseJsonBody<T>({ body }: Frame): T {
+  // No match restarts inside a number or an unterminated string, which would take quadratic time.
   const quoted = body
     .toString()
-    .replace(/"(?:[^"\\]|\\.)*"|-?\d+(?=:)/g, (token) =>
+    .replace(/"(?:[^"\\]|\\.)*"?|-?(?<!\d)\d+(?=:)/g, (token) =>
       token.startsWith('"') ? token : `"${token}"`,
     );
   return JSON.parse(quoted) as T;
