@@ -375,6 +375,7 @@ export {
   fieldsResponse,
   jsonResponse,
   offsetTableBody,
+  offsetTableText,
   type OffsetTableRow,
   settingIn,
   settingsIn,
@@ -383,6 +384,7 @@ export {
   TOOLS_GROUP,
   Values,
 } from './remoting/values.js';
+export { joinedText, jsonMember, longResponse, type TextPieces } from './remoting/long-response.js';
 export {
   checkQuotaLimit,
   checkQuotaName,

@@ -2,6 +2,7 @@ import { MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
 import { checkGroupName, checkTopicName, TRACE_TOPIC } from '../model/names.js';
 import { responseCode } from './codes.js';
+import { joinedText, type TextPieces } from './long-response.js';
 
 /** The group in whose name `mqadmin` reads messages. */
 export const TOOLS_GROUP = 'TOOLS_CONSUMER';
@@ -148,18 +149,22 @@ export type OffsetTableRow = readonly [topic: string, queueId: number, value: un
 /**
  * Writes fastjson's map format, whose keys are objects. It is not valid JSON, but clients and tools
  * require it.
+ * @param rows null is skipped
  */
-export function offsetTableBody(
+export function offsetTableText(
   brokerName: string,
-  rows: readonly OffsetTableRow[],
+  rows: Iterable<OffsetTableRow | null>,
   rates: Readonly<Record<string, number>> = {},
-): Buffer {
-  const members = rows.map(
-    ([topic, queueId, value]) =>
-      `${JSON.stringify({ brokerName, queueId, topic })}:${JSON.stringify(value)}`,
-  );
+): TextPieces {
+  const member = ([topic, queueId, value]: OffsetTableRow): string =>
+    `${JSON.stringify({ brokerName, queueId, topic })}:${JSON.stringify(value)}`;
   const head = Object.entries(rates).map(([name, rate]) => `"${name}":${rate},`);
-  return Buffer.from(`{${head.join('')}"offsetTable":{${members.join(',')}}}`);
+  return joinedText(`{${head.join('')}"offsetTable":{`, rows, (row) => row && member(row), '}}');
+}
+
+/** {@link offsetTableText} at once, for the queues of one topic. */
+export function offsetTableBody(brokerName: string, rows: readonly OffsetTableRow[]): Buffer {
+  return Buffer.from([...offsetTableText(brokerName, rows)].join(''));
 }
 
 /** Success, with these fields. */

@@ -1,6 +1,9 @@
+import { onGroup, onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   isGroupTopic,
+  joinedText,
+  jsonMember,
   jsonResponse,
   noGroup,
   noTopic,
@@ -12,11 +15,11 @@ import { type FrameContent } from '@raftmq/rpc';
 import { modeRecord } from '../../leader/metadata/request-modes.js';
 import { putToolOptions } from '../../leader/metadata/tool-options.js';
 import { type TopicConfig } from '../../messaging.js';
-import { listedGroups, listedTopics } from '../common/object-permissions.js';
 import { putClusterWide, type Call, type Methods, type RemotingServices } from './call.js';
 import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
 import { requireKnownFields } from './request-fields.js';
 import { deleteGroup, deleteTopic } from './tool-deletions.js';
+import { toolResponse } from './tool-response.js';
 import { brokerConfig, putSettings } from './tool-settings.js';
 import { applyTopicChange, topicChange, topicConfig } from './topic-config.js';
 
@@ -36,13 +39,15 @@ export const configMethods: Methods = {
     atLeader: (services, call) => jsonResponse(topicConfig(services, namedTopic(services, call))),
   },
   GET_ALL_TOPIC_CONFIG: {
-    atLeader: (services, { caller }) =>
-      jsonResponse({
-        topicConfigTable: byName(
-          listedTopics(caller, services.messaging.metadata.topics()),
-          (topic) => topicConfig(services, topic),
-        ),
-      }),
+    atLeader: (services, call) =>
+      tableResponse(
+        services,
+        call,
+        'topicConfigTable',
+        services.messaging.metadata.topics(),
+        (topic) =>
+          call.caller.may(onTopic(topic.name, 'List')) ? topicConfig(services, topic) : null,
+      ),
   },
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: {
     async atLeader(services, { request, caller }) {
@@ -59,13 +64,15 @@ export const configMethods: Methods = {
     },
   },
   GET_ALL_SUBSCRIPTIONGROUP_CONFIG: {
-    atLeader: (services, { caller }) =>
-      jsonResponse({
-        subscriptionGroupTable: byName(
-          listedGroups(caller, services.messaging.metadata.groups()),
-          (group) => groupConfig(services, group),
-        ),
-      }),
+    atLeader: (services, call) =>
+      tableResponse(
+        services,
+        call,
+        'subscriptionGroupTable',
+        services.messaging.metadata.groups(),
+        (group) =>
+          call.caller.may(onGroup(group.name, 'List')) ? groupConfig(services, group) : null,
+      ),
   },
   SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
   GET_BROKER_CONFIG: { here: brokerConfig },
@@ -105,9 +112,17 @@ async function putMode(
   return putClusterWide(services, [modeRecord(group, topic, mode)]);
 }
 
-function byName<T extends { readonly name: string }>(
+/** @param show returns null for an entry that the caller may not see */
+function tableResponse<T extends { readonly name: string }>(
+  services: RemotingServices,
+  call: Call,
+  tableName: string,
   all: Iterable<T>,
-  show: (one: T) => object,
-): object {
-  return Object.fromEntries([...all].map((one) => [one.name, show(one)]));
+  show: (one: T) => object | null,
+): Promise<FrameContent> {
+  const member = (one: T): string | null => {
+    const shown = show(one);
+    return shown && jsonMember(one.name, shown);
+  };
+  return toolResponse(services, call, joinedText(`{"${tableName}":{`, all, member, '}}'));
 }

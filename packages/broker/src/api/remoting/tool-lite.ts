@@ -7,8 +7,15 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { onGroup, onTopic } from '@raftmq/auth';
-import { MqError, runYielding } from '@raftmq/base';
-import { jsonResponse, noGroup, SUCCESS } from '@raftmq/protocol';
+import { MqError, runYielding, Slicer, type Steps } from '@raftmq/base';
+import {
+  joinedText,
+  jsonMember,
+  jsonResponse,
+  noGroup,
+  SUCCESS,
+  type TextPieces,
+} from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { countLiteMessages, type LiteCount } from '../../leader/lite/lite-counts.js';
 import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
@@ -16,6 +23,7 @@ import { requireLiteTopic } from '../../leader/query/lite-topic-list.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type GroupRow } from '../../state/tables/tables.js';
 import { type Call, type Methods, type RemotingServices } from './call.js';
+import { toolResponse } from './tool-response.js';
 
 const MINUTE_MS = 60_000;
 /** The most lite topics in a response. */
@@ -26,13 +34,14 @@ const TOP_MAX = 1_000;
 export const liteMethods: Methods = {
   GET_BROKER_LITE_INFO: { atLeader: brokerInfo },
   GET_PARENT_TOPIC_INFO: {
-    atLeader(services, call) {
+    async atLeader(services, call) {
       const topic = requireLiteTopic(services.tables, call.fields.text('topic'));
       const { lite } = services.tables;
+      const groups = await listedGroupsOf(services, call, [topic]);
       return jsonResponse({
         topic,
         ttl: idleMinutes(services, topic),
-        groups: listedGroupsOf(services, call, topic),
+        groups: groups.get(topic),
         lmqNum: lite.stats().topics,
         liteTopicCount: lite.count(topic),
       });
@@ -60,38 +69,77 @@ function namedGroup({ tables }: RemotingServices, { fields }: Call): GroupRow {
 }
 
 function parentTopics({ tables }: RemotingServices): string[] {
-  return [...tables.topics].flatMap(([name, { config }]) => (config.type === 'LITE' ? [name] : []));
+  const names: string[] = [];
+  for (const { config } of tables.topics.values())
+    if (config.type === 'LITE') names.push(config.name);
+  return names;
 }
 
-/** The groups that have read the topic, subscribe to its lite topics, or are bound to it. */
-function groupsOf({ tables, messaging }: RemotingServices, topic: string): string[] {
-  const subscribed = Array.from(tables.lite.clientsOf(topic), ({ group }) => group);
-  const bound = [...tables.groups.keys()].filter(
-    (name) => toolOptionsOf(messaging.cluster.table, 'group', name).liteBindTopic === topic,
-  );
-  return [...new Set([...messaging.metadata.readersOf(topic), ...subscribed, ...bound])].sort();
+/**
+ * For each topic, the sorted groups that have read it, subscribe to its lite topics, or are bound
+ * to it.
+ */
+function* groupsOf(
+  { tables, messaging }: RemotingServices,
+  topics: readonly string[],
+  isWanted: (group: string) => boolean,
+): Steps<Map<string, string[]>> {
+  const found = new Map<string, Set<string>>();
+  for (const topic of topics) {
+    const groups = new Set<string>();
+    found.set(topic, groups);
+    for (const { group } of tables.lite.clientsOf(topic)) {
+      if (isWanted(group)) groups.add(group);
+      yield;
+    }
+    yield;
+  }
+  for (const [name, { deliveries }] of tables.groups) {
+    yield;
+    if (!isWanted(name)) continue;
+    found.get(toolOptionsOf(messaging.cluster.table, 'group', name).liteBindTopic)?.add(name);
+    for (const [topic] of deliveries.topics()) found.get(topic)?.add(name);
+  }
+  const sorted = new Map<string, string[]>();
+  for (const [topic, groups] of found) {
+    sorted.set(topic, [...groups].sort());
+    yield;
+  }
+  return sorted;
 }
 
-function listedGroupsOf(services: RemotingServices, { caller }: Call, topic: string): string[] {
-  return groupsOf(services, topic).filter((name) => caller.may(onGroup(name, 'Get', 'List')));
+function listedGroupsOf(
+  services: RemotingServices,
+  { caller }: Call,
+  topics: readonly string[],
+): Promise<Map<string, string[]>> {
+  const isListed = (name: string): boolean => caller.may(onGroup(name, 'Get', 'List'));
+  return new Slicer(services.clock).run(groupsOf(services, topics, isListed));
 }
 
-function brokerInfo(services: RemotingServices, call: Call): FrameContent {
-  const { tables, settings } = services;
-  const parents = parentTopics(services);
-  const listed = parents.filter((name) => call.caller.may(onTopic(name, 'Get', 'List')));
-  const clients = parents.flatMap((name) => [...tables.lite.clientsOf(name)]);
+async function brokerInfo(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { tables, settings, clock } = services;
+  const listed: string[] = [];
+  let liteSubscriptionCount = 0;
+  await new Slicer(clock).each(parentTopics(services), (name) => {
+    if (call.caller.may(onTopic(name, 'Get', 'List'))) listed.push(name);
+    for (const { ids } of tables.lite.clientsOf(name)) liteSubscriptionCount += ids.size;
+  });
+  const groups = await listedGroupsOf(services, call, listed);
   // The other figures are sizes of RocketMQ's internal tables, which the tool then shows as 0.
-  return jsonResponse({
+  const figures = {
     storeType: 'RaftMQ',
     maxLmqNum: Math.min(settings.maxLiteTopics, 2 ** 31 - 1),
     currentLmqNum: tables.lite.stats().topics,
-    liteSubscriptionCount: clients.reduce((total, { ids }) => total + ids.size, 0),
-    topicMeta: Object.fromEntries(listed.map((name) => [name, idleMinutes(services, name)])),
-    groupMeta: Object.fromEntries(
-      listed.map((name) => [name, listedGroupsOf(services, call, name)]),
-    ),
-  });
+    liteSubscriptionCount,
+  };
+  const idleText = (name: string): string => jsonMember(name, idleMinutes(services, name));
+  function* text(): TextPieces {
+    yield JSON.stringify(figures).slice(0, -1);
+    yield* joinedText(',"topicMeta":{', listed, idleText, '}');
+    yield* joinedText(',"groupMeta":{', groups, (entry) => jsonMember(...entry), '}}');
+  }
+  return toolResponse(services, call, text());
 }
 
 /** @throws MqError REQUEST_TIMEOUT; TOO_MANY_REQUESTS while `maxQueries` queries run */
@@ -117,13 +165,10 @@ async function topicInfo(services: RemotingServices, call: Call): Promise<FrameC
   const maxOffset = lite?.messages ?? 0;
   const [kept] = await count(services, call, lite === undefined ? [] : [[lite, 0]]);
   const subscribers = (lite?.subscribers ?? []).map(({ clientId, group }) => ({ clientId, group }));
-  for (const group of groupsOf(services, parentTopic))
+  for (const group of (await listedGroupsOf(services, call, [parentTopic])).get(parentTopic)!)
     if (tables.groups.get(group)?.config.liteWildcard === true)
       subscribers.push({ clientId: '*', group });
-  return jsonResponse({
-    parentTopic,
-    liteTopic,
-    subscriber: subscribers.filter(({ group }) => call.caller.may(onGroup(group, 'Get', 'List'))),
+  const tail = JSON.stringify({
     topicOffset: {
       minOffset: Math.max(0, maxOffset - (kept?.messages ?? 0)),
       maxOffset,
@@ -131,6 +176,13 @@ async function topicInfo(services: RemotingServices, call: Call): Promise<FrameC
     },
     shardingToBroker: maxOffset > 0,
   });
+  const text = joinedText(
+    `${JSON.stringify({ parentTopic, liteTopic }).slice(0, -1)},"subscriber":[`,
+    subscribers,
+    (one) => (call.caller.may(onGroup(one.group, 'Get', 'List')) ? JSON.stringify(one) : null),
+    `],${tail.slice(1)}`,
+  );
+  return toolResponse(services, call, text);
 }
 
 function clientInfo(services: RemotingServices, call: Call): FrameContent {
@@ -156,8 +208,10 @@ function clientInfo(services: RemotingServices, call: Call): FrameContent {
 }
 
 /** The request names no topic, because RocketMQ binds a group to one. */
-function parentOf(services: RemotingServices, { caller }: Call, group: string): string {
-  const topics = parentTopics(services).filter((name) => groupsOf(services, name).includes(group));
+function* parentOf(services: RemotingServices, { caller }: Call, group: string): Steps<string> {
+  const parents = parentTopics(services);
+  const groups = yield* groupsOf(services, parents, (name) => name === group);
+  const topics = parents.filter((name) => groups.get(name)!.length > 0);
   if (topics.length !== 1)
     throw new MqError(
       'BAD_REQUEST',
@@ -171,7 +225,8 @@ async function groupInfo(services: RemotingServices, call: Call): Promise<FrameC
   const { tables, stored } = services;
   const { config, deliveries } = namedGroup(services, call);
   const [group, liteTopic] = [config.name, call.fields.text('liteTopic', '')];
-  const parentTopic = parentOf(services, call, group);
+  const slicer = new Slicer(services.clock);
+  const parentTopic = await slicer.run(parentOf(services, call, group));
   const named = tables.lite.byName(parentTopic, liteTopic);
   const startOf = (lite: LiteTopicRow): readonly [LiteTopicRow, number] | null => {
     const { committedOffset, open } = deliveries.progress(parentTopic, lite.id);
@@ -185,12 +240,15 @@ async function groupInfo(services: RemotingServices, call: Call): Promise<FrameC
     if (liteTopic === '') for (const lite of tables.lite.topicsOf(parentTopic)) yield startOf(lite);
     else if (named !== undefined) yield startOf(named);
   }
-  const lags = (await count(services, call, starts())).filter(({ messages }) => messages > 0);
-  const totalLagCount = lags.reduce((total, { messages }) => total + messages, 0);
+  const lags = await count(services, call, starts());
+  let totalLagCount = 0;
+  await slicer.each(lags, ({ messages }) => (totalLagCount += messages));
   const topK = Math.max(1, Math.min(call.fields.integer('topK', 1), TOP_MAX));
-  const top = async (among: readonly LiteCount[]): Promise<LagInfo[]> => {
+  const top = async (order: Order): Promise<LagInfo[]> => {
+    const among = await slicer.run(firstLags(lags, order, topK));
     const infos: LagInfo[] = [];
     for (const { lite, messages, firstOffset } of among) {
+      if (slicer.isDue) await slicer.pause();
       const sinceMs = await stored.storedAtMs(parentTopic, lite.queueId, firstOffset);
       infos.push({
         liteTopic: lite.name,
@@ -200,8 +258,9 @@ async function groupInfo(services: RemotingServices, call: Call): Promise<FrameC
     }
     return infos;
   };
-  const lagTimestampTopK = await top(oldest(lags, topK));
-  const lagCountTopK = await top(lags.sort((a, b) => b.messages - a.messages).slice(0, topK));
+  // The order of the log is the order of the store times.
+  const lagTimestampTopK = await top((a, b) => a.firstPosition - b.firstPosition);
+  const lagCountTopK = await top((a, b) => b.messages - a.messages);
   return jsonResponse({
     group,
     parentTopic,
@@ -225,7 +284,19 @@ interface LagInfo {
   readonly earliestUnconsumedTimestamp: number;
 }
 
-/** The counts whose first message was stored earliest, which is the order of the log. */
-function oldest(lags: readonly LiteCount[], countMax: number): LiteCount[] {
-  return lags.toSorted((a, b) => a.firstPosition - b.firstPosition).slice(0, countMax);
+type Order = (a: LiteCount, b: LiteCount) => number;
+
+/** The first counts in an order, among those that have messages. */
+function* firstLags(
+  lags: readonly LiteCount[],
+  order: Order,
+  countMax: number,
+): Steps<LiteCount[]> {
+  let first: LiteCount[] = [];
+  for (let at = 0; at < lags.length; at += TOP_MAX) {
+    const next = lags.slice(at, at + TOP_MAX).filter(({ messages }) => messages > 0);
+    first = first.concat(next).sort(order).slice(0, countMax);
+    yield;
+  }
+  return first;
 }

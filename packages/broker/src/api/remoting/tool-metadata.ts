@@ -1,4 +1,4 @@
-import { errorText, isMqError, MqError } from '@raftmq/base';
+import { errorText, isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   jsonResponse,
   PARKED_TRANSACTIONS_TOPIC,
@@ -39,11 +39,12 @@ async function putAll<Change extends { readonly config: { readonly name: string 
   validate: (services: RemotingServices, values: Values) => Change,
   apply: (services: RemotingServices, caller: Call['caller'], change: Change) => Promise<void>,
 ): Promise<FrameContent> {
+  const slicer = new Slicer(services.clock);
   const entries = Values.ofJson(request.body).objects(listName);
   if (entries.length === 0)
     throw new MqError('BAD_REQUEST', `the request needs at least one entry in ${listName}`);
   const names = new Set<string>();
-  const changes = entries.map((entry, i) => {
+  const changes = await slicer.map(entries, (entry, i) => {
     try {
       const change = validate(services, entry);
       const { name } = change.config;
@@ -57,6 +58,8 @@ async function putAll<Change extends { readonly config: { readonly name: string 
   // A quota counts only what exists already.
   const step = services.quotas.isActive ? 1 : CHANGES_AT_ONCE;
   for (let done = 0; done < changes.length; done += step) {
+    // An entry that changes nothing does not wait for the log.
+    if (slicer.isDue) await slicer.pause();
     const batch = changes.slice(done, done + step);
     const results = await Promise.allSettled(batch.map((one) => apply(services, caller, one)));
     for (const [i, result] of results.entries())

@@ -1,11 +1,15 @@
 import { onGroup, onTopic } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import {
   responseCode,
   decodeOffsetMessageId,
   fieldsResponse,
+  joinedText,
+  jsonMember,
   jsonResponse,
   offsetTableBody,
+  offsetTableText,
+  type TextPieces,
   type OffsetTableRow,
   SUCCESS,
   unsupportedValue,
@@ -27,6 +31,7 @@ import {
 import { remotingFilter } from './pull.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey, RESPONSE_BYTES_MAX } from './tool-records.js';
+import { toolResponse } from './tool-response.js';
 import { readableRecord } from '../common/object-permissions.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
@@ -42,11 +47,11 @@ export const toolQueryMethods: Methods = {
   QUERY_CONSUME_QUEUE: { atLeader: queryConsumeQueue },
   INVOKE_BROKER_TO_RESET_OFFSET: { atLeader: resetOffset },
   QUERY_TOPIC_CONSUME_BY_WHO: {
-    atLeader({ messaging }, { fields, caller }) {
-      const readers = messaging.metadata.readersOf(fields.text('topic'));
-      return jsonResponse({
-        groupList: readers.filter((name) => caller.may(onGroup(name, 'Get', 'List'))),
-      });
+    atLeader(services, call) {
+      const readers = services.messaging.metadata.readersOf(call.fields.text('topic'));
+      const listed = (name: string): string | null =>
+        call.caller.may(onGroup(name, 'Get', 'List')) ? JSON.stringify(name) : null;
+      return toolResponse(services, call, joinedText('{"groupList":[', readers, listed, ']}'));
     },
   },
   VIEW_MESSAGE_BY_ID: {
@@ -68,53 +73,60 @@ export const toolQueryMethods: Methods = {
   QUERY_MESSAGE: { before: noteReader, atLeader: queryMessages },
   GET_CONSUMER_CONNECTION_LIST: { here: consumerConnections },
   GET_PRODUCER_CONNECTION_LIST: { here: producerConnections },
-  GET_ALL_PRODUCER_INFO: { here: allProducers },
+  GET_ALL_PRODUCER_INFO: {
+    here: (services, call) => toolResponse(services, call, allProducers(services), 'replica'),
+  },
   GET_CONSUMER_RUNNING_INFO: { here: (services, call) => relay(services, call, call.request) },
   CONSUME_MESSAGE_DIRECTLY: { atLeader: consumeDirectly },
   QUERY_TOPICS_BY_CONSUMER: {
-    async atLeader({ progress }, { fields }) {
-      const queues = await progress.of(fields.group('group'));
-      return jsonResponse({ topicList: [...new Set(queues.map(({ topic }) => topic))] });
+    async atLeader(services, call) {
+      const queues = await services.progress.of(call.fields.group('group'));
+      const seen = new Set<string>();
+      const once = ({ topic }: (typeof queues)[number]): string | null => {
+        if (seen.has(topic)) return null;
+        seen.add(topic);
+        return JSON.stringify(topic);
+      };
+      return toolResponse(services, call, joinedText('{"topicList":[', queues, once, ']}'));
     },
   },
 };
 
-function offsetTable(
-  { ownGroup }: RemotingServices,
-  rows: readonly OffsetTableRow[],
-  rates: Readonly<Record<string, number>> = {},
-): FrameContent {
-  return { ...SUCCESS, body: offsetTableBody(ownGroup, rows, rates) };
-}
-
 async function topicStats(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { name } = namedTopic(services, call);
   const rows: OffsetTableRow[] = [];
+  const slicer = new Slicer(services.clock);
   for (const { queueId, minOffset, maxOffset } of services.progress.queueStats(name)) {
+    if (slicer.isDue) await slicer.pause();
     const lastUpdateTimestamp = await services.stored.storedAtMs(name, queueId, maxOffset - 1);
     rows.push([name, queueId, { minOffset, maxOffset, lastUpdateTimestamp }]);
   }
   const sent = services.probe.traffic.topic(name)?.sent;
-  return offsetTable(services, rows, {
-    topicPutTps: rateOf(sent, MINUTE, services.clock.wallMs()),
-  });
+  const topicPutTps = rateOf(sent, MINUTE, services.clock.wallMs());
+  return toolResponse(services, call, offsetTableText(services.ownGroup, rows, { topicPutTps }));
 }
 
-async function consumeStats(
-  services: RemotingServices,
-  { fields, caller }: Call,
-): Promise<FrameContent> {
-  const topics = `${fields.text('topic', '')};${fields.text('topicList', '')}`
-    .split(';')
-    .filter((name) => name !== '');
-  const isWanted = (topic: string): boolean => topics.length === 0 || topics.includes(topic);
-  const { rows, consumeTps } = await progressRows(services, fields.group(), isWanted);
-  // Connectors read an empty table as a failure, and offset 0 as "start at the beginning".
-  const read = new Set(rows.map(([name]) => name));
-  const unread = [...new Set(topics)]
-    .filter((topic) => !read.has(topic) && caller.may(onTopic(topic, 'Sub', 'Get')))
-    .flatMap((topic) => unreadRows(services, topic));
-  return offsetTable(services, [...rows, ...unread], { consumeTps });
+async function consumeStats(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { fields, caller } = call;
+  const slicer = new Slicer(services.clock);
+  const topics = new Set(`${fields.text('topic', '')};${fields.text('topicList', '')}`.split(';'));
+  topics.delete('');
+  const isWanted = (topic: string): boolean => topics.size === 0 || topics.has(topic);
+  const { rows, read, consumeTps } = await progressRows(services, slicer, fields.group(), isWanted);
+  function* allRows(): Iterable<OffsetTableRow | null> {
+    yield* rows;
+    // Connectors read an empty table as a failure, and offset 0 as "start at the beginning".
+    for (const topic of topics) {
+      if (!read.has(topic) && caller.may(onTopic(topic, 'Sub', 'Get')))
+        yield* unreadRows(services, topic);
+      yield null;
+    }
+  }
+  return toolResponse(
+    services,
+    call,
+    offsetTableText(services.ownGroup, allRows(), { consumeTps }),
+  );
 }
 
 type ProgressRow = readonly [
@@ -126,15 +138,22 @@ type ProgressRow = readonly [
 /** A group's offsets in the topics that it has read, and the messages per second that it gets. */
 async function progressRows(
   services: RemotingServices,
+  slicer: Slicer,
   group: string,
   isWanted: (topic: string) => boolean,
-): Promise<{ rows: ProgressRow[]; consumeTps: number }> {
+): Promise<{ rows: ProgressRow[]; read: ReadonlySet<string>; consumeTps: number }> {
   const { traffic } = services.probe;
   const rows: ProgressRow[] = [];
+  const read = new Set<string>();
+  let consumeTps = 0;
   for (const { topic, queueId, committedOffset, maxOffset, inFlight } of await services.progress.of(
     group,
   )) {
+    if (slicer.isDue) await slicer.pause();
     if (!isWanted(topic)) continue;
+    if (!read.has(topic))
+      consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
+    read.add(topic);
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
     const pulledTo = services.messaging.keptOffsets.isMoving({ group, topic, queueId })
       ? 0
@@ -150,10 +169,7 @@ async function progressRows(
       },
     ]);
   }
-  let consumeTps = 0;
-  for (const topic of new Set(rows.map(([name]) => name)))
-    consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
-  return { rows, consumeTps };
+  return { rows, read, consumeTps };
 }
 
 function unreadRows({ messaging, progress }: RemotingServices, topic: string): OffsetTableRow[] {
@@ -168,37 +184,44 @@ function unreadRows({ messaging, progress }: RemotingServices, topic: string): O
 }
 
 /** The progress of every group that the caller may see. With `isOrder`, only in ordered topics. */
-async function brokerConsumeStats(
-  services: RemotingServices,
-  { fields, caller, signal }: Call,
-): Promise<FrameContent> {
+async function brokerConsumeStats(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { fields, caller, signal } = call;
+  const slicer = new Slicer(services.clock);
   const { metadata, cluster } = services.messaging;
   const isOrder = fields.flag('isOrder');
   const groups: string[] = [];
   let [totalDiff, totalInflightDiff, sizeBytes] = [0, 0, 0];
   for (const { name } of [...metadata.groups()]) {
+    if (slicer.isDue) await slicer.pause();
     if (signal.aborted) throw new MqError('REQUEST_TIMEOUT', 'the client has disconnected');
     if (!caller.may(onGroup(name, 'Get'))) continue;
     const { rows, consumeTps } = await progressRows(
       services,
+      slicer,
       name,
       (topic) => !isOrder || toolOptionsOf(cluster.table, 'topic', topic).order,
     );
-    for (const [, , { brokerOffset, consumerOffset, pullOffset }] of rows) {
+    await slicer.each(rows, ([, , { brokerOffset, consumerOffset, pullOffset }]) => {
       totalDiff += brokerOffset - consumerOffset;
       totalInflightDiff += pullOffset - consumerOffset;
+    });
+    const table: string[] = [];
+    for (const piece of offsetTableText(services.ownGroup, rows, { consumeTps })) {
+      if (slicer.isDue) await slicer.pause();
+      table.push(piece);
+      // Names are ASCII.
+      if ((sizeBytes += piece.length) > RESPONSE_BYTES_MAX)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `the offsets of all groups exceed ${RESPONSE_BYTES_MAX} bytes; use "raftmq group list", or "mqadmin consumerProgress -g GROUP"`,
+        );
     }
-    const table = offsetTableBody(services.ownGroup, rows, { consumeTps });
-    if ((sizeBytes += table.length) > RESPONSE_BYTES_MAX)
-      throw new MqError(
-        'PRECONDITION_FAILED',
-        `the offsets of all groups exceed ${RESPONSE_BYTES_MAX} bytes; use "raftmq group list", or "mqadmin consumerProgress -g GROUP"`,
-      );
-    groups.push(`{${JSON.stringify(name)}:[${table.toString()}]}`);
+    groups.push(`{${JSON.stringify(name)}:[${table.join('')}]}`);
   }
   // The tables are not valid JSON, so the body is joined as text.
   const totals = `"totalDiff":${totalDiff},"totalInflightDiff":${totalInflightDiff}`;
-  return { ...SUCCESS, body: Buffer.from(`{"consumeStatsList":[${groups.join()}],${totals}}`) };
+  const text = joinedText('{"consumeStatsList":[', groups, (one) => one, `],${totals}}`);
+  return toolResponse(services, call, text);
 }
 
 /** Entries of a ConsumeQueue, and the subscription of a group if the request names one. */
@@ -263,10 +286,8 @@ async function resetOffset(services: RemotingServices, { fields }: Call): Promis
       `the offsets at broker group ${services.ownGroup} are reset, but these members were not reached: ${unreachedClients.join(', ')}; ` +
         'they move with their next pull. This tool stops here: use "raftmq consumer reset" to reset the other broker groups',
     );
-  return offsetTable(
-    services,
-    queues.map((queue) => [topic, queue.queueId, queue.after]),
-  );
+  const rows = queues.map((queue): OffsetTableRow => [topic, queue.queueId, queue.after]);
+  return { ...SUCCESS, body: offsetTableBody(services.ownGroup, rows) };
 }
 
 async function queryMessages(services: RemotingServices, call: Call): Promise<FrameContent> {
@@ -274,7 +295,7 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
   const isById = call.fields.flag('_UNIQUE_KEY_QUERY') || call.fields.text('indexType', '') === 'U';
   const search = isById ? recordsById : recordsByKey;
   const { records, missingBytes } = await search(services, call);
-  for (const record of records) readableRecord(services, call.caller, record);
+  await new Slicer(clock).each(records, (record) => readableRecord(services, call.caller, record));
   const converted = await bodies.convert(records, remotingReader(call.request));
   if (converted.length < records.length)
     throw new MqError(
@@ -296,67 +317,61 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
   };
 }
 
-function connectionOf({ clientId, connectionId, language, version }: RemotingClientInfo): object {
-  return { clientId, clientAddr: addressOfConnection(connectionId), language, version };
+function connectionOf({ clientId, connectionId, language, version }: RemotingClientInfo): string {
+  const clientAddr = addressOfConnection(connectionId);
+  return JSON.stringify({ clientId, clientAddr, language, version });
 }
 
-async function consumerConnections(
-  { remoting }: RemotingServices,
-  { fields }: Call,
-): Promise<FrameContent> {
-  const members = await remoting.members(fields.group());
+async function consumerConnections(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const { fields } = call;
+  const members = await services.remoting.members(fields.group());
   if (members.length === 0)
     return {
       code: responseCode.CONSUMER_NOT_ONLINE,
       remark: `no remoting member of group ${fields.group()} is connected`,
     };
   const { consumeType, messageModel, consumeFromWhere, subscriptions } = members[0]!;
-  const subscriptionTable = Object.fromEntries(
-    subscriptions.map((one) => [one.topic, subscriptionData(one)]),
-  );
-  return jsonResponse({
-    connectionSet: members.map(connectionOf),
-    consumeType,
-    messageModel,
-    consumeFromWhere,
-    subscriptionTable,
-  });
+  function* text(): TextPieces {
+    yield* joinedText('{"connectionSet":[', members, connectionOf, '],');
+    yield JSON.stringify({ consumeType, messageModel, consumeFromWhere }).slice(1, -1);
+    yield* joinedText(
+      ',"subscriptionTable":{',
+      subscriptions,
+      (one) => jsonMember(one.topic, subscriptionData(one)),
+      '}}',
+    );
+  }
+  return toolResponse(services, call, text(), 'replica');
 }
 
-async function producerConnections(
-  { remoting }: RemotingServices,
-  { fields }: Call,
-): Promise<FrameContent> {
-  const name = fields.label('producerGroup');
-  const producers = await remoting.find({ kind: 'producer', name });
+async function producerConnections(services: RemotingServices, call: Call): Promise<FrameContent> {
+  const name = call.fields.label('producerGroup');
+  const producers = await services.remoting.find({ kind: 'producer', name });
   if (producers.length === 0)
     throw new MqError('PRECONDITION_FAILED', `no producer of group ${name} is connected`);
-  return jsonResponse({ connectionSet: producers.map(connectionOf) });
+  const text = joinedText('{"connectionSet":[', producers, connectionOf, ']}');
+  return toolResponse(services, call, text, 'replica');
 }
 
-function allProducers({ registry }: RemotingServices): FrameContent {
-  const groups = new Map<string, object[]>();
-  for (const {
-    group,
-    clientId,
-    connectionId,
-    language,
-    version,
-    seenAtMs,
-  } of registry.remoting.find({
-    kind: 'producer',
-    name: '',
-  })) {
-    if (!groups.has(group)) groups.set(group, []);
-    groups.get(group)!.push({
-      clientId,
-      remoteIP: `/${addressOfConnection(connectionId)}`,
-      language,
-      version,
-      lastUpdateTimestamp: seenAtMs,
-    });
+function* allProducers({ registry }: RemotingServices): TextPieces {
+  const byGroup = new Map<string, string[]>();
+  for (const { identity, connectionId, groups } of registry.remoting.producers()) {
+    const { clientId, language, version, seenAtMs: lastUpdateTimestamp } = identity;
+    const remoteIP = `/${addressOfConnection(connectionId)}`;
+    const text = JSON.stringify({ clientId, remoteIP, language, version, lastUpdateTimestamp });
+    for (const group of groups) {
+      if (byGroup.has(group)) byGroup.get(group)!.push(text);
+      else byGroup.set(group, [text]);
+      yield '';
+    }
+    yield '';
   }
-  return jsonResponse({ data: Object.fromEntries(groups) });
+  yield* joinedText(
+    '{"data":{',
+    byGroup,
+    ([group, clients]) => joinedText(`${JSON.stringify(group)}:[`, clients, (one) => one, ']'),
+    '}}',
+  );
 }
 
 /** Relays a request to the consumer that the call names, and returns its response unchanged. */

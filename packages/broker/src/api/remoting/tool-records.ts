@@ -7,7 +7,7 @@
  */
 
 import { onTopic } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import {
   copyStoredMessage,
   formatProperties,
@@ -75,7 +75,9 @@ export async function recordsById(
   const found = messages.at(-1);
   if (found === undefined || found.message.messageId === key) {
     const visible = messages.filter(({ state }) => state === 'VISIBLE');
-    return { records: visible.map((one) => placedRecord(services, one)), missingBytes };
+    const slicer = new Slicer(services.clock);
+    const records = await slicer.map(visible, (one) => placedRecord(services, one));
+    return { records, missingBytes };
   }
   if (found.state === 'HIDDEN') return { records: [], missingBytes };
   // The Java client drops every result whose id is not the key.
@@ -115,7 +117,9 @@ export async function recordsByKey(
   const lastKey = fields.text('lastKey', '');
   let beforePosition =
     lastKey === '' ? null : new Values({ lastKey: lastKey.split('@').at(-1) }).integer('lastKey');
+  const slicer = new Slicer(clock);
   do {
+    if (slicer.isDue) await slicer.pause();
     if (signal.aborted || clock.wallMs() >= deadlineMs)
       throw new MqError(
         'REQUEST_TIMEOUT',
@@ -128,6 +132,7 @@ export async function recordsByKey(
     });
     for (const found of page.messages) {
       if (found.state !== 'VISIBLE') continue;
+      if (slicer.isDue) await slicer.pause();
       records.push(placedRecord(services, found));
       sizeBytes += found.sizeBytes;
     }

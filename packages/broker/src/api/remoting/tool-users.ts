@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   parseAclEntry,
   parsePolicyType,
@@ -7,13 +7,15 @@ import {
   parseUserType,
   PASSWORD_MASK,
   POLICY_TYPES,
+  type AclEntry,
 } from '@raftmq/auth';
-import { jsonResponse, SUCCESS, Values } from '@raftmq/protocol';
+import { joinedText, jsonResponse, SUCCESS, Values, type TextPieces } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { replacing, revoking } from '../../leader/users/acl-edits.js';
+import { replacing, revoking, type AclEdit } from '../../leader/users/acl-edits.js';
 import { type UserUpdate } from '../../leader/users/user-changes.js';
 import { type StoredUser } from '../../leader/users/user-store.js';
 import { changed, type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { toolResponse } from './tool-response.js';
 
 /** Replaces the password of a request before it is forwarded: the ciphertext, as base64. */
 const PASSWORD_FIELD = 'raftmqPassword';
@@ -51,30 +53,37 @@ export const userMethods: Methods = {
     const filter = call.fields.text('filter', '');
     const users = services.users.store.list(filter);
     // The Dashboard, which never filters, needs a body even if the cluster has no users yet.
-    const respond = filter === '' ? jsonResponse : listResponse;
-    return respond(users.map((user) => userInfo(services, call, user)));
+    if (filter !== '' && users.length === 0) return SUCCESS;
+    const textOf = (user: StoredUser): string => JSON.stringify(userInfo(services, call, user));
+    return toolResponse(services, call, joinedText('[', users, textOf, ']'));
   }),
   AUTH_CREATE_ACL: atLeader(putAcl),
   AUTH_UPDATE_ACL: atLeader(putAcl),
   AUTH_DELETE_ACL: atLeader(deleteAcl),
-  AUTH_GET_ACL: atLeader(({ users }, { fields }) => {
-    const user = users.store.get(subjectName(fields.text('subject', '')));
+  AUTH_GET_ACL: atLeader((services, call) => {
+    const user = services.users.store.get(subjectName(call.fields.text('subject', '')));
     if (user === null) throw new MqError('NOT_FOUND', 'The subject is not exist.');
-    const [acl] = aclInfo(user, '');
-    return acl === undefined ? SUCCESS : jsonResponse(acl);
+    const acl = aclText(user, '');
+    return acl === null ? SUCCESS : toolResponse(services, call, acl);
   }),
-  AUTH_LIST_ACL: atLeader(({ users }, { fields, request }) => {
+  AUTH_LIST_ACL: atLeader(async (services, call) => {
+    const { fields, request } = call;
     // RocketMQ omits an empty list of addresses, and the Dashboard 2.1.0 fails without one. Only
     // the Dashboard sends an empty filter; mqadmin leaves the field out.
     const isDashboard = ['subjectFilter', 'resourceFilter'].some(
       (one) => request.fields[one] === '',
     );
     const subjectFilter = fields.text('subjectFilter', '');
-    const acls = users.store
-      .list()
-      .filter(({ name }) => (SUBJECT_PREFIX + name).includes(subjectFilter))
-      .flatMap((user) => aclInfo(user, fields.text('resourceFilter', ''), isDashboard));
-    return listResponse(acls);
+    let isEmpty = true;
+    const textOf = (user: StoredUser): TextPieces | null => {
+      if (!(SUBJECT_PREFIX + user.name).includes(subjectFilter)) return null;
+      const acl = aclText(user, fields.text('resourceFilter', ''), isDashboard);
+      isEmpty &&= acl === null;
+      return acl;
+    };
+    const text = joinedText('[', services.users.store.list(), textOf, ']');
+    const response = await toolResponse(services, call, text);
+    return isEmpty ? SUCCESS : response;
   }),
 };
 
@@ -136,10 +145,6 @@ function successIfMissing(error: unknown): FrameContent {
   throw error;
 }
 
-function listResponse(list: readonly object[]): FrameContent {
-  return list.length === 0 ? SUCCESS : jsonResponse(list);
-}
-
 function userName({ fields }: Call): string {
   const name = fields.text('username', '');
   if (name.trim() === '') throw BLANK_NAME;
@@ -173,44 +178,55 @@ function userInfo({ settings }: RemotingServices, { caller }: Call, user: Stored
   };
 }
 
-/** @returns nothing if no entry matches */
-function aclInfo(
+/** @returns null if no entry matches */
+function aclText(
   { name, acl }: StoredUser,
   resourceFilter: string,
   withEmptyLists = false,
-): readonly object[] {
-  const policies = POLICY_TYPES.map((policyType) => ({
-    policyType,
-    entries: acl[policyType]
-      .filter(({ resource }) => resource.includes(resourceFilter))
-      .map(({ resource, actions, sourceIps, decision }) => ({
-        resource,
-        actions,
-        sourceIps: sourceIps.length > 0 || withEmptyLists ? sourceIps : undefined,
-        decision,
-      })),
+): TextPieces | null {
+  const policies = POLICY_TYPES.map((type) => ({
+    type,
+    entries: acl[type].filter(({ resource }) => resource.includes(resourceFilter)),
   })).filter(({ entries }) => entries.length > 0);
-  return policies.length === 0 ? [] : [{ subject: SUBJECT_PREFIX + name, policies }];
+  if (policies.length === 0) return null;
+  const entryText = ({ resource, actions, sourceIps, decision }: AclEntry): string =>
+    JSON.stringify({
+      resource,
+      actions,
+      sourceIps: sourceIps.length > 0 || withEmptyLists ? sourceIps : undefined,
+      decision,
+    });
+  return joinedText(
+    `{"subject":${JSON.stringify(SUBJECT_PREFIX + name)},"policies":[`,
+    policies,
+    ({ type, entries }) =>
+      joinedText(`{"policyType":"${type}","entries":[`, entries, entryText, ']}'),
+    ']}',
+  );
 }
 
-async function putAcl({ users }: RemotingServices, call: Call): Promise<FrameContent> {
+async function putAcl({ users, clock }: RemotingServices, call: Call): Promise<FrameContent> {
+  const slicer = new Slicer(clock);
   const acl = Values.ofJson(call.request.body);
   const subject = call.fields.text('subject', '') || acl.text('subject', '');
   const name = subjectName(subject);
   if (subjectName(acl.text('subject', '') || subject) !== name)
     throw new MqError('BAD_REQUEST', 'The subject of the request differs from that of its body.');
-  const edits = acl.objects('policies').flatMap((one) => {
+  const edits: AclEdit[] = [];
+  for (const one of acl.objects('policies')) {
+    if (slicer.isDue) await slicer.pause();
     const policy = parsePolicyType(one.text('policyType', '') || 'Custom');
-    return one.objects('entries').map((entry) => {
+    for (const entry of one.objects('entries')) {
+      if (slicer.isDue) await slicer.pause();
       const parsed = parseAclEntry({
         resource: entry.text('resource', ''),
         actions: entry.texts('actions'),
         sourceIps: entry.texts('sourceIps').filter((range) => range.trim() !== ''),
         decision: entry.text('decision', ''),
       });
-      return replacing({ policy, ...parsed });
-    });
-  });
+      edits.push(replacing({ policy, ...parsed }));
+    }
+  }
   if (edits.length === 0) throw new MqError('BAD_REQUEST', 'The policies is empty.');
   if (users.store.get(name) === null)
     throw new MqError('NOT_FOUND', `The subject of ${subject} is not exist.`);

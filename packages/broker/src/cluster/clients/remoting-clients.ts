@@ -286,6 +286,12 @@ export class RemotingClients {
     }
   }
 
+  /** The producer groups of each client. The caller may pause while it iterates. */
+  *producers(): Iterable<{ identity: Identity; connectionId: string; groups: Iterable<string> }> {
+    for (const { identity, connection, producers } of this.#byConnection.values())
+      yield { identity, connectionId: connection.id, groups: producers.keys() };
+  }
+
   /** Makes the group's local members rebalance, and reports that to {@link watchClustering}. */
   notify(consumerGroup: string): void {
     this.#sharing(consumerGroup, this.rebalance(consumerGroup));
