@@ -33,7 +33,7 @@ export {
   type ProtoMethod,
 } from './load.js';
 export { splitMessage } from './wire-check.js';
-export { protoMethods } from './proto-method.js';
+export { CodecStream, protoMethods } from './proto-method.js';
 export { RpcServer, type RpcServerOptions } from './server/server.js';
 export { AddressRanges } from './server/address-ranges.js';
 export { newWrongPortResponder } from './server/wrong-port-responder.js';

@@ -116,7 +116,7 @@ export abstract class Connection
     this.messageBytesMax = limits.messageBytesMax;
     this.wholeBytesMax = limits.streamWindowBytes;
     this.outbox = new Outbox(socket, host.turn, this);
-    this.#partialMemory = new ByteBudget(limits.partialBytesMax, host.partialMemory);
+    this.#partialMemory = new ByteBudget(limits.partialBytesMax, host.partialMemory.shareOf(peer));
     this.#keepalive = new Keepalive(limits.keepaliveMs, limits.keepaliveTimeoutMs, nowMs);
     this.#openedMs = nowMs;
     this.#frames = new IncomingFrames(this, limits.lightFramesMax);

@@ -1,3 +1,4 @@
+import { type AddressShares } from '../address-shares.js';
 import { type MessageMemory } from '../call.js';
 
 /**
@@ -6,14 +7,18 @@ import { type MessageMemory } from '../call.js';
  */
 export const SMALL_REQUEST_BYTES = 2 * 1024;
 
+type Budget = Pick<ByteBudget, 'take' | 'free'>;
+
 /** A memory limit in bytes. A budget can be part of a larger budget, which also applies. */
 export class ByteBudget {
+  /** Limits what each address takes through {@link shareOf}. */
+  shares: AddressShares | null = null;
   readonly #bytesMax: number;
-  #whole: ByteBudget | null;
+  #whole: Budget | null;
   #usedBytes = 0;
 
   /** @param whole the parent budget */
-  constructor(bytesMax: number, whole: ByteBudget | null = null) {
+  constructor(bytesMax: number, whole: Budget | null = null) {
     this.#bytesMax = bytesMax;
     this.#whole = whole;
   }
@@ -28,6 +33,24 @@ export class ByteBudget {
     if (this.#whole?.take(sizeBytes) === false) return false;
     this.#usedBytes += sizeBytes;
     return true;
+  }
+
+  /** This budget for a connection from `host:port`. */
+  shareOf(peer: string): Budget {
+    const { shares } = this;
+    if (shares === null) return this;
+    return {
+      take: (sizeBytes) => {
+        if (!shares.take(peer, sizeBytes)) return false;
+        if (this.take(sizeBytes)) return true;
+        shares.free(peer, sizeBytes);
+        return false;
+      },
+      free: (sizeBytes) => {
+        shares.free(peer, sizeBytes);
+        this.free(sizeBytes);
+      },
+    };
   }
 
   /** Returns all memory to the parent budget now, because its holder is about to be closed. */

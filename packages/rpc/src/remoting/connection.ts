@@ -115,7 +115,7 @@ export class RemotingConnection {
     this.#socket = socket;
     this.#host = host;
     this.#reader = new FrameReader(
-      host.partialMemory,
+      host.partialMemory.shareOf(peer),
       (frame) => {
         this.#take(frame);
         this.#unauthenticated?.charge(frame.sizeBytes);
@@ -148,7 +148,7 @@ export class RemotingConnection {
     if (this.#unauthenticated === null) return;
     this.#unauthenticated.release();
     this.#unauthenticated = null;
-    this.#reader.nextMemory = this.#host.partialMemory;
+    this.#reader.nextMemory = this.#host.partialMemory.shareOf(this.peer);
   }
 
   /** @param bytes valid during the call only */

@@ -1,4 +1,5 @@
 import { type CancelTimer, type Clock } from '@raftmq/base';
+import { AddressShares, type ShareWatcher } from '../address-shares.js';
 import { type ProtoHandlers, type RpcStream } from '../call.js';
 import { RpcError } from '../status.js';
 
@@ -18,12 +19,16 @@ interface Response {
 
 /** An open Watch call. */
 interface Watch {
-  readonly service: string;
+  /** null = an unknown service, whose name may be long and is not kept. */
+  readonly service: string | null;
   readonly stream: RpcStream<Request, Response>;
   lastSent: ServingStatus | null;
 }
 
 const WATCHES_MAX = 10_000;
+const ONE_ADDRESS_SHARE = 0.75;
+const WRITES_PER_TURN = 256;
+const SHOWN_NAME_LENGTH_MAX = 255;
 /** The polling interval while a Watch call is open. */
 const POLL_MS = 500;
 
@@ -33,6 +38,7 @@ interface HealthOptions {
   /** The service that clients of this server call. */
   readonly serviceName: string;
   readonly clock: Clock;
+  readonly onShareReached?: ShareWatcher;
 }
 
 /**
@@ -46,7 +52,10 @@ export class Health {
         const status = this.#status(service);
         if (status !== servingStatus.SERVICE_UNKNOWN) return { status };
         const known = [...this.#services.keys()].filter((name) => name !== '').join(', ');
-        throw new RpcError('NOT_FOUND', `unknown service ${service}; known services: ${known}`);
+        throw new RpcError(
+          'NOT_FOUND',
+          `unknown service ${service.slice(0, SHOWN_NAME_LENGTH_MAX)}; known services: ${known}`,
+        );
       },
     },
     List: {
@@ -57,15 +66,19 @@ export class Health {
       }),
     },
     // Served as a bidirectional stream, because a call with a single request has a time limit.
-    Watch: { bidi: (stream: RpcStream<Request, Response>) => this.#open(stream) },
+    Watch: { bidi: (stream: RpcStream<Request, Response>, { peer }) => this.#open(stream, peer) },
   };
   readonly #clock: Clock;
   readonly #services: ReadonlyMap<string, () => boolean>;
   readonly #watches = new Set<Watch>();
+  readonly #shares: AddressShares;
   #cancelPoll: CancelTimer | null = null;
   #closed = false;
 
-  constructor({ ready, serviceName, clock }: HealthOptions) {
+  constructor({ ready, serviceName, clock, onShareReached }: HealthOptions) {
+    this.#shares = new AddressShares(WATCHES_MAX * ONE_ADDRESS_SHARE, (address, held) =>
+      onShareReached?.('health_watches', address, held, WATCHES_MAX),
+    );
     this.#clock = clock;
     this.#services = new Map([
       ['', ready],
@@ -85,29 +98,34 @@ export class Health {
     }
   }
 
-  #status(service: string): ServingStatus {
-    const serves = this.#services.get(service);
+  #status(service: string | null): ServingStatus {
+    const serves = service === null ? undefined : this.#services.get(service);
     if (serves === undefined) return servingStatus.SERVICE_UNKNOWN;
     return serves() ? servingStatus.SERVING : servingStatus.NOT_SERVING;
   }
 
-  #open(stream: RpcStream<Request, Response>): void {
+  #open(stream: RpcStream<Request, Response>, peer: string): void {
     let watch: Watch | null = null;
     stream.listen({
       message: ({ service }) => {
         if (watch !== null) {
           stream.fail(new RpcError('INVALID_ARGUMENT', 'a Watch call takes one request'));
-        } else if (this.#watches.size >= WATCHES_MAX) {
+        } else if (this.#watches.size >= WATCHES_MAX || !this.#shares.take(peer, 1)) {
           stream.fail(
-            new RpcError('RESOURCE_EXHAUSTED', `too many Watch calls; the limit is ${WATCHES_MAX}`),
+            new RpcError(
+              'RESOURCE_EXHAUSTED',
+              `too many Watch calls; the limit is ${WATCHES_MAX}, and ${WATCHES_MAX * ONE_ADDRESS_SHARE} for one address; use Check`,
+            ),
           );
         } else {
-          watch = { service, stream, lastSent: null };
+          watch = { service: this.#services.has(service) ? service : null, stream, lastSent: null };
           this.#begin(watch);
         }
       },
       closed: () => {
-        if (watch !== null) this.#watches.delete(watch);
+        if (watch === null) return;
+        this.#watches.delete(watch);
+        this.#shares.free(peer, 1);
       },
     });
   }
@@ -123,8 +141,17 @@ export class Health {
   }
 
   readonly #poll = (): void => {
-    for (const watch of this.#watches) this.#sendStatus(watch);
-    this.#cancelPoll = this.#watches.size > 0 ? this.#clock.setTimer(POLL_MS, this.#poll) : null;
+    const statuses = new Map(
+      [null, ...this.#services.keys()].map((name) => [name, this.#status(name)]),
+    );
+    let writes = 0;
+    for (const watch of this.#watches) {
+      if (watch.lastSent === statuses.get(watch.service)) continue;
+      this.#sendStatus(watch);
+      if (++writes === WRITES_PER_TURN) break;
+    }
+    const delayMs = writes === WRITES_PER_TURN ? 0 : POLL_MS;
+    this.#cancelPoll = this.#watches.size > 0 ? this.#clock.setTimer(delayMs, this.#poll) : null;
   };
 
   #sendStatus(watch: Watch): void {

@@ -1,5 +1,6 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
+import { type ShareWatcher } from '../address-shares.js';
 import { AddressRanges } from './address-ranges.js';
 import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
@@ -12,6 +13,7 @@ interface ListenerOptions {
   /** Open connections in all, and per address; more are closed at once. */
   readonly maxConnections: number;
   readonly connectionsPerAddressMax: number;
+  readonly onShareReached?: ShareWatcher | undefined;
   /** A connection that has not shown its protocol by then is closed. */
   readonly peekTimeoutMs: number;
   /** See `RpcServerOptions`. */
@@ -158,6 +160,8 @@ export class Listener {
     const isFull = isAddressFull || this.#sockets.size >= maxConnections;
     if (isFull && unauthenticated?.evict(isAddressFull ? address : null) !== true) {
       this.probe.refusedOverLimit++;
+      if (isAddressFull)
+        this.#options.onShareReached?.('connections', address, here, maxConnections);
       this.#log('too many connections', { address, open: this.#sockets.size, fromAddress: here });
       accepted.destroy();
       return;

@@ -19,6 +19,7 @@ import {
   gauge,
   samplesBy,
 } from '@raftmq/base';
+import { AddressShares, type ShareWatcher } from '../address-shares.js';
 import { type ProtoHandlers, type RawMethod } from '../call.js';
 import { CallRunner, type RpcServerProbe } from './call-runner.js';
 import { type TlsSource } from '../certificate.js';
@@ -55,6 +56,7 @@ export interface RpcServerOptions {
   readonly remoting?: RemotingHandler;
   /** The IP addresses and CIDR ranges whose PROXY protocol headers count. Default: none. */
   readonly trustedProxies?: readonly string[];
+  readonly onShareReached?: ShareWatcher;
   readonly clock?: Clock;
   readonly limits?: Partial<RpcServerLimits>;
 }
@@ -89,6 +91,8 @@ export interface RpcServerLimits {
   /** Memory for partially received requests, in total and per connection. Beyond it, calls fail. */
   readonly partialBytesMax: number;
   readonly partialBytesPerConnectionMax: number;
+  /** The part of that memory for one IP address. Default: all. */
+  readonly partialBytesPerAddressMax?: number;
   /** A larger gRPC request counts as partially received until its stream ends. */
   readonly uncountedBytesMax: number;
   /** A larger remoting frame closes its connection. Default: the protocol's limit of 16 MiB. */
@@ -151,6 +155,12 @@ export class RpcServer {
       lightFramesMax: LIGHT_FRAMES_MAX,
     };
     this.#connections = new Connections(this.#runner, connectionLimits, limits, logger);
+    if (limits.partialBytesPerAddressMax !== undefined)
+      this.#connections.partialMemory.shares = new AddressShares(
+        limits.partialBytesPerAddressMax,
+        (address, held) =>
+          options.onShareReached?.('request_bytes', address, held, limits.partialBytesMax),
+      );
     this.#refused = new RefusedConnections(connectionLimits, logger);
     this.connectionProbe = this.#connections.probe;
     const remoting =
@@ -177,6 +187,7 @@ export class RpcServer {
       port: options.port,
       maxConnections: connectionsWithinFileLimit(limits.maxConnections, logger),
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
+      onShareReached: options.onShareReached,
       peekTimeoutMs: limits.peekTimeoutMs,
       trustedProxies: options.trustedProxies,
       plain: (socket, client) => this.#serve(socket, client, true),
