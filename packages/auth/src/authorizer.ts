@@ -235,10 +235,10 @@ export class Authorizer implements RequestChecker {
   authorizeRelayed(
     frame: Frame,
     address: string,
-  ): { userName: string | null; error: MqError | null } {
+  ): { userName: string | null; isSuper: boolean; error: MqError | null } {
     const request = new RemotingAuthRequest(this, frame, null, address);
     const error = this.#decide(request);
-    return { userName: request.userName, error };
+    return { userName: request.userName, isSuper: request.isSuper, error };
   }
 
   /**

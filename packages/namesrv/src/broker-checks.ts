@@ -14,6 +14,7 @@ import {
 } from '@raftmq/protocol';
 import { encodeFrame, type Frame, type RpcStream } from '@raftmq/rpc';
 import { CheckQueue, CHECKS_MAX } from './check-queue.js';
+import { type ShareReport } from './share-report.js';
 
 type RegisterStream = RpcStream<BrokerRegistration, RegistrationAck>;
 
@@ -35,12 +36,13 @@ export class BrokerChecks {
   /** The `accessControl` setting of each registered broker. */
   readonly #modes = new Map<RegisterStream, string>();
   readonly #pending = new Map<number, (verdict: AccessVerdict | null) => void>();
-  readonly #queue = new CheckQueue();
+  readonly #queue: CheckQueue;
   #undecided = 0;
   #isEnforced = false;
   #nextId = 1;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, shares: ShareReport) {
+    this.#queue = new CheckQueue(shares.refused);
     this.#clock = clock;
   }
 

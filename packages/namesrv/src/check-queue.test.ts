@@ -3,7 +3,8 @@ import { expect, test } from '@jest/globals';
 import { CheckQueue } from './check-queue.js';
 
 test('a busy connection or host leaves slots for others, and its backlog is limited', async () => {
-  const queue = new CheckQueue();
+  const refused: string[] = [];
+  const queue = new CheckQueue((_, address) => void refused.push(address));
   let open = (_: string): void => undefined;
   const slow = new Promise<string>((resolve) => (open = resolve));
   const run = (address: string, result = Promise.resolve('done')) =>
@@ -16,6 +17,7 @@ test('a busy connection or host leaves slots for others, and its backlog is limi
 
   const backlog = Array.from({ length: 256 }, () => run('10.0.0.1:1', slow));
   expect(await run('10.0.0.1:1')).toBeNull();
+  expect(refused).toEqual(['10.0.0.1']);
   expect(await Promise.race([run('10.0.0.1:2'), nextTurn()])).toBe('done');
   for (let port = 2; port < 100; port++) backlog.push(run(`10.0.0.1:${port}`, slow));
   expect(await Promise.race([run('10.0.0.2:1'), nextTurn()])).toBe('done');

@@ -5,6 +5,7 @@
  */
 
 import { sourceIpOf } from '@raftmq/auth';
+import { type ShareReport } from './share-report.js';
 
 interface Limits {
   readonly slots: number;
@@ -28,6 +29,11 @@ const OVERHEAD_BYTES = 4_096;
 
 export class CheckQueue {
   readonly #shares = new Map<string, Share>();
+  readonly #refused: ShareReport['refused'];
+
+  constructor(refused: ShareReport['refused']) {
+    this.#refused = refused;
+  }
 
   /**
    * @param address `host:port` of the caller
@@ -47,10 +53,17 @@ export class CheckQueue {
       ['total', TOTAL],
     ] as const;
     const usedBytes = (key: string): number => this.#shares.get(key)?.sizeBytes ?? 0;
-    if (levels.some(([key, { bytesMax }]) => usedBytes(key) + sizeBytes > bytesMax))
-      return Promise.resolve(null);
-    for (const [key] of levels) this.#count(key, sizeBytes);
     const [connection, host, total] = levels;
+    const full = levels.find(([key, { bytesMax }]) => usedBytes(key) + sizeBytes > bytesMax);
+    if (full === connection || full === host)
+      this.#refused(
+        'credential_check_bytes',
+        sourceIpOf(address),
+        usedBytes(host[0]),
+        TOTAL.bytesMax,
+      );
+    if (full !== undefined) return Promise.resolve(null);
+    for (const [key] of levels) this.#count(key, sizeBytes);
     return this.#inSlot(...connection, async () => {
       const result = await this.#inSlot(...host, () => this.#inSlot(...total, check));
       await finish(result);

@@ -4,6 +4,7 @@ import {
   exposeMetrics,
   Lifecycle,
   ObservabilityServer,
+  Slicer,
   systemClock,
   type CancelTimer,
   type Clock,
@@ -26,8 +27,9 @@ import { refusingUnsignedChanges } from './change-policy.js';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';
-import { namesrvApi, namesrvHandlers } from './service.js';
+import { namesrvApi, namesrvHandlers, registerMethod } from './service.js';
 import { type NamesrvConfig } from './settings.js';
+import { ShareReport } from './share-report.js';
 import { remotingApi } from './remoting-api.js';
 
 const MIB = 1024 * 1024;
@@ -40,6 +42,7 @@ const CLIENT_LIMITS = {
   uncountedBytesMax: SMALL_REQUEST_BYTES,
   callsPerConnectionMax: 1_024,
   partialBytesMax: 16 * MIB,
+  partialBytesPerAddressMax: 12 * MIB,
   partialBytesPerConnectionMax: MIB,
   pendingBytesMax: 32 * MIB,
   pendingBytesPerConnectionMax: 16 * MIB,
@@ -84,7 +87,8 @@ export class Namesrv {
     this.#lifecycle = new Lifecycle(logger);
     this.#table = new RouteTable(this.#config);
     const kv = new KvConfig();
-    const checks = new BrokerChecks(clock);
+    const shares = new ShareReport(clock, kv.userShares);
+    const checks = new BrokerChecks(clock, shares);
     const authorizer = new Authorizer({
       settings: config,
       policy: refusingUnsignedChanges(config, policy, checks),
@@ -113,6 +117,7 @@ export class Namesrv {
         logger,
         hint: () => this.#hint(),
       }),
+      onShareReached: shares.refused,
       trustedProxies: config.trustedProxies,
       logger,
       limits: {
@@ -124,25 +129,33 @@ export class Namesrv {
     this.#server = apis.rpc;
     const { probe } = this;
     const registry = createMetricsRegistry();
-    const parts = { table: this.#table, clock, logger, probe, checks, streams: this.#streams };
-    // Register is the only stream. The authorizer ends an unsigned stream before any body is read.
     const memory = new MethodMemory(REGISTRATION_BYTES_MAX);
-    const methods = protoMethods(
-      NAMESRV_SERVICE,
-      namesrvHandlers({ ...parts, debugInfo: () => debugInfo(this.#config, registry) }),
-    );
-    apis.open(
-      namesrvApi,
-      methods.map((one) => (one.kind === 'bidi' ? { ...one, memory } : one)),
-    );
+    const parts = {
+      table: this.#table,
+      clock,
+      logger,
+      probe,
+      checks,
+      shares,
+      memory,
+      slicer: new Slicer(clock),
+      streams: this.#streams,
+      debugInfo: () => debugInfo(this.#config, registry),
+    };
+    apis.open(namesrvApi, [
+      registerMethod(parts),
+      ...protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts)),
+    ]);
     this.#health = new Health({
       ready: () => !this.#stopping,
+      onShareReached: shares.refused,
       serviceName: NAMESRV_SERVICE,
       clock,
     });
     apis.openHealth(this.#health);
     exposeMetrics(registry, [
       ...namesrvMetrics(probe, this.#table, kv, this.#server, memory),
+      ...shares.metrics(),
       ...checks.metrics(),
       ...tls.metrics(),
       ...authorizer.metrics(),

@@ -62,7 +62,7 @@ export function namesrvMetrics(
     gauge('raftmq_namesrv_connections', 'Open connections.', () => server.connections),
     gauge(
       'raftmq_namesrv_registration_buffered_bytes',
-      'Bytes of partially received registrations.',
+      'Bytes of registrations that are partially received, or not yet applied.',
       () => registrations.usedBytes,
     ),
     counter(

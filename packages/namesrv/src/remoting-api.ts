@@ -1,12 +1,15 @@
 import { type Authorizer, type GuardedRemotingHandler } from '@raftmq/auth';
-import { isMqError, type Clock, type Logger } from '@raftmq/base';
+import { isMqError, MqError, Slicer, type Clock, type Logger, type ShareUser } from '@raftmq/base';
 import {
   READ_WRITE,
   responseCode,
   failureResponse,
   fieldsResponse,
   followerBrokerId,
+  joinedText,
+  jsonMember,
   jsonResponse,
+  longResponse,
   PARKED_TRANSACTIONS_TOPIC,
   requestCode,
   retryTopic,
@@ -20,6 +23,7 @@ import {
   Values,
   WRITABLE,
   type GroupRoute,
+  type TextPieces,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { type BrokerChecks } from './broker-checks.js';
@@ -56,11 +60,20 @@ const NO_ENTRY: FrameContent = {
 
 /** Handles the requests that remoting clients and `mqadmin` send to a NameServer. */
 export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
-  return async (request, { peer }, caller) => {
+  const slicer = new Slicer(parts.clock);
+  return async (request, { peer }, caller, signal) => {
     try {
       const verdict = await parts.checks.check(request, peer);
       if (verdict !== null) parts.authorizer.applyVerdict(caller, verdict);
-      return respond(parts, request);
+      const response = respond(
+        parts,
+        request,
+        verdict?.isNormalUser === true ? verdict.userName : null,
+      );
+      if ('code' in response) return response;
+      return await longResponse(slicer, response, () => {
+        if (signal.aborted) throw new MqError('REQUEST_TIMEOUT', 'the client has disconnected');
+      });
     } catch (error) {
       if (isMqError(error)) return failureResponse(error);
       throw error;
@@ -68,7 +81,7 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   };
 }
 
-function respond(parts: ApiParts, request: Frame): FrameContent {
+function respond(parts: ApiParts, request: Frame, user: ShareUser): FrameContent | TextPieces {
   const { table, clock, probe, config, kv, logger, hint } = parts;
   const fields = new Values(request.fields);
   switch (request.code) {
@@ -79,9 +92,9 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
       probe.clusterQueries++;
       return clusterResponse(table.cluster(clock.monotonicMs()));
     case requestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER:
-      return jsonResponse({ topicList: table.topicNames(null) });
+      return topicList(table.topicNames(null));
     case requestCode.GET_TOPICS_BY_CLUSTER:
-      return jsonResponse({ topicList: table.topicNames(fields.text('cluster')) });
+      return topicList(table.topicNames(fields.text('cluster')));
     case requestCode.GET_SYSTEM_TOPIC_LIST_FROM_NS: {
       const all = table.cluster(clock.monotonicMs());
       const names = new Set(all.flatMap(({ cluster, brokerGroup }) => [cluster, brokerGroup]));
@@ -91,20 +104,20 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
       // Tools delete the topic on the brokers first, and the next registration removes its route.
       return SUCCESS;
     case requestCode.PUT_KV_CONFIG:
-      kv.set(fields.label('namespace'), fields.label('key'), fields.text('value'));
+      kv.set(fields.label('namespace'), fields.label('key'), fields.text('value'), user);
       return SUCCESS;
     case requestCode.DELETE_KV_CONFIG:
-      kv.set(fields.text('namespace'), fields.text('key'), undefined);
+      kv.set(fields.text('namespace'), fields.text('key'), undefined, user);
       return SUCCESS;
     case requestCode.GET_KV_CONFIG: {
-      const value = kv.namespace(fields.text('namespace'))?.get(fields.text('key'));
+      const value = kv.namespace(fields.text('namespace'))?.get(fields.text('key'))?.value;
       return value === undefined ? NO_ENTRY : fieldsResponse({ value });
     }
     case requestCode.GET_KVLIST_BY_NAMESPACE: {
       const entries = kv.namespace(fields.text('namespace'));
       return entries === undefined
         ? NO_ENTRY
-        : jsonResponse({ table: Object.fromEntries(entries) });
+        : joinedText('{"table":{', entries, ([key, { value }]) => jsonMember(key, value), '}}');
     }
     case requestCode.WIPE_WRITE_PERM_OF_BROKER:
       return fieldsResponse({ wipeTopicCount: wipe(parts, fields.label('brokerName'), true) });
@@ -125,6 +138,17 @@ function respond(parts: ApiParts, request: Frame): FrameContent {
     default:
       return unsupportedResponse(request.code, hint());
   }
+}
+
+/** Lists each name once. */
+function topicList(names: Iterable<string>): TextPieces {
+  const seen = new Set<string>();
+  const once = (name: string): string | null => {
+    if (seen.has(name)) return null;
+    seen.add(name);
+    return JSON.stringify(name);
+  };
+  return joinedText('{"topicList":[', names, once, ']}');
 }
 
 function wipe({ table, logger }: ApiParts, brokerGroup: string, isWiped: boolean): number {
@@ -175,7 +199,7 @@ function routeResponse({ table, clock, config, kv }: ApiParts, name: string): Fr
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},
     orderTopicConf: config.orderMessageEnable
-      ? kv.namespace(ORDER_NAMESPACE)?.get(name)
+      ? kv.namespace(ORDER_NAMESPACE)?.get(name)?.value
       : undefined,
     queueDatas: groups.map((route) => ({
       brokerName: route.brokerGroup,

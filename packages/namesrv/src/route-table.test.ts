@@ -269,7 +269,7 @@ describe('refuses', () => {
 
 describe('more topics than maxTopics', () => {
   const topics = (names: string): RouteTopic[] => names.split(' ').map((name) => topic(name));
-  const routed = (): string => table.topicNames(null).sort().join(' ');
+  const routed = (): string => [...table.topicNames(null)].sort().join(' ');
 
   test('keep the replica and the existing routes; retry topics get a route last', () => {
     register({ topics: topics('%RETRY%old y z') });
@@ -303,23 +303,23 @@ describe('a master-slave pair', () => {
 
   test("has its slave's topics until the master registers", () => {
     register({ ...slave, leaderId: -1 });
-    expect(table.topicNames(null)).toEqual(['old']);
+    expect([...table.topicNames(null)]).toEqual(['old']);
     register(master);
     register(slave);
-    expect(table.topicNames(null)).toEqual(['t']);
+    expect([...table.topicNames(null)]).toEqual(['t']);
   });
 
   test('has the topics of a slave that missed a restart of its master', () => {
     register({ ...master, term: 2 });
     table.streamClosed(streams[0]);
     register({ ...slave, term: 1, leaderId: -1 });
-    expect(table.topicNames(null)).toEqual(['old']);
+    expect([...table.topicNames(null)]).toEqual(['old']);
   });
 
   test('has the older topics of a promoted slave', () => {
     register(master);
     register(promoted);
-    expect(table.topicNames(null)).toEqual(['old']);
+    expect([...table.topicNames(null)]).toEqual(['old']);
   });
 
   test('keeps its term without replicas, so that the old master does not get the routes', () => {
@@ -352,14 +352,14 @@ describe('brokers with different data under one name', () => {
     register({ ...second, ...change }, streams[3]);
     expect(table.register(registration(owner), streams[0], 0).conflicts).toEqual(['second:1']);
     expect(register({ ...second, ...change }, streams[3])).toContain('the broker at h0:8081');
-    expect([view(), table.topicNames(null)]).toEqual(['1/0: 0', ['t']]);
+    expect([view(), [...table.topicNames(null)]]).toEqual(['1/0: 0', ['t']]);
   });
 
   test('a broker that reports its data ID late leaves nothing behind', () => {
     register(owner);
     register({ ...second, nodeId: 1, leaderId: 1, topicsVersion: 99 });
     register({ ...second, nodeId: 1, leaderId: 1, dataId: 'b' });
-    expect([view(), table.topicNames(null)]).toEqual(['1/0: 0', ['t']]);
+    expect([view(), [...table.topicNames(null)]]).toEqual(['1/0: 0', ['t']]);
   });
 
   test('a moved replica, a rebuilt one and one of an older version are accepted', () => {

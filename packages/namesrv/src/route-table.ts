@@ -199,10 +199,13 @@ export class RouteTable {
     return [...this.#absentPairs.values()];
   }
 
-  /** The distinct topic names of one cluster, or of all clusters if `cluster` is null. */
-  topicNames(cluster: string | null): string[] {
-    const groups = this.#sorted().filter((group) => cluster === null || group.cluster === cluster);
-    return [...new Set(groups.flatMap(({ topics }) => [...topics.keys()]))];
+  /**
+   * The topic names of each broker group in one cluster, or in all if `cluster` is null. The caller
+   * may pause while it iterates, because a group's list is replaced and never modified.
+   */
+  *topicNames(cluster: string | null): Iterable<string> {
+    for (const group of this.#sorted())
+      if (cluster === null || group.cluster === cluster) yield* group.topics.keys();
   }
 
   /**
@@ -346,7 +349,9 @@ function takeTopics(group: GroupRecord): void {
   group.omittedTopics = leader.omittedTopics;
   group.topicsVersion = leader.topicsVersion;
   group.topicsNodeId = nodeId;
-  group.topics = new Map(leader.topics.map((topic) => [topic.name, topic]));
+  const topics = new Map<string, RouteTopic>();
+  for (const topic of leader.topics) topics.set(topic.name, topic);
+  group.topics = topics;
 }
 
 /** Lists the leader first, then the others by node id. An unregistered leader is reported as -1. */

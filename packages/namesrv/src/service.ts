@@ -1,5 +1,13 @@
 import { errorText, MqError, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
-import { loadService, type ProtoHandlers, type RpcStream } from '@raftmq/rpc';
+import {
+  CodecStream,
+  loadService,
+  type MessageCodec,
+  type ProtoHandlers,
+  type RawMethod,
+  type RpcStream,
+  type StreamListener,
+} from '@raftmq/rpc';
 import {
   onCluster,
   onTopic,
@@ -15,9 +23,12 @@ import {
 } from '@raftmq/protocol';
 import { type BrokerChecks } from './broker-checks.js';
 import { type NamesrvProbe } from './probe.js';
+import { readRegistration, type ReaderParts } from './registration-reader.js';
 import { type RouteTable } from './route-table.js';
+import { type ShareReport } from './share-report.js';
 
-interface ServiceParts {
+interface ServiceParts extends ReaderParts {
+  readonly shares: ShareReport;
   readonly table: RouteTable;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -47,13 +58,10 @@ function topicIn(bytes: Buffer): string {
   }
 }
 
-/** The RPCs of a NameServer over its route table. */
+/** The unary RPCs of a NameServer over its route table. */
 export function namesrvHandlers(parts: ServiceParts): ProtoHandlers {
   const { table, clock, probe } = parts;
   return {
-    Register: {
-      bidi: (stream) => receiveRegistrations(parts, stream),
-    },
     GetTopicRoute: {
       unary({ topic }: { readonly topic: string }): { brokerGroups: GroupRoute[] } {
         probe.topicQueries++;
@@ -73,22 +81,36 @@ export function namesrvHandlers(parts: ServiceParts): ProtoHandlers {
   };
 }
 
-function receiveRegistrations(
+/** The Register stream. The authorizer ends an unsigned one before any body is read. */
+export function registerMethod(parts: ServiceParts): RawMethod {
+  const { path, request, response } = loadService(NAMESRV_SERVICE).get('Register')!;
+  const handler = (raw: RpcStream<Buffer, Buffer>): void => {
+    const stream = new CodecStream(raw, request as MessageCodec<BrokerRegistration>, response);
+    const listener = registrationListener(parts, stream);
+    raw.listen({
+      ...listener,
+      message: (bytes) => readRegistration(parts, raw, bytes, (one) => listener.message(one)),
+    });
+  };
+  return { kind: 'bidi', path, memory: parts.memory, handler };
+}
+
+function registrationListener(
   parts: ServiceParts,
   stream: RpcStream<BrokerRegistration, RegistrationAck>,
-): void {
-  const { table, clock, logger, probe, streams, checks } = parts;
+): StreamListener<BrokerRegistration> {
+  const { table, clock, logger, probe, streams, checks, shares } = parts;
   let replica: { group: string; nodeId: number } | null = null;
   let hasOmitted = false;
   streams.add(stream);
-  stream.listen({
+  return {
     message(registration) {
       if (registration.verdict) return checks.responded(registration.verdict);
       checks.registered(stream, registration.accessControl ?? '');
       probe.registrations++;
       const { brokerGroup: group, nodeId, term, leaderId } = registration;
       const ack = table.register(registration, stream, clock.monotonicMs());
-      stream.write(ack);
+      stream.write({ ...ack, reachedShares: shares.reached() });
       if (ack.refused !== '') {
         probe.refusedRegistrations++;
         logger.warn({ group, nodeId, reason: ack.refused }, 'registration refused');
@@ -113,5 +135,5 @@ function receiveRegistrations(
       table.streamClosed(stream);
       if (replica !== null) logger.info({ ...replica }, 'replica left');
     },
-  });
+  };
 }

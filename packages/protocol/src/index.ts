@@ -312,6 +312,7 @@ export {
   type GroupRoute,
   type AccessQuestion,
   type AccessVerdict,
+  type ReachedShare,
   type RegistrationAck,
   type RouteTopic,
 } from './nameserver/registration-messages.js';

@@ -73,6 +73,7 @@ describe('a NameServer', () => {
         omittedTopics: 0,
         question: null,
         conflicts: [],
+        reachedShares: [],
       },
     ]);
     const [route] = await client.topicRoute('t');

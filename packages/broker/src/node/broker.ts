@@ -337,6 +337,7 @@ export class Broker {
       draining: () => this.#isStopped || this.#drain.isActive,
       unregistered: () => this.#registration?.unregistered ?? [],
       balancer,
+      namesrvFindings: () => this.#registration?.shareFindings() ?? [],
       omittedTopics: () => this.#registration?.omittedTopics ?? 0,
     });
     await this.#servers.open();

@@ -18,7 +18,7 @@ import {
   type UserShares,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
-import { parseDelayLevels } from '@raftmq/protocol';
+import { type HealthFinding, parseDelayLevels } from '@raftmq/protocol';
 import { supersededDirectory } from '@raftmq/broker-store';
 import { isPairRole, type GroupClock, raftMetrics } from '@raftmq/raft';
 import {
@@ -131,6 +131,7 @@ interface ServedParts {
   readonly unregistered: () => readonly string[];
   /** Topics that have no route because of a NameServer's `maxTopics`. */
   readonly omittedTopics: () => number;
+  readonly namesrvFindings: () => readonly HealthFinding[];
   readonly balancer: LeaderBalancer | null;
 }
 
@@ -442,6 +443,7 @@ export class Servers {
       findings: async () => [
         ...replica.faults.findings(),
         ...parts.nameGuard.findings(),
+        ...(parts.messaging.role.writable ? parts.namesrvFindings() : []),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
         ...shareFindings(this.#userShares()),

@@ -58,6 +58,7 @@ export const FINDING_PARAMETERS = {
   'client-refused': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],
   'client-would-be-refused': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],
   'quota-exceeded': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],
+  'namesrv-share-reached': ['namesrv', 'holder', 'table', 'held', 'limit'],
   'share-reached': ['user', 'table', 'held', 'limit'],
   'group-down': ['responding', 'replicas'],
   'master-down': ['brokerGroup'],

@@ -75,6 +75,18 @@ export interface AccessVerdict {
   readonly refusal: string;
   /** The broker does not know the current users. */
   readonly isUndecided: boolean;
+  /** The user has only a share of the NameServer's tables. */
+  readonly isNormalUser?: boolean;
+}
+
+/** A caller that is at its share of a NameServer's table. */
+export interface ReachedShare {
+  readonly table: string;
+  /** A user name or an IP address. */
+  readonly holder: string;
+  /** What the caller holds, and the size of the whole table, in the table's unit. */
+  readonly held: number;
+  readonly limit: number;
 }
 
 export interface RegistrationAck {
@@ -87,6 +99,7 @@ export interface RegistrationAck {
   readonly omittedTopics?: number;
   /** The gRPC addresses of the brokers that this registration has replaced, or was refused for. */
   readonly conflicts?: readonly string[];
+  readonly reachedShares?: readonly ReachedShare[];
   /** If set, the message acknowledges nothing. */
   readonly question?: AccessQuestion | null;
 }

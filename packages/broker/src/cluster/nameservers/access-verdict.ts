@@ -10,7 +10,8 @@ export function accessVerdict(
   const request = decodeFrame(frame);
   if (request === null)
     return { id, userName: '', refusal: 'the request is malformed', isUndecided: false };
-  const { userName, error } = authorizer.authorizeRelayed(request, address);
+  const { userName, isSuper, error } = authorizer.authorizeRelayed(request, address);
   const isUndecided = error?.code === 'HA_NOT_AVAILABLE';
-  return { id, userName: userName ?? '', refusal: error?.message ?? '', isUndecided };
+  const isNormalUser = userName !== null && !isSuper;
+  return { id, userName: userName ?? '', refusal: error?.message ?? '', isUndecided, isNormalUser };
 }

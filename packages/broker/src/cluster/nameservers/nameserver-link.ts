@@ -12,6 +12,7 @@ import {
   NAMESRV_SERVICE,
   type AccessQuestion,
   type AccessVerdict,
+  type ReachedShare,
   type RegistrationAck,
   type RouteTopic,
 } from '@raftmq/protocol';
@@ -74,6 +75,7 @@ export class NameserverLink {
   #registered = false;
   #maxTopics = Infinity;
   #omittedTopics = 0;
+  #reachedShares: readonly ReachedShare[] = [];
   #retryMs = RETRY_MIN_MS;
   #cancelTimer: CancelTimer = () => undefined;
   #closed = false;
@@ -108,6 +110,11 @@ export class NameserverLink {
   /** The number of topics that have no route at the NameServer because of its limit. */
   get omittedTopics(): number {
     return this.#registered ? this.#omittedTopics : 0;
+  }
+
+  /** The callers that were at their share at the NameServer when it last responded. */
+  get reachedShares(): readonly ReachedShare[] {
+    return this.#registered ? this.#reachedShares : [];
   }
 
   start(): void {
@@ -220,6 +227,7 @@ export class NameserverLink {
       this.#retryMs = RETRY_MIN_MS;
       this.#maxTopics = maxTopics > 0 ? maxTopics : Infinity;
       this.#omittedTopics = omittedTopics;
+      this.#reachedShares = ack.reachedShares ?? [];
       // Changes cannot be applied to an incomplete list.
       this.#ackedVersion = omittedTopics > 0 ? null : topicsVersion;
       if (omittedTopics > 0)

@@ -8,6 +8,7 @@
  */
 
 import { type Clock, type Logger, systemClock } from '@raftmq/base';
+import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type CallSigner, type TlsDialer } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
 import { NameserverLink, type NameserverLinkOptions } from './nameserver-link.js';
@@ -79,6 +80,20 @@ export class RegistrationClient {
   /** The highest number of topics that have no route at a NameServer because of its limit. */
   get omittedTopics(): number {
     return Math.max(0, ...this.#links.map((link) => link.omittedTopics));
+  }
+
+  /** Names the callers that are at their share of a NameServer's table. */
+  shareFindings(): HealthFinding[] {
+    return this.#links.flatMap(({ address: namesrv, reachedShares }) =>
+      reachedShares.map(({ table, holder, held, limit }) =>
+        finding(
+          'namesrv-share-reached',
+          { namesrv, holder, table, held, limit },
+          `${holder} has reached its share of the table ${table} at the NameServer ${namesrv}: ${held} of ${limit}`,
+          'check the clients of this user or address',
+        ),
+      ),
+    );
   }
 
   /** Opens the streams. */

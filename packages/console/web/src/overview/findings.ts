@@ -240,6 +240,10 @@ const PROBLEMS: Texts = {
     'User “{{user}}” at {{host}} keeps exceeding the quota of {{resource}}.',
     '来自 {{host}} 的用户“{{user}}”持续超出 {{resource}} 的配额。',
   ],
+  'namesrv-share-reached': [
+    '{{holder}} has reached its share of the table {{table}} at the NameServer {{namesrv}}: {{held}} of {{limit}}.',
+    '{{holder}} 已用满其在 NameServer {{namesrv}} 的 {{table}} 表中的份额：{{held}}（总上限 {{limit}}）。',
+  ],
   'share-reached': [
     'User “{{user}}” has reached its share of the table {{table}}: {{held}} of {{limit}}.',
     '用户“{{user}}”已用满其在 {{table}} 表中的份额：{{held}}（总上限 {{limit}}）。',
@@ -435,6 +439,10 @@ const REMEDIES: Texts = {
   'quota-exceeded': [
     'Slow the client down, or raise the quota.',
     '请降低客户端的速率，或调高配额。',
+  ],
+  'namesrv-share-reached': [
+    'Check the clients of this user or address.',
+    '请检查该用户或地址的客户端。',
   ],
   'share-reached': [
     'Check the clients of this user, or raise the limit.',

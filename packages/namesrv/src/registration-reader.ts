@@ -1,0 +1,89 @@
+/*
+ * Decodes the messages of Register streams. A registration that is large, or changes a large route
+ * table, waits for a slice, and its stream is paused meanwhile. So each stream keeps its order, and
+ * a registration takes effect at once or not at all.
+ */
+
+import { errorText, type Slicer } from '@raftmq/base';
+import { NAMESRV_SERVICE, type BrokerRegistration } from '@raftmq/protocol';
+import {
+  loadService,
+  RpcError,
+  splitMessage,
+  type MethodMemory,
+  type RpcStream,
+} from '@raftmq/rpc';
+import { type RouteTable } from './route-table.js';
+
+const SMALL_BYTES_MAX = 16 * 1024;
+const SMALL_TOPICS_MAX = 1_000;
+const FIELDS_PER_STEP = 256;
+/** No field has this number. */
+const NO_FIELD = -1;
+
+export interface ReaderParts {
+  readonly table: Pick<RouteTable, 'topicCount'>;
+  /** All streams share it, because all brokers register at once after a restart. */
+  readonly slicer: Slicer;
+  /** Also holds the registrations that wait. */
+  readonly memory: MethodMemory;
+}
+
+/**
+ * Passes a message to `take`, unless its stream closes first.
+ * @throws RpcError INVALID_ARGUMENT, RESOURCE_EXHAUSTED
+ */
+export function readRegistration(
+  { table, slicer, memory }: ReaderParts,
+  stream: Pick<RpcStream<Buffer, Buffer>, 'closed' | 'pause' | 'resume' | 'fail'>,
+  bytes: Buffer,
+  take: (registration: BrokerRegistration) => void,
+): void {
+  const small = bytes.length <= SMALL_BYTES_MAX ? decode(bytes) : null;
+  if (small !== null && (small.changedTopics.length === 0 || table.topicCount <= SMALL_TOPICS_MAX))
+    return take(small);
+  if (!memory.reserve(bytes.length))
+    throw new RpcError(
+      'RESOURCE_EXHAUSTED',
+      `${memory.usedBytes} bytes of registrations are waiting; try again`,
+    );
+  const finish = async (): Promise<void> => {
+    const registration = small ?? (await decodeInSlices(slicer, bytes));
+    while (slicer.isDue) await slicer.pause();
+    if (!stream.closed) take(registration);
+    stream.resume();
+  };
+  stream.pause();
+  finish()
+    .finally(() => memory.release(bytes.length))
+    .catch((error: unknown) => stream.fail(error as Error));
+}
+
+/** Protobuf messages that follow each other are one message, with their lists joined. */
+async function decodeInSlices(slicer: Slicer, bytes: Buffer): Promise<BrokerRegistration> {
+  const whole: Record<string, unknown> = {};
+  await slicer.pause();
+  while (slicer.isDue) await slicer.pause();
+  for (const part of wellFormed(() => splitMessage(bytes, NO_FIELD, FIELDS_PER_STEP).parts)) {
+    while (slicer.isDue) await slicer.pause();
+    for (const [name, value] of Object.entries<unknown>({ ...decode(part) })) {
+      const before = whole[name];
+      if (Array.isArray(before)) before.push(...(value as unknown[]));
+      else whole[name] = value || (before ?? value);
+    }
+  }
+  return whole as unknown as BrokerRegistration;
+}
+
+function decode(bytes: Buffer): BrokerRegistration {
+  const { request } = loadService(NAMESRV_SERVICE).get('Register')!;
+  return wellFormed(() => request.decode(bytes) as BrokerRegistration);
+}
+
+function wellFormed<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new RpcError('INVALID_ARGUMENT', `cannot decode the message: ${errorText(error)}`);
+  }
+}
