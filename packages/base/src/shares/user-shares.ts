@@ -24,8 +24,10 @@ export interface SharedTable {
   /** What a user at its share can do. */
   readonly remedy: string;
   readonly limit: () => number;
-  /** The amount that all callers hold together. */
-  readonly used: () => number;
+  /** The amount that all callers hold together. Default: what Normal users hold. */
+  readonly used?: () => number;
+  /** The least that is reserved, and that is left to other users, if the fractions round to 0. */
+  readonly minSpare?: number;
   /** Removes expired entries before a report, if the table does so only on demand. */
   readonly expire?: () => void;
 }
@@ -37,6 +39,7 @@ export class UserShares {
   refused = 0;
   /** `wanted` is the amount of the user's last request. */
   readonly #users = new Map<string, { held: number; wanted: number }>();
+  #total = 0;
 
   constructor(table: SharedTable) {
     this.table = table;
@@ -47,15 +50,35 @@ export class UserShares {
    * @throws MqError TOO_MANY_REQUESTS if the user would exceed its share
    */
   check(user: ShareUser, amount = 1): void {
-    if (user === null || amount <= 0) return;
+    if (!this.allows(user, amount)) throw this.refuse(user, amount);
+  }
+
+  /** {@link check}, then {@link add}. */
+  take(user: ShareUser, amount = 1): void {
+    this.check(user, amount);
+    this.add(user, amount);
+  }
+
+  /** Whether {@link check} would pass. */
+  allows(user: ShareUser, amount = 1): boolean {
+    if (user === null || amount <= 0) return true;
     const entry = this.#users.get(user);
     if (entry !== undefined) entry.wanted = amount;
     const held = entry?.held ?? 0;
+    return held + amount <= this.#share(held);
+  }
+
+  heldBy(user: ShareUser): number {
+    return user === null ? 0 : (this.#users.get(user)?.held ?? 0);
+  }
+
+  /** Counts a refusal, and returns its error. */
+  refuse(user: ShareUser, amount = 1): MqError {
+    const held = this.heldBy(user);
     const share = this.#share(held);
-    if (held + amount <= share) return;
     this.refused++;
     const { unit, limit, remedy } = this.table;
-    throw new MqError(
+    return new MqError(
       'TOO_MANY_REQUESTS',
       `share exceeded: user ${user} has ${held} ${unit} and needs ${amount} more, but its share of the limit of ${limit()} is now ${share}; ${remedy}`,
     );
@@ -64,14 +87,26 @@ export class UserShares {
   /** Records that a user holds `amount` more, or less if it is negative. */
   add(user: ShareUser, amount: number): void {
     if (user === null || amount === 0) return;
+    this.#total += amount;
     const entry = this.#users.get(user);
     if (entry === undefined) this.#users.set(user, { held: amount, wanted: 1 });
     else if ((entry.held += amount) === 0) this.#users.delete(user);
   }
 
+  /** Forgets what all users hold. */
+  clear(): void {
+    this.#users.clear();
+    this.#total = 0;
+  }
+
   /** The users whose last request would be refused now, those that hold most first. */
   usersAtShare(): { readonly user: string; readonly held: number }[] {
+    if (this.#atShare().length === 0) return [];
     this.table.expire?.();
+    return this.#atShare();
+  }
+
+  #atShare(): { readonly user: string; readonly held: number }[] {
     return [...this.#users]
       .filter(([, { held, wanted }]) => held + wanted > this.#share(held))
       .map(([user, { held }]) => ({ user, held }))
@@ -80,9 +115,15 @@ export class UserShares {
 
   #share(held: number): number {
     const limit = this.table.limit();
-    const others = this.table.used() - held;
-    const available = Math.max(0, limit - Math.floor(limit * RESERVED_FRACTION) - others);
-    return available - Math.floor(available * LEFT_FRACTION);
+    if (limit === Infinity) return limit;
+    const others = (this.table.used?.() ?? this.#total) - held;
+    const available = Math.max(0, limit - this.#spare(limit, RESERVED_FRACTION) - others);
+    return available - this.#spare(available, LEFT_FRACTION);
+  }
+
+  #spare(amount: number, fraction: number): number {
+    const { minSpare = 0 } = this.table;
+    return Math.max(Math.floor(amount * fraction), amount > minSpare ? minSpare : 0);
   }
 }
 

@@ -129,3 +129,12 @@ test('checks rarely when idle, and checks again before the first send', async ()
   await clock.advance(100);
   memory.enter(1);
 });
+
+test("one user's sends leave memory for others, but a single send may exceed its share", () => {
+  memory.enter(60 * MIB, 'a');
+  expect(() => memory.enter(MIB, 'a')).toThrow('share exceeded');
+  memory.enter(MIB, 'b');
+  memory.enter(3 * MIB);
+  memory.leave(60 * MIB, 'a');
+  expect(memory.userShares.heldBy('a')).toBe(0);
+});

@@ -8,6 +8,8 @@ import {
   counter,
   gauge,
   type ProbedMetric,
+  UserShares,
+  type ShareUser,
 } from '@raftmq/base';
 
 const CHECK_INTERVAL_MS = 100;
@@ -53,6 +55,8 @@ export function memoryLimit(given: number): number {
 
 export interface MemoryWatermarkOptions {
   readonly limitBytes: number;
+  /** The size of the Raft proposal queue, which one user must not fill either. */
+  readonly proposalBytes?: number;
   /** Memory of the process, as its container counts it. */
   readonly residentBytes: () => number;
   readonly heap: Pick<V8Heap, 'statistics' | 'collect'>;
@@ -71,12 +75,25 @@ export class MemoryWatermark {
   readonly shareBytes: number;
   /** Sends refused: a counter. */
   refused = 0;
+  readonly userShares = new UserShares({
+    name: 'send_bytes',
+    unit: 'bytes of sends in flight',
+    remedy: 'send slower, or give the broker more memory and CPU',
+    limit: () =>
+      Math.floor(
+        Math.min(this.shareBytes, this.#userBytesMax, this.#options.proposalBytes ?? Infinity),
+      ),
+    used: () => this.#requestBytes,
+  });
   readonly #options: MemoryWatermarkOptions;
   #requestBytes = 0;
   /** Bytes of sends completed in about the last OVERLOAD_WAIT_MS, as a decaying total. */
   #respondedBytes = 0;
   #checkedAtMs = 0;
   #waitingBytesMax = Infinity;
+  /** Like `#waitingBytesMax`, for the shares. A user at its share does not lower the other limit. */
+  #userBytesMax = Infinity;
+  #userRefusedAtMs = -Infinity;
   #full = false;
   /** One shared error: creating it costs more than the rest of a rejection. */
   #refusal: MqError | null = null;
@@ -120,7 +137,7 @@ export class MemoryWatermark {
    * Reserves memory for a send; call {@link leave} after the response.
    * @throws MqError TOO_MANY_REQUESTS
    */
-  enter(sizeBytes: number): void {
+  enter(sizeBytes: number, user: ShareUser = null): void {
     this.#quiet = false;
     if (this.#isIdle) {
       this.close();
@@ -130,6 +147,13 @@ export class MemoryWatermark {
     const requestBytes = this.#requestBytes + sizeBytes;
     const isLate = this.#requestBytes >= this.#waitingBytesMax;
     if (this.#full || isLate || requestBytes > this.shareBytes) throw this.#refuse();
+    const { userShares } = this;
+    // The largest valid send can exceed a share.
+    if (userShares.heldBy(user) > 0 && !userShares.allows(user, sizeBytes)) {
+      this.#userRefusedAtMs = this.#options.clock.monotonicMs();
+      throw userShares.refuse(user, sizeBytes);
+    }
+    userShares.add(user, sizeBytes);
     this.#requestBytes = requestBytes;
   }
 
@@ -138,8 +162,9 @@ export class MemoryWatermark {
     return this.refused > 0 && this.#options.clock.monotonicMs() - this.#refusedAtMs < withinMs;
   }
 
-  leave(sizeBytes: number): void {
+  leave(sizeBytes: number, user: ShareUser = null): void {
     this.#requestBytes -= sizeBytes;
+    this.userShares.add(user, -sizeBytes);
     this.#respondedBytes += sizeBytes;
   }
 
@@ -186,6 +211,10 @@ export class MemoryWatermark {
     this.#waitingBytesMax = this.hasRefused(OVERLOAD_MS)
       ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
       : Infinity;
+    this.#userBytesMax =
+      nowMs - this.#userRefusedAtMs < OVERLOAD_MS
+        ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
+        : this.#waitingBytesMax;
     this.#full = this.#isFull() && !this.#hasCapacityAfterCollecting(nowMs);
     if (this.#refusedBefore === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
     const refused = this.refused - this.#refusedBefore;

@@ -421,6 +421,7 @@ export class Broker {
     const settings = this.#settings;
     const memory = new MemoryWatermark({
       limitBytes: memoryLimit(settings.memoryLimitBytes) / settings.groups,
+      proposalBytes: settings.maxQueuedProposalBytes,
       residentBytes: () => process.memoryUsage.rss() / settings.groups,
       heap: v8Heap(),
       clock: this.#clock,

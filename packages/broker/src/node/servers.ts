@@ -88,6 +88,7 @@ import { type Users } from '../api/common/services.js';
 import { DeadLetterCounts } from '../leader/dead-letters/counts.js';
 import { DelayedMessages } from '../leader/query/delayed-messages.js';
 import { peerMethods } from '../cluster/peers/long-messages.js';
+import { ConnectionShares } from '../api/quota/connection-shares.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -142,6 +143,8 @@ export class Servers {
   readonly #orderlyLocks: OrderlyLockTable;
   readonly #parts: ServedParts;
   #server!: GuardedServer['rpc'];
+  #stored!: MessageQueries;
+  readonly #connections = new ConnectionShares(() => this.#server.maxConnections);
   #observability!: ObservabilityServer;
 
   constructor(parts: ServedParts) {
@@ -214,6 +217,7 @@ export class Servers {
       logger,
     });
     exposeMetrics(registry, this.#observability.metrics());
+    if (authorizer.isEnforced) authorizer.observe(this.#connections);
     if (settings.adminPort !== 0) authorizer.observe(onlyAtAdminPort(settings.adminPort));
     await this.#listen(health);
   }
@@ -340,6 +344,10 @@ export class Servers {
       ...services.registry.userShares,
       ...messaging.userShares,
       services.quotas.userShares,
+      services.forwarder.userShares,
+      this.#parts.memory.userShares,
+      this.#stored.userShares,
+      this.#connections.userShares,
       this.#orderlyLocks.userShares,
     ];
   }
@@ -398,7 +406,7 @@ export class Servers {
     const { audit } = parts.authorizer;
     const queues = { tables: state.tables, consumeQueues: messaging.queues };
     const queries = { ...queues, log, messageIndex, settings, storeHost: addresses.storeHost };
-    const stored = new MessageQueries(queries);
+    const stored = (this.#stored = new MessageQueries(queries));
     const progress = new ConsumerProgress(replica, messaging, services.subscriptions);
     return {
       ...services,

@@ -131,6 +131,8 @@ export const rpcServerLimits: RpcServerLimits = {
 export class RpcServer {
   readonly probe: RpcServerProbe;
   readonly connectionProbe: ConnectionProbe;
+  /** The configured limit, or less if the limit on open files requires it. */
+  readonly maxConnections: number;
   readonly #runner: CallRunner;
   readonly #connections: Connections;
   readonly #remoting: RemotingConnections | null;
@@ -181,11 +183,12 @@ export class RpcServer {
       unauthenticatedMs === undefined ? null : new UnauthenticatedConnections(unauthenticatedMs);
     this.#unauthenticated = this.#connections.unauthenticated = unauthenticated;
     if (remoting !== null) remoting.unauthenticated = unauthenticated;
+    this.maxConnections = connectionsWithinFileLimit(limits.maxConnections, logger);
     this.#listener = new Listener({
       unauthenticated,
       host: options.host,
       port: options.port,
-      maxConnections: connectionsWithinFileLimit(limits.maxConnections, logger),
+      maxConnections: this.maxConnections,
       connectionsPerAddressMax: limits.connectionsPerAddressMax,
       onShareReached: options.onShareReached,
       peekTimeoutMs: limits.peekTimeoutMs,

@@ -1,4 +1,4 @@
-import { onGroup, onTopic, onSome } from '@raftmq/auth';
+import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { statusCode, statusOf, checkGroupName, OK_STATUS, deadLetterTopic } from '@raftmq/protocol';
 import { deadLetterLimits } from '../../leader/dead-letters/resend.js';
 import { resendCheck } from '../common/object-permissions.js';
@@ -45,9 +45,9 @@ export const DEAD_LETTER_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ group }) => [onGroup(group, 'Get')],
     audit: null,
-    handle: ({ stored, deadLetterCounts }, { group }) => {
+    handle: ({ stored, deadLetterCounts }, { group }, caller) => {
       checkGroupName(group);
-      return stored.guarded(() => deadLetterCounts.reasons(group));
+      return stored.guarded(shareUserOf(caller), () => deadLetterCounts.reasons(group));
     },
   },
   ResendDeadLetters: {

@@ -1,4 +1,4 @@
-import { onGroup, onTopic, onSome, type Caller } from '@raftmq/auth';
+import { onGroup, onTopic, onSome, type Caller, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkTopicName,
@@ -36,7 +36,7 @@ export const MESSAGE_OPERATIONS = operations({
     handle: async (services, { messageId, topic, bodySizeMax }, caller) => {
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      const found = await services.stored.byId(messageId, topic);
+      const found = await services.stored.byId(messageId, topic, shareUserOf(caller));
       const readable = found.messages.filter(({ message }) =>
         caller.may(onTopic(message.topic, 'Sub', 'Get')),
       );
@@ -51,14 +51,17 @@ export const MESSAGE_OPERATIONS = operations({
       const { topic, key, fromTimestamp, throughTimestamp, beforePosition, bodySizeMax } = request;
       checkTopicName(topic);
       if (key === '') throw new MqError('BAD_REQUEST', 'a query by key needs a key');
-      const response = await services.stored.byKey({
-        topic,
-        key,
-        fromMs: fromTimestamp,
-        throughMs: throughTimestamp === 0 ? Infinity : throughTimestamp,
-        beforePosition: beforePosition === 0 ? null : beforePosition,
-        countMax: countOf(request.countMax),
-      });
+      const response = await services.stored.byKey(
+        {
+          topic,
+          key,
+          fromMs: fromTimestamp,
+          throughMs: throughTimestamp === 0 ? Infinity : throughTimestamp,
+          beforePosition: beforePosition === 0 ? null : beforePosition,
+          countMax: countOf(request.countMax),
+        },
+        shareUserOf(caller),
+      );
       return wireResponse(services, caller, response, bodySizeMax);
     },
   },
@@ -69,17 +72,20 @@ export const MESSAGE_OPERATIONS = operations({
     handle: async (services, request, caller) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
-      const { nextOffsets, scanned, remaining, ...response } = await services.stored.list({
-        topic,
-        queueId: queueId < 0 ? null : queueId,
-        start: startOf(request),
-        countMax: countOf(countMax),
-        newestFirst: request.newestFirst,
-        filters: filtersOf(request),
-        fromMs: request.fromTimestamp,
-        throughMs: request.throughTimestamp,
-        scanMax: Math.max(0, request.scanMax),
-      });
+      const { nextOffsets, scanned, remaining, ...response } = await services.stored.list(
+        {
+          topic,
+          queueId: queueId < 0 ? null : queueId,
+          start: startOf(request),
+          countMax: countOf(countMax),
+          newestFirst: request.newestFirst,
+          filters: filtersOf(request),
+          fromMs: request.fromTimestamp,
+          throughMs: request.throughTimestamp,
+          scanMax: Math.max(0, request.scanMax),
+        },
+        shareUserOf(caller),
+      );
       return {
         ...(await wireResponse(services, caller, { ...response, missingBytes: 0 }, bodySizeMax)),
         nextOffsets,
@@ -100,13 +106,16 @@ export const MESSAGE_OPERATIONS = operations({
           `a search needs an ID or key of 1 to ${SEARCH_TEXT_LENGTH_MAX} characters, not ${text.length}`,
         );
       if (topic !== '') checkTopicName(topic);
-      const found = await services.stored.byText({
-        text,
-        topic,
-        fromTopic,
-        countMax: countOf(request.countMax),
-        mayRead: (name) => caller.may(onTopic(name, 'Get')),
-      });
+      const found = await services.stored.byText(
+        {
+          text,
+          topic,
+          fromTopic,
+          countMax: countOf(request.countMax),
+          mayRead: (name) => caller.may(onTopic(name, 'Get')),
+        },
+        shareUserOf(caller),
+      );
       const converted = await wireResponse(
         services,
         caller,
@@ -122,7 +131,11 @@ export const MESSAGE_OPERATIONS = operations({
     permission: () => [onSome('Topic', 'Get')],
     audit: null,
     handle: async ({ traces, messaging }, { position, fromPosition }, caller) => {
-      const trace = await traces.trace(position, fromPosition === 0 ? null : fromPosition);
+      const trace = await traces.trace(
+        position,
+        fromPosition === 0 ? null : fromPosition,
+        shareUserOf(caller),
+      );
       caller.require(onTopic(trace.found.message.topic, 'Get'));
       requireOrigins({ messaging }, caller, [recordOf(trace.found)], 'Sub', 'Get');
       const isShown = ({ group }: { readonly group: string }): boolean =>
@@ -148,7 +161,9 @@ export const MESSAGE_OPERATIONS = operations({
         countMax: Math.max(0, request.countMax),
         mayRead: (topic: string) => caller.may(onTopic(topic, 'Get')),
       };
-      const { messages, next } = await stored.guarded(() => delayed.list(query));
+      const { messages, next } = await stored.guarded(shareUserOf(caller), () =>
+        delayed.list(query),
+      );
       return { messages, next: next ?? undefined };
     },
   },

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { onTopic, onSome } from '@raftmq/auth';
+import { onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { MqError, runYielding } from '@raftmq/base';
 import { brokerDefaults, checkTopicName, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
@@ -115,9 +115,9 @@ export const TOPIC_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: ({ stored, state }, request) => {
+    handle: ({ stored, state }, request, caller) => {
       checkTopicName(request.topic);
-      return stored.guarded(() =>
+      return stored.guarded(shareUserOf(caller), () =>
         runYielding(listLiteTopics(state.tables, request), () => setImmediate()),
       );
     },

@@ -8,6 +8,7 @@
  * This is the hot path: sending to an existing topic allocates nothing here.
  */
 
+import { type ShareUser } from '@raftmq/base';
 import { type Caller } from '@raftmq/auth';
 import { type TopicType } from '@raftmq/protocol';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
@@ -18,12 +19,12 @@ import { type ApiServices } from './services.js';
  * Reserves memory for a request. Pair every successful call with {@link releaseMemory}.
  * @throws MqError TOO_MANY_REQUESTS
  */
-export function reserveMemory({ memory }: ApiServices, sizeBytes: number): void {
-  memory.enter(sizeBytes);
+export function reserveMemory({ memory }: ApiServices, sizeBytes: number, user: ShareUser): void {
+  memory.enter(sizeBytes, user);
 }
 
-export function releaseMemory({ memory }: ApiServices, sizeBytes: number): void {
-  memory.leave(sizeBytes);
+export function releaseMemory({ memory }: ApiServices, sizeBytes: number, user: ShareUser): void {
+  memory.leave(sizeBytes, user);
 }
 
 /** @throws MqError DISK_FULL while disk usage is above the watermark */

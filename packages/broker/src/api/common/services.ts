@@ -6,7 +6,14 @@
  * the `ApiServices` once per replica.
  */
 
-import { errorText, LogRateLimiter, type Clock, type Logger, type MqError } from '@raftmq/base';
+import {
+  errorText,
+  LogRateLimiter,
+  type Clock,
+  type Logger,
+  type MqError,
+  type ShareUser,
+} from '@raftmq/base';
 import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
@@ -80,8 +87,8 @@ export interface ApiServices {
   /** The memory budget of in-flight requests. */
   readonly memory: {
     /** @throws MqError TOO_MANY_REQUESTS */
-    readonly enter: (sizeBytes: number) => void;
-    readonly leave: (sizeBytes: number) => void;
+    readonly enter: (sizeBytes: number, user: ShareUser) => void;
+    readonly leave: (sizeBytes: number, user: ShareUser) => void;
   };
 }
 

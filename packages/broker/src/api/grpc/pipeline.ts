@@ -1,4 +1,5 @@
-import { isMqError } from '@raftmq/base';
+import { shareUserOf } from '@raftmq/auth';
+import { isMqError, type ShareUser } from '@raftmq/base';
 import {
   encodeStatusResponse,
   statusCode,
@@ -43,6 +44,7 @@ export class Reply implements PendingResponse {
   readonly #method: MessagingMethod;
   readonly #probe: MethodProbe;
   readonly #startedMs: number;
+  readonly #user: ShareUser;
   #hasMemory = false;
   #subscriber: ((response: Buffer) => void) | null = null;
   /** A response that came before the subscriber. */
@@ -62,6 +64,7 @@ export class Reply implements PendingResponse {
     this.#startedMs = clock.monotonicMs();
     this.call = apiCall(context, clock, settings.maxRequestTimeoutMs, this.#startedMs);
     this.request = request;
+    this.#user = shareUserOf(this.call.caller);
   }
 
   then(send: (response: Buffer) => void): void {
@@ -74,14 +77,14 @@ export class Reply implements PendingResponse {
    * @throws MqError TOO_MANY_REQUESTS
    */
   reserveMemory(): void {
-    reserveMemory(this.#services, this.request.length);
+    reserveMemory(this.#services, this.request.length, this.#user);
     this.#hasMemory = true;
   }
 
   send(response: Buffer): void {
     const services = this.#services;
     const sizeBytes = this.request.length;
-    if (this.#hasMemory) releaseMemory(services, sizeBytes);
+    if (this.#hasMemory) releaseMemory(services, sizeBytes, this.#user);
     this.#hasMemory = false;
     const code = peekStatusCode(response) ?? 0;
     countCall(this.#probe, code, services.clock.monotonicMs() - this.#startedMs);

@@ -1,6 +1,6 @@
 /* A send with `TIMER_DEL_UNIQKEY` recalls the delayed message that it names, and is not stored. */
 
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, type ShareUser } from '@raftmq/base';
 import {
   encodeOffsetMessageId,
   failureResponse,
@@ -81,6 +81,7 @@ export async function cancelTimer(
   services: RemotingServices,
   header: SendHeader,
   { properties }: SendPart,
+  user: ShareUser,
 ): Promise<FrameContent> {
   const { messaging, stored, clock, ownGroup } = services;
   const { topic } = header;
@@ -91,7 +92,7 @@ export async function cancelTimer(
   const key = properties.get(name)!;
   const messageId = key.startsWith(`${topic}+`) ? key.slice(topic.length + 1) : key;
   const dueMs = wait.deliveryTimestampMs ?? clock.wallMs() + wait.delayMs!;
-  const timers = await stored.timersOf(topic, messageId, dueMs);
+  const timers = await stored.timersOf(topic, messageId, dueMs, user);
   if (timers === null) {
     const error = new MqError(
       'RECALL_FAILED',

@@ -13,6 +13,7 @@ import {
   isWatchedPoll,
   serveWatchedPoll,
   type GuardedRemotingHandler,
+  shareUserOf,
 } from '@raftmq/auth';
 import {
   byFieldName,
@@ -178,13 +179,14 @@ export class RemotingApi {
     const { name, method, refusals } = known;
     const startedMs = clock.monotonicMs();
     let status: number = statusCode.OK;
+    const user = shareUserOf(call.caller);
     let hasCapacity = false;
     let response: FrameContent;
     try {
       for (const refusal of refusals) checkRefusal(refusal, call.request.fields[refusal.name]);
       if (services.quotas.isActive) method.admit?.(services, call);
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
-        reserveMemory(services, sizeBytes);
+        reserveMemory(services, sizeBytes, user);
         hasCapacity = true;
       }
       const isLarge = 'stores' in method && method.isLarge?.(call.request) === true;
@@ -203,7 +205,7 @@ export class RemotingApi {
       if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))
         response = { ...response, code: responseCode.FLOW_CONTROL };
     } finally {
-      if (hasCapacity) releaseMemory(services, sizeBytes);
+      if (hasCapacity) releaseMemory(services, sizeBytes, user);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
     if (response.code !== responseCode.SYSTEM_BUSY) return response;

@@ -1,4 +1,4 @@
-import { onTopic, type Caller } from '@raftmq/auth';
+import { onTopic, type Caller, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   compressionOf,
@@ -223,7 +223,7 @@ async function failedOriginal(
     named,
     retryTopic(group),
   ])) {
-    const { messages } = await services.stored.byId(sent.messageId, topic);
+    const { messages } = await services.stored.byId(sent.messageId, topic, shareUserOf(caller));
     for (const found of messages.toReversed()) {
       const { state, message } = found;
       if (state !== 'VISIBLE' || message.flag !== sent.flag) continue;

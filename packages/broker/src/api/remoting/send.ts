@@ -144,7 +144,7 @@ async function storeMessages(
   const parts = slicer === undefined ? decodeSendParts(header, request.body, maxMessageBytes) : [];
   checkSendFields(header, parts);
   if (parts.some(isCancellation) && !isGroupTopic(header.topic))
-    return cancelTimer(services, header, parts[0]!);
+    return cancelTimer(services, header, parts[0]!, shareUserOf(call.caller));
   // Fail immediately, with a code that makes clients retry at another broker group.
   if (
     !messaging.placement.accepts({ chosenQueueId: chosenQueueOf(header) }) &&

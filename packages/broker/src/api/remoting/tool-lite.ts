@@ -6,7 +6,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { onGroup, onTopic } from '@raftmq/auth';
+import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError, runYielding, Slicer, type Steps } from '@raftmq/base';
 import {
   joinedText,
@@ -145,10 +145,10 @@ async function brokerInfo(services: RemotingServices, call: Call): Promise<Frame
 /** @throws MqError REQUEST_TIMEOUT; TOO_MANY_REQUESTS while `maxQueries` queries run */
 function count(
   { stored, messaging, clock }: RemotingServices,
-  { signal, deadlineMs }: Call,
+  { signal, deadlineMs, caller }: Call,
   starts: Iterable<readonly [LiteTopicRow, number] | null>,
 ): Promise<LiteCount[]> {
-  return stored.guarded(() =>
+  return stored.guarded(shareUserOf(caller), () =>
     runYielding(countLiteMessages(messaging.queues, starts), async () => {
       await setImmediate();
       if (signal.aborted || clock.wallMs() >= deadlineMs)

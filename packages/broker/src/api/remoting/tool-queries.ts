@@ -59,6 +59,7 @@ export const toolQueryMethods: Methods = {
     async atLeader(services, { fields, request, caller }) {
       const record = await namedRecord(
         services,
+        caller,
         fields.between('offset', 0, Number.MAX_SAFE_INTEGER),
       );
       return {
@@ -407,7 +408,11 @@ async function consumeDirectly(services: RemotingServices, call: Call): Promise<
     code,
     fields: { ...fields, brokerName: services.ownGroup },
     body: await services.bodies.convertOne(
-      readableRecord(services, call.caller, await namedRecord(services, place.position)),
+      readableRecord(
+        services,
+        call.caller,
+        await namedRecord(services, call.caller, place.position),
+      ),
       ZLIB_READER,
     ),
   });

@@ -6,7 +6,7 @@
  * equal on all replicas.
  */
 
-import { onTopic } from '@raftmq/auth';
+import { onTopic, shareUserOf, type Caller } from '@raftmq/auth';
 import { MqError, Slicer } from '@raftmq/base';
 import {
   copyStoredMessage,
@@ -34,8 +34,12 @@ export function recordForTool({ storeHost }: RemotingServices, record: Buffer): 
  * The message that the position of an offset message id names.
  * @throws MqError MESSAGE_NOT_FOUND
  */
-export async function namedRecord(services: RemotingServices, position: number): Promise<Buffer> {
-  const found = await services.stored.named(position);
+export async function namedRecord(
+  services: RemotingServices,
+  caller: Caller,
+  position: number,
+): Promise<Buffer> {
+  const found = await services.stored.named(position, shareUserOf(caller));
   if (found !== null) return placedRecord(services, found);
   throw new MqError(
     'MESSAGE_NOT_FOUND',
@@ -70,7 +74,11 @@ export async function recordsById(
   { fields, caller }: Call,
 ): Promise<QueriedRecords> {
   const key = fields.text('key');
-  const { messages, missingBytes } = await services.stored.byId(key, fields.topic());
+  const { messages, missingBytes } = await services.stored.byId(
+    key,
+    fields.topic(),
+    shareUserOf(caller),
+  );
   for (const { message } of messages) caller.require(onTopic(message.topic, 'Sub', 'Get'));
   const found = messages.at(-1);
   if (found === undefined || found.message.messageId === key) {
@@ -125,11 +133,14 @@ export async function recordsByKey(
         'REQUEST_TIMEOUT',
         `too many messages of topic ${query.topic} have this key; use "raftmq message query"`,
       );
-    const page = await stored.byKey({
-      ...query,
-      beforePosition,
-      countMax: countMax - records.length,
-    });
+    const page = await stored.byKey(
+      {
+        ...query,
+        beforePosition,
+        countMax: countMax - records.length,
+      },
+      shareUserOf(call.caller),
+    );
     for (const found of page.messages) {
       if (found.state !== 'VISIBLE') continue;
       if (slicer.isDue) await slicer.pause();

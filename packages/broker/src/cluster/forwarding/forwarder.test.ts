@@ -71,6 +71,21 @@ const unary = (of: ApiCall = call(), atLeader = local) =>
 const lost = 'no leader of group broker-a responded in time';
 
 describe('a unary call', () => {
+  it("counts for its user's share until it fails", async () => {
+    make({ inFlightMax: 32, holdMs: 100 });
+    api.follow(null);
+    const as = (userName: string) =>
+      unary({ ...call(), caller: { ...call().caller, userName, isChecked: true } }).catch(String);
+    const held = Array.from({ length: 30 }, () => as('a'));
+    await settle();
+    const more = [as('a'), as('b')];
+    await api.clock.advance(200);
+    await Promise.all(held);
+    expect(await more[0]).toContain('user a has 30 requests');
+    expect(await more[1]).toContain(lost);
+    expect(api.forwarder.userShares.heldBy('a')).toBe(0);
+  });
+
   it('is handled locally by a writable leader', async () => {
     make();
     expect(await unary(call(), () => Promise.resolve(ok))).toBe(ok);

@@ -17,8 +17,10 @@ import {
   counter,
   gauge,
   type ProbedMetric,
+  UserShares,
+  type ShareUser,
 } from '@raftmq/base';
-import { FORWARDED_AGE_HEADER } from '@raftmq/auth';
+import { FORWARDED_AGE_HEADER, shareUserOf } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
@@ -86,6 +88,13 @@ const SCAN_INTERVAL_MS = 50;
 export class Forwarder {
   /** Requests forwarded, held for a leader, retried, and rejected at the in-flight limit. */
   readonly counts = { forwarded: 0, held: 0, retries: 0, refused: 0 };
+  readonly userShares = new UserShares({
+    name: 'forwarded_requests',
+    unit: 'requests that wait for a leader',
+    remedy: 'send fewer requests at once, or use fewer polling threads',
+    limit: () => this.#options.inFlightMax,
+    used: () => this.inFlight,
+  });
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
   /** Unary calls that reached a leader without a response: they may have been executed. */
@@ -178,13 +187,22 @@ export class Forwarder {
         });
       notify(listener, this.#hold(call, ownGroup, local, remote, hasMoved, failed));
     };
+    const user = shareUserOf(call.caller);
     const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX && !this.#isFull;
-    const address = mayForward ? leaderAddress(ownGroup) : null;
+    const address = mayForward && this.userShares.allows(user) ? leaderAddress(ownGroup) : null;
     if (address === null) return hold();
     // The first attempt usually succeeds, so it does not pay for the retry loop.
     const nowMs = clock.monotonicMs();
     this.counts.forwarded++;
-    this.#addToBundle(address, call, request, nowMs, listener, () => hold({ role, atMs: nowMs }));
+    this.#addToBundle(
+      address,
+      call,
+      request,
+      nowMs,
+      listener,
+      () => hold({ role, atMs: nowMs }),
+      user,
+    );
   }
 
   /**
@@ -231,7 +249,25 @@ export class Forwarder {
   }
 
   /** @param failed the first attempt, if the caller has already made it */
-  async #hold<T>(
+  #hold<T>(
+    call: ApiCall,
+    group: string,
+    local: () => Promise<T>,
+    remote: (address: string) => Promise<T | null>,
+    hasMoved?: () => boolean,
+    failed?: FailedAttempt,
+  ): Promise<T> {
+    const { userShares } = this;
+    const user = shareUserOf(call.caller);
+    // A refusal means "not executed", so it cannot follow an attempt.
+    if (failed === undefined && !userShares.allows(user))
+      return Promise.reject(userShares.refuse(user));
+    userShares.add(user, 1);
+    const result = this.#retry(call, group, local, remote, hasMoved, failed);
+    return user === null ? result : result.finally(() => userShares.add(user, -1));
+  }
+
+  async #retry<T>(
     call: ApiCall,
     group: string,
     local: () => Promise<T>,
@@ -315,7 +351,10 @@ export class Forwarder {
     }
   }
 
-  /** @param retry is called instead of the listener if the call should be retried */
+  /**
+   * @param retry is called instead of the listener if the call should be retried
+   * @param user the user to count the call for, unless `#hold` counts it
+   */
   #addToBundle(
     address: string,
     call: ApiCall,
@@ -323,6 +362,7 @@ export class Forwarder {
     nowMs: number,
     listener: CallListener,
     retry: () => void,
+    user: ShareUser = null,
   ): void {
     const { ownGroup } = this.#options;
     const { path } = call.context;
@@ -337,14 +377,17 @@ export class Forwarder {
     }
     const { bundle, entry } = open;
     this.#bundledCalls++;
+    this.userShares.add(user, 1);
     bundle.add(call, request, nowMs, {
       responded: (response) => {
         this.#bundledCalls--;
+        this.userShares.add(user, -1);
         if (this.#responded(call, response, ownGroup) === null) retry();
         else listener.responded(response);
       },
       failed: (error) => {
         this.#bundledCalls--;
+        this.userShares.add(user, -1);
         try {
           this.#unaryFailed(call, error, entry);
         } catch (failure) {

@@ -30,7 +30,7 @@ test('many locks expire over several requests, and none counts after its time', 
   await locks.lock({ group: 'g', clientId: 'first', queues });
   await clock.advance(60_000);
   expect(locks.hasLocks('g')).toBe(false);
-  expect(locks.userShares.table.used()).toBeGreaterThan(0);
+  expect(locks.userShares.table.used!()).toBeGreaterThan(0);
   const last = queues.slice(-1);
   expect(await locks.lock({ group: 'g', clientId: 'second', queues: last })).toEqual(last);
 });

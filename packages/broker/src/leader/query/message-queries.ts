@@ -9,7 +9,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { MqError } from '@raftmq/base';
+import { MqError, UserShares, type ShareUser } from '@raftmq/base';
 import {
   keyTerm,
   messageIdTerm,
@@ -111,6 +111,14 @@ const TIMER_PRECISION_MS = 1_000;
 
 /** Finds stored messages without consuming them. */
 export class MessageQueries {
+  readonly userShares = new UserShares({
+    name: 'queries',
+    unit: 'running message queries',
+    remedy: 'run fewer queries at once, or raise the setting maxQueries',
+    limit: () => this.#source.settings.maxQueries,
+    used: () => this.#running,
+    minSpare: 1,
+  });
   readonly #source: QuerySource;
   #running = 0;
   #first: { readonly position: number; readonly atMs: number } | null = null;
@@ -125,8 +133,8 @@ export class MessageQueries {
    * first. There are several if a message was stored twice or copied to a dead-letter queue.
    * @param topic restricts the search; '' searches all topics
    */
-  byId(messageId: string, topic: string): Promise<QueryResponse> {
-    return this.guarded(async () => {
+  byId(messageId: string, topic: string, user: ShareUser = null): Promise<QueryResponse> {
+    return this.guarded(user, async () => {
       const response = await this.#search(messageIdTerm(messageId), {
         continueAt: null,
         ascending: true,
@@ -160,9 +168,14 @@ export class MessageQueries {
    * @returns none if the message is known to be recalled; null if it may have been delivered, or is
    *   not known here
    */
-  timersOf(topic: string, messageId: string, aboutMs: number): Promise<TimerName[] | null> {
+  timersOf(
+    topic: string,
+    messageId: string,
+    aboutMs: number,
+    user: ShareUser = null,
+  ): Promise<TimerName[] | null> {
     const source = this.#source;
-    return this.guarded(async () => {
+    return this.guarded(user, async () => {
       const { messages, nextPosition, missingBytes } = await this.#search(
         messageIdTerm(messageId),
         {
@@ -198,9 +211,9 @@ export class MessageQueries {
   }
 
   /** Messages of a topic with a key, newest first. @throws MqError TOPIC_NOT_FOUND */
-  byKey(query: KeyQuery): Promise<QueryResponse> {
+  byKey(query: KeyQuery, user: ShareUser = null): Promise<QueryResponse> {
     const { topic, key, fromMs, throughMs, beforePosition } = query;
-    return this.guarded(async () => {
+    return this.guarded(user, async () => {
       this.#needTopic(topic);
       const matches = ({ message }: FoundMessage): boolean =>
         message.topic === topic &&
@@ -225,15 +238,17 @@ export class MessageQueries {
    * Messages of a topic in the order in which they were stored, without consuming them.
    * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST for a queue that the topic does not have
    */
-  list(query: ListQuery): Promise<ListResponse> {
-    return this.guarded(() => scanMessages(this.#source, query, this.#needTopic(query.topic)));
+  list(query: ListQuery, user: ShareUser = null): Promise<ListResponse> {
+    return this.guarded(user, () =>
+      scanMessages(this.#source, query, this.#needTopic(query.topic)),
+    );
   }
 
   /**
    * Finds the messages that have `text` as their id or as a key. The index has keys per topic, so
    * the topics are looked up in the order of their names, a limited number per call.
    */
-  async byText(query: TextQuery): Promise<TextResponse> {
+  async byText(query: TextQuery, user: ShareUser = null): Promise<TextResponse> {
     const { text, topic, fromTopic, mayRead } = query;
     const { tables, settings } = this.#source;
     const countMax = Math.min(query.countMax, settings.maxQueryMessages);
@@ -250,7 +265,7 @@ export class MessageQueries {
       more ||= response.nextPosition !== null;
       missingBytes = Math.max(missingBytes, response.missingBytes);
     };
-    if (fromTopic === '') take(await this.byId(text, topic));
+    if (fromTopic === '') take(await this.byId(text, topic, user));
     const names = topic === '' ? [...tables.topics.keys()].sort() : [topic];
     let scanned = 0;
     let nextTopic = '';
@@ -262,7 +277,7 @@ export class MessageQueries {
         break;
       }
       const anyTime = { fromMs: 0, throughMs: Infinity, beforePosition: null };
-      take(await this.byKey({ topic: name, key: text, countMax, ...anyTime }));
+      take(await this.byKey({ topic: name, key: text, countMax, ...anyTime }, user));
       if (++scanned % TOPICS_PER_TURN === 0) await setImmediate();
     }
     return { messages: [...found.values()], nextTopic, more, missingBytes };
@@ -286,8 +301,8 @@ export class MessageQueries {
    * The message that the position in an offset message id names. For a delayed or half message,
    * that is its copy in the queue once there is one.
    */
-  named(position: number): Promise<FoundMessage | null> {
-    return this.guarded(async () => {
+  named(position: number, user: ShareUser = null): Promise<FoundMessage | null> {
+    return this.guarded(user, async () => {
       const found = await readFoundMessage(this.#source, position);
       if (found === null || found.state === 'HIDDEN') return null;
       if (!this.#source.tables.topics.has(found.message.topic)) return null;
@@ -347,7 +362,7 @@ export class MessageQueries {
   }
 
   /** Runs a query, or rejects it if too many are running. */
-  async guarded<T>(query: () => Promise<T>): Promise<T> {
+  async guarded<T>(user: ShareUser, query: () => Promise<T>): Promise<T> {
     const { maxQueries } = this.#source.settings;
     if (this.#running >= maxQueries) {
       throw new MqError(
@@ -355,11 +370,13 @@ export class MessageQueries {
         `${maxQueries} queries for messages are running at this broker; try again later, or raise maxQueries`,
       );
     }
+    this.userShares.take(user);
     this.#running++;
     try {
       return await query();
     } finally {
       this.#running--;
+      this.userShares.add(user, -1);
     }
   }
 

@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type ShareUser } from '@raftmq/base';
 import { queueRangeTerm, STRIPE_SIZE_BYTES } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandMagic } from '../../state/commands/index.js';
@@ -66,8 +66,12 @@ export class MessageTraces {
    * @param continueAt the `nextPosition` of the previous page; null for the first page
    * @throws MqError MESSAGE_NOT_FOUND
    */
-  trace(position: number, continueAt: number | null): Promise<TraceResponse> {
-    return this.#queries.guarded(async () => {
+  trace(
+    position: number,
+    continueAt: number | null,
+    user: ShareUser = null,
+  ): Promise<TraceResponse> {
+    return this.#queries.guarded(user, async () => {
       const found = await readFoundMessage(this.#source, position);
       if (found === null) {
         throw new MqError('MESSAGE_NOT_FOUND', `no message is stored at position ${position}`);
