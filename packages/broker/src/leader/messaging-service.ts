@@ -262,6 +262,8 @@ export class MessagingService implements Messaging, StateListener {
       polls.userShares,
       this.transactions.userShares,
       this.transactions.openShares,
+      subscriptions.userShares,
+      cursors.userShares,
     ];
     this.sends = new Sends({
       ...shared,

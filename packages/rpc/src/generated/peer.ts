@@ -147,7 +147,12 @@ export declare namespace peerProto {
     /** Its broker group has no other member. */ readonly isAlone: boolean;
     readonly isLeader: boolean;
   }
-  interface NoteFiltersRequest { readonly clientId: string; readonly group: string; readonly filters: readonly TopicFilter[]; }
+  interface NoteFiltersRequest {
+    readonly clientId: string;
+    readonly group: string;
+    readonly filters: readonly TopicFilter[];
+    /** The Normal user for whose share the member counts; empty for none. */ readonly user: string;
+  }
   interface NoteFiltersResponse { }
   interface NoteQueueOwnerRequest {
     readonly group: string;

@@ -94,7 +94,13 @@ async function pullHere(
 ): Promise<number> {
   const { messaging, clock, probe, quotas } = services;
   requireTopic(services, checked.topic);
-  services.subscriptions.used(call.clientId, checked.group, checked.topic, checked.filter.key);
+  services.subscriptions.used(
+    call.clientId,
+    checked.group,
+    checked.topic,
+    checked.filter.key,
+    shareUserOf(call.caller),
+  );
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
   const requested = {
     user: shareUserOf(call.caller),

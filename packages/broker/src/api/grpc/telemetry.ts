@@ -300,8 +300,9 @@ class TelemetrySession implements ClientStream {
     const { group } = description;
     let recorded = null;
     if (filters !== null && group !== null && filters.size > 0) {
-      this.#services.subscriptions.declared(this.#call.clientId, group, filters);
-      recorded = this.#services.filterReports.report(this.#call.clientId, group, 'settings');
+      const user = shareUserOf(this.#call.caller);
+      this.#services.subscriptions.declared(this.#call.clientId, group, filters, 'settings', user);
+      recorded = this.#services.filterReports.report(this.#call.clientId, group, 'settings', user);
     }
     return recorded;
   }

@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError, atOnce, Slicer, type Steps } from '@raftmq/base';
+import { isMqError, MqError, atOnce, Slicer, type Steps, type ShareUser } from '@raftmq/base';
 import {
   jsonResponse,
   retryTopic,
@@ -32,8 +32,8 @@ export const clientMethods: Methods = {
     },
   },
   GET_CONSUMER_LIST_BY_GROUP: {
-    atLeader: async (services, { fields }) =>
-      memberList(fields.group(), await memberIds(services, fields.group())),
+    atLeader: async (services, { fields, caller }) =>
+      memberList(fields.group(), await memberIds(services, fields.group(), shareUserOf(caller))),
     // Consumers send heartbeats to the slave too, so it needs no other replica.
     withoutMaster({ registry }, { fields }) {
       const members = registry.remoting.find({ kind: 'consumer', name: fields.group() });
@@ -63,15 +63,20 @@ export const clientMethods: Methods = {
  * member that reads all their topics. Placeholders sort after real ids, so the retry topic's only
  * queue is always assigned to a remoting member. Members that would stop an ordered queue are left
  * out, and so get no queues; see `Overlaps.yielding`.
+ * @param user counts the members that only other replicas know
  */
-export async function memberIds(services: RemotingServices, group: string): Promise<string[]> {
+export async function memberIds(
+  services: RemotingServices,
+  group: string,
+  user: ShareUser,
+): Promise<string[]> {
   const { remoting, messaging } = services;
   const members = await remoting.members(group);
   // If the replicas share an address, the leader does not get the heartbeats of all members.
   const reported = members.filter(({ nodeId }) => nodeId !== services.settings.nodeId);
   const slicer = new Slicer(services.clock);
   for (const member of reported) {
-    const steps = declare(services, member.clientId, member, 'report');
+    const steps = declare(services, member.clientId, member, 'report', user);
     while (steps.next().done !== true) if (slicer.isDue) await slicer.pause();
   }
   const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
@@ -89,6 +94,7 @@ function* declare(
   clientId: string,
   { group, messageModel, subscriptions }: Membership,
   source: 'heartbeat' | 'report',
+  user: ShareUser,
   isCurrent = (): boolean => true,
 ): Steps<void> {
   if (messageModel === 'BROADCASTING' || group === TOOLS_GROUP) return;
@@ -104,7 +110,7 @@ function* declare(
     yield;
   }
   if (filters.size > 0 && isCurrent())
-    services.subscriptions.declared(clientId, group, filters, source);
+    services.subscriptions.declared(clientId, group, filters, source, user);
 }
 
 function memberList(group: string, consumerIdList: readonly string[]): FrameContent {
@@ -134,11 +140,12 @@ async function heartbeat(
     { consumers, producers, sizeBytes },
     caller,
   );
+  const user = shareUserOf(caller);
   for (const consumer of consumers) {
     // During a pause, the client may leave the group or send another heartbeat.
     const isCurrent = (): boolean =>
       services.registry.remoting.membership(connection.id, consumer.group) === consumer;
-    const steps = declare(services, identity.clientId, consumer, 'heartbeat', isCurrent);
+    const steps = declare(services, identity.clientId, consumer, 'heartbeat', user, isCurrent);
     if (slicer === null) atOnce(steps);
     else await slicer.run(steps);
   }
@@ -155,7 +162,7 @@ async function heartbeat(
   const reports: Promise<unknown>[] = [];
   for (const { group } of consumers) {
     if (slicer?.isDue === true) await slicer.pause();
-    const report = services.filterReports.report(identity.clientId, group, 'heartbeat');
+    const report = services.filterReports.report(identity.clientId, group, 'heartbeat', user);
     if (report !== null) reports.push(report);
   }
   if (reports.length > 0) await Promise.all(reports);

@@ -71,7 +71,10 @@ export const popMethods: Methods = {
   },
 };
 
-async function assignment(services: RemotingServices, { request }: Call): Promise<FrameContent> {
+async function assignment(
+  services: RemotingServices,
+  { request, caller }: Call,
+): Promise<FrameContent> {
   const { directory, settings, messaging } = services;
   const body = Values.ofJson(request.body);
   const topic = body.topic();
@@ -86,7 +89,9 @@ async function assignment(services: RemotingServices, { request }: Call): Promis
   const { popShareQueueNum } = toolOptionsOf(table, 'mode', `${body.group()}/${topic}`);
   const neighbors = mode === 'POP' && chosen === 'POP' ? popShareQueueNum : 0;
   const needsMembers = isShared && (mode === 'PULL' || neighbors > 0);
-  const members = needsMembers ? (await memberIds(services, body.group())).sort() : [];
+  const members = needsMembers
+    ? (await memberIds(services, body.group(), shareUserOf(caller))).sort()
+    : [];
   const popsAll = mode === 'POP' && (neighbors === 0 || neighbors >= members.length - 1);
   let queues = groups.flatMap(({ group: brokerName, readQueues }) => {
     const ids = popsAll ? [-1] : Array.from({ length: readQueues }, (_, id) => id);

@@ -172,13 +172,18 @@ export function identify(
   });
 }
 
-function clientOf({ fields, connectionId }: Call, isPush = false, commits = false): PullClient {
+function clientOf(
+  { fields, connectionId, caller }: Call,
+  isPush = false,
+  commits = false,
+): PullClient {
   const model = fields.text('messageModel', '');
   return {
     clientId: fields.text('clientId', ''),
     connectionId,
     model,
     isPush,
+    user: shareUserOf(caller),
     commitsPeriodically: commits || (isPush && model === 'CLUSTERING'),
   };
 }
@@ -252,7 +257,7 @@ async function pull(services: RemotingServices, call: Call): Promise<FrameConten
     client.model === 'CLUSTERING' &&
     !isGroupTopic(topic)
   )
-    services.subscriptions.used(client.clientId, group, topic, filter.key);
+    services.subscriptions.used(client.clientId, group, topic, filter.key, request.user);
   const committed = commits ? fields.integer('commitOffset') : null;
   const { quotas } = services;
   const admitted = quotas.isActive ? await quotas.admitPoll(call.caller, request, signal) : request;

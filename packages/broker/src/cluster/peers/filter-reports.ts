@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { type Clock, type ShareUser } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type PeerCalls } from './peer-calls.js';
@@ -33,6 +33,7 @@ export class FilterReports {
     clientId: string,
     group: string,
     source: 'settings' | 'heartbeat',
+    user: ShareUser,
   ): Promise<unknown> | null {
     const { messaging, peers, isAddressShared } = this.#options;
     const { role, leaderId } = messaging.role;
@@ -42,13 +43,18 @@ export class FilterReports {
     // A remoting consumer sends its heartbeat to every address in its route.
     if (leaderId === null || (source === 'heartbeat' && !isAddressShared())) return null;
     const filters = Array.from(own, ([topic, key]) => ({ topic, key }));
-    return peers.ask(leaderId, 'NoteFilters', { clientId, group, filters }, WAIT_MS);
+    return peers.ask(
+      leaderId,
+      'NoteFilters',
+      { clientId, group, filters, user: user ?? '' },
+      WAIT_MS,
+    );
   }
 
   /** Handles the report of a follower. */
-  async take({ clientId, group, filters }: peerProto.NoteFiltersRequest): Promise<object> {
+  async take({ clientId, group, filters, user }: peerProto.NoteFiltersRequest): Promise<object> {
     const topics = new Map(filters.map(({ topic, key }) => [topic, key]));
-    this.#options.messaging.subscriptions.declared(clientId, group, topics, 'report');
+    this.#options.messaging.subscriptions.declared(clientId, group, topics, 'report', user || null);
     await this.#recorded(group);
     return {};
   }

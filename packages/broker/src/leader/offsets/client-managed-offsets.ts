@@ -1,4 +1,12 @@
-import { formatVersionOf, isMqError, MqError, Slicer, type Clock, type Logger } from '@raftmq/base';
+import {
+  formatVersionOf,
+  isMqError,
+  MqError,
+  Slicer,
+  type Clock,
+  type Logger,
+  type ShareUser,
+} from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type ConsumerMessaging,
@@ -42,6 +50,8 @@ export interface ClientManagedOffsetsOptions {
 
 /** The sender of a pull, a commit or an offset query. */
 export interface PullClient {
+  /** The user for whose share its positions count. */
+  readonly user?: ShareUser;
   /** '' until the client's replica has received its heartbeat. */
   readonly clientId: string;
   /** Identifies the connection. */
@@ -214,7 +224,7 @@ export class ClientManagedOffsets {
 
   /** See `GrpcPulls`. */
   pullAs(request: PullRequest, clientId: string): Promise<PullResult> {
-    return this.pull(request, grpcClient(clientId), null);
+    return this.pull(request, grpcClient(clientId, request.user), null);
   }
 
   /** See `GrpcPulls`. */
@@ -468,10 +478,16 @@ export class ClientManagedOffsets {
     const unnamed = cursors?.get(connectionId);
     const cursor = unnamed ?? cursors?.get(clientId);
     if (cursor === undefined) return undefined;
-    if (unnamed !== undefined && clientId !== '') rename(cursors!, connectionId, client);
+    if (unnamed !== undefined && clientId !== '')
+      this.#release(entry, rename(cursors!, connectionId, client));
     if (model !== '') cursor.isBroadcasting = model === 'BROADCASTING';
     cursor.seenAtMs = this.#options.clock.monotonicMs();
     return cursor;
+  }
+
+  #release(entry: TopicCursors, cursor: Cursor | undefined): void {
+    const { cursors } = this.#options;
+    if (cursors.find(entry.group, entry.topic) === entry) cursors.release(cursor);
   }
 
   /** The cursor of a consumer that has not used the queue on this leader under its present name. */
@@ -490,7 +506,7 @@ export class ClientManagedOffsets {
         throw unknownClient(request);
       // Without a client id, only the offset identifies a consumer on a new connection.
       if (cursor.nextOffset !== offset) continue;
-      rename(cursors!, name, client);
+      this.#release(entry, rename(cursors!, name, client));
       return this.#find(entry, queueId, client)!;
     }
     const isPastEnd = offset > this.#options.consumeQueues.maxOffset(topic, queueId);
@@ -566,13 +582,18 @@ export class ClientManagedOffsets {
   #add(
     entry: TopicCursors,
     queueId: number,
-    { clientId, connectionId, model }: Pick<PullClient, 'clientId' | 'connectionId' | 'model'>,
+    {
+      clientId,
+      connectionId,
+      model,
+      user,
+    }: Pick<PullClient, 'clientId' | 'connectionId' | 'model' | 'user'>,
     isSuspect: boolean,
   ): Cursor {
     const { cursors, clock } = this.#options;
     const cursor = new Cursor(clientId !== '', clock.monotonicMs());
     cursor.isBroadcasting = model === 'BROADCASTING';
-    cursors.add(entry, queueId, clientId || connectionId, cursor);
+    cursors.add(entry, queueId, clientId || connectionId, cursor, user);
     if (!isSuspect) return cursor;
     cursor.invalidate();
     entry.startsAtFirst ||= !entry.resetOffsets.has(queueId);
@@ -590,8 +611,8 @@ function leadBack(queue: GroupQueue, { isPush, model }: PullClient, offset: numb
   return { records: [], nextOffset: offset, misplaced: isPush ? null : 'behind', isMoved: true };
 }
 
-function grpcClient(clientId: string): PullClient {
-  return { clientId, connectionId: '', model: '', isPush: false, commitsPeriodically: false };
+function grpcClient(clientId: string, user: ShareUser = null): PullClient {
+  return { clientId, connectionId: '', user, model: '', isPush: false, commitsPeriodically: false };
 }
 
 function unknownClient({ group, topic }: GroupQueue): MqError {
@@ -601,15 +622,18 @@ function unknownClient({ group, topic }: GroupQueue): MqError {
   );
 }
 
+/** @returns the cursor that had the new name, and is now removed */
 function rename(
   cursors: Map<string, Cursor>,
   name: string,
   { clientId, connectionId }: Pick<PullClient, 'clientId' | 'connectionId'>,
-): void {
+): Cursor | undefined {
   const cursor = cursors.get(name)!;
   cursors.delete(name);
+  const replaced = cursors.get(clientId || connectionId);
   cursors.set(clientId || connectionId, cursor);
   cursor.hasClientId = clientId !== '';
+  return replaced;
 }
 
 function isStale({ phase }: Cursor): boolean {

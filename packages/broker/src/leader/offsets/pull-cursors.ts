@@ -16,6 +16,8 @@ import {
   runYielding,
   type Clock,
   type Steps,
+  UserShares,
+  type ShareUser,
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type PlacedQueue } from '../../state/commands/index.js';
@@ -77,6 +79,8 @@ export class Cursor {
   /** Whether the cursor's key is a client id. Before a heartbeat, it is a connection id. */
   hasClientId: boolean;
   isBroadcasting = false;
+  /** The user for whose share the cursor counts. */
+  user: ShareUser = null;
   /** Whether the last pull came from a push consumer. */
   isPush = false;
   /** Whether the consumer got its offset from this leader. An orderly one locks the queue first. */
@@ -158,6 +162,13 @@ export class TopicCursors {
 
 /** The cursors of all consumer groups and topics. */
 export class PullCursors {
+  readonly userShares = new UserShares({
+    name: 'pull_cursors',
+    unit: 'positions of pulling consumers',
+    remedy: 'delete unused consumer groups, or use fewer consumers or queues',
+    limit: () => CURSORS_MAX,
+    used: () => this.#count,
+  });
   readonly #options: PullCursorsOptions;
   readonly #entries = new Map<string, TopicCursors>();
   /** An upper bound, which each sweep corrects. */
@@ -223,14 +234,32 @@ export class PullCursors {
     }
   }
 
-  /** @throws MqError TOO_MANY_REQUESTS at the limit on cursors */
-  add(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
+  /** @throws MqError TOO_MANY_REQUESTS at the limit on cursors, or at the user's share */
+  add(
+    entry: TopicCursors,
+    queueId: number,
+    name: string,
+    cursor: Cursor,
+    user: ShareUser = null,
+  ): void {
+    // An entry that was dropped while the caller waited would never release its cursors.
+    if (user !== null && this.find(entry.group, entry.topic) === entry) {
+      this.userShares.take(user);
+      cursor.user = user;
+    }
     if (this.#count < CURSORS_MAX) return this.#insert(entry, queueId, name, cursor);
     this.#options.probe.cursorsRefused++;
     throw new MqError(
       'TOO_MANY_REQUESTS',
       `this broker group tracks its limit of ${CURSORS_MAX} positions, one for each pulling consumer and queue; delete unused consumer groups, or use fewer consumers or queues`,
     );
+  }
+
+  /** Stops counting a removed cursor for its user. */
+  release(cursor: Cursor | undefined): void {
+    if (cursor === undefined) return;
+    this.userShares.add(cursor.user, -1);
+    cursor.user = null;
   }
 
   /** Proposes a reset, in one entry with the cursors that it invalidates. */
@@ -347,6 +376,7 @@ export class PullCursors {
   stop(): void {
     this.#sweeping?.return();
     this.#loaded = null;
+    this.userShares.clear();
     this.#entries.clear();
     this.#count = 0;
   }
@@ -528,7 +558,9 @@ export class PullCursors {
       for (const [name, cursor] of cursors) {
         isBroadcast ||= cursor.isBroadcasting && nowMs < cursor.pulledAtMs + IDLE_MS;
         const isKept = cursor.isBroadcasting || (isRecent && cursor.phase === 'stale');
-        if (nowMs >= cursor.seenAtMs + (isKept ? ABSENT_MS : IDLE_MS)) cursors.delete(name);
+        if (nowMs < cursor.seenAtMs + (isKept ? ABSENT_MS : IDLE_MS)) continue;
+        cursors.delete(name);
+        this.release(cursor);
       }
     }
     const { size } = entry;
@@ -541,6 +573,8 @@ export class PullCursors {
   }
 
   #drop(entry: TopicCursors): void {
+    this.#count -= entry.size;
+    for (const [cursor] of entry.all()) this.release(cursor);
     this.#entries.delete(`${entry.topic}/${entry.group}`);
     this.#expire(entry);
   }

@@ -75,7 +75,13 @@ export class ConsumerCalls implements ConsumerMessaging {
     }
     assert(request.batchSize > 0, 'a receive call asks for messages');
     const { memberId = request.clientId, filter } = request;
-    this.#options.subscriptions.used(memberId, request.group, request.topic, filter.key);
+    this.#options.subscriptions.used(
+      memberId,
+      request.group,
+      request.topic,
+      filter.key,
+      request.user,
+    );
     renewals.seen(request.clientId);
     lite.clientSeen(request.clientId);
     const group = tables.groups.get(request.group);

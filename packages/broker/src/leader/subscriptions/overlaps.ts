@@ -170,7 +170,7 @@ export class Overlaps {
     if (member === undefined) return null;
     const { watch, leadership } = this.#options;
     const { clientId, isPush, isFilterAssumed, isOrderly } = member;
-    const refusal = watch.refusal(clientId, group);
+    const refusal = watch.refusal(clientId, group, request.user);
     if (refusal !== null) return refusal;
     if (isPush || topic === retryTopic(group)) this.#unreadRetries.forget(group);
     else if (leadership.serves) this.#unreadRetries.pulled(group);

@@ -7,6 +7,8 @@ import {
   counter,
   gauge,
   type ProbedMetric,
+  UserShares,
+  type ShareUser,
 } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
@@ -41,6 +43,7 @@ export interface SubscriptionWatchOptions {
 
 interface Member {
   readonly clientId: string;
+  readonly user: ShareUser;
   /** Key of the filter by topic. */
   readonly topics: Map<string, string>;
   /** `topics` is complete, because the client declared it in its Settings or a heartbeat. */
@@ -85,6 +88,14 @@ const NONE: ReadonlyMap<string, never> = new Map<string, never>();
 export class SubscriptionWatch {
   /** How often a subscription mismatch was detected. */
   mismatches = 0;
+  readonly userShares = new UserShares({
+    name: 'group_members',
+    unit: 'members of consumer groups',
+    remedy: 'stop unused consumers, or raise the setting maxClients',
+    limit: () => this.#options.maxClients,
+    used: () => this.#size,
+    expire: () => this.#expireForShares(),
+  });
   readonly #options: SubscriptionWatchOptions;
   readonly #groups = new Map<string, Group>();
   /** Groups that had inconsistent subscriptions at their last check. */
@@ -94,6 +105,7 @@ export class SubscriptionWatch {
   /** When members left, by `group/clientId`. */
   readonly #goneAtMs = new Map<string, number>();
   #size = 0;
+  #sharesExpiredAtMs = -Infinity;
   #changed: (group: string, differs: boolean) => void = () => undefined;
   #unknownSeen: (group: string) => void = () => undefined;
 
@@ -193,10 +205,11 @@ export class SubscriptionWatch {
     group: string,
     topics: ReadonlyMap<string, string>,
     source: 'settings' | 'heartbeat' | 'report' = 'settings',
+    user: ShareUser = null,
   ): void {
     const goneAtMs = this.#goneAtMs.get(`${group}/${clientId}`) ?? -Infinity;
     if (source === 'report' && this.#options.clock.monotonicMs() < goneAtMs + GONE_MS) return;
-    const member = this.#member(clientId, group);
+    const member = this.#member(clientId, group, user);
     if (member === null) return;
     const isKnown = member.declared && sameTopics(member.topics, topics);
     member.declared = true;
@@ -211,10 +224,11 @@ export class SubscriptionWatch {
   }
 
   /** The error for a member whose filters cannot be tracked, so that others would skip its messages. */
-  refusal(clientId: string, group: string): MqError | null {
+  refusal(clientId: string, group: string, user: ShareUser = null): MqError | null {
     const { maxClients } = this.#options;
-    if (this.#size < maxClients || this.#groups.get(group)?.members.has(clientId) === true)
-      return null;
+    if (this.#size < maxClients && this.userShares.allows(user)) return null;
+    if (this.#groups.get(group)?.members.has(clientId) === true) return null;
+    if (this.#size < maxClients) return this.userShares.refuse(user);
     return new MqError(
       'TOO_MANY_REQUESTS',
       `consumer groups have ${maxClients} members here, which is the limit; stop unused consumers, or raise the setting maxClients`,
@@ -225,9 +239,15 @@ export class SubscriptionWatch {
    * A client received or pulled with this filter. Cheap while nothing changes.
    * @throws MqError TOO_MANY_REQUESTS at the limit on members, or on the topics of a member
    */
-  used(clientId: string, group: string, topic: string, filter: string): void {
-    const member = this.#member(clientId, group);
-    if (member === null) throw this.refusal(clientId, group)!;
+  used(
+    clientId: string,
+    group: string,
+    topic: string,
+    filter: string,
+    user: ShareUser = null,
+  ): void {
+    const member = this.#member(clientId, group, user);
+    if (member === null) throw this.refusal(clientId, group, user)!;
     if (member.topics.get(topic) === filter) return;
     if (!member.topics.has(topic) && member.topics.size >= TOPICS_MAX)
       throw new MqError(
@@ -322,14 +342,23 @@ export class SubscriptionWatch {
     ];
   }
 
-  /** Finds or adds a member; null at the limit. */
-  #member(clientId: string, groupName: string): Member | null {
+  #expireForShares(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs < this.#sharesExpiredAtMs + SILENT_INTERVAL_MS) return;
+    this.#sharesExpiredAtMs = nowMs;
+    this.expire();
+  }
+
+  /** Finds or adds a member; null at the limit, or at the user's share. */
+  #member(clientId: string, groupName: string, user: ShareUser = null): Member | null {
     const nowMs = this.#options.clock.monotonicMs();
     let group = this.#groups.get(groupName);
     let member = group?.members.get(clientId);
     if (member === undefined) {
       if (this.#size >= this.#options.maxClients) this.expire();
       if (this.#size >= this.#options.maxClients) return null;
+      if (!this.userShares.allows(user)) this.#expireForShares();
+      if (!this.userShares.allows(user)) return null;
       // Making space may have removed the group.
       group = this.#groups.get(groupName);
       if (group === undefined) {
@@ -343,6 +372,7 @@ export class SubscriptionWatch {
       }
       member = {
         clientId,
+        user,
         topics: new Map(),
         declared: false,
         isRegistered: false,
@@ -350,6 +380,7 @@ export class SubscriptionWatch {
       };
       group.members.set(clientId, member);
       this.#size++;
+      this.userShares.add(user, 1);
     }
     member.lastSeenMs = nowMs;
     return member;
@@ -429,6 +460,7 @@ export class SubscriptionWatch {
     if (group === undefined || member === undefined) return;
     group.members.delete(clientId);
     this.#size--;
+    this.userShares.add(member.user, -1);
     this.#keepFilters(groupName, member);
     for (const topic of member.topics.keys()) this.#setFilter(groupName, member, topic, null);
     this.#changed(groupName, false);
