@@ -160,6 +160,8 @@ export interface PullResult {
 
 /** A change of a client's lite topic subscriptions. The caller validates the names. */
 export interface LiteSubscriptionChange {
+  /** The user for whose shares the change counts. */
+  readonly user?: ShareUser;
   readonly topic: string;
   readonly group: string;
   readonly clientId: string;
@@ -401,7 +403,7 @@ export interface SendMessaging {
    * its original offset.
    * @param clientId the producer that gets transaction checks first
    * @param slicer slices the work for a large send, which later calls can then overtake
-   * @param user the user for whose share half messages count
+   * @param user the user for whose shares half messages, delayed messages and lite topics count
    * @throws MqError if nothing was stored, such as TOPIC_NOT_FOUND, FORBIDDEN,
    *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
    */

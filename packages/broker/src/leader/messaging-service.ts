@@ -75,6 +75,7 @@ import { ClientManagedOffsets } from './offsets/client-managed-offsets.js';
 import { LostOffsets } from './offsets/lost-offsets.js';
 import { PullCursors } from './offsets/pull-cursors.js';
 import { ReplicaReads } from './offsets/replica-reads.js';
+import { LiteShares } from './lite/lite-shares.js';
 
 /** The dependencies of the messaging service. */
 export interface MessagingServiceOptions {
@@ -157,6 +158,7 @@ export class MessagingService implements Messaging, StateListener {
   readonly #receiver: Receiver;
   readonly #renewals: LeaseRenewer;
   readonly #cursors: PullCursors;
+  readonly #liteShares: LiteShares;
   #groupsChanged: (groups: readonly string[]) => void = () => undefined;
   #groupDeleted: (group: string) => void = () => undefined;
 
@@ -172,6 +174,7 @@ export class MessagingService implements Messaging, StateListener {
     const refusal = (): MqError | null => leadership.refusal();
     const lastStoreTimestampMs = (): number => tables.appliedAtMs;
     this.placement = new Placement(tables, clock);
+    this.#liteShares = new LiteShares(tables.lite, settings);
     /** The dependencies that most services share. */
     const shared = {
       state,
@@ -187,6 +190,7 @@ export class MessagingService implements Messaging, StateListener {
       lastStoreTimestampMs,
       brokerGroup,
       placement: this.placement,
+      liteShares: this.#liteShares,
       probe: this.probe,
     };
     const queues = new DeliveryQueues(consumeQueues, tables.lite);
@@ -262,6 +266,8 @@ export class MessagingService implements Messaging, StateListener {
       polls.userShares,
       this.transactions.userShares,
       this.transactions.openShares,
+      this.timers.shares.userShares,
+      ...this.#liteShares.userShares,
       subscriptions.userShares,
       cursors.userShares,
     ];
@@ -473,6 +479,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#attempts.stop();
     this.#renewals.stop();
     this.lite.stop();
+    this.#liteShares.clear();
     this.timers.stop();
     this.retention.stop();
     this.transactions.stop();

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { onGroup, onTopic } from '@raftmq/auth';
+import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
 import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
@@ -54,9 +54,14 @@ export const RECORD_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
     audit: ({ topic }) => ({ resource: `Topic:${topic}`, repeats: 'stream' }),
-    handle: async (services, request) => {
+    handle: async (services, request, caller) => {
       checkDiskSpace(services);
-      return { cursor: cursorSnapshot(await services.messaging.records.appender.append(request)) };
+      const user = shareUserOf(caller);
+      return {
+        cursor: cursorSnapshot(
+          await services.messaging.records.appender.append({ ...request, user }),
+        ),
+      };
     },
   },
   ListTimers: {

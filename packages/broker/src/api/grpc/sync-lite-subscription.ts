@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkLiteTopic,
@@ -41,6 +42,7 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
       const { clientId } = call;
       await services.quotas.admitGroupOnDemand(call.caller, group);
       await services.messaging.consumers.syncLiteSubscription({
+        user: shareUserOf(call.caller),
         topic,
         group,
         clientId,

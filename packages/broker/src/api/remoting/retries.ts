@@ -108,7 +108,13 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
         copies.retry(failed, group, origin, retries),
         waitMs(services, group, level, retries),
       );
-  const { outcomes } = await messaging.sends.send(topic, [copy], senderOf(call));
+  const { outcomes } = await messaging.sends.send(
+    topic,
+    [copy],
+    senderOf(call),
+    undefined,
+    shareUserOf(call.caller),
+  );
   if (outcomes !== null && outcomes[0]!.error !== null) throw outcomes[0]!.error as Error;
   if (isDead) messaging.probe.deadLetters++;
   services.probe.traffic.countSentBack(origin.topic, group);

@@ -9,7 +9,7 @@
  * Callers: api/admin/records.ts.
  */
 
-import { MqError, readInt64, type Clock } from '@raftmq/base';
+import { MqError, readInt64, type Clock, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
   COPY_CURSOR_ID_MAX,
@@ -41,6 +41,7 @@ import { type QueueSelector } from '../send/queue-selector.js';
 import { skipRecord } from '../timers/timer-proposals.js';
 import { type TimerService } from '../timers/timer-service.js';
 import { requireGeneration, topicChanged } from './record-reader.js';
+import { type LiteShares } from '../lite/lite-shares.js';
 
 const COPIES_MAX = 4_096;
 const SIZE_BYTES_MAX = 8 * 1024 * 1024;
@@ -54,7 +55,8 @@ export interface RecordAppenderOptions {
   readonly offsets: NextOffsets;
   readonly placement: Pick<Placement, 'refusal' | 'brokerGroupState'>;
   readonly queueSelector: Pick<QueueSelector, 'liteQueue'>;
-  readonly timers: Pick<TimerService, 'checkCapacity'>;
+  readonly timers: Pick<TimerService, 'checkCapacity' | 'shares'>;
+  readonly liteShares: LiteShares;
   readonly storeHost: StoredHost;
   readonly clock: Clock;
 }
@@ -69,6 +71,8 @@ interface RecordCopy {
 
 /** See `AppendRecordsRequest` in admin.proto. */
 export interface AppendRequest {
+  /** The user for whose shares delayed messages and lite topics count. */
+  readonly user?: ShareUser;
   readonly topic: string;
   readonly generation: string;
   readonly queues: number;
@@ -138,8 +142,8 @@ export class RecordAppender {
   }
 
   async #propose(request: AppendRequest, cursorId: number): Promise<CursorRow> {
-    const { tables, proposer, offsets } = this.#options;
-    const { topic, name, key: source, nextOffset, note, copies, queues } = request;
+    const { tables, proposer, offsets, timers, liteShares } = this.#options;
+    const { topic, name, key: source, nextOffset, note, copies, queues, user = null } = request;
     const row = tables.topics.get(topic)!;
     if (row.config.queues !== queues) throw topicChanged(topic);
     const count = copies.filter(({ dueMs }) => dueMs === 0).length;
@@ -147,11 +151,17 @@ export class RecordAppender {
     const records = copies.map((copy) => this.#recordOf(row, copy, cursorId));
     const kind = 'advance-cursor';
     records.push({ command: { kind, topic, name, source, nextOffset, count, note } });
-    const outcome = new Promise<readonly unknown[]>((resolve, reject) => {
-      const proposal = new GuardedProposal(records, offsets, resolve, reject);
-      proposal.isValid = () => offsets.isUnchanged(row, queues);
-      proposer.propose(proposal);
-    });
+    const propose = (): Promise<readonly unknown[]> =>
+      new Promise<readonly unknown[]>((resolve, reject) => {
+        const proposal = new GuardedProposal(records, offsets, resolve, reject);
+        proposal.isValid = () => offsets.isUnchanged(row, queues);
+        proposer.propose(proposal);
+      });
+    const lite =
+      row.config.type === 'LITE' ? copies.map(({ record }) => storedLiteTopic(record) ?? '') : [];
+    const outcome = liteShares.admit(user, topic, lite, 0, () =>
+      timers.shares.charge(user, copies, propose),
+    );
     this.#open.add([[openKey(request), outcome]], outcome);
     const cursor = (await outcome).at(-1) as CursorRow | null;
     if (cursor === null) throw topicChanged(topic);
@@ -159,9 +169,13 @@ export class RecordAppender {
     return cursor;
   }
 
-  #admit({ config }: TopicRow, { messageGroups }: AppendRequest, timerCount: number): void {
+  #admit(
+    { config }: TopicRow,
+    { messageGroups, user = null }: AppendRequest,
+    timerCount: number,
+  ): void {
     const { placement, timers } = this.#options;
-    timers.checkCapacity(timerCount);
+    timers.checkCapacity(timerCount, user);
     if (placement.brokerGroupState() !== 'active')
       throw new MqError(
         'PRECONDITION_FAILED',

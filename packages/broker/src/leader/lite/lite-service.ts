@@ -36,10 +36,12 @@ import { newRecord } from '../placement/placement-records.js';
 import { recordedReaders } from '../subscriptions/overlap.js';
 import { offsetBefore, type LiteOffsetSource } from './lite-offsets.js';
 import { type LiteSettings } from './settings.js';
+import { type LiteShares } from './lite-shares.js';
 
 export interface LiteServiceOptions extends LiteOffsetSource {
   readonly tables: Tables;
   readonly proposer: RecordsProposer;
+  readonly liteShares: LiteShares;
   /** First offset of a queue stored at or after a time. */
   readonly offsetByTime: (topic: string, queueId: number, timestampMs: number) => Promise<number>;
   readonly logger: Logger;
@@ -119,7 +121,7 @@ export class LiteService {
    */
   async sync(change: LiteSubscriptionChange): Promise<void> {
     const { topic, group, clientId, names } = change;
-    const { tables, proposer, settings, clock } = this.#options;
+    const { tables, settings, clock } = this.#options;
     const kind = changeOf(change);
     if (kind === 'add' && tables.groups.get(group)?.config.liteWildcard === true)
       throw new MqError(
@@ -140,7 +142,7 @@ export class LiteService {
       starts.length > 0 &&
       (tables.shared.formatVersion >= formatVersionOf.liteOptions ||
         this.#movesOffset(change, starts));
-    await proposer.command({
+    await this.#propose(change, {
       kind: 'lite-subscribe',
       topic,
       group,
@@ -153,6 +155,19 @@ export class LiteService {
       subscriptionsMax: settings.maxLiteSubscriptions,
       maxLiteTopics: settings.maxLiteTopics,
     });
+  }
+
+  #propose({ user = null }: LiteSubscriptionChange, command: LiteSubscribe): Promise<unknown> {
+    const { tables, proposer, liteShares } = this.#options;
+    if (user === null) return proposer.command(command);
+    const { topic, group, clientId, change } = command;
+    const names = change === 'remove' ? [] : [...new Set(command.names)];
+    const ids = tables.lite.client(topic, group, clientId)?.ids;
+    let added = names.length;
+    if (ids === undefined) added++;
+    else if (change === 'replace') added -= ids.size;
+    else added -= names.filter((name) => ids.has(tables.lite.byName(topic, name)?.id ?? -1)).length;
+    return liteShares.admit(user, topic, names, added, () => proposer.command(command));
   }
 
   /** Whether the change would have no effect, so that nothing needs to be written. */

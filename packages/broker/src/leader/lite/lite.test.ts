@@ -13,6 +13,7 @@ import { findRetained } from '../../maintenance/retained-messages.js';
 import { LiteService } from './lite-service.js';
 import { settle } from '../../testing/single-node.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
+import { LiteShares } from './lite-shares.js';
 
 let leader: Leader;
 beforeEach(async () => {
@@ -208,6 +209,7 @@ describe('lite topics', () => {
     const { clock, state, node, consumeQueues, service } = leader;
     await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 17 });
     const lite = new LiteService({
+      liteShares: new LiteShares(leader.state.tables.lite, settings),
       tables: state.tables,
       queues: consumeQueues,
       proposer: new RecordsProposer(node, new NextOffsets(state.tables), state.tables),

@@ -44,6 +44,7 @@ import { type Placement } from '../placement/placement.js';
 import { PlainRecords } from './call-records.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueSelector } from './queue-selector.js';
+import { type LiteShares } from '../lite/lite-shares.js';
 
 export interface SendsOptions {
   readonly tables: Tables;
@@ -58,6 +59,7 @@ export interface SendsOptions {
       messages: readonly SentMessage[],
       queueId: number,
       sender: number,
+      user: ShareUser,
     ): Promise<readonly SendOutcome[]>;
   };
   /** Stores half messages until their transaction is committed or rolled back. */
@@ -69,6 +71,7 @@ export interface SendsOptions {
       user: ShareUser,
     ): Promise<readonly StoredHalf[]>;
   };
+  readonly liteShares: LiteShares;
   readonly replication: Pick<Proposer, 'awaitSlave'>;
   readonly secret: ReceiptSecret;
   readonly storeHost: StoredHost;
@@ -100,6 +103,11 @@ export class Sends implements SendMessaging {
     const { leadership, tables, placement } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
+    if (user !== null && topic?.config.type === 'LITE' && !messages.some(mayWait)) {
+      const names = messages.map(({ liteTopic }) => liteTopic ?? '');
+      const store = (): Promise<SendResult> => this.send(name, messages, clientId, slicer);
+      return this.#options.liteShares.admit(user, name, names, 0, store);
+    }
     const sender = nameSalt(clientId) >>> 0;
     const path = sendPathOf(name, topic?.config, messages);
     const isSliced = slicer !== undefined && path !== 'transaction';
@@ -109,13 +117,13 @@ export class Sends implements SendMessaging {
     );
     if (refusal !== null) throw refusal;
     let result: SendResult;
-    if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer);
+    if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer, user);
     else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
     else if (path === 'transaction')
       result = await this.#storeHalves(topic!, messages, clientId, user);
     else
       result = await sendInParts(messages, (part, timed) =>
-        timed ? this.#storeTimed(name, part, sender) : this.#store(topic!, part, sender),
+        timed ? this.#storeTimed(name, part, sender, user) : this.#store(topic!, part, sender),
       );
     return afterSlave(this.#options, result) ?? result;
   }
@@ -172,6 +180,7 @@ export class Sends implements SendMessaging {
     sender: number,
     path: 'one queue' | 'parts',
     slicer: Slicer,
+    user: ShareUser,
   ): Promise<SendResult> {
     const { leadership, tables, placement, deduplicator, queueSelector, storeHost, probe } =
       this.#options;
@@ -189,7 +198,7 @@ export class Sends implements SendMessaging {
         if (refusal !== null) throw refusal;
       };
       check();
-      if (timed) return this.#storeTimed(name, part, sender);
+      if (timed) return this.#storeTimed(name, part, sender, user);
       if (part.length <= FEW_MESSAGES_MAX) return this.#store(topic, part, sender);
       const queueId = queueSelector.forCall(topic.config, placed);
       const prepared = await slicer.map(part, (message) => prepareSent(message, name, options));
@@ -206,6 +215,7 @@ export class Sends implements SendMessaging {
     name: string,
     messages: readonly SentMessage[],
     sender: number,
+    user: ShareUser,
   ): Promise<SendResult> {
     const { tables, secret, queueSelector, timers, probe } = this.#options;
     // Recall handles are signed with the secret. The topic may be deleted during this await.
@@ -214,7 +224,7 @@ export class Sends implements SendMessaging {
     if (topic === undefined) throw topicNotFound(name);
     const queueId = queueSelector.forCall(topic.config, messages);
     try {
-      const outcomes = await timers.send(topic, messages, queueId, sender);
+      const outcomes = await timers.send(topic, messages, queueId, sender, user);
       const stored = countNew(messages, outcomes);
       probe.messagesSent += stored;
       probe.messagesRepeated += messages.length - stored;
@@ -328,6 +338,10 @@ export function sendPathOf(
 
 function isTimed({ deliveryTimestampMs = null, delayMs = 0 }: SentMessage): boolean {
   return deliveryTimestampMs !== null || delayMs > 0;
+}
+
+function mayWait(message: SentMessage): boolean {
+  return isTimed(message) || message.messageType === messageType.TRANSACTION;
 }
 
 /** Whether two messages have the same message group, lite topic and priority. */

@@ -1,5 +1,5 @@
 import { OpenProposals, type LogProgress } from '../common/proposals.js';
-import { type Clock, type MqError } from '@raftmq/base';
+import { type Clock, type MqError, type ShareUser } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -34,6 +34,7 @@ export interface TimerDeduplicatorOptions {
 
 /** The messages of one call. */
 export interface TimedCall {
+  readonly user: ShareUser;
   readonly topic: TopicRow;
   /** The queue for the messages that are already due. */
   readonly queueId: number;

@@ -10,7 +10,14 @@
  * state/commands/timers.ts.
  */
 
-import { errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import {
+  errorText,
+  MqError,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+  type ShareUser,
+} from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import {
   deliveryDelayMs,
@@ -44,6 +51,7 @@ import {
   type TimedMessage,
 } from './timer-proposals.js';
 import { TimerWindow, type WaitingTimer } from './timer-window.js';
+import { TimerShares } from './timer-shares.js';
 
 export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put'> {
   readonly tables: Tables;
@@ -94,6 +102,7 @@ interface FiringBatch {
  */
 export class TimerService {
   readonly probe: TimerProbe = createTimerProbe();
+  readonly shares: TimerShares;
   /** While this is true, due timers wait: firing copies them to the log, which could fill the disk. */
   isDiskCritical = (): boolean => false;
   readonly #options: TimerServiceOptions;
@@ -122,7 +131,11 @@ export class TimerService {
       countMax: settings.maxLoadedTimers,
       bytesMax: settings.maxLoadedTimerBytes,
     });
-    this.#deduplicator = new TimerDeduplicator({ ...options, put: (call) => this.#put(call) });
+    this.shares = new TimerShares(tables.timers, () => settings.maxTimers);
+    this.#deduplicator = new TimerDeduplicator({
+      ...options,
+      put: (call) => this.shares.charge(call.user, call.timed, () => this.#put(call)),
+    });
     this.#recalls = new Recalls({
       tables,
       state: options.state,
@@ -162,6 +175,7 @@ export class TimerService {
     this.#term++;
     this.#disarm();
     this.#window.reset();
+    this.shares.clear();
     this.#firing.clear();
     this.#firingBytes = 0;
     this.#retryAtMs = 0;
@@ -171,6 +185,7 @@ export class TimerService {
   /** Called by the state machine. Any proposal is deferred until the Raft driver has returned. */
   applied(effects: TimerEffects): void {
     if (!this.#leading) return;
+    this.shares.applied(effects);
     for (const timer of effects.put) this.#window.put(timer);
     for (const id of effects.over) this.#over(id);
     if (effects.over.length > 0 || this.#nextCheckMs() < this.#armedForMs) this.#scheduleCheck();
@@ -187,12 +202,15 @@ export class TimerService {
     messages: readonly SentMessage[],
     queueId: number,
     sender: number,
+    user: ShareUser = null,
   ): Promise<readonly SendOutcome[]> {
     const { name } = topic.config;
     const timed = messages.map((message) => this.#prepare(name, message, sender));
     sendSizeBytes(timed.map(({ prepared }) => prepared));
-    const call = { topic, queueId, messages, timed };
-    const places = await this.#deduplicator.send(call, (waiting) => this.checkCapacity(waiting));
+    const call = { topic, queueId, messages, timed, user };
+    const places = await this.#deduplicator.send(call, (waiting) =>
+      this.checkCapacity(waiting, user),
+    );
     return places.map((place, i) => this.#sent(name, messages[i]!, place));
   }
 
@@ -265,8 +283,9 @@ export class TimerService {
     await requireSlave(this.#options.proposer, 'recall');
   }
 
-  /** @throws MqError TOO_MANY_REQUESTS if `waiting` more timers exceed the limit */
-  checkCapacity(waiting: number): void {
+  /** @throws MqError TOO_MANY_REQUESTS if `waiting` more timers exceed the limit or the user's share */
+  checkCapacity(waiting: number, user: ShareUser): void {
+    this.shares.userShares.check(user, waiting);
     const { tables, settings } = this.#options;
     const pending = tables.timers.pending + this.#putting;
     if (waiting === 0 || pending + waiting <= settings.maxTimers) return;

@@ -49,7 +49,7 @@ function put(dueMs: number, heard = true): StoredTimer {
 }
 
 function over({ dueMs, id }: StoredTimer): void {
-  timers.over(id);
+  timers.over(id, 0);
   cold.delete(timerKey(dueMs, id));
   window.over(id);
 }

@@ -89,7 +89,7 @@ export const fireTimersKind: CommandKind<FireTimers> = {
       assert(dueMs <= nowMs, 'no timer fires before its time');
       assert(id <= timers.lastId, 'only timers that were put fire');
       tables.cold.delete(timerKey(dueMs, id));
-      timers.over(id);
+      timers.over(id, dueMs);
       if (dueMs > timers.firedThroughMs) timers.firedThroughMs = dueMs;
     }
     tables.changed(timers);
@@ -108,7 +108,7 @@ export const recallTimerKind: CommandKind<RecallTimer> = {
     const { timers } = tables;
     assert(id <= timers.lastId, 'only timers that were put are recalled');
     tables.cold.delete(timerKey(dueMs, id));
-    timers.over(id);
+    timers.over(id, dueMs);
     tables.changed(timers);
     return null;
   },

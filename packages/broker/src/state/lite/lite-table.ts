@@ -46,12 +46,18 @@ interface LiteParent {
   /** Clients by group and client id. */
   readonly clients: Map<string, LiteClientRow>;
   wildcards: readonly WildcardReader[];
+  /** See {@link LiteTable.subscriptionCount}. */
+  subscriptions: number;
 }
 
 /** All lite topics and their subscribers. */
 export class LiteTable {
   /** Called during apply, on every replica, when a client loses an exclusive subscription. */
   onEvicted: ((clientId: string, lite: LiteTopicRow, atMs: number) => void) | null = null;
+  /** Called during apply, when a parent topic has lost lite topics or subscriptions. */
+  onShrunk: (topic: string) => void = () => undefined;
+  /** {@link count} and {@link subscriptionCount} of all parent topics together. */
+  readonly totals = { topics: 0, subscriptions: 0 };
   /** Not replicated: the leader fills it as it reads lite topics. */
   readonly hashes: LiteHashCache;
   readonly #tracker: RowTracker;
@@ -78,6 +84,11 @@ export class LiteTable {
   /** The number of lite topics in a parent topic. */
   count(topic: string): number {
     return this.#parents.get(topic)?.byName.size ?? 0;
+  }
+
+  /** The number of subscriptions in a parent topic, plus one for each client. */
+  subscriptionCount(topic: string): number {
+    return this.#parents.get(topic)?.subscriptions ?? 0;
   }
 
   byName(topic: string, name: string): LiteTopicRow | undefined {
@@ -143,6 +154,7 @@ export class LiteTable {
     const row = new LiteTopicRow(topic, id, fifoQueueId(name, queues), name, nowMs);
     parent.byName.set(name, row);
     parent.byId.set(id, row);
+    this.totals.topics++;
     this.#tracker.changed(row);
     return row;
   }
@@ -194,6 +206,7 @@ export class LiteTable {
       client = new LiteClientRow(topic, group, clientId);
       this.#addClient(parent, client);
     }
+    this.#countSubscriptions(parent, ids.size - client.ids.size);
     for (const id of client.ids) if (!ids.has(id)) leave(parent, client, id);
     for (const id of ids) if (!client.ids.has(id)) join(parent, client, id);
     this.#tracker.changed(client);
@@ -202,6 +215,7 @@ export class LiteTable {
 
   /** Ends one subscription, because another client of the group has it exclusively. */
   evict(client: LiteClientRow, lite: LiteTopicRow, nowMs: number): void {
+    this.#countSubscriptions(this.#parents.get(lite.topic)!, -1);
     leave(this.#parents.get(lite.topic)!, client, lite.id);
     this.#tracker.changed(client);
     this.onEvicted?.(client.clientId, lite, nowMs);
@@ -212,6 +226,7 @@ export class LiteTable {
     const parent = this.#parents.get(topic);
     const client = parent?.clients.get(`${group}/${clientId}`);
     if (parent === undefined || client === undefined) return;
+    this.#countSubscriptions(parent, -1 - client.ids.size);
     for (const id of [...client.ids]) leave(parent, client, id);
     parent.clients.delete(`${group}/${clientId}`);
     this.#clientDropped(client);
@@ -221,7 +236,8 @@ export class LiteTable {
   dropTopic(lite: LiteTopicRow): void {
     const parent = this.#parents.get(lite.topic);
     parent?.byName.delete(lite.name);
-    parent?.byId.delete(lite.id);
+    if (parent?.byId.delete(lite.id) === true) this.totals.topics--;
+    this.onShrunk(lite.topic);
     for (const { ready } of parent?.wildcards ?? []) ready.delete(lite.id);
     this.#tracker.dropped(lite);
   }
@@ -231,6 +247,9 @@ export class LiteTable {
     const parent = this.#parents.get(topic);
     if (parent === undefined) return;
     this.#parents.delete(topic);
+    this.totals.topics -= parent.byId.size;
+    this.totals.subscriptions -= parent.subscriptions;
+    this.onShrunk(topic);
     this.hashes.dropTopic(topic);
     this.#tracker.dropped(parent.row);
     for (const lite of parent.byId.values()) this.#tracker.dropped(lite);
@@ -265,6 +284,7 @@ export class LiteTable {
       const parent = this.#parent(lite.topic);
       parent.byName.set(lite.name, lite);
       parent.byId.set(lite.id, lite);
+      this.totals.topics++;
     } else if (key.startsWith('lite-client/')) {
       const client = LiteClientRow.decode(key, row);
       const parent = this.#parent(client.topic);
@@ -276,7 +296,14 @@ export class LiteTable {
     return true;
   }
 
+  #countSubscriptions(parent: LiteParent, change: number): void {
+    parent.subscriptions += change;
+    this.totals.subscriptions += change;
+    if (change < 0) this.onShrunk(parent.row.topic);
+  }
+
   #addClient(parent: LiteParent, client: LiteClientRow): void {
+    this.#countSubscriptions(parent, 1 + client.ids.size);
     const { group, clientId } = client;
     parent.clients.set(`${group}/${clientId}`, client);
     this.#ofClient.set(clientId, this.#ofClient.get(clientId)?.concat(client) ?? client.singleton);
@@ -306,6 +333,7 @@ export class LiteTable {
         byId: new Map(),
         clients: new Map(),
         wildcards: [],
+        subscriptions: 0,
       };
       this.#parents.set(topic, parent);
     }

@@ -24,6 +24,8 @@ export interface TimerEffects {
   readonly put: readonly StoredTimer[];
   /** The ids of the timers that fired or were recalled. */
   readonly over: readonly number[];
+  /** Their due times, in the same order. */
+  readonly overDueMs: readonly number[];
 }
 
 /** The key of a delayed message's cold row. Keys sort by due time, then by log order. */
@@ -58,20 +60,25 @@ export class TimersRow {
   /** An upper bound on the size of pending messages, which bounds the size of a bulk read. */
   recordBytesMax = 0;
   /** The changes since this field was last taken; null if there are none. */
-  effects: { readonly put: StoredTimer[]; readonly over: number[] } | null = null;
+  effects: {
+    readonly put: StoredTimer[];
+    readonly over: number[];
+    readonly overDueMs: number[];
+  } | null = null;
 
   /** Counts a new timer. */
   put(timer: StoredTimer): void {
     this.pending++;
     this.recordBytesMax = Math.max(this.recordBytesMax, timer.record.length);
-    (this.effects ??= { put: [], over: [] }).put.push(timer);
+    (this.effects ??= { put: [], over: [], overDueMs: [] }).put.push(timer);
   }
 
   /** Counts a timer that fired or was recalled. */
-  over(id: number): void {
+  over(id: number, dueMs: number): void {
     assert(this.pending > 0, 'there is a timer to end');
     if (--this.pending === 0) this.recordBytesMax = 0;
-    (this.effects ??= { put: [], over: [] }).over.push(id);
+    (this.effects ??= { put: [], over: [], overDueMs: [] }).over.push(id);
+    this.effects.overDueMs.push(dueMs);
   }
 
   encode(): Buffer {
