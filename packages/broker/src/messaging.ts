@@ -62,6 +62,8 @@ export interface ClusterTopic {
 
 /** How a topic change applies to the other broker groups. */
 export interface TopicScope {
+  /** The user for whose share a new topic counts. */
+  readonly user?: ShareUser;
   /** Create queues only at this broker group; existing queues elsewhere are kept. */
   readonly here?: boolean;
   /** Auto-created: a topic of the same name that was created elsewhere takes precedence. */
@@ -383,11 +385,15 @@ export interface Metadata {
    * @throws MqError BAD_REQUEST if it is unknown
    */
   forgetBrokerGroup(name: string): Promise<void>;
-  /** @throws MqError TOPIC_NOT_FOUND if `maxTopics` prevents creating this topic on demand */
-  checkAutoCreation(topic: string): void;
+  /**
+   * Admits the creation of a topic on demand, and counts it for the user.
+   * @returns the function to call once, when the creation has succeeded or failed
+   * @throws MqError TOPIC_NOT_FOUND at `maxTopics`; TOO_MANY_REQUESTS at the user's share
+   */
+  admitAutoCreation(topic: string, user: ShareUser): () => void;
   putTopic(topic: TopicConfig, scope?: TopicScope): Promise<void>;
   deleteTopic(name: string): Promise<void>;
-  putGroup(group: GroupConfig): Promise<void>;
+  putGroup(group: GroupConfig, user?: ShareUser): Promise<void>;
   deleteGroup(name: string): Promise<void>;
 }
 
@@ -466,7 +472,7 @@ export interface ConsumerMessaging {
    * @returns the committed offset: `offset`, or a higher one that the group already had
    * @throws MqError ILLEGAL_OFFSET beyond the end of the queue
    */
-  updateOffset(queue: GroupQueue, offset: number): Promise<number>;
+  updateOffset(queue: GroupQueue, offset: number, user?: ShareUser): Promise<number>;
   /**
    * The committed offset; null if the group has none in this queue. The read is linearizable: a
    * deposed leader fails instead of returning a stale offset.

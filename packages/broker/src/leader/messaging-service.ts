@@ -266,6 +266,7 @@ export class MessagingService implements Messaging, StateListener {
       polls.userShares,
       this.transactions.userShares,
       this.transactions.openShares,
+      ...names.shares.userShares,
       this.timers.shares.userShares,
       ...this.#liteShares.userShares,
       subscriptions.userShares,
@@ -442,6 +443,7 @@ export class MessagingService implements Messaging, StateListener {
   /** Called by the state machine. Long polls are woken after the Raft driver has returned. */
   applied(effects: ApplyEffects): void {
     for (const group of effects.groupsDeleted) {
+      this.metadata.shares.groupChanged(group);
       this.#receiver.forgetGroup(group);
       this.shares.forgetGroup(group);
       this.overlaps.groupDeleted(group);
@@ -449,6 +451,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#groupDeleted(group);
     }
     for (const topic of effects.topicsDeleted) {
+      this.metadata.shares.topicChanged(topic);
       this.#cursors.topicDeleted(topic);
       this.#offsets.forgetTopic(topic);
       this.#queueSelector.forgetTopic(topic);
@@ -480,6 +483,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#renewals.stop();
     this.lite.stop();
     this.#liteShares.clear();
+    this.metadata.shares.clear();
     this.timers.stop();
     this.retention.stop();
     this.transactions.stop();

@@ -267,8 +267,9 @@ export class FakeMessaging
     return this.knownBrokerGroups;
   }
 
-  checkAutoCreation(): void {
+  admitAutoCreation(): () => void {
     // The fake has no limit on topics.
+    return () => undefined;
   }
 
   async putTopic(topic: TopicConfig): Promise<void> {

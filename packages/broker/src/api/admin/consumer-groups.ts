@@ -1,4 +1,4 @@
-import { onGroup, onTopic, onSome } from '@raftmq/auth';
+import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, consumeLimits, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
@@ -28,7 +28,7 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
       const config = checkGroup(group, settings.groupMaxAttempts);
       checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
       await quotas.admitCreation(caller, 'group', config.name);
-      await messaging.metadata.putGroup(config);
+      await messaging.metadata.putGroup(config, shareUserOf(caller));
     },
   },
   DeleteGroup: {

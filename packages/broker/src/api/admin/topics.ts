@@ -42,7 +42,11 @@ export const TOPIC_OPERATIONS = operations({
       // The broker group that spreads a new topic has admitted it.
       if (!(onDemand && caller.isBroker && caller.userName === null))
         await quotas.admitCreation(caller, 'topic', config.name);
-      await messaging.metadata.putTopic(config, { here: isHere, onDemand });
+      await messaging.metadata.putTopic(config, {
+        here: isHere,
+        onDemand,
+        user: shareUserOf(caller),
+      });
     },
   },
   DeleteTopic: {

@@ -1,4 +1,4 @@
-import { type Caller } from '@raftmq/auth';
+import { type Caller, shareUserOf } from '@raftmq/auth';
 import { groupOfGroupTopic, topicNotFound, type TopicType } from '@raftmq/protocol';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
@@ -12,7 +12,7 @@ const GROUP_TOPIC_QUEUES = 1;
  * dead-letter topics of an existing group are always created, so that clients can subscribe before
  * the first message. Leader only. Concurrent calls create the topic once.
  * @throws MqError TOPIC_NOT_FOUND if auto-creation is off, the topic's consumer group does not
- *   exist, or there are too many topics; TOO_MANY_REQUESTS at a quota
+ *   exist, or there are too many topics; TOO_MANY_REQUESTS at a quota or a share
  */
 export async function createOnDemand(
   services: ApiServices,
@@ -33,14 +33,21 @@ export async function createOnDemand(
     queues: group === null ? queues : GROUP_TOPIC_QUEUES,
     permission: READ_WRITE,
   };
-  if (group === null) {
-    services.messaging.metadata.checkAutoCreation(name);
-    await services.quotas.admitCreation(caller, 'topic', name);
-    // Other broker groups first: a client that finds the topic here then finds it everywhere.
-    services.directory.created(name, await services.topicSpread.create(topic));
-    if (services.messaging.metadata.topic(name) !== null) return;
+  const release =
+    group === null
+      ? services.messaging.metadata.admitAutoCreation(name, shareUserOf(caller))
+      : null;
+  try {
+    if (group === null) {
+      await services.quotas.admitCreation(caller, 'topic', name);
+      // Other broker groups first: a client that finds the topic here then finds it everywhere.
+      services.directory.created(name, await services.topicSpread.create(topic));
+      if (services.messaging.metadata.topic(name) !== null) return;
+    }
+    await services.messaging.metadata.putTopic(topic, { onDemand: true });
+  } finally {
+    release?.();
   }
-  await services.messaging.metadata.putTopic(topic, { onDemand: true });
   services.logger.info({ topic: name, type }, 'topic created on demand');
 }
 

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   decodeGroupOffsetRequest,
@@ -34,7 +35,11 @@ export function updateOffset(services: ApiServices): RawMethod {
       const queue = { group, topic, queueId };
       if (!services.messaging.keptOffsets.admitsCommit(queue, offset, call.clientId))
         throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
-      const committed = await services.messaging.consumers.updateOffset(queue, offset);
+      const committed = await services.messaging.consumers.updateOffset(
+        queue,
+        offset,
+        shareUserOf(call.caller),
+      );
       if (committed === offset) return encodeStatusResponse(OK_STATUS);
       const message = `the group is at ${committed}; an update never moves it back, see "raftmq consumer reset"`;
       return encodeStatusResponse({ code: statusCode.OK, message });

@@ -1,4 +1,4 @@
-import { onGroup, type Caller } from '@raftmq/auth';
+import { onGroup, type Caller, shareUserOf } from '@raftmq/auth';
 import { MqError, type Slicer } from '@raftmq/base';
 import {
   checkGroupName,
@@ -245,7 +245,7 @@ export async function openGroupTopic(
   if (metadata.group(group) === null) {
     checkGroupName(group);
     await services.quotas.admitGroupOnDemand(caller, group);
-    await metadata.createGroup(group);
+    await metadata.createGroup(group, shareUserOf(caller));
   }
   await createOnDemand(services, caller, topic, 'NORMAL');
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller } from '@raftmq/auth';
+import { type Caller, shareUserOf } from '@raftmq/auth';
 import { errorText, formatVersionOf } from '@raftmq/base';
 import {
   checkRetryPolicy,
@@ -114,7 +114,7 @@ export async function applyGroupChange(
   const { metadata, cluster } = services.messaging;
   const { name } = config;
   await services.quotas.admitCreation(caller, 'group', name);
-  await metadata.putGroup(config);
+  await metadata.putGroup(config, shareUserOf(caller));
   // Admin tools discover a group through its retry topic.
   await openGroupTopic(services, { caller }, name, retryTopic(name));
   const queues = options.retryQueueNums;

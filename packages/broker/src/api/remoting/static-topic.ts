@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { parseJsonBody, SUCCESS, TOPIC_FIELDS, unsupportedValue, Values } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
@@ -60,7 +61,10 @@ export async function createStaticTopic(
         'create it with "raftmq topic create", which rocketmq-streams also accepts',
     );
   await quotas.admitCreation(caller, 'topic', name);
-  await metadata.putTopic(old ?? { name, type: 'MIXED', queues, permission }, { here: true });
+  await metadata.putTopic(old ?? { name, type: 'MIXED', queues, permission }, {
+    here: true,
+    user: shareUserOf(caller),
+  });
   return SUCCESS;
 }
 

@@ -1,4 +1,4 @@
-import { onGroup, onTopic } from '@raftmq/auth';
+import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   isGroupTopic,
@@ -107,7 +107,7 @@ async function putMode(
   const { metadata, cluster } = messaging;
   if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
   await quotas.admitGroupOnDemand(caller, group);
-  if (metadata.group(group) === null) await metadata.createGroup(group);
+  if (metadata.group(group) === null) await metadata.createGroup(group, shareUserOf(caller));
   await putToolOptions(cluster, 'mode', `${group}/${topic}`, { popShareQueueNum });
   return putClusterWide(services, [modeRecord(group, topic, mode)]);
 }

@@ -1,4 +1,4 @@
-import { type Caller } from '@raftmq/auth';
+import { type Caller, shareUserOf } from '@raftmq/auth';
 import { errorText } from '@raftmq/base';
 import {
   parseTopicType,
@@ -98,7 +98,7 @@ export async function applyTopicChange(
   { config, options, limits }: TopicChange,
 ): Promise<void> {
   await quotas.admitCreation(caller, 'topic', config.name);
-  await messaging.metadata.putTopic(config, { here: true });
+  await messaging.metadata.putTopic(config, { here: true, user: shareUserOf(caller) });
   await putToolOptions(messaging.cluster, 'topic', config.name, options);
   if (limits !== null) await messaging.retention.limit(config.name, limits, settings.retentionMs);
 }

@@ -27,6 +27,12 @@ export class TopicLimit {
     this.#options = options;
   }
 
+  /** The number of topics at which automatic creation stops. */
+  get onDemandMax(): number {
+    const max = Math.min(this.#options.settings.maxTopics, this.nameserverMax());
+    return Math.ceil(max * ON_DEMAND_SHARE);
+  }
+
   /** Describes the limit if it has stopped automatic creation; otherwise null. */
   get reached(): string | null {
     return this.#refusalReason(true);
@@ -61,7 +67,7 @@ export class TopicLimit {
   #refusalReason(onDemand: boolean): string | null {
     const { tables, settings } = this.#options;
     const max = Math.min(settings.maxTopics, this.nameserverMax());
-    const allowed = onDemand ? Math.ceil(max * ON_DEMAND_SHARE) : max;
+    const allowed = onDemand ? this.onDemandMax : max;
     const count = tables.topics.size + this.#creating.size;
     if (count < allowed) return null;
     const limit = `maxTopics=${max} of ${max < settings.maxTopics ? 'a NameServer' : 'the broker'}`;

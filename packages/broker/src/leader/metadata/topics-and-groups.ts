@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, type ShareUser } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   type ClusterTopic,
@@ -24,6 +24,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type Leadership } from '../common/leadership.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { type MessagingSettings } from '../common/settings.js';
+import { NameShares } from './name-shares.js';
 
 const TOMBSTONES_PER_ENTRY = 256;
 
@@ -43,6 +44,7 @@ const RETAINED_GROUPS_MAX = 10_000;
 /** Reads, creates, updates and deletes topics and consumer groups. */
 export class TopicsAndGroups implements Metadata {
   readonly topicLimit: TopicLimit;
+  readonly shares: NameShares;
   /** Resolves when the NameServers' routes show the current topics. Never rejects. */
   routesUpdated = (): Promise<void> => Promise.resolve();
   /** null until the metadata sync is set up. */
@@ -55,6 +57,11 @@ export class TopicsAndGroups implements Metadata {
   constructor(options: TopicsAndGroupsOptions) {
     this.#options = options;
     this.topicLimit = new TopicLimit(options);
+    this.shares = new NameShares(
+      options.tables,
+      () => this.topicLimit.onDemandMax,
+      () => options.settings.maxAutoCreatedGroups,
+    );
   }
 
   topic(name: string): TopicConfig | null {
@@ -146,8 +153,9 @@ export class TopicsAndGroups implements Metadata {
     this.#refusal = refusal;
   }
 
-  checkAutoCreation(topic: string): void {
+  admitAutoCreation(topic: string, user: ShareUser): () => void {
     this.topicLimit.check(topic, true);
+    return this.shares.reserveTopic(topic, user);
   }
 
   async putTopic(topic: TopicConfig, scope: TopicScope = {}): Promise<void> {
@@ -178,10 +186,15 @@ export class TopicsAndGroups implements Metadata {
     );
     const merges: Command[] =
       records.length === 0 ? [] : [{ kind: 'merge-metadata', records, forgotten: 0 }];
-    const [result] = await this.topicLimit.admit(topic.name, onDemand, () =>
-      proposer.propose([put, ...merges].map((command) => ({ command }))),
-    );
-    if (isMqError(result)) throw result;
+    const release = this.shares.reserveTopic(topic.name, scope.user ?? null);
+    try {
+      const [result] = await this.topicLimit.admit(topic.name, onDemand, () =>
+        proposer.propose([put, ...merges].map((command) => ({ command }))),
+      );
+      if (isMqError(result)) throw result;
+    } finally {
+      release();
+    }
     // The send that creates a topic must not wait: later sends would overtake it.
     if (!onDemand) await this.routesUpdated();
   }
@@ -194,9 +207,14 @@ export class TopicsAndGroups implements Metadata {
     await this.routesUpdated();
   }
 
-  async putGroup(group: GroupConfig): Promise<void> {
+  async putGroup(group: GroupConfig, user: ShareUser = null): Promise<void> {
     this.#requireWritable();
-    await this.#options.proposer.command({ kind: 'put-group', group, ifMissing: false });
+    const release = this.shares.reserveGroup(group.name, user);
+    try {
+      await this.#options.proposer.command({ kind: 'put-group', group, ifMissing: false });
+    } finally {
+      release();
+    }
   }
 
   /**
@@ -235,7 +253,7 @@ export class TopicsAndGroups implements Metadata {
    * @throws MqError CONSUMER_GROUP_NOT_FOUND if `autoCreateGroup` is off or there are too many
    *   groups
    */
-  async createGroup(name: string): Promise<void> {
+  async createGroup(name: string, user: ShareUser = null): Promise<void> {
     const { settings, proposer, tables } = this.#options;
     this.#requireWritable();
     if (!settings.autoCreateGroup) {
@@ -250,7 +268,16 @@ export class TopicsAndGroups implements Metadata {
         `consumer group ${name} does not exist, and with ${tables.groups.size} groups no more are created on first use (setting maxAutoCreatedGroups); delete some, or create it with raftmq group create`,
       );
     }
-    await proposer.command({ kind: 'put-group', group: newGroup(name, settings), ifMissing: true });
+    const release = this.shares.reserveGroup(name, user);
+    try {
+      await proposer.command({
+        kind: 'put-group',
+        group: newGroup(name, settings),
+        ifMissing: true,
+      });
+    } finally {
+      release();
+    }
   }
 
   /**

@@ -100,7 +100,7 @@ export class ClientManagedOffsets {
     let offset = await consumers.committedOffset(queue);
     if (group === TOOLS_GROUP) return offset;
     if (offset === null && names.group(group) === null && settings.groupConsumeFrom !== 'first')
-      await names.createGroup(group);
+      await names.createGroup(group, client.user);
     const hasStart = (names.group(group)?.consumeFrom?.kind ?? 'first') !== 'first';
     if (offset === null && hasStart) await groupOffsets.open(group, topic);
     this.#options.leadership.requireLeader();
@@ -212,7 +212,8 @@ export class ClientManagedOffsets {
       return false;
     }
     if (cursor?.phase === 'adopted' && offset > cursor.fromOffset) cursor.phase = 'current';
-    if (committed === null || committed < offset) await consumers.updateOffset(queue, offset);
+    if (committed === null || committed < offset)
+      await consumers.updateOffset(queue, offset, client?.user);
     else if (
       (await mayGoBack?.()) === true &&
       groupOffsets.committed(queue) === committed &&

@@ -1,4 +1,4 @@
-import { assert, MqError, type Clock } from '@raftmq/base';
+import { assert, MqError, type Clock, type ShareUser } from '@raftmq/base';
 import { type LiteService } from '../lite/lite-service.js';
 import {
   notAllowed,
@@ -124,7 +124,7 @@ export class ConsumerCalls implements ConsumerMessaging {
       );
     }
     this.#requireBoundTopic(change);
-    if (names.group(change.group) === null) await names.createGroup(change.group);
+    if (names.group(change.group) === null) await names.createGroup(change.group, change.user);
     await lite.sync(change);
   }
 
@@ -165,17 +165,17 @@ export class ConsumerCalls implements ConsumerMessaging {
     if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
     assert(request.batchSize > 0, 'a pull call asks for messages');
     if (names.group(request.group) === null) {
-      await names.createGroup(request.group);
+      await names.createGroup(request.group, request.user);
       leadership.requireLeader();
     }
     return await this.#options.shares.pull(request, puller);
   }
 
-  async updateOffset(queue: GroupQueue, offset: number): Promise<number> {
+  async updateOffset(queue: GroupQueue, offset: number, user: ShareUser = null): Promise<number> {
     const { names, leadership, groupOffsets } = this.#options;
     leadership.requireLeader();
     groupOffsets.queueRow(queue.topic, queue.queueId);
-    if (names.group(queue.group) === null) await names.createGroup(queue.group);
+    if (names.group(queue.group) === null) await names.createGroup(queue.group, user);
     return groupOffsets.update(queue, offset);
   }
 
@@ -210,7 +210,7 @@ export class ConsumerCalls implements ConsumerMessaging {
   async #begin(request: ReceiveRequest, isLite: boolean): Promise<void> {
     const { group: name, topic, startsAtEnd } = request;
     const { names, leadership, groupOffsets } = this.#options;
-    if (names.group(name) === null) await names.createGroup(name);
+    if (names.group(name) === null) await names.createGroup(name, request.user);
     const { consumeFrom } = names.group(name) ?? {};
     if (!isLite && consumeFrom !== undefined && consumeFrom.kind !== 'first')
       await groupOffsets.open(name, topic);
