@@ -58,3 +58,4 @@ export { type AuditEvent } from './audit-event.js';
 export { auditSettings, type AuditLog, type Change } from './audit-log.js';
 export { type RefusalRow } from './refusal-table.js';
 export { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
+export { REMOTING_AUDIT } from './remoting-audit.js';

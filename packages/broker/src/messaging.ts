@@ -171,6 +171,8 @@ export interface LiteSubscriptionChange {
   readonly action: number;
   readonly names: readonly string[];
   readonly start: LiteStart | null;
+  /** Called before a change of `user` is written. It throws to refuse the change. */
+  readonly admitWrite?: () => void;
 }
 
 /** A place in a queue by name. */

@@ -444,6 +444,8 @@ export class Broker {
       draining: () => this.#isStopped,
     });
     this.#authorizer.observe(services.quotas);
+    this.#messaging.overlaps.admitsRecord = (user, sizeBytes) =>
+      services.quotas.writes.admitsRecord(user, sizeBytes);
     this.#messaging.transactions.connect(services.producers);
     return services;
   }

@@ -344,6 +344,7 @@ export class Servers {
       ...services.registry.userShares,
       ...messaging.userShares,
       services.quotas.userShares,
+      services.quotas.writes.inFlight,
       services.forwarder.userShares,
       this.#parts.memory.userShares,
       this.#stored.userShares,

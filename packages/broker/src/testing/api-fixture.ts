@@ -253,7 +253,7 @@ export class ApiFixture {
         ownGroup: 'broker-a',
         cluster: messaging.cluster,
         leads: () => messaging.role.writable,
-        settings: { autoCreateGroup: true },
+        settings: { autoCreateGroup: true, maxQueuedProposals: 32 },
         clock,
         logger: silentLogger,
       }),

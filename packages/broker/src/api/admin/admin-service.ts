@@ -6,7 +6,7 @@
  * operation does not compile, nor does an operation without a permission or an audit entry.
  */
 
-import { callerOf, type GrpcApi, type AccessObserver } from '@raftmq/auth';
+import { callerOf, type GrpcApi, type AccessObserver, shareUserOf } from '@raftmq/auth';
 import { isMqError, MqError } from '@raftmq/base';
 import { statusCode, statusOf, encodeReason } from '@raftmq/protocol';
 import {
@@ -117,9 +117,27 @@ export function onlyAtAdminPort(adminPort: number): AccessObserver {
 export function adminMethods(services: AdminServices): readonly RawMethod[] {
   return Array.from(loadService(SERVICE), ([name, method]) => {
     const operation = BY_NAME.get(name)!;
-    if (operation.runsOn === 'leader') return leaderMethod(services, method, operation);
+    if (operation.runsOn === 'leader') return leaderMethod(services, method, charged(operation));
     return (method.responseStream ? streamMethod : replicaMethod)(services, method, operation);
   });
+}
+
+/** Charges the changes of Normal users. */
+function charged(operation: AnyOperation): AnyOperation {
+  if (operation.audit === null) return operation;
+  const handle: AnyOperation['handle'] = async (services, request, caller) => {
+    const { writes } = services.quotas;
+    const user = shareUserOf(caller);
+    writes.inFlight.take(user);
+    try {
+      // A write budget must not keep its user from removing the quota.
+      if (!Object.hasOwn(QUOTA_OPERATIONS, caller.method)) writes.admit(user);
+      return await operation.handle(services, request, caller);
+    } finally {
+      writes.inFlight.add(user, -1);
+    }
+  };
+  return { ...operation, handle };
 }
 
 /** `Cluster.SyncMetadata`, which only brokers call. It is forwarded like an admin operation. */

@@ -57,6 +57,11 @@ export const RECORD_OPERATIONS = operations({
     handle: async (services, request, caller) => {
       checkDiskSpace(services);
       const user = shareUserOf(caller);
+      const { topic, copies } = request;
+      if (user !== null && services.quotas.isActive) {
+        const sizeBytes = copies.reduce((total, { record }) => total + record.length, 0);
+        services.quotas.admitSend(caller, topic, services.ownGroup, copies.length, sizeBytes);
+      }
       return {
         cursor: cursorSnapshot(
           await services.messaging.records.appender.append({ ...request, user }),

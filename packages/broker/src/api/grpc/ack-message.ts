@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   decodeAckMessageRequest,
@@ -30,6 +31,7 @@ export function ackMessage(services: ApiServices): RawMethod {
     const topic = topicOf(plain.topic, call);
     const group = groupOf(plain.group, call);
     requireTopic(services, topic);
+    services.quotas.writes.admit(shareUserOf(call.caller));
     const target = { messageId: '', receiptHandle: plain.receiptHandle };
     messaging.receipts.ack(group, topic, [target]).then(
       (errors) => {
@@ -64,6 +66,7 @@ async function ackEntries(services: ApiServices, call: ApiCall, bytes: Buffer): 
     throw new MqError('BAD_REQUEST', 'the request names no message to acknowledge');
   const atLeader = async (own: readonly AckEntry[]): Promise<Buffer> => {
     requireTopic(services, topicName);
+    services.quotas.writes.admit(shareUserOf(call.caller), own.length);
     return responseOf(call, own, await services.messaging.receipts.ack(groupName, topicName, own));
   };
   const byBroker = await byGroup(services, entries, topicName);

@@ -1,3 +1,4 @@
+import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   consumeLimits,
@@ -29,6 +30,7 @@ export function changeInvisibleDuration(services: ApiServices): RawMethod {
     const brokerGroup = await groupOfHandle(services, request.receiptHandle, topic);
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
+      services.quotas.writes.admit(shareUserOf(call.caller));
       const receiptHandle = await services.messaging.receipts.changeInvisible(
         group,
         topic,

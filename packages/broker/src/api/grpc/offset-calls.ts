@@ -35,6 +35,7 @@ export function updateOffset(services: ApiServices): RawMethod {
       const queue = { group, topic, queueId };
       if (!services.messaging.keptOffsets.admitsCommit(queue, offset, call.clientId))
         throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
+      services.quotas.writes.admit(shareUserOf(call.caller));
       const committed = await services.messaging.consumers.updateOffset(
         queue,
         offset,

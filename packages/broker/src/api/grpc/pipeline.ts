@@ -28,6 +28,18 @@ import { reportUnexpected, type ApiServices } from '../common/services.js';
 /** The service that clients call. */
 export const MESSAGING_SERVICE = 'apache.rocketmq.v2.MessagingService';
 
+/** The methods that wait for a proposal. Polls have their own limit. */
+const WRITES: ReadonlySet<MessagingMethod> = new Set([
+  'SendMessage',
+  'AckMessage',
+  'ChangeInvisibleDuration',
+  'ForwardMessageToDeadLetterQueue',
+  'SyncLiteSubscription',
+  'RecallMessage',
+  'EndTransaction',
+  'UpdateOffset',
+]);
+
 /** Path of a method of the messaging service. */
 export function methodPath(method: MessagingMethod): string {
   return `/${MESSAGING_SERVICE}/${method}`;
@@ -45,6 +57,7 @@ export class Reply implements PendingResponse {
   readonly #probe: MethodProbe;
   readonly #startedMs: number;
   readonly #user: ShareUser;
+  #isCounted = false;
   #hasMemory = false;
   #subscriber: ((response: Buffer) => void) | null = null;
   /** A response that came before the subscriber. */
@@ -81,11 +94,23 @@ export class Reply implements PendingResponse {
     this.#hasMemory = true;
   }
 
+  /**
+   * Counts the call among its user's writes until it ends.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  countWrite(): void {
+    if (this.#user === null || !WRITES.has(this.#method)) return;
+    this.#services.quotas.writes.inFlight.take(this.#user);
+    this.#isCounted = true;
+  }
+
   send(response: Buffer): void {
     const services = this.#services;
     const sizeBytes = this.request.length;
     if (this.#hasMemory) releaseMemory(services, sizeBytes, this.#user);
     this.#hasMemory = false;
+    if (this.#isCounted) services.quotas.writes.inFlight.add(this.#user, -1);
+    this.#isCounted = false;
     const code = peekStatusCode(response) ?? 0;
     countCall(this.#probe, code, services.clock.monotonicMs() - this.#startedMs);
     if (code !== statusCode.TOO_MANY_REQUESTS) return this.#deliver(response);
@@ -130,6 +155,7 @@ export function replyingMethod(
         requireClientId(reply.call);
         requireOwnGroup(reply.call, services.ownGroup);
         if (method !== 'SendMessage') checkRequestSize(request);
+        reply.countWrite();
         handle(reply);
       } catch (error) {
         reply.fail(error);

@@ -43,6 +43,7 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
       await services.quotas.admitGroupOnDemand(call.caller, group);
       await services.messaging.consumers.syncLiteSubscription({
         user: shareUserOf(call.caller),
+        admitWrite: () => services.quotas.writes.admit(shareUserOf(call.caller), 1 + names.length),
         topic,
         group,
         clientId,

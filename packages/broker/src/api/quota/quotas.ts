@@ -3,7 +3,7 @@
  * topic (a "tenant"). A request must be within all quotas that apply to it.
  *
  * Quotas are shared metadata records; their use is counted in memory. A request is refused before
- * it has any effect. Acknowledgments, offset commits and transaction decisions are never charged.
+ * it has any effect. Writes without a message are charged to a `WriteBudget`.
  * The gRPC and remoting APIs check `isActive` first, so that a cluster without quotas pays nothing.
  * See ADR 0040.
  */
@@ -29,6 +29,7 @@ import { CreationCounts, type Created } from './creation-counts.js';
 import { type Rate } from './rate.js';
 import { QuotaTable, type QuotaExceeded, type Tenant } from './tenants.js';
 import { REFUSAL_DELAY_MS, Throttle } from './throttle.js';
+import { WriteBudget } from './write-budget.js';
 
 /** A request for messages. */
 interface Poll {
@@ -43,7 +44,7 @@ export interface QuotasOptions {
   readonly cluster: Pick<ClusterMetadata, 'table' | 'merge'>;
   /** Whether this replica is the leader and is not shutting down. */
   readonly leads: () => boolean;
-  readonly settings: { readonly autoCreateGroup: boolean };
+  readonly settings: { readonly autoCreateGroup: boolean; readonly maxQueuedProposals: number };
   readonly audit?: Pick<AuditLog, 'refused'> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -61,6 +62,7 @@ const REPORTED_MAX = 1_000;
 /** Enforces the quotas at one replica. */
 export class Quotas implements AccessObserver {
   readonly table: QuotaTable;
+  readonly writes: WriteBudget;
   readonly userShares = new UserShares({
     name: 'quota_waits',
     unit: 'requests that wait for a quota',
@@ -82,6 +84,7 @@ export class Quotas implements AccessObserver {
     const { cluster, clock, logger } = options;
     this.#options = options;
     this.table = new QuotaTable(cluster.table, clock, logger);
+    this.writes = new WriteBudget(this.table, clock, () => options.settings.maxQueuedProposals);
     this.#throttle = new Throttle(clock);
     this.#counts = {
       topic: new CreationCounts('topic', cluster, clock),
@@ -209,6 +212,7 @@ export class Quotas implements AccessObserver {
   /** Charges the messages that a poll has delivered. */
   consumed(caller: Caller, topic: string, messages: number, sizeBytes: number): void {
     if (!this.isActive || messages === 0) return;
+    this.writes.delivered(shareUserOf(caller), messages);
     const nowMs = this.#options.clock.monotonicMs();
     for (const tenant of this.#tenantsOf(userOf(caller), topic))
       tenant.consumes(nowMs).charge(nowMs, messages, sizeBytes, Infinity);
@@ -313,6 +317,7 @@ export class Quotas implements AccessObserver {
         kind: 'counter',
         read: () => this.#throttle.pauses,
       },
+      this.writes.metric(),
     ];
   }
 

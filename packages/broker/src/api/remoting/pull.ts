@@ -502,13 +502,13 @@ async function commitOffset(services: RemotingServices, call: Call): Promise<Fra
   const client = clientOf(call, false, isConsumer);
   // gRPC members may have advanced the group past this client. A lower offset is then stale, not a
   // request to rewind.
-  const isAccepted = await keptOffsets.commit(
-    queue,
-    offset,
-    client,
-    async () =>
-      !shares.isShared(queue) && (await services.members.findGrpc(queue.group)).length === 0,
-  );
+  const mayGoBack = async (): Promise<boolean> => {
+    if (shares.isShared(queue) || (await services.members.findGrpc(queue.group)).length > 0)
+      return false;
+    services.quotas.writes.admit(shareUserOf(call.caller));
+    return true;
+  };
+  const isAccepted = await keptOffsets.commit(queue, offset, client, mayGoBack);
   await services.resets.remind(queue.group, queue.topic, client);
   if (isAccepted || isOneWay) return SUCCESS;
   return {

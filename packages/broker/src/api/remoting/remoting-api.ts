@@ -14,6 +14,7 @@ import {
   serveWatchedPoll,
   type GuardedRemotingHandler,
   shareUserOf,
+  REMOTING_AUDIT,
 } from '@raftmq/auth';
 import {
   byFieldName,
@@ -88,11 +89,22 @@ const SMALL_BYTES_MAX = 8 * 1024;
 const CONNECTION_FIELD = 'raftmqConnection';
 const RESPONSE_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
 
+/** The requests of SDKs that write every time, and those whose repetition writes nothing. */
+const CHARGED: readonly string[] = ['ACK_MESSAGE', 'CHANGE_MESSAGE_INVISIBLETIME'];
+const IDEMPOTENT: readonly string[] = [
+  'UPDATE_CONSUMER_OFFSET',
+  'END_TRANSACTION',
+  'RECALL_MESSAGE',
+];
+
 interface NamedMethod {
   readonly name: string;
   readonly method: Method;
   /** The header fields that the field table refuses. */
   readonly refusals: readonly Refusal[];
+  /** Whether it waits for a proposal, and whether the leader charges it to the `WriteBudget`. */
+  readonly isWrite: boolean;
+  readonly isCharged: boolean;
 }
 
 /** Dispatches remoting requests, and forwards those that only the leader can handle. */
@@ -106,7 +118,10 @@ export class RemotingApi {
     const headers = new Map(byFieldName(REQUEST_HEADERS));
     for (const [name, method] of Object.entries(METHODS)) {
       const code = requestCode[name as keyof Methods];
+      const isCharged = CHARGED.includes(name) || REMOTING_AUDIT[name as keyof Methods] !== null;
       const known = {
+        isCharged,
+        isWrite: isCharged || 'stores' in method || IDEMPOTENT.includes(name),
         name: `Remoting.${name}`,
         method,
         refusals: refusalsOf(headers.get(name) ?? {}),
@@ -181,9 +196,15 @@ export class RemotingApi {
     let status: number = statusCode.OK;
     const user = shareUserOf(call.caller);
     let hasCapacity = false;
+    let isCounted = false;
     let response: FrameContent;
     try {
       for (const refusal of refusals) checkRefusal(refusal, call.request.fields[refusal.name]);
+      if (user !== null && known.isWrite) {
+        services.quotas.writes.inFlight.take(user);
+        isCounted = true;
+        if (known.isCharged && services.messaging.role.writable) services.quotas.writes.admit(user);
+      }
       if (services.quotas.isActive) method.admit?.(services, call);
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
         reserveMemory(services, sizeBytes, user);
@@ -205,6 +226,7 @@ export class RemotingApi {
       if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))
         response = { ...response, code: responseCode.FLOW_CONTROL };
     } finally {
+      if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) releaseMemory(services, sizeBytes, user);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }

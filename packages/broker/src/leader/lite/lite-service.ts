@@ -157,9 +157,13 @@ export class LiteService {
     });
   }
 
-  #propose({ user = null }: LiteSubscriptionChange, command: LiteSubscribe): Promise<unknown> {
+  #propose(
+    { user = null, admitWrite }: LiteSubscriptionChange,
+    command: LiteSubscribe,
+  ): Promise<unknown> {
     const { tables, proposer, liteShares } = this.#options;
     if (user === null) return proposer.command(command);
+    admitWrite?.();
     const { topic, group, clientId, change } = command;
     const names = change === 'remove' ? [] : [...new Set(command.names)];
     const ids = tables.lite.client(topic, group, clientId)?.ids;

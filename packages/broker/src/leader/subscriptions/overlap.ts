@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type Steps } from '@raftmq/base';
+import { type Steps, type ShareUser } from '@raftmq/base';
 import { ALL_MESSAGES, filterOfKey, type MessageFilter, type TopicReader } from '@raftmq/protocol';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
@@ -56,6 +56,8 @@ export interface Stop {
 
 /** The distinct subscriptions of a consumer group. */
 export class Overlap {
+  /** The user whose member changed last, and who is charged for the record. Not replicated. */
+  changedBy: ShareUser = null;
   /** The members differ, or have differed recently. Otherwise no ended subscription is kept. */
   isActive = false;
   /** By topic, then by filter key. */

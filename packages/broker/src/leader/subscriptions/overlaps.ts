@@ -22,6 +22,7 @@ import {
   runYielding,
   type CancelTimer,
   type Steps,
+  type ShareUser,
 } from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
@@ -30,6 +31,7 @@ import { newRecord } from '../placement/placement-records.js';
 import { MemberView, type MemberViewOptions, type Reader } from './member-view.js';
 import { isLive, Overlap, WAIT_MS_MAX } from './overlap.js';
 import { UnreadRetries } from './unread-retries.js';
+import { notLeading } from '../common/leadership.js';
 
 export interface OverlapsOptions extends MemberViewOptions {
   /** See `ClusterMetadata`. */
@@ -44,9 +46,12 @@ const SWEEP_INTERVAL_MS = 5_000;
 const [GROUP_COST, COST_PER_STEP] = [8, 64];
 /** Shorter than the restart of a consumer, and longer than the pause between two HTTP polls. */
 const IDLE_SAVE_DELAY_MS = 200;
+const BUDGET_RETRY_MS = 500;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
+  /** Charges a record to a user. While this is false, the record and the group's polls wait. */
+  admitsRecord: (user: ShareUser, sizeBytes: number) => boolean = () => true;
   readonly #options: OverlapsOptions;
   /** Only on the leader. */
   readonly #groups = new Map<string, Overlap>();
@@ -66,8 +71,10 @@ export class Overlaps {
   constructor(options: OverlapsOptions) {
     this.#options = options;
     this.#unreadRetries = new UnreadRetries(options);
-    options.watch.onChange((group, differs) => {
+    options.watch.onChange((group, differs, user) => {
       if (options.leadership.serves) this.#update(group, differs);
+      const overlap = this.#groups.get(group);
+      if (overlap !== undefined) overlap.changedBy = user;
     });
     options.watch.onUnknownMember((group) => this.#extendAssumed(group));
     options.tables.metadata.watchKind(RECORD_KIND, (name) => {
@@ -400,6 +407,13 @@ export class Overlaps {
         if (value !== null && saved?.equals(value) === true) {
           this.#unsaved.delete(group);
           return;
+        }
+        if (!this.admitsRecord(overlap.changedBy, value?.length ?? 0)) {
+          await new Promise<void>((resolve) =>
+            this.#options.clock.setTimer(BUDGET_RETRY_MS, resolve),
+          );
+          if (!this.#mayWrite()) return notLeading();
+          continue;
         }
         await cluster.publish([newRecord(tables.metadata, key, value)]);
         // The next read or sweep repeats a write that had no effect.

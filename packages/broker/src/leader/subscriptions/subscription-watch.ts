@@ -106,7 +106,7 @@ export class SubscriptionWatch {
   readonly #goneAtMs = new Map<string, number>();
   #size = 0;
   #sharesExpiredAtMs = -Infinity;
-  #changed: (group: string, differs: boolean) => void = () => undefined;
+  #changed: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
   #unknownSeen: (group: string) => void = () => undefined;
 
   constructor(options: SubscriptionWatchOptions) {
@@ -154,7 +154,7 @@ export class SubscriptionWatch {
   }
 
   /** Sets the listener for a member that joins, leaves or changes. It may differ from another one. */
-  onChange(changed: (group: string, differs: boolean) => void): void {
+  onChange(changed: (group: string, differs: boolean, user: ShareUser) => void): void {
     this.#changed = changed;
   }
 
@@ -220,7 +220,7 @@ export class SubscriptionWatch {
     for (const [topic, filter] of topics) {
       if (member.topics.size < TOPICS_MAX) this.#setFilter(group, member, topic, filter);
     }
-    this.#changed(group, this.#compare(group, member, [...topics.keys()]));
+    this.#changed(group, this.#compare(group, member, [...topics.keys()]), user);
   }
 
   /** The error for a member whose filters cannot be tracked, so that others would skip its messages. */
@@ -255,7 +255,7 @@ export class SubscriptionWatch {
         `this member of group ${group} reads ${TOPICS_MAX} topics, which is the limit; read topic ${topic} with another group`,
       );
     this.#setFilter(group, member, topic, filter);
-    this.#changed(group, this.#compare(group, member, [topic]));
+    this.#changed(group, this.#compare(group, member, [topic]), user);
   }
 
   /** Notes where a gRPC member continues, because it may never commit an offset. */
@@ -463,7 +463,7 @@ export class SubscriptionWatch {
     this.userShares.add(member.user, -1);
     this.#keepFilters(groupName, member);
     for (const topic of member.topics.keys()) this.#setFilter(groupName, member, topic, null);
-    this.#changed(groupName, false);
+    this.#changed(groupName, false, member.user);
     if (group.members.size > 0) return;
     this.#groups.delete(groupName);
     this.#inconsistent.delete(groupName);

@@ -1,0 +1,105 @@
+import {
+  counter,
+  MqError,
+  UserShares,
+  type Clock,
+  type ProbedMetric,
+  type ShareUser,
+} from '@raftmq/base';
+import { type QuotaTable, type Tenant } from './tenants.js';
+
+const WRITES_PER_SECOND = 1_000;
+/** Covers the acknowledgments of messages that the previous leader delivered. */
+const BURST = 100_000;
+const WRITES_PER_DELIVERY = 4;
+/** Deliveries raise the balance up to this. */
+const BALANCE_MAX = 10_000_000;
+/** About the size of an acknowledgment in the log. */
+const BYTES_PER_WRITE = 64;
+
+interface Account {
+  balance: number;
+  filledAtMs: number;
+}
+
+/**
+ * Limits the log writes that carry no message, such as acknowledgments, for each Normal user whose
+ * quota has a rate. Deliveries pay for them, so that only a client that repeats them is limited.
+ */
+export class WriteBudget {
+  /** The requests that can write to the log, including sends, whether or not there is a quota. */
+  readonly inFlight: UserShares;
+  readonly #table: QuotaTable;
+  readonly #clock: Clock;
+  readonly #accounts = new WeakMap<Tenant, Account>();
+  #refused = 0;
+
+  constructor(table: QuotaTable, clock: Clock, maxInFlight: () => number) {
+    this.#table = table;
+    this.#clock = clock;
+    this.inFlight = new UserShares({
+      name: 'writes',
+      unit: 'write requests in flight',
+      remedy: 'send fewer requests at once',
+      limit: maxInFlight,
+    });
+  }
+
+  /**
+   * Charges `count` writes in full, if any of the budget is left. Call it at the leader.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  admit(user: ShareUser, count = 1): void {
+    if (this.#charge(user, count)) return;
+    throw new MqError(
+      'TOO_MANY_REQUESTS',
+      `quota exceeded: the limit for user ${user} is ${WRITES_PER_SECOND} acknowledgments, commits and other changes per second, plus ${WRITES_PER_DELIVERY} for each delivered message; repeat them less often`,
+    );
+  }
+
+  /** Charges a metadata record by its size. @returns false if it must be written later */
+  admitsRecord(user: ShareUser, sizeBytes: number): boolean {
+    return this.#charge(user, 1 + Math.floor(sizeBytes / BYTES_PER_WRITE));
+  }
+
+  delivered(user: ShareUser, messages: number): void {
+    const account = this.#accountOf(user);
+    if (account === null) return;
+    account.balance = Math.min(BALANCE_MAX, account.balance + messages * WRITES_PER_DELIVERY);
+  }
+
+  metric(): ProbedMetric {
+    return counter(
+      'raftmq_quota_limited_writes_total',
+      "Acknowledgments, commits and other changes that exceeded their user's write budget.",
+      () => this.#refused,
+    );
+  }
+
+  #charge(user: ShareUser, count: number): boolean {
+    const account = this.#accountOf(user);
+    if (account === null) return true;
+    const isAdmitted = account.balance >= 1;
+    if (isAdmitted) account.balance -= count;
+    else this.#refused++;
+    return isAdmitted;
+  }
+
+  #accountOf(user: ShareUser): Account | null {
+    const tenant = user === null ? null : this.#table.user.find(user);
+    if (tenant === null || !hasRate(tenant)) return null;
+    const nowMs = this.#clock.monotonicMs();
+    let account = this.#accounts.get(tenant);
+    if (account === undefined)
+      this.#accounts.set(tenant, (account = { balance: BURST, filledAtMs: nowMs }));
+    const refill = ((nowMs - account.filledAtMs) * WRITES_PER_SECOND) / 1_000;
+    if (account.balance < BURST) account.balance = Math.min(BURST, account.balance + refill);
+    account.filledAtMs = nowMs;
+    return account;
+  }
+}
+
+function hasRate({ limits }: Tenant): boolean {
+  const sends = Math.min(limits.sendMessagesPerSecond, limits.sendBytesPerSecond);
+  return Math.min(sends, limits.consumeMessagesPerSecond, limits.consumeBytesPerSecond) < Infinity;
+}
