@@ -1,5 +1,5 @@
 import { type Readable } from 'node:stream';
-import { MqError } from '@raftmq/base';
+import { MqError, UserShares, type ShareUser } from '@raftmq/base';
 import { HttpError } from '../errors.js';
 
 const MAX_TOTAL_BYTES = 64 * 1024 * 1024;
@@ -8,16 +8,25 @@ const SMALL_BYTES = 8 * 1024;
 
 /** Reads request bodies, and limits the memory that all unfinished ones hold together. */
 export class BodyReader {
+  readonly userShares = new UserShares({
+    name: 'console_body_bytes',
+    unit: 'bytes of unfinished requests at the console',
+    remedy: 'send fewer large requests at once',
+    limit: () => MAX_TOTAL_BYTES,
+    used: () => this.#totalBytes,
+  });
   #totalBytes = 0;
 
   /** @throws HttpError 413 beyond `limitBytes`, and MqError `TOO_MANY_REQUESTS` beyond the total */
-  async read(stream: Readable, limitBytes: number): Promise<string> {
+  async read(stream: Readable, limitBytes: number, user: ShareUser): Promise<string> {
     const chunks: Buffer[] = [];
     let bytes = 0;
     try {
       // Destroying the stream would close the connection before the error is sent.
       for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
         const { length } = chunk as Buffer;
+        if (bytes + length > SMALL_BYTES) this.userShares.check(user, length);
+        this.userShares.add(user, length);
         bytes += length;
         this.#totalBytes += length;
         if (bytes > limitBytes)
@@ -29,6 +38,7 @@ export class BodyReader {
       return Buffer.concat(chunks).toString();
     } finally {
       this.#totalBytes -= bytes;
+      this.userShares.add(user, -bytes);
     }
   }
 }

@@ -1,4 +1,5 @@
-import { isMqError, MqError, UserShares } from '@raftmq/base';
+import { type Readable } from 'node:stream';
+import { isMqError, MqError, UserShares, type ShareUser } from '@raftmq/base';
 import { Producer, SimpleConsumer } from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
 import { type FastifyReply, type FastifyRequest } from 'fastify';
@@ -10,6 +11,7 @@ import { checkOrigin } from './browser-guard.js';
 import { checkInput } from './input.js';
 import { type ConsoleOptions } from './options.js';
 import { ResponseCache } from './response-cache.js';
+import { BodyReader } from './body-reader.js';
 
 const DRY_RUN = { dryRun: Type.Optional(Type.Boolean()) };
 const NEVER_ABORTED = new AbortController().signal;
@@ -17,6 +19,7 @@ const NEVER_ABORTED = new AbortController().signal;
 /** Takes an API request through its checks and to its handler. */
 export class Dispatcher {
   readonly cache = new ResponseCache();
+  readonly bodies = new BodyReader();
   readonly userShares = new UserShares({
     name: 'console_requests',
     unit: 'requests in flight at the console',
@@ -26,6 +29,7 @@ export class Dispatcher {
   });
   /** Requests that need no login have their own limit, so that neither kind blocks the other. */
   readonly #inFlight = { api: 0, login: 0 };
+  readonly #users = new WeakMap<FastifyRequest, ShareUser>();
   readonly #options: Required<ConsoleOptions>;
   readonly #authenticator: Authenticator;
 
@@ -41,7 +45,18 @@ export class Dispatcher {
   /** Runs before the body is read, so that only a caller who may use the route can send one. */
   async admit(route: AnyRoute, request: FastifyRequest): Promise<void> {
     checkOrigin(request);
-    (await this.#admit(route, request)).release();
+    const admission = await this.#admit(route, request);
+    this.#users.set(request, shareUserOf(admission));
+    admission.release();
+  }
+
+  /** Reads the body of an admitted request. */
+  readBody(request: FastifyRequest, stream: Readable): Promise<string> {
+    return this.bodies.read(
+      stream,
+      request.routeOptions.bodyLimit,
+      this.#users.get(request) ?? null,
+    );
   }
 
   async #admit(route: AnyRoute, request: FastifyRequest): Promise<Admission> {
@@ -71,14 +86,14 @@ export class Dispatcher {
   }
 
   /** Counts a request until the returned function is called. */
-  #enter(route: AnyRoute, { identity: { mode, user } }: Admission): () => void {
+  #enter(route: AnyRoute, admission: Admission): () => void {
     const { maxRequests } = this.#options;
     const pool = route.withoutLogin ? 'login' : 'api';
     if (this.#inFlight[pool] >= maxRequests) {
       const reason = `the console is handling ${maxRequests} requests; retry later`;
       throw new MqError('TOO_MANY_REQUESTS', reason);
     }
-    const name = pool === 'api' && mode === 'enforce' && user?.type === 'Normal' ? user.name : null;
+    const name = pool === 'api' ? shareUserOf(admission) : null;
     const add = (amount: number): void => {
       this.#inFlight[pool] += amount;
       this.userShares.add(name, amount);
@@ -149,6 +164,10 @@ export class Dispatcher {
   #logChange({ method, url, ip }: FastifyRequest, user: string | null): void {
     this.#options.logger.info({ user, address: ip, method, url }, 'change requested');
   }
+}
+
+function shareUserOf({ identity: { mode, user } }: Admission): ShareUser {
+  return mode === 'enforce' && user?.type === 'Normal' ? user.name : null;
 }
 
 function disconnectSignal({ raw }: FastifyReply): AbortSignal {

@@ -70,7 +70,7 @@ export class ConsoleMetrics {
         help: 'Idle connections that the console closed because 1024 were open.',
         read: () => connections.evicted,
       },
-      ...shareMetrics([dispatcher.userShares]),
+      ...shareMetrics([dispatcher.userShares, dispatcher.bodies.userShares]),
     ]);
   }
 

@@ -15,7 +15,6 @@ import { HttpError, responseFor } from '../errors.js';
 import { type AnyRoute } from '../route.js';
 import { SAMPLE_INTERVAL_MS } from '../sampler.js';
 import { Authenticator, loopbackOnly } from './authenticator.js';
-import { BodyReader } from './body-reader.js';
 import { checkHost, isLoopback, SECURITY_HEADERS } from './browser-guard.js';
 import { Connections } from './connections.js';
 import { Dispatcher } from './dispatcher.js';
@@ -139,18 +138,20 @@ function createApp(options: Required<ConsoleOptions>): FastifyInstance {
     const what = 'the certificate or a trusted proxy is invalid';
     throw new MqError('CONFIG_INVALID', `${what}: ${errorText(error)}`);
   }
+  app.setErrorHandler(fail);
+  return app;
+}
+
+function acceptJson(app: FastifyInstance, dispatcher: Dispatcher): void {
   // A form on another site can send text/plain, but not JSON.
   app.removeAllContentTypeParsers();
   const parseJson = app.getDefaultJsonParser('error', 'ignore');
-  const bodies = new BodyReader();
   app.addContentTypeParser('application/json', (request, stream, done) => {
-    bodies.read(stream, request.routeOptions.bodyLimit).then(
+    dispatcher.readBody(request, stream).then(
       (text) => (text === '' ? done(null, {}) : void parseJson(request, text, done)),
       (error: Error) => done(error),
     );
   });
-  app.setErrorHandler(fail);
-  return app;
 }
 
 function addRoutes(
@@ -160,6 +161,7 @@ function addRoutes(
 ): void {
   const { pathPrefix } = options;
   const dispatcher = new Dispatcher(options, authenticator);
+  acceptJson(app, dispatcher);
   const pages = new Pages(options.pagesDirectory, pathPrefix);
   const connections = new Connections(options.maxConnections);
   app.server.on('connection', (socket) => connections.add(socket));

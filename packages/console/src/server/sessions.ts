@@ -14,7 +14,7 @@ interface Login {
 
 /**
  * The logins of browsers. Every request to the cluster is signed with the user's password, so a
- * session holds it, in memory only. At a limit, the oldest session ends.
+ * session holds it, in memory only. At a limit, the user with the most sessions loses its oldest.
  */
 export class Sessions {
   readonly #now: () => number;
@@ -34,7 +34,7 @@ export class Sessions {
     const all = [...this.#byToken];
     const own = all.filter(([, one]) => one.login.credentials.accessKey === accessKey);
     if (own.length >= MAX_SESSIONS_PER_USER) this.end(own[0]![0]);
-    else if (all.length >= MAX_SESSIONS) this.end(all[0]![0]);
+    else if (all.length >= MAX_SESSIONS) this.end(this.#oldestOfBusiestUser());
     const token = randomBytes(32).toString('base64url');
     this.#byToken.set(token, { login, endsAtMs: this.#now() + SESSION_MS });
     return token;
@@ -52,5 +52,15 @@ export class Sessions {
   /** Ends the sessions that have expired. */
   sweep(): void {
     for (const token of this.#byToken.keys()) if (this.find(token) === null) this.end(token);
+  }
+
+  #oldestOfBusiestUser(): string {
+    const users = new Map<string, { readonly oldest: string; count: number }>();
+    for (const [oldest, { login }] of this.#byToken) {
+      const { accessKey } = login.credentials;
+      if (!users.has(accessKey)) users.set(accessKey, { oldest, count: 0 });
+      users.get(accessKey)!.count++;
+    }
+    return [...users.values()].reduce((most, one) => (one.count > most.count ? one : most)).oldest;
   }
 }
