@@ -1,4 +1,4 @@
-/* Every limit here is 32, of which one Normal user can hold 30. Clients call a follower. */
+/* Most limits here are 32, of which one Normal user can hold 30. Clients call a follower. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { beforeAll, expect, test } from '@jest/globals';
@@ -22,7 +22,16 @@ const users = ['a', 'b'].map((name) => ({ name, acl }));
 const remoting = (user: string) => cluster.remoting(follower, credentialsOf(user));
 
 beforeAll(async () => {
-  const settings = { maxClients: 32, maxPendingTransactions: 32, maxPollers: 32 };
+  const settings = {
+    maxClients: 32,
+    maxPendingTransactions: 32,
+    maxPollers: 32,
+    maxTimers: 32,
+    maxTopics: 32,
+    autoCreateTopic: true,
+    maxQueuedProposals: 32,
+    maxInflightForwards: 64,
+  };
   cluster = await startCluster({ secure: true, replicas: 3, users, settings });
   follower = await cluster.follower();
 });
@@ -108,6 +117,29 @@ test('send-backs are charged to the send quota, and a refused one can be repeate
   await cluster.admin.quotas.delete('user', 'a');
   expect(await sendBack()).toBe(SUCCESS);
   expect((await cluster.admin.topics.inspect('%DLQ%failing')).summary.messages).toBe(2);
+});
+
+test('a user at its shares of delayed messages and topics can still store dead letters', async () => {
+  const client = remoting('a');
+  await client.send('delayed', 'now');
+  const [failed] = await client.pull('delayed');
+  const delay = (sender = client) => sender.send('delayed', 'x', { DELAY: '18' });
+  for (let i = 0; i < 30; i++) await delay();
+  await expect(delay()).rejects.toThrow('user a has 30 pending delayed messages');
+  await delay(remoting('b'));
+  const createTopics = async () => {
+    for (let i = 0; i < 32; i++) await client.send(`made-${i}`, 'x');
+  };
+  await expect(createTopics()).rejects.toThrow(/user a has \d+ topics/);
+  await remoting('b').send('made-by-b', 'x');
+  for (const table of ['delayed_messages', 'topics'])
+    expect(await limitedUsers(table)).toEqual(['a']);
+
+  const fields = { group: 'delayed', offset: failed!.physicalOffset };
+  const sendBack = (delayLevel: number) =>
+    client.call('CONSUMER_SEND_MSG_BACK', { ...fields, delayLevel });
+  expect((await sendBack(1)).remark).toContain('pending delayed messages');
+  expect((await sendBack(-1)).code).toBe(responseCode.SUCCESS);
 });
 
 test("neither one user's requests nor silent connections block the console", async () => {

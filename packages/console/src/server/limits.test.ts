@@ -1,9 +1,11 @@
+import { Readable } from 'node:stream';
 import { expect, test } from '@jest/globals';
 import { toJson } from '../json.js';
 import { Callers } from './callers.js';
 import { LoginLimiter } from './login-limiter.js';
 import { ResponseCache } from './response-cache.js';
 import { SESSION_MS, Sessions } from './sessions.js';
+import { BodyReader } from './body-reader.js';
 
 const user = (accessKey: string) => ({ accessKey, secretKey: 'dummy' });
 
@@ -14,7 +16,9 @@ test("sessions expire, and one user cannot end another user's by logging in ofte
   const token = sessions.create(login('a'));
   for (let i = 0; i < 3_000; i++) sessions.create(login('b'));
   expect([sessions.size, sessions.find(token)]).toEqual([21, login('a')]);
-  for (let i = 0; i < 2_000; i++) sessions.create(login(`user-${i}`));
+  for (let i = 0; i < 1_990; i++) sessions.create(login(`other-${i}`));
+  expect(sessions.find(token)).toEqual(login('a'));
+  for (let i = 0; i < 20; i++) sessions.create(login(`user-${i}`));
   expect(sessions.size).toBe(2_000);
   nowMs = SESSION_MS;
   sessions.sweep();
@@ -62,4 +66,14 @@ test('the cache shares a response, forgets a failure, and is limited in count an
 test('JSON keeps bytes and 64-bit numbers exactly', () => {
   const value = { id: 2n ** 63n - 1n, rows: [{ bytes: Buffer.of(255, 0), rate: NaN }] };
   expect(toJson(value)).toBe('{"id":"9223372036854775807","rows":[{"bytes":"/wA=","rate":null}]}');
+});
+
+test("a body beyond its user's share is refused, and then holds no memory", async () => {
+  const reader = new BodyReader();
+  Object.assign(reader.userShares.table, { limit: () => 32_000 });
+  const read = (name: string | null) =>
+    reader.read(Readable.from([Buffer.alloc(15_000), Buffer.alloc(15_000)]), 32_000, name);
+  await expect(read('a')).rejects.toThrow('user a has 15000 bytes');
+  expect(reader.userShares.heldBy('a')).toBe(0);
+  expect(await read(null)).toHaveLength(30_000);
 });

@@ -149,3 +149,19 @@ test('a record keeps 0 apart from unlimited, and limits of a newer version are s
   const limits = { topics: 0, groups: Infinity, sendBytesPerSecond: 2 ** 40 };
   expect(decodeLimits(Buffer.concat([encodeLimits(limits), Buffer.of(99, 5)]))).toEqual(limits);
 });
+
+test('time and deliveries pay for the writes of a user that has a rate', async () => {
+  set('user', 'app', { consumeMessagesPerSecond: 10 });
+  const exhaust = (count: number): void => {
+    quotas.writes.admit('app', count - 1);
+    quotas.writes.admit('app');
+    expect(() => quotas.writes.admit('app')).toThrow('quota exceeded');
+  };
+  exhaust(100_000);
+  quotas.consumed({ ...app, isChecked: true }, 't', 2, 0);
+  exhaust(8);
+  await fixture.clock.advance(10);
+  exhaust(10);
+  set('user', 'app', { topics: 1 });
+  quotas.writes.admit('app');
+});

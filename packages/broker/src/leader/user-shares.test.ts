@@ -1,0 +1,151 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { ALL_MESSAGES, liteAction } from '@raftmq/protocol';
+import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
+import { settle } from '../testing/single-node.js';
+
+const SHARE = 'share exceeded: user a';
+let f: ServiceFixture;
+
+const putTopic = (name: string, user: string | null = null) =>
+  f.service.metadata.putTopic(
+    { name, type: name === 'L' ? 'LITE' : 'MIXED', queues: 1, permission: 6 },
+    { user },
+  );
+const numbers = (length: number) => Array.from({ length }, (_, i) => `${i}`);
+
+/** Lowers a table's limit to 32, of which one user can hold 30. Returns what user a holds. */
+function lowered(name: string): () => number {
+  const shares = f.service.userShares.find(({ table }) => table.name === name)!;
+  Object.assign(shares.table, { limit: () => 32 });
+  return () => shares.heldBy('a');
+}
+
+function changeTerm(): void {
+  f.state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
+  f.state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
+}
+
+const pull = (clientId: string, user: string) =>
+  f.service.keptOffsets.pullAs(
+    {
+      user,
+      group: 'g',
+      topic: 'T',
+      queueId: 0,
+      offset: 0,
+      batchSize: 1,
+      pollingMs: 0,
+      filter: ALL_MESSAGES,
+      signal: new AbortController().signal,
+    },
+    clientId,
+  );
+
+beforeEach(async () => {
+  f = await ServiceFixture.start();
+  await putTopic('T');
+});
+
+test('a member beyond the share gets no message until another has left', async () => {
+  const held = lowered('group_members');
+  for (const clientId of numbers(30)) await f.receive({ clientId, user: 'a' });
+  await f.receive({ clientId: 'other', user: 'b' });
+  await f.send('x');
+  await expect(f.receive({ user: 'a' })).rejects.toThrow(SHARE);
+  for (const clientId of numbers(30)) f.service.subscriptions.gone(clientId, 'g');
+  expect(held()).toBe(0);
+  expect(await f.receive({ user: 'a' })).toHaveLength(1);
+});
+
+test.each<[string, () => unknown]>([
+  ['expiry', () => f.clock.advance(660_000)],
+  ['the deletion of its group', () => f.service.metadata.deleteGroup('g')],
+  ['a leader change', changeTerm],
+])('a pull beyond the share is refused, and %s releases a cursor', async (_, release) => {
+  const held = lowered('pull_cursors');
+  for (const clientId of numbers(30)) await pull(clientId, 'a');
+  await expect(pull('more', 'a')).rejects.toThrow(SHARE);
+  await pull('0', 'a');
+  await pull('other', 'b');
+  await release();
+  await pull('more', 'a');
+  expect(held()).toBe(1);
+});
+
+test('a delayed message counts until it is recalled or due', async () => {
+  const held = lowered('delayed_messages');
+
+  const send = (id: string, user = 'a') =>
+    f.service.sends.send('T', [{ ...testMessage(id), delayMs: 1_000 }], 'c', undefined, user);
+  const sent = Promise.all(numbers(30).map((id) => send(id)));
+  await expect(send('more')).rejects.toThrow(SHARE);
+  await f.service.timers.recall('T', (await sent)[0]!.outcomes![0]!.recallHandle);
+  expect(held()).toBe(29);
+  await send('other', 'b');
+  await f.clock.advance(2_000);
+  await settle();
+  expect([held(), f.service.timers.pending]).toEqual([0, 0]);
+});
+
+test('a group reserves its retry and dead-letter topics, which the share never refuses', async () => {
+  const [topics, groups] = [lowered('topics'), lowered('consumer_groups')];
+  const { metadata } = f.service;
+  await f.receive({ user: 'a' });
+  await Promise.allSettled(numbers(40).map((name) => putTopic(name, 'a')));
+  expect([topics(), groups()]).toEqual([29, 1]);
+  await expect(metadata.createGroup('more', 'a')).rejects.toThrow(SHARE);
+  await putTopic('%DLQ%g', 'a');
+  await putTopic('other', 'b');
+  await metadata.deleteGroup('g');
+  await metadata.deleteTopic('0');
+  metadata.admitAutoCreation('failed', 'a')();
+  expect([topics(), groups()]).toEqual([26, 0]);
+  changeTerm();
+  await metadata.deleteTopic('1');
+  expect(topics()).toBe(0);
+});
+
+test('lite topics and subscriptions count until they end', async () => {
+  const [topics, subscriptions] = [lowered('lite_topics'), lowered('lite_subscriptions')];
+  await putTopic('L');
+  let writes = 0;
+  const subscribe = (names: string[]) =>
+    f.service.consumers.syncLiteSubscription({
+      user: 'a',
+      topic: 'L',
+      group: 'g',
+      clientId: 'c',
+      action: liteAction.COMPLETE_ADD,
+      names,
+      start: null,
+      admitWrite: () => void writes++,
+    });
+  const send = (liteTopic: string, user = 'a') =>
+    f.service.sends.send('L', [testMessage(liteTopic, { liteTopic })], 'c', undefined, user);
+  await subscribe(numbers(29));
+  await subscribe(numbers(29));
+  expect(writes).toBe(1);
+  await expect(subscribe(numbers(30))).rejects.toThrow('user a has 30 lite subscriptions');
+  await send('last');
+  await expect(send('more')).rejects.toThrow('user a has 30 lite topics');
+  await send('0');
+  await send('more', 'b');
+  await subscribe(['0']);
+  expect(subscriptions()).toBe(2);
+  f.service.consumers.clientGone('c', null);
+  await settle();
+  expect(subscriptions()).toBe(0);
+  await f.service.metadata.deleteTopic('L');
+  expect([topics(), f.state.tables.lite.totals]).toEqual([0, { topics: 0, subscriptions: 0 }]);
+});
+
+test("a receive waits while its user's write budget does not cover the record of its filter", async () => {
+  await f.service.cluster.open('broker-a', true);
+  await f.send('x');
+  f.service.overlaps.admitsRecord = (user) => user !== 'a';
+  const received = f.receive({ user: 'a' });
+  expect(await Promise.race([received, f.clock.advance(1_000).then(settle)])).toBeUndefined();
+  f.service.overlaps.admitsRecord = () => true;
+  await f.clock.advance(1_000);
+  expect(await received).toHaveLength(1);
+});
