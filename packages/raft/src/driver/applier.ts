@@ -73,12 +73,15 @@ export class Applier {
     while (this.#appliedIndex < throughIndex && leftBytes > 0 && !this.#isAtLostEntry) {
       const entries = this.#read(throughIndex, Math.min(READ_BYTES_MAX, leftBytes));
       if (entries.length === 0) break;
+      // The rest of an interrupted read is read again, so each read gets a longer time of its own.
+      const breaksAtMs = entries.length > 1 ? clock.monotonicMs() + 3 * applySliceMs : null;
       for (const entry of entries) {
         if (entry.type === entryType.appliedTombstone)
           this.#isAtLostEntry = entry.index > (stateMachine.tablesIndex ?? 0);
         if (this.#isAtLostEntry) break;
         this.#apply(entry);
         leftBytes -= entry.frame.length;
+        if (breaksAtMs !== null && clock.monotonicMs() >= breaksAtMs) break;
       }
       if (clock.monotonicMs() >= endsAtMs) break;
     }
