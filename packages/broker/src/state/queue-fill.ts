@@ -1,12 +1,15 @@
-import { assert, MqError } from '@raftmq/base';
-import { type ConsumeQueueStore } from '@raftmq/broker-store';
+import { assert, atOnce, MqError, type Steps } from '@raftmq/base';
+import { type ConsumeQueueStore, type TermSink } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, isTombstone, type Entry } from '@raftmq/raft';
-import { decodeCommand, isCommandOfKind } from './commands/index.js';
+import { decodeCommand, isCommandOfKind, isRunHead } from './commands/index.js';
 import { appendLost } from './lost-entries.js';
 import { type RecentSends } from './recent-sends.js';
 import { SendHistory } from './rebuild-dedup-window.js';
 import { type Tables } from './tables/tables.js';
+import { collectTerms } from './index-terms.js';
+
+const RECORDS_PER_STEP = 256;
 
 export interface QueueFillOptions {
   /** The tables, loaded from another replica's snapshot or from a checkpoint. */
@@ -29,6 +32,7 @@ export class QueueFill {
   readonly #options: QueueFillOptions;
   readonly #sends: SendHistory | null;
   readonly #queues: QueueRebuild;
+  #takenIndex = 0;
 
   constructor(options: QueueFillOptions) {
     const { tables, recentSends, throughIndex } = options;
@@ -38,17 +42,30 @@ export class QueueFill {
     this.#sends = recentSends === null ? null : new SendHistory(recentSends, tables);
   }
 
-  /** @throws MqError LOG_CORRUPTED if the snapshot comes from a log that the group no longer has */
-  take(entry: Entry): void {
+  /**
+   * Does nothing if {@link steps} have taken the entry already.
+   * @throws MqError LOG_CORRUPTED if the snapshot comes from a log that the group no longer has
+   */
+  take(entry: Entry, terms: TermSink | null): void {
+    if (entry.index !== this.#takenIndex) atOnce(this.steps(entry, terms));
+  }
+
+  /** Like {@link take}. A replica that stops between the steps starts the whole fill again. */
+  *steps(entry: Entry, terms: TermSink | null): Steps<void> {
     const { tables, consumeQueues, recentSends, at } = this.#options;
     assert(
       entry.index <= this.throughIndex,
       'only entries covered by the snapshot are used to fill queues',
     );
-    this.#queues.take(entry);
     const sends = this.#sends;
-    if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
-      sends.take(entry);
+    for (const part of yield* partsOf(entry)) {
+      if (terms !== null) collectTerms(part, terms);
+      this.#queues.take(part);
+      if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
+        sends.take(part);
+      yield;
+    }
+    this.#takenIndex = entry.index;
     if (entry.index < this.throughIndex) return;
     if (at.term !== null && entry.term !== at.term) {
       throw new MqError(
@@ -60,8 +77,40 @@ export class QueueFill {
     }
     sends?.end(entry.storeTimestampMs);
     this.#queues.end();
-    resumeEmptyQueues(tables, consumeQueues);
+    yield* resumeEmptyQueues(tables, consumeQueues);
   }
+}
+
+/**
+ * Splits an entry into views that have the layout of an entry, without a valid header. They omit the
+ * heads of runs, which only repeat what their messages contain.
+ */
+function* partsOf(entry: Entry): Steps<Entry[]> {
+  if (entry.type !== entryType.records || entry.recordCount <= RECORDS_PER_STEP) return [entry];
+  const { frame } = entry;
+  const parts: Entry[] = [];
+  for (let at = ENTRY_HEADER_SIZE_BYTES; at < frame.length;) {
+    if (isRunHead(frame, at)) at += frame.readUInt32BE(at);
+    const from = at - ENTRY_HEADER_SIZE_BYTES;
+    let recordCount = 0;
+    for (
+      ;
+      recordCount < RECORDS_PER_STEP && at < frame.length && !isRunHead(frame, at);
+      recordCount++
+    ) {
+      // `createdAt` needs the whole entry.
+      if (isCommandOfKind(frame, at, 'put-topic')) return [entry];
+      at += frame.readUInt32BE(at);
+    }
+    parts.push({
+      ...entry,
+      frame: frame.subarray(from, at),
+      position: entry.position + from,
+      recordCount,
+    });
+    yield;
+  }
+  return parts;
 }
 
 /**
@@ -136,13 +185,14 @@ export class QueueRebuild {
 }
 
 /** Moves each empty ConsumeQueue, whose messages the log has deleted, to its row's end offset. */
-export function resumeEmptyQueues(tables: Tables, consumeQueues: ConsumeQueueStore): void {
+export function* resumeEmptyQueues(tables: Tables, consumeQueues: ConsumeQueueStore): Steps<void> {
   for (const [name, topic] of tables.topics) {
     for (const queue of topic.queues) {
       if (queue === undefined || queue.endOffset === 0) continue;
       if (consumeQueues.maxOffset(name, queue.queueId) === 0)
         consumeQueues.startAt(name, queue.queueId, queue.endOffset);
     }
+    yield;
   }
 }
 

@@ -1,4 +1,4 @@
-import { isMqError, MqError, type Logger } from '@raftmq/base';
+import { atOnce, isMqError, MqError, runYielding, type Logger } from '@raftmq/base';
 import {
   ReadFailure,
   type CommitLogReader,
@@ -24,6 +24,8 @@ export interface RecoveryOptions {
   readonly sendDedupRebuildBytes?: number;
   /** Whether missing state can be replaced by another replica's snapshot. Default false. */
   readonly mayBeMissing?: boolean;
+  /** Yields to the event loop while many rows are loaded. By default, nothing does. */
+  readonly pause?: () => Promise<void>;
   /** Called if a ConsumeQueue fails after recovery. The process must then stop. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -59,7 +61,8 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
     await cutQueues(tables, consumeQueues);
     return new BrokerStateMachine(tables, consumeQueues, 0, onFatal, recentSends);
   }
-  tables.load(saved.rows);
+  if (options.pause === undefined) tables.load(saved.rows);
+  else await runYielding(tables.loadSteps(saved.rows), options.pause);
   const filling = async (at: QueueFillOptions['at']): Promise<BrokerStateMachine> => {
     const fill = await beginFill(tables, options, { throughIndex: appliedIndex, at });
     const fromIndex = log.firstIndex;
@@ -102,7 +105,7 @@ async function beginFill(
   for (const [topic] of [...consumeQueues.queues()]) await consumeQueues.deleteTopic(topic);
   const { throughIndex } = rows;
   if (throughIndex < log.firstIndex) {
-    resumeEmptyQueues(tables, consumeQueues);
+    atOnce(resumeEmptyQueues(tables, consumeQueues));
     return null;
   }
   const fromIndex = log.firstIndex;
@@ -140,7 +143,7 @@ async function fillShortQueues(
     throw error;
   }
   if ((log.firstIndex > 1 || hasLost) && log.lastIndex >= appliedIndex)
-    resumeEmptyQueues(tables, consumeQueues);
+    atOnce(resumeEmptyQueues(tables, consumeQueues));
   const left = queuesWhere(tables, lacksEnd);
   if (left.size > 0)
     logger.error(

@@ -40,7 +40,7 @@ import { appendLost, dependsOnCounters, lostRecordAt, noteSkipped } from './lost
 import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
-import { collectTerms, type AppliedTermSink } from './index-terms.js';
+import { type AppliedTermSink } from './index-terms.js';
 import { TopicChanges } from './topic-changes.js';
 import {
   type ChangedRows,
@@ -250,8 +250,7 @@ export class BrokerStateMachine implements StateMachine {
   }
 
   #fillFrom(entry: Entry, fill: QueueFill): void {
-    if (this.#terms !== null) collectTerms(entry, this.#terms);
-    fill.take(entry);
+    fill.take(entry, this.#terms);
     if (entry.index === fill.throughIndex) this.#fill = null;
   }
 

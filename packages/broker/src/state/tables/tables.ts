@@ -9,7 +9,14 @@
  * Callers: the state machine and its commands write the tables; ../../leader reads them.
  */
 
-import { type Steps, gauge, withLabels, type ProbedMetric } from '@raftmq/base';
+import {
+  atOnce,
+  eachInSteps,
+  gauge,
+  withLabels,
+  type ProbedMetric,
+  type Steps,
+} from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
 import { LiteTable } from '../lite/lite-table.js';
@@ -356,9 +363,15 @@ export class Tables {
    * @throws MqError LOG_CORRUPTED or VERSION_UNSUPPORTED for a row that cannot be read
    */
   load(rows: ReadonlyMap<string, Buffer>): void {
+    atOnce(this.loadSteps(rows));
+  }
+
+  /** Like {@link load}. The tables must not be used before the last step. */
+  *loadSteps(rows: ReadonlyMap<string, Buffer>): Steps<void> {
     const keysByRank: string[][] = [[], [], [], []];
-    for (const key of rows.keys()) keysByRank[loadRank(key)]!.push(key);
-    for (const keys of keysByRank) for (const key of keys) this.#loadRow(key, rows.get(key)!);
+    yield* eachInSteps(rows.keys(), 1_024, (key) => void keysByRank[loadRank(key)]!.push(key));
+    for (const keys of keysByRank)
+      yield* eachInSteps(keys, 64, (key) => this.#loadRow(key, rows.get(key)!));
     this.halves.loaded();
     for (const topic of this.topics.values()) this.queuesChanged(topic);
   }
