@@ -82,6 +82,7 @@ export function* groupProgress(
 ): Steps<GroupProgress[]> {
   const { tables, subscriptions } = source;
   const progress: GroupProgress[] = [];
+  let scanned = 0;
   for (const [name, rows] of tables.groups.get(group)?.deliveries.topics() ?? []) {
     const topic = tables.topics.get(name);
     if (topic === undefined) continue;
@@ -94,6 +95,7 @@ export function* groupProgress(
       .filtersOf(group, name)
       .map((key) => filterFor(topic.config.type, filterOfKey(key)));
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
+      if (++scanned % QUEUES_PER_STEP === 0) yield;
       const state = states.get(queueId);
       const one = yield* queueProgress(source, { topic, queueId, state, filters, budget });
       // A queue that is being removed is listed until it is drained.
@@ -103,6 +105,8 @@ export function* groupProgress(
   }
   return progress;
 }
+
+const QUEUES_PER_STEP = 32;
 
 /** Messages of a queue that are compared with the tags that a group asks for. */
 const REFUSED_MAX = 1_000;

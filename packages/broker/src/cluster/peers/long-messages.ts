@@ -13,7 +13,7 @@ import {
   type RawMethod,
 } from '@raftmq/rpc';
 
-/** The messages of these methods have only lists and scalars at their top level. */
+/** The messages of these methods have only lists, numbers, flags and strings at their top level. */
 export const LONG_METHODS: ReadonlySet<string> = new Set([
   'AttachSlave',
   'ClientsLost',
@@ -21,6 +21,7 @@ export const LONG_METHODS: ReadonlySet<string> = new Set([
   'ListMembers',
   'ListPullPositions',
   'ListReaders',
+  'NoteRemotingGroups',
 ]);
 
 const ITEMS_PER_STEP = 64;
