@@ -78,8 +78,8 @@ export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put
 /** The limits for one proposal of due timers. */
 const BATCH_COUNT_MAX = 1_024;
 const BATCH_BYTES_MAX = 512 * 1024;
-/** The limits for all in-flight proposals together. */
-const IN_FLIGHT_COUNT_MAX = 8 * BATCH_COUNT_MAX;
+/** The limits for all in-flight proposals together, which may be applied as one entry. */
+const IN_FLIGHT_COUNT_MAX = 2 * BATCH_COUNT_MAX;
 const IN_FLIGHT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 /** The longest sleep while timers are pending, because the wall clock may jump. */
 const SLEEP_MS_MAX = 1_000;
