@@ -127,7 +127,8 @@ export const BACKGROUND_ROWS: Rows = {
   },
 
   'background/leader-change': {
-    cluster: {},
+    // Filling the tables must not cause an election on a slow machine.
+    cluster: { settings: { electionTimeoutMs: '5s' } },
     elections: 1,
     async prepare(context) {
       await addCursors(context);
