@@ -9,6 +9,8 @@ import {
   type ProbedMetric,
   UserShares,
   type ShareUser,
+  pauseOn,
+  runYielding,
 } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
@@ -105,6 +107,7 @@ export class SubscriptionWatch {
   /** When members left, by `group/clientId`. */
   readonly #goneAtMs = new Map<string, number>();
   #size = 0;
+  /** Infinity while that expiry runs. */
   #sharesExpiredAtMs = -Infinity;
   #changed: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
   #unknownSeen: (group: string) => void = () => undefined;
@@ -343,10 +346,12 @@ export class SubscriptionWatch {
   }
 
   #expireForShares(): void {
-    const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs < this.#sharesExpiredAtMs + SILENT_INTERVAL_MS) return;
-    this.#sharesExpiredAtMs = nowMs;
-    this.expire();
+    const { clock } = this.#options;
+    if (clock.monotonicMs() < this.#sharesExpiredAtMs + SILENT_INTERVAL_MS) return;
+    this.#sharesExpiredAtMs = Infinity;
+    void runYielding(this.expireSteps(), pauseOn(clock)).then(() => {
+      this.#sharesExpiredAtMs = clock.monotonicMs();
+    });
   }
 
   /** Finds or adds a member; null at the limit, or at the user's share. */
