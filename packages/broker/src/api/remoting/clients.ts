@@ -1,5 +1,13 @@
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError, atOnce, Slicer, type Steps, type ShareUser } from '@raftmq/base';
+import {
+  atOnce,
+  isMqError,
+  MqError,
+  pauseOn,
+  Slicer,
+  type ShareUser,
+  type Steps,
+} from '@raftmq/base';
 import {
   jsonResponse,
   retryTopic,
@@ -15,21 +23,24 @@ import { type QueueClaim } from '../../cluster/peers/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
 import { parseSubscription } from './client-subscriptions.js';
 import { remotingFilter } from './pull.js';
+import { notLeading } from '../../leader/common/leadership.js';
 
 /** A larger heartbeat is handled in slices. */
 const SMALL_BYTES_MAX = 16 * 1024;
+/** A larger request is authorized and handled in separate turns. */
+const ONE_TURN_BYTES_MAX = 64 * 1024;
 
 /** Heartbeats, consumer group membership, and queue locks for orderly consumption. */
 export const clientMethods: Methods = {
-  HEART_BEAT: { here: heartbeat },
+  HEART_BEAT: { here: inOrder(heartbeat) },
   UNREGISTER_CLIENT: {
-    here({ registry, subscriptions }, { fields, connectionId }) {
+    here: inOrder(({ registry, subscriptions }, { fields, connectionId }) => {
       const group = fields.text('consumerGroup', '');
       registry.remoting.unregister(connectionId, fields.text('producerGroup', ''), group);
       subscriptions.gone(connectionId, group);
       subscriptions.gone(registry.remoting.clientId(connectionId), group);
       return SUCCESS;
-    },
+    }),
   },
   GET_CONSUMER_LIST_BY_GROUP: {
     atLeader: async (services, { fields, caller }) =>
@@ -41,22 +52,43 @@ export const clientMethods: Methods = {
     },
   },
   LOCK_BATCH_MQ: {
-    async atLeader(services, call) {
+    atLeader: inOrder(async (services, call) => {
       const { claim, named } = claimOf(services, call);
       return jsonResponse({
         lockOKMQSet: (await services.orderlyLocks.lock(claim, shareUserOf(call.caller))).map(
           (queue) => named.get(queue),
         ),
       });
-    },
+    }),
   },
   UNLOCK_BATCH_MQ: {
-    async atLeader(services, call) {
+    atLeader: inOrder(async (services, call) => {
       await services.orderlyLocks.unlock(claimOf(services, call).claim);
       return SUCCESS;
-    },
+    }),
   },
 };
+
+/** Starts the handler of a large request in a later turn. Its connection's next ones wait for that. */
+function inOrder<Rest extends unknown[]>(
+  handle: (
+    services: RemotingServices,
+    call: Call,
+    ...rest: Rest
+  ) => FrameContent | Promise<FrameContent>,
+): typeof handle {
+  return (services, call, ...rest) => {
+    const { largeSends, clock } = services;
+    const key = `client ${call.connectionId}`;
+    if (call.request.sizeBytes <= ONE_TURN_BYTES_MAX && !largeSends.blocks(key))
+      return handle(services, call, ...rest);
+    const started = largeSends.inOrder(key, true, async () => {
+      await pauseOn(clock)();
+      return { response: handle(services, call, ...rest) };
+    });
+    return started.then(({ response }) => response);
+  };
+}
 
 /**
  * The member list for client-side rebalancing: the remoting members, plus one placeholder per gRPC
@@ -123,6 +155,8 @@ async function heartbeat(
   { request, caller }: Call,
   connection: RemotingConnection,
 ): Promise<FrameContent> {
+  if (connection.signal.aborted)
+    throw new MqError('PRECONDITION_FAILED', 'the connection has closed; connect again');
   const { language, version, sizeBytes } = request;
   const slicer = sizeBytes > SMALL_BYTES_MAX ? new Slicer(services.clock) : null;
   const body = heartbeatBody(request.body);
@@ -198,9 +232,10 @@ function membershipOf(consumer: Values): Membership {
 
 /** @returns the claim, and its queues in the client's `MessageQueue` format */
 function claimOf(
-  { ownGroup: brokerName }: RemotingServices,
+  { ownGroup: brokerName, messaging }: RemotingServices,
   { request }: Call,
 ): { claim: QueueClaim; named: Map<string, object> } {
+  if (!messaging.role.writable) throw notLeading();
   const body = lockBody(request.body);
   const named = new Map<string, object>();
   for (const queue of body.objects('mqSet')) {
