@@ -13,7 +13,7 @@ test.each([
     '8194 subscriptions',
     { consumerDataSet: list(2, { subscriptionDataSet: list(4_097) }) },
   ],
-  ['LOCK_BATCH_MQ', '8193 queues', { consumerGroup: 'g', mqSet: list(8_193) }],
+  ['LOCK_BATCH_MQ', '4097 queues', { consumerGroup: 'g', mqSet: list(4_097) }],
 ] as const)('%s with %s is refused', (name, text, json) => {
   const request = { body: Buffer.from(JSON.stringify(json)) } as Frame;
   expect(() => REMOTING_PERMISSIONS[name](request)).toThrow(text);

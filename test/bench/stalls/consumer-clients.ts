@@ -85,7 +85,7 @@ function lockBody(consumerGroup: string): object {
   return { consumerGroup, clientId: 'c', mqSet };
 }
 
-/** Takes, renews and releases the most locks in each group. Ten groups almost fill the table. */
+/** Takes, renews and releases the most locks in each group. Twenty groups almost fill the table. */
 const locks = (groups: number): Row =>
   consumerRow(({ remoting, name }) => async () => {
     const bodies = times(groups, (i) => lockBody(`${name}-${i}`));
@@ -137,13 +137,13 @@ export const CLIENT_ROWS: Rows = {
     const subscriptionData = { expressionType: 'SQL92', subString: LARGEST_FILTER.SQL(-1) };
     return () => remoting.ok('CHECK_CLIENT_CONFIG', {}, { subscriptionData });
   }),
-  'remoting/LOCK_BATCH_MQ': locks(10),
+  'remoting/LOCK_BATCH_MQ': locks(20),
   'remoting/UNLOCK_BATCH_MQ': locks(1),
   'grpc/Telemetry:subscriptions': telemetry(() => most(settingsEntriesMax)),
   'grpc/Telemetry:tags': telemetry(() => largest('TAG')),
   'grpc/Telemetry:sql': telemetry(() => largest('SQL')),
   'grpc/Telemetry:producer': consumerRow((context) => {
-    const topics = times(settingsEntriesMax, (i) => ({ name: `t-${i}`.padEnd(96, 'x') }));
+    const topics = times(settingsEntriesMax, (i) => ({ name: `t-${i}`.padEnd(127, 'x') }));
     return () => sendSettings(context, { clientType: clientType.PRODUCER, publishing: { topics } });
   }),
   'grpc/Heartbeat': afterSettings('Heartbeat'),

@@ -15,6 +15,11 @@ export interface ConsumerContext extends RowContext {
   readonly names: (topic?: string) => object;
 }
 
+interface RowOptions extends Pick<Row, 'cluster' | 'tables'> {
+  readonly queues?: number;
+  readonly type?: 'NORMAL' | 'LITE';
+}
+
 export const QUEUES_MAX = 1_024;
 export const times = <T>(length: number, one: (i: number) => T): T[] =>
   Array.from({ length }, (_, i) => one(i));
@@ -33,7 +38,7 @@ export const sqlExpression = { type: filterType.SQL, expression: LARGEST_FILTER.
  */
 export function consumerRow(
   prepare: (context: ConsumerContext) => Promise<Work> | Work,
-  { queues = 1, ...options }: Pick<Row, 'cluster' | 'tables'> & { readonly queues?: number } = {},
+  { queues = 1, type = 'NORMAL', ...options }: RowOptions = {},
 ): Row {
   let leave: Work;
   return {
@@ -44,7 +49,7 @@ export function consumerRow(
         name,
         acl: ['Topic:*', 'Group:*'].map((resource) => ({ resource, actions: ['Pub', 'Sub'] })),
       });
-      await cluster.createTopic(name, 'NORMAL', queues);
+      await cluster.createTopic(name, type, queues);
       const grpc = cluster.grpc(leader, credentials);
       const clients: TestRemotingClient[] = [];
       const connect = (node = leader) =>

@@ -106,6 +106,21 @@ const acks = (topic: 'backlog' | 'lite'): Row =>
     { tables: [topic] },
   );
 
+/** A poll over 20,000 lite topics that all wait for an acknowledgment. */
+async function waitingLiteTopics(context: ConsumerContext) {
+  const { grpc, names, name } = context;
+  await createGroup(context, '--lite-wildcard true');
+  for (let batch = 0; batch < 10; batch++) {
+    const messages = times(2_000, (i) => {
+      const systemProperties = { messageId: `${batch}-${i}`, liteTopic: `${batch}-${i}` };
+      return { topic: { name }, systemProperties, body: Buffer.from('body') };
+    });
+    await grpcCall(grpc, 'SendMessage', { messages })();
+  }
+  await lease(context, 20_000);
+  return () => streamed(grpc, 'ReceiveMessage', { ...names(), ...RECEIVE });
+}
+
 export const CONSUMER_ROWS: Rows = {
   ...CLIENT_ROWS,
   'remoting/PULL_MESSAGE': remotingRead('PULL_MESSAGE'),
@@ -133,16 +148,7 @@ export const CONSUMER_ROWS: Rows = {
   }, WIDE),
   'grpc/ReceiveMessage': reading(batchSizeMax, (context) => lease(context, batchSizeMax)),
   'grpc/ReceiveMessage:sql': grpcFilter('ReceiveMessage'),
-  'grpc/ReceiveMessage:lite': consumerRow(
-    async (context) => {
-      await createGroup(context, '--lite-wildcard true');
-      // Every lite topic waits for an acknowledgment.
-      await lease(context, 100_000, 'lite');
-      const request = { ...context.names('lite'), ...RECEIVE };
-      return () => streamed(context.grpc, 'ReceiveMessage', request);
-    },
-    { ...LITE, cluster: {} },
-  ),
+  'grpc/ReceiveMessage:lite': consumerRow(waitingLiteTopics, { type: 'LITE' }),
   'grpc/PullMessage': reading(pullBatchSizeMax, ({ grpc, names }) =>
     streamed(grpc, 'PullMessage', { ...names(), batchSize: pullBatchSizeMax }),
   ),

@@ -37,7 +37,7 @@ interface AckResponse {
 /**
  * Decodes an AckMessageRequest.
  *
- * @throws MqError BAD_REQUEST on malformed bytes; PAYLOAD_TOO_LARGE beyond 8192 entries;
+ * @throws MqError BAD_REQUEST on malformed bytes; PAYLOAD_TOO_LARGE beyond 1024 entries;
  *   ILLEGAL_… or INVALID_RECEIPT_HANDLE for a string that is not UTF-8
  */
 export function decodeAckMessageRequest(frame: Buffer): AckRequest {

@@ -71,7 +71,7 @@ export const consumeLimits = {
   /** Messages in one PullMessage response; ours. */
   pullBatchSizeMax: 1024,
   /** Entries of one AckMessage call; ours. */
-  ackEntriesMax: 8192,
+  ackEntriesMax: 1024,
   /** A ReceiveMessage frame, unless one message alone is larger: several clients refuse more. */
   receiveFrameSizeBytesMax: 4 * MIB,
   /** ReceiveMessage without auto-renew. */
@@ -102,9 +102,9 @@ export const clientLimits = {
   /** Subscriptions of all groups of one remoting heartbeat. */
   heartbeatSubscriptionsMax: 8_192,
   /** Queues of one LOCK_BATCH_MQ or UNLOCK_BATCH_MQ request. */
-  lockedQueuesMax: 8_192,
+  lockedQueuesMax: 4_096,
   /** Topics or subscriptions in the Settings of a gRPC client. */
-  settingsEntriesMax: 8_192,
+  settingsEntriesMax: 4_096,
   /** A request of the messaging service other than SendMessage and Telemetry. */
   requestSizeBytesMax: 4 * MIB,
 } as const;

@@ -12,9 +12,9 @@ test('Settings with too many entries are refused', () => {
   const decode = (settings: object) => () =>
     decodeTelemetryCommand(telemetryCommandCodec().encode({ settings }));
   expect(decode({ publishing: { topics: list(0) } })).not.toThrow();
-  expect(decode({ publishing: { topics: list(1) } })).toThrow('more than 8192');
-  expect(decode({ subscription: { subscriptions: list(1) } })).toThrow('more than 8192');
-  expect(decode({ accessPoint: { addresses: list(1) } })).toThrow('more than 8192');
+  expect(decode({ publishing: { topics: list(1) } })).toThrow('more than 4096');
+  expect(decode({ subscription: { subscriptions: list(1) } })).toThrow('more than 4096');
+  expect(decode({ accessPoint: { addresses: list(1) } })).toThrow('more than 4096');
 });
 
 test('a request that is too large is refused before it is decoded', () => {

@@ -284,6 +284,7 @@ class TelemetrySession implements ClientStream {
     await this.#pending;
     await slicer.pause();
     const described = this.#attached ? await slicer.run(describe(settings, this.#call)) : null;
+    await slicer.pause();
     this.#unregistered--;
     if (described === null || !this.#attached) return;
     await this.#register(described);

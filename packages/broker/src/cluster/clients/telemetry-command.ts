@@ -37,7 +37,7 @@ export function telemetryCommandCodec(): MessageCodec<TelemetryCommand> {
 }
 
 /** A smaller command cannot have too many entries, and is handled in one turn. */
-export const SMALL_COMMAND_BYTES_MAX = 16 * 1024;
+export const SMALL_COMMAND_BYTES_MAX = 8 * 1024;
 
 /** @throws MqError BAD_REQUEST; PAYLOAD_TOO_LARGE if a list is too long */
 export function decodeTelemetryCommand(bytes: Buffer): TelemetryCommand {

@@ -14,7 +14,7 @@ export interface QueueClaim {
 const OWNED_MS = 60_000;
 const LOCKS_MAX = 100_000;
 /** The expired locks that are removed at once: more than one request can add. */
-const EXPIRED_MAX = 10_000;
+const EXPIRED_MAX = 5_000;
 /** How long a response waits for the followers; the client's own timeout is 1 s. */
 const NOTE_WAIT_MS = 300;
 /** A slower follower is still informed after the response. */

@@ -1,4 +1,4 @@
-import { MqError, Slicer, type Clock } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { retryTopic, type ReceiptHandle } from '@raftmq/protocol';
 import { type AckTarget, type ReceiptMessaging } from '../../messaging.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
@@ -20,11 +20,7 @@ export interface ReceiptCallsOptions {
   readonly secret: ReceiptSecret;
   readonly deadLetters: DeadLetters;
   readonly probe: MessagingProbe;
-  readonly clock: Clock;
 }
-
-/** More receipt handles than this are verified in slices. */
-const ACKS_AT_ONCE_MAX = 256;
 
 /**
  * Handles the calls that take a receipt handle: acknowledge, change invisible duration, and forward
@@ -43,21 +39,10 @@ export class ReceiptCalls implements ReceiptMessaging {
     topic: string,
     targets: readonly AckTarget[],
   ): Promise<readonly (MqError | null)[]> {
-    const { leadership, clock } = this.#options;
+    const { leadership, batcher } = this.#options;
     const refusal = leadership.refusal();
     if (refusal !== null) return Promise.reject(refusal);
-    const verify = ({ receiptHandle }: AckTarget): Ack | null =>
-      this.#ackOf(receiptHandle, group, topic);
-    if (targets.length <= ACKS_AT_ONCE_MAX) return this.#proposeAcks(group, targets.map(verify));
-    const slicer = new Slicer(clock);
-    return slicer.map(targets, verify).then((acks) => {
-      leadership.requireLeader();
-      return this.#proposeAcks(group, acks);
-    });
-  }
-
-  #proposeAcks(group: string, acks: readonly (Ack | null)[]): Promise<readonly (MqError | null)[]> {
-    const { batcher } = this.#options;
+    const acks = targets.map(({ receiptHandle }) => this.#ackOf(receiptHandle, group, topic));
     const genuine = acks.includes(null) ? acks.filter((ack) => ack !== null) : (acks as Ack[]);
     if (genuine.length === 0) return Promise.resolve(this.#ackResults(acks, []));
     return batcher.propose(group, genuine).then((outcomes) => this.#ackResults(acks, outcomes));
