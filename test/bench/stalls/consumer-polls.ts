@@ -54,16 +54,21 @@ const pulls = (ending: 'woken' | 'expired'): Row =>
 /** One message for the waiting receive calls of many groups. */
 const wokenReceives = (groups: number, bodyBytes: number): Row =>
   consumerRow(async (context) => {
-    const { grpc, names } = context;
+    const { cluster, leader, credentials, names } = context;
+    const callers = times(32, () => cluster.grpc(leader, credentials));
     await openGroups(context, groups);
     const waiting: Promise<unknown>[] = [];
     await inParallel(groups, 128, (i) => {
+      const grpc = callers[i % callers.length]!;
       const own = { ...names(), group: { name: `g-${i}` } };
       const longPollingTimeout = { seconds: 20 };
       waiting.push(streamed(grpc, 'ReceiveMessage', { ...own, ...RECEIVE, longPollingTimeout }));
       return grpcCall(grpc, 'UpdateOffset', own)();
     });
-    return () => Promise.all([fill(context, 1, bodyBytes), ...waiting]);
+    return async () => {
+      await Promise.all([fill(context, 1, bodyBytes), ...waiting]);
+      for (const caller of callers) caller.close();
+    };
   });
 
 const pollsEnded = ({ cluster, leader }: ConsumerContext) =>

@@ -20,7 +20,7 @@ const SLICE_MS = 4;
 /** The polls that one wake-up serves at once. Their responses are written after it is timed. */
 const SERVED_MAX = 64;
 /** A poll counts once more for each this many bytes of its messages. */
-const BYTES_PER_POLL = 128 * 1024;
+const BYTES_PER_POLL = 32 * 1024;
 const FAILURES_PER_STEP = 8;
 
 /** A long polling receive or pull call that waits for messages. */
