@@ -1,4 +1,6 @@
 /* Many long polls that are woken, expire or lose their connection together. */
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { requestCode, responseCode } from '@raftmq/protocol';
 import { encodeFrame, frameFlag, signedRequest } from '@raftmq/rpc';
 import { pullFields, type Fields } from '../../harness/remoting-client.js';
@@ -12,6 +14,7 @@ import {
   type ConsumerContext,
 } from './consumer-fixture.js';
 import { grpcCall, type Row, type Rows } from './row.js';
+import { GrpcCaller } from '../../harness/grpc-caller.js';
 
 /** Almost the most calls of one connection, in groups with almost the most polls of one queue. */
 const [GROUPS, POLLS_PER_GROUP] = [16, 1_000];
@@ -97,8 +100,17 @@ async function closedRemoting(context: ConsumerContext) {
 }
 
 async function closedGrpc(context: ConsumerContext) {
-  const { cluster, leader, credentials, names } = context;
-  const grpc = cluster.grpc(leader, credentials);
+  const { leader, credentials, names } = context;
+  // A channel waits for its calls when it is closed, so a proxy ends the connection.
+  const sockets: Socket[] = [];
+  const proxy = createServer((client) => {
+    const broker = connect(Number(leader.grpc.split(':').at(-1)), leader.host);
+    for (const socket of [client, broker]) sockets.push(socket.on('error', () => undefined));
+    client.pipe(broker).pipe(client);
+    proxy.close();
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const grpc = new GrpcCaller(`127.0.0.1:${(proxy.address() as AddressInfo).port}`, credentials);
   await openGroups(context, GROUPS);
   for (let i = 0; i < GROUPS; i++) {
     const own = { ...names(), group: { name: `g-${i}` } };
@@ -108,6 +120,7 @@ async function closedGrpc(context: ConsumerContext) {
   }
   return () => {
     grpc.close();
+    for (const socket of sockets) socket.destroy();
     return pollsEnded(context);
   };
 }
