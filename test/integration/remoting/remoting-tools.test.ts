@@ -4,6 +4,7 @@ import { shiftedClock } from '../../harness/clocks.js';
 import { autoClose, createCluster, startCluster, type Cluster } from '../../harness/index.js';
 import {
   batchOf,
+  heartbeatOf,
   TestRemotingClient,
   pullFields,
   sendFields,
@@ -223,5 +224,54 @@ test('the cleaning requests delete expired segments and queue entries outside re
   expect(await tool.json('QUERY_CONSUME_QUEUE', { ...entries, index: 8 })).toMatchObject({
     maxQueueIndex: 8,
     queueData: [],
+  });
+});
+
+test('the requests for lite topics find the groups, and the largest and oldest lags', async () => {
+  const [topic, group] = ['parent', 'bound'];
+  await cluster.createTopic(topic, 'LITE');
+  const attributes = { 'lite.bind.topic': topic, 'lite.sub.wildcard': 'true' };
+  await broker.ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: group, attributes });
+  const messages = [...Array(1_100).keys(), 1_050, 1_050, 7].map((n, i) => ({
+    topic: { name: topic },
+    systemProperties: { messageId: `id-${i}`, liteTopic: `l-${n}` },
+    body: Buffer.from('x'),
+  }));
+  expect(await cluster.grpc().outcome('SendMessage', { messages })).toMatch(/^20000/);
+  expect(await broker.json('GET_BROKER_LITE_INFO')).toMatchObject({
+    currentLmqNum: 1_100,
+    groupMeta: { [topic]: [group] },
+  });
+  expect(await broker.json('GET_PARENT_TOPIC_INFO', { topic })).toMatchObject({ groups: [group] });
+  expect(
+    await broker.json('GET_LITE_TOPIC_INFO', { parentTopic: topic, liteTopic: 'l-7' }),
+  ).toMatchObject({ subscriber: [{ clientId: '*', group }], topicOffset: { maxOffset: 2 } });
+  expect(await broker.json('GET_LITE_GROUP_INFO', { group, topK: 2 })).toMatchObject({
+    totalLagCount: 1_103,
+    lagCountTopK: [{ liteTopic: 'l-1050' }, { liteTopic: 'l-7' }],
+    lagTimestampTopK: [{ liteTopic: 'l-0' }, { liteTopic: 'l-1' }],
+  });
+});
+
+test('the lists of clients are valid JSON', async () => {
+  const name = 'listed';
+  await cluster
+    .remoting()
+    .ok(
+      'HEART_BEAT',
+      {},
+      { ...heartbeatOf('c', name, 'a||b'), producerDataSet: [{ groupName: name }] },
+    );
+  const connectionSet = [{ clientId: 'c' }];
+  expect(await broker.json('GET_ALL_PRODUCER_INFO')).toMatchObject({
+    data: { [name]: connectionSet },
+  });
+  expect(await broker.json('GET_PRODUCER_CONNECTION_LIST', { producerGroup: name })).toMatchObject({
+    connectionSet,
+  });
+  expect(await broker.json('GET_CONSUMER_CONNECTION_LIST', { consumerGroup: name })).toMatchObject({
+    connectionSet,
+    messageModel: 'CLUSTERING',
+    subscriptionTable: { [name]: { tagsSet: ['a', 'b'] } },
   });
 });
