@@ -1,4 +1,4 @@
-import { settingsIn, type requestCode } from '@raftmq/protocol';
+import { settingsIn, Values, type requestCode } from '@raftmq/protocol';
 import { type Frame } from '@raftmq/rpc';
 import { type Change } from './audit-log.js';
 import { PASSWORD_MASK } from './user.js';
@@ -17,12 +17,10 @@ function changeIn(values: object, kind: string, name: string, details: readonly 
   };
 }
 
-const BODY_BYTES_MAX = 1024 * 1024;
-
 /** A handler refuses a body that is too large or malformed, and its error says so. */
 function jsonOf(body: Buffer): Readonly<Record<string, unknown>> {
   try {
-    return { ...(JSON.parse(body.length > BODY_BYTES_MAX ? '' : body.toString()) as object) };
+    return Object.fromEntries(Values.ofJson(body).entries());
   } catch {
     return {};
   }

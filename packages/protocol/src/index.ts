@@ -385,6 +385,7 @@ export {
   TOOLS_GROUP,
   Values,
 } from './remoting/values.js';
+export { checkJsonShape } from './remoting/json-shape.js';
 export { joinedText, jsonMember, longResponse, type TextPieces } from './remoting/long-response.js';
 export {
   checkQuotaLimit,

@@ -2,6 +2,7 @@ import { MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
 import { checkGroupName, checkTopicName, TRACE_TOPIC } from '../model/names.js';
 import { responseCode } from './codes.js';
+import { checkJsonShape, SMALL_JSON_BYTES_MAX } from './json-shape.js';
 import { joinedText, type TextPieces } from './long-response.js';
 
 /** The group in whose name `mqadmin` reads messages. */
@@ -14,6 +15,9 @@ const JSON_BODY_BYTES_MAX = 1024 * 1024;
 const LABEL_LENGTH_MAX = 255;
 const SETTING_BYTES_MAX = 1_024;
 
+/** The permission check, the handler and the audit log each read the body of a request. */
+let lastLarge: { readonly body: Buffer; readonly values: Values } | null = null;
+
 /**
  * Typed access to the fields of a remoting header or of an object in a JSON body. The methods throw
  * MqError BAD_REQUEST for a value of the wrong type, or a missing value without a default.
@@ -22,7 +26,12 @@ export class Values {
   readonly #values: Readonly<Record<string, unknown>>;
 
   constructor(values: unknown) {
-    if (typeof values !== 'object' || values === null)
+    // A list would have a field for each item. Some encoders write an empty object as `[]`.
+    if (
+      typeof values !== 'object' ||
+      values === null ||
+      (Array.isArray(values) && values.length > 0)
+    )
       throw new MqError('BAD_REQUEST', 'a JSON object is missing in the body');
     this.#values = values as Record<string, unknown>;
   }
@@ -33,8 +42,12 @@ export class Values {
         'BAD_REQUEST',
         `the body has ${body.length} bytes; the limit is ${JSON_BODY_BYTES_MAX}`,
       );
+    if (lastLarge?.body === body) return lastLarge.values;
+    checkJsonShape(body);
     try {
-      return new Values(JSON.parse(body.toString()));
+      const values = new Values(JSON.parse(body.toString()));
+      if (body.length > SMALL_JSON_BYTES_MAX) lastLarge = { body, values };
+      return values;
     } catch {
       throw new MqError('BAD_REQUEST', 'the body is not a JSON object');
     }

@@ -1,6 +1,13 @@
 import { shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
-import { parseJsonBody, SUCCESS, TOPIC_FIELDS, unsupportedValue, Values } from '@raftmq/protocol';
+import {
+  checkJsonShape,
+  parseJsonBody,
+  SUCCESS,
+  TOPIC_FIELDS,
+  unsupportedValue,
+  Values,
+} from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { QUEUES_MAX } from '../common/resource-checks.js';
 import { type Call, type RemotingServices } from './call.js';
@@ -73,6 +80,7 @@ function mappingOf(request: Frame): { totalQueues: number; hosted: Values[][] } 
   let body: { hostedQueues?: object };
   try {
     if (request.body.length > MAPPING_BYTES_MAX) throw new RangeError();
+    checkJsonShape(request.body);
     body = parseJsonBody(request);
   } catch {
     throw new MqError(
@@ -81,8 +89,8 @@ function mappingOf(request: Frame): { totalQueues: number; hosted: Values[][] } 
     );
   }
   const totalQueues = new Values(body).between('totalQueues', 1, Number.MAX_SAFE_INTEGER);
-  const hosted = body.hostedQueues ?? {};
-  return { totalQueues, hosted: Object.keys(hosted).map((id) => new Values(hosted).objects(id)) };
+  const hosted = new Values(body.hostedQueues ?? {});
+  return { totalQueues, hosted: hosted.entries().map(([id]) => hosted.objects(id)) };
 }
 
 function isFirstPlace(item: Values, brokerGroup: string): boolean {
