@@ -16,7 +16,6 @@ import {
   NodeTls,
   MethodMemory,
   newWrongPortResponder,
-  protoMethods,
   SMALL_REQUEST_BYTES,
   type RpcStream,
 } from '@raftmq/rpc';
@@ -27,7 +26,7 @@ import { refusingUnsignedChanges } from './change-policy.js';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable } from './route-table.js';
-import { namesrvApi, namesrvHandlers, registerMethod } from './service.js';
+import { namesrvApi, namesrvMethods } from './service.js';
 import { type NamesrvConfig } from './settings.js';
 import { ShareReport } from './share-report.js';
 import { remotingApi } from './remoting-api.js';
@@ -142,10 +141,7 @@ export class Namesrv {
       streams: this.#streams,
       debugInfo: () => debugInfo(this.#config, registry),
     };
-    apis.open(namesrvApi, [
-      registerMethod(parts),
-      ...protoMethods(NAMESRV_SERVICE, namesrvHandlers(parts)),
-    ]);
+    apis.open(namesrvApi, namesrvMethods(parts));
     this.#health = new Health({
       ready: () => !this.#stopping,
       onShareReached: shares.refused,

@@ -33,7 +33,9 @@ test('a large registration is decoded in parts while its stream is paused', asyn
     1, 0, 0,
   ]);
   await done();
-  expect(take.mock.calls).toEqual([[request.decode(LARGE)]]);
+  expect(take.mock.calls).toMatchObject([
+    [{ ...request.decode(LARGE), topicsByName: { size: 600 } }],
+  ]);
   expect(stream.resume).toHaveBeenCalled();
 });
 

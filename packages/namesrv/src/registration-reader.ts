@@ -5,7 +5,7 @@
  */
 
 import { errorText, type Slicer } from '@raftmq/base';
-import { NAMESRV_SERVICE, type BrokerRegistration } from '@raftmq/protocol';
+import { NAMESRV_SERVICE, type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import {
   loadService,
   RpcError,
@@ -13,7 +13,7 @@ import {
   type MethodMemory,
   type RpcStream,
 } from '@raftmq/rpc';
-import { type RouteTable } from './route-table.js';
+import { type IndexedRegistration, type RouteTable } from './route-table.js';
 
 const SMALL_BYTES_MAX = 16 * 1024;
 const SMALL_TOPICS_MAX = 1_000;
@@ -37,7 +37,7 @@ export function readRegistration(
   { table, slicer, memory }: ReaderParts,
   stream: Pick<RpcStream<Buffer, Buffer>, 'closed' | 'pause' | 'resume' | 'fail'>,
   bytes: Buffer,
-  take: (registration: BrokerRegistration) => void,
+  take: (registration: IndexedRegistration) => void,
 ): void {
   const small = bytes.length <= SMALL_BYTES_MAX ? decode(bytes) : null;
   if (small !== null && (small.changedTopics.length === 0 || table.topicCount <= SMALL_TOPICS_MAX))
@@ -60,19 +60,22 @@ export function readRegistration(
 }
 
 /** Protobuf messages that follow each other are one message, with their lists joined. */
-async function decodeInSlices(slicer: Slicer, bytes: Buffer): Promise<BrokerRegistration> {
-  const whole: Record<string, unknown> = {};
+async function decodeInSlices(slicer: Slicer, bytes: Buffer): Promise<IndexedRegistration> {
+  const topicsByName = new Map<string, RouteTopic>();
+  const whole: Record<string, unknown> = { topicsByName };
   await slicer.pause();
   while (slicer.isDue) await slicer.pause();
   for (const part of wellFormed(() => splitMessage(bytes, NO_FIELD, FIELDS_PER_STEP).parts)) {
     while (slicer.isDue) await slicer.pause();
-    for (const [name, value] of Object.entries<unknown>({ ...decode(part) })) {
+    const decoded = decode(part);
+    for (const topic of decoded.topics) topicsByName.set(topic.name, topic);
+    for (const [name, value] of Object.entries<unknown>({ ...decoded })) {
       const before = whole[name];
       if (Array.isArray(before)) before.push(...(value as unknown[]));
       else whole[name] = value || (before ?? value);
     }
   }
-  return whole as unknown as BrokerRegistration;
+  return whole as unknown as IndexedRegistration;
 }
 
 function decode(bytes: Buffer): BrokerRegistration {
@@ -80,7 +83,8 @@ function decode(bytes: Buffer): BrokerRegistration {
   return wellFormed(() => request.decode(bytes) as BrokerRegistration);
 }
 
-function wellFormed<T>(read: () => T): T {
+/** @throws RpcError INVALID_ARGUMENT if `read` throws */
+export function wellFormed<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {

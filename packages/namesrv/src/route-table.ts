@@ -10,6 +10,11 @@ import { validateRegistration, type RegistrationLimits } from './registration-ch
 /** Stands for one open Register stream; compared by identity. */
 type StreamToken = object;
 
+/** A registration whose long topic list the caller may have indexed. The table keeps the index. */
+export interface IndexedRegistration extends BrokerRegistration {
+  readonly topicsByName?: Map<string, RouteTopic>;
+}
+
 interface ReplicaRecord {
   /** Stored without its topics, which are in `topics`. */
   registration: BrokerRegistration;
@@ -29,7 +34,9 @@ interface GroupRecord {
   leaderId: number;
   /** The newest topic list of a leader, and its version. Kept during elections. */
   topicsVersion: number;
-  topics: ReadonlyMap<string, RouteTopic>;
+  topics: Map<string, RouteTopic>;
+  /** The list that `topics` indexes. */
+  topicList: readonly RouteTopic[];
   /** The replica whose list that is; -1 = none. */
   topicsNodeId: number;
   /** Whether the last registration in the highest term came from a master-slave pair. */
@@ -95,7 +102,7 @@ export class RouteTable {
    * @param stream the Register stream on which it arrived
    * @param nowMs monotonic time
    */
-  register(registration: BrokerRegistration, stream: StreamToken, nowMs: number): RegistrationAck {
+  register(registration: IndexedRegistration, stream: StreamToken, nowMs: number): RegistrationAck {
     const fault = validateRegistration(registration);
     if (fault !== null) return refused(fault);
     const key = `${registration.cluster}\n${registration.brokerGroup}`;
@@ -124,7 +131,7 @@ export class RouteTable {
   #store(
     key: string,
     group: GroupRecord,
-    registration: BrokerRegistration,
+    { topicsByName, ...registration }: IndexedRegistration,
     stream: StreamToken,
     nowMs: number,
   ): RegistrationAck {
@@ -161,7 +168,13 @@ export class RouteTable {
     });
     takeLeader(group, registration);
     if (registration.term === group.term) group.isPair = Boolean(registration.pairRole);
-    takeTopics(group);
+    takeTopics(group, (list) => {
+      if (list === registration.topics && topicsByName !== undefined) return topicsByName;
+      const isChange = list === all && registration.topicsUnchanged && list !== group.topicList;
+      if (!isChange || before?.topics !== group.topicList) return indexOf(list);
+      for (const name of registration.changedTopics) group.topics.delete(name);
+      return indexOf(registration.topics, group.topics);
+    });
     return { topicsVersion, refused: '', maxTopics, omittedTopics };
   }
 
@@ -201,7 +214,7 @@ export class RouteTable {
 
   /**
    * The topic names of each broker group in one cluster, or in all if `cluster` is null. The caller
-   * may pause while it iterates, because a group's list is replaced and never modified.
+   * may pause while it iterates; a topic that changes meanwhile can appear again.
    */
   *topicNames(cluster: string | null): Iterable<string> {
     for (const group of this.#sorted())
@@ -257,6 +270,7 @@ function newGroup({ cluster, brokerGroup, pairRole }: BrokerRegistration): Group
     leaderId: -1,
     topicsVersion: -1,
     topics: new Map(),
+    topicList: [],
     topicsNodeId: -1,
     isPair: !!pairRole,
     omittedTopics: 0,
@@ -277,6 +291,7 @@ function evict(group: GroupRecord, nodeId: number): void {
   group.term = 0;
   group.leaderId = group.topicsVersion = -1;
   group.topics = new Map();
+  group.topicList = [];
   for (const { registration } of group.replicas.values()) takeLeader(group, registration);
   takeTopics(group);
 }
@@ -332,7 +347,7 @@ function takeLeader(group: GroupRecord, { term, leaderId }: BrokerRegistration):
  * Adopts the current leader's topic list, which may have arrived before it was elected. While the
  * master of a pair is down, its slave's list serves the consumers.
  */
-function takeTopics(group: GroupRecord): void {
+function takeTopics(group: GroupRecord, index = indexOf): void {
   const leader =
     group.replicas.get(group.leaderId) ??
     [...group.replicas.values()].find(({ registration }) => registration.pairRole === 'slave');
@@ -349,9 +364,16 @@ function takeTopics(group: GroupRecord): void {
   group.omittedTopics = leader.omittedTopics;
   group.topicsVersion = leader.topicsVersion;
   group.topicsNodeId = nodeId;
-  const topics = new Map<string, RouteTopic>();
-  for (const topic of leader.topics) topics.set(topic.name, topic);
-  group.topics = topics;
+  group.topics = index(leader.topics);
+  group.topicList = leader.topics;
+}
+
+function indexOf(
+  list: readonly RouteTopic[],
+  into = new Map<string, RouteTopic>(),
+): Map<string, RouteTopic> {
+  for (const topic of list) into.set(topic.name, topic);
+  return into;
 }
 
 /** Lists the leader first, then the others by node id. An unregistered leader is reported as -1. */

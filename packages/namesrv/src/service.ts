@@ -1,9 +1,9 @@
-import { errorText, MqError, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
+import { errorText, MqError, Slicer, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
 import {
   CodecStream,
   loadService,
   type MessageCodec,
-  type ProtoHandlers,
+  protoMethods,
   type RawMethod,
   type RpcStream,
   type StreamListener,
@@ -23,7 +23,7 @@ import {
 } from '@raftmq/protocol';
 import { type BrokerChecks } from './broker-checks.js';
 import { type NamesrvProbe } from './probe.js';
-import { readRegistration, type ReaderParts } from './registration-reader.js';
+import { readRegistration, wellFormed, type ReaderParts } from './registration-reader.js';
 import { type RouteTable } from './route-table.js';
 import { type ShareReport } from './share-report.js';
 
@@ -38,6 +38,9 @@ interface ServiceParts extends ReaderParts {
   /** The open Register streams: the owner ends them when it closes. */
   readonly streams: Set<RpcStream<BrokerRegistration, RegistrationAck>>;
 }
+
+/** A response with more broker groups is encoded in slices. */
+const FEW_GROUPS_MAX = 64;
 
 const NEEDS: Readonly<Record<string, RequiredPermissions<GrpcRequest>>> = {
   Register: 'broker',
@@ -58,31 +61,43 @@ function topicIn(bytes: Buffer): string {
   }
 }
 
-/** The unary RPCs of a NameServer over its route table. */
-export function namesrvHandlers(parts: ServiceParts): ProtoHandlers {
+/** The RPCs of a NameServer over its route table. */
+export function namesrvMethods(parts: ServiceParts): RawMethod[] {
   const { table, clock, probe } = parts;
-  return {
-    GetTopicRoute: {
-      unary({ topic }: { readonly topic: string }): { brokerGroups: GroupRoute[] } {
-        probe.topicQueries++;
-        return { brokerGroups: table.topicRoute(topic, clock.monotonicMs()) };
-      },
-    },
-    GetDebugInfo: { unary: parts.debugInfo },
-    GetCluster: {
-      unary({ withAbsentPairs }: { readonly withAbsentPairs: boolean }): {
-        brokerGroups: GroupRoute[];
-      } {
-        probe.clusterQueries++;
-        const absent = withAbsentPairs ? table.absentPairs() : [];
-        return { brokerGroups: [...table.cluster(clock.monotonicMs()), ...absent] };
-      },
-    },
+  const slicer = new Slicer(clock);
+  return [
+    registerMethod(parts),
+    routeMethod('GetTopicRoute', slicer, ({ topic }: { readonly topic: string }) => {
+      probe.topicQueries++;
+      return table.topicRoute(topic, clock.monotonicMs());
+    }),
+    routeMethod('GetCluster', slicer, (request: { readonly withAbsentPairs: boolean }) => {
+      probe.clusterQueries++;
+      const absent = request.withAbsentPairs ? table.absentPairs() : [];
+      return [...table.cluster(clock.monotonicMs()), ...absent];
+    }),
+    ...protoMethods(NAMESRV_SERVICE, { GetDebugInfo: { unary: parts.debugInfo } }),
+  ];
+}
+
+function routeMethod(
+  name: string,
+  slicer: Slicer,
+  query: (request: never) => GroupRoute[],
+): RawMethod {
+  const { path, request, response } = loadService(NAMESRV_SERVICE).get(name)!;
+  const handler = async (bytes: Buffer): Promise<Buffer> => {
+    const brokerGroups = query(wellFormed(() => request.decode(bytes)) as never);
+    if (brokerGroups.length <= FEW_GROUPS_MAX) return response.encode({ brokerGroups });
+    return Buffer.concat(
+      await slicer.map(brokerGroups, (one) => response.encode({ brokerGroups: [one] })),
+    );
   };
+  return { kind: 'unary', path, handler };
 }
 
 /** The Register stream. The authorizer ends an unsigned one before any body is read. */
-export function registerMethod(parts: ServiceParts): RawMethod {
+function registerMethod(parts: ServiceParts): RawMethod {
   const { path, request, response } = loadService(NAMESRV_SERVICE).get('Register')!;
   const handler = (raw: RpcStream<Buffer, Buffer>): void => {
     const stream = new CodecStream(raw, request as MessageCodec<BrokerRegistration>, response);
