@@ -15,7 +15,7 @@ export interface SqlFilter {
 }
 
 const NS_PER_EXPRESSION_CHARACTER = 25;
-/** For one pass over a message's properties. Each CONTAINS makes another pass. */
+/** For one scan of a message's properties. Each CONTAINS scans them again. */
 const NS_PER_PROPERTY_BYTE = 4;
 
 /** An LRU cache by expression, least recently used first. */
@@ -50,19 +50,19 @@ class CompiledFilter implements SqlFilter {
   readonly expression: string;
   readonly #slots: PropertySlots;
   readonly #test: Test;
-  readonly #passes: number;
+  readonly #scans: number;
 
   constructor(expression: string, slots: PropertySlots, test: Test) {
     this.expression = expression;
     this.#slots = slots;
     this.#test = test;
-    this.#passes = 1 + (expression.match(/contains/gi)?.length ?? 0);
+    this.#scans = 1 + (expression.match(/contains/gi)?.length ?? 0);
   }
 
   costNs(propertiesSizeBytes: number): number {
     return (
       this.expression.length * NS_PER_EXPRESSION_CHARACTER +
-      propertiesSizeBytes * this.#passes * NS_PER_PROPERTY_BYTE
+      propertiesSizeBytes * this.#scans * NS_PER_PROPERTY_BYTE
     );
   }
 
