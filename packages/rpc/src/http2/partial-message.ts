@@ -2,6 +2,8 @@ import { MESSAGE_PREFIX_BYTES } from './message-encoding.js';
 import { type MessageMemory } from '../call.js';
 
 const NOTHING = Buffer.alloc(0);
+/** From this size on, an eighth of a message reserves all of it, which avoids the longest copies. */
+const FAST_GROWTH_BYTES = 4 * 1024 * 1024;
 
 /** Why a message cannot be taken: it is too large, or there are too many at once. */
 export type MessageRefusal = 'size' | 'memory';
@@ -72,10 +74,13 @@ export class PartialMessage {
   #freeSpace(neededBytes: number): boolean {
     if (neededBytes <= this.#body.length) return true;
     const { wholeBytesMax } = this.#memory;
+    const { length } = this.#body;
+    const grownBytes =
+      length >= FAST_GROWTH_BYTES && 8 * length >= this.#size ? this.#size : 2 * length;
     const capacityBytes =
       this.#size <= wholeBytesMax
         ? this.#size
-        : Math.min(this.#size, Math.max(2 * this.#body.length, neededBytes, wholeBytesMax));
+        : Math.min(this.#size, Math.max(grownBytes, neededBytes, wholeBytesMax));
     if (!this.#memory.reserve(capacityBytes - this.#body.length)) return false;
     const body = Buffer.allocUnsafe(capacityBytes);
     this.#body.copy(body, 0, 0, this.#bodyBytes);

@@ -288,8 +288,12 @@ export class RemotingConnection {
     if (this.#closed || sizeBytes === 0) return;
     const { pages } = this.#host;
     const page = pages.take(sizeBytes);
-    const bytes = page?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
-    for (let i = 0, at = 0; i < parts.length; at += parts[i++]!.length) bytes.set(parts[i]!, at);
+    let bytes = parts[0]!;
+    // The head of the response to a large batch has several megabytes.
+    if (page !== null || parts.length > 1) {
+      bytes = page?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
+      for (let i = 0, at = 0; i < parts.length; at += parts[i++]!.length) bytes.set(parts[i]!, at);
+    }
     this.#socket.write(bytes, () => {
       if (page !== null) pages.free(page);
       this.#countPending(-sizeBytes);

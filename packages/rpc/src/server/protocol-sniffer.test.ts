@@ -74,6 +74,56 @@ test('a connection with more to read yields when the event loop iteration is lon
   socket.destroy();
 });
 
+test('so does a TLS connection', async () => {
+  jest.resetModules();
+  const { readSecured } = await import('./protocol-sniffer.js');
+  const socket = new Socket();
+  let nowMs = 1_000;
+  const now = jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  readSecured(socket, () => (nowMs += 10));
+  for (let read = 0; read < 2; read++) socket.emit('data', Buffer.alloc(64 * 1024));
+  now.mockRestore();
+  expect(socket.isPaused()).toBe(true);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(socket.isPaused()).toBe(false);
+  socket.destroy();
+});
+
+test('reads grow while they are handled quickly, and shrink when they are not', async () => {
+  jest.resetModules();
+  const socket = new Socket();
+  let read = (): unknown => undefined;
+  jest.doMock('@raftmq/base', () => ({
+    ...jest.requireActual<object>('@raftmq/base'),
+    adoptSocket: (_accepted: Socket, next: () => Buffer, received: (size: number) => boolean) => {
+      read = () => received(next().length);
+      return socket;
+    },
+  }));
+  const { ProtocolSniffer } = await import('./protocol-sniffer.js');
+  const costsMs = [0, 0, 0, 9, 9, 9, 0];
+  const sizesKib: number[] = [];
+  let nowMs = 1_000;
+  const now = jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  const plain = () => (bytes: Buffer) => {
+    sizesKib.push(bytes.length / 1024);
+    nowMs += costsMs.shift()!;
+  };
+  const options = {
+    timeoutMs: 1_000,
+    plain,
+    tls: null,
+    remoting: null,
+    respond: fail,
+    refuse: fail,
+  };
+  new ProtocolSniffer(new Socket(), Buffer.alloc(32 * 1024, 'PRI'), options);
+  while (costsMs.length > 0) read();
+  now.mockRestore();
+  expect(sizesKib).toEqual([8, 16, 32, 32, 16, 8, 8]);
+  socket.destroy();
+});
+
 function fail(): never {
   throw new Error('it was refused');
 }

@@ -42,8 +42,10 @@ const LINGER_MS = 1_000;
 
 /** The time per event loop iteration for connections with more than one full buffer to read. */
 const READING_MS_MAX = 4;
-/** A throttled client is read in small parts, so that its backlog does not delay other clients. */
-const THROTTLED_READ_BYTES = 8 * 1024;
+/** For a TLS connection, that time is checked after this many bytes. */
+const SECURED_CHECK_BYTES = 16 * 1024;
+/** A throttled client is read in small parts, and so is one whose reads take long to handle. */
+const SMALL_READ_BYTES = 8 * 1024;
 
 /**
  * Measures the time spent reading in this event loop iteration. Node.js keeps reading one socket
@@ -61,6 +63,19 @@ const readingTurn = {
   },
 };
 
+/** Reads a TLS socket, which yields to other connections as a plaintext one does. */
+export function readSecured(socket: Socket, receive: ByteReceiver): void {
+  let uncheckedBytes = 0;
+  socket.on('data', (bytes: Buffer) => {
+    receive(bytes);
+    if ((uncheckedBytes += bytes.length) < SECURED_CHECK_BYTES) return;
+    uncheckedBytes = 0;
+    if (!readingTurn.isLong()) return;
+    socket.pause();
+    setImmediate(resumeUnlessPaused, socket);
+  });
+}
+
 /** Detects the protocol of a new connection from its first bytes, and passes it to a handler. */
 export class ProtocolSniffer {
   readonly socket: Socket;
@@ -72,6 +87,9 @@ export class ProtocolSniffer {
   #client: string | null | undefined = undefined;
   #receiver: ByteReceiver | null = null;
   #gone = false;
+  /** The part of the shared buffer that one read may fill. */
+  #window: Buffer;
+  readonly #buffer: Buffer;
 
   /**
    * @param accepted a paused, unread socket
@@ -79,10 +97,11 @@ export class ProtocolSniffer {
    */
   constructor(accepted: Socket, buffer: Buffer, options: ProtocolSnifferOptions) {
     this.#options = options;
-    let next = buffer;
+    this.#buffer = buffer;
+    let next = (this.#window = buffer.subarray(0, SMALL_READ_BYTES));
     const adopted = adoptSocket(
       accepted,
-      () => (next = isThrottled(this.socket) ? buffer.subarray(0, THROTTLED_READ_BYTES) : buffer),
+      () => (next = isThrottled(this.socket) ? buffer.subarray(0, SMALL_READ_BYTES) : this.#window),
       (sizeBytes) => this.#read(next, sizeBytes),
     );
     this.socket = adopted ?? accepted;
@@ -93,8 +112,14 @@ export class ProtocolSniffer {
   }
 
   #read(buffer: Buffer, sizeBytes: number): boolean {
-    const continues = this.#received(buffer.subarray(0, sizeBytes));
-    if (!continues || sizeBytes < buffer.length || !readingTurn.isLong()) return continues;
+    if (sizeBytes < buffer.length) return this.#received(buffer.subarray(0, sizeBytes));
+    const startMs = performance.now();
+    if (!this.#received(buffer)) return false;
+    const tookMs = performance.now() - startMs;
+    if (tookMs > READING_MS_MAX)
+      this.#window = this.#buffer.subarray(0, Math.max(SMALL_READ_BYTES, sizeBytes / 2));
+    else if (2 * tookMs < READING_MS_MAX) this.#window = this.#buffer.subarray(0, 2 * sizeBytes);
+    if (!readingTurn.isLong() && tookMs <= READING_MS_MAX) return true;
     setImmediate(resumeUnlessPaused, this.socket);
     return false;
   }

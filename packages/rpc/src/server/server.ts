@@ -30,7 +30,7 @@ import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.j
 import { protoMethods } from '../proto-method.js';
 import { type RpcStatus } from '../status.js';
 import { NodeTls } from '../tls/node-tls.js';
-import { type ByteReceiver } from './protocol-sniffer.js';
+import { readSecured, type ByteReceiver } from './protocol-sniffer.js';
 import { RefusedConnections } from './refused-connections.js';
 import { UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { type RemotingHandler } from '../remoting/connection.js';
@@ -219,7 +219,7 @@ export class RpcServer {
       const isHttp2 = (secured as TLSSocket).alpnProtocol === 'h2';
       if (!isHttp2 && this.#remoting === null) return void secured.destroy();
       socket.off('close', failed);
-      secured.on('data', this.#serve(secured, client, isHttp2));
+      readSecured(secured, this.#serve(secured, client, isHttp2));
     });
   }
 

@@ -22,6 +22,8 @@ import { identityHeaders, type ApiCall } from './api-call.js';
 /** The method that carries bundles. */
 export const BUNDLE_PATH = `/${PEER_SERVICE}/ForwardCalls`;
 
+/** Fewer than a leader accepts, because it starts all calls of a bundle in one turn. */
+const CALLS_MAX = BUNDLE_CALLS_MAX / 4;
 /** A bundle with more request bytes takes no more calls. */
 const BUNDLE_BYTES_MAX = 256 * 1024;
 /** A bundle has the earliest deadline of its calls, so their deadlines must be this close. */
@@ -65,7 +67,7 @@ export class Bundle {
 
   hasSpaceFor({ deadlineMs }: ApiCall, request: Buffer): boolean {
     return (
-      this.#calls.length < BUNDLE_CALLS_MAX &&
+      this.#calls.length < CALLS_MAX &&
       this.#sizeBytes + request.length <= BUNDLE_BYTES_MAX &&
       deadlineMs - this.earliestDeadlineMs <= this.#spreadMs &&
       this.#latestDeadlineMs - deadlineMs <= this.#spreadMs
