@@ -1,3 +1,4 @@
+import { type Steps } from '@raftmq/base';
 import { type Entry, type EntryId } from './core/entry.js';
 import { type Member, type Membership } from './core/membership.js';
 import { type HardState, type NodeId, type PeerMessage, type Role } from './core/types.js';
@@ -169,6 +170,11 @@ export interface StateMachine {
   /** The last entry that the state reflects, if a snapshot can put that after `appliedIndex`. */
   readonly tablesIndex?: number;
   /**
+   * Does part of the work for a large committed entry, which the next `apply` gets. Anything else
+   * may happen between the steps, even a stop, so they must have no visible effect.
+   */
+  stage?(entry: Entry): Steps<void>;
+  /**
    * Applies one committed entry, deterministically.
    * @param results null unless a local proposer is waiting; push one value per record, in order
    */
@@ -208,6 +214,16 @@ export interface Proposal {
   /** Exact bytes that `write` will fill. */
   readonly sizeBytes: number;
   readonly recordCount: number;
+  /**
+   * A buffer that ends with the records, and has space for an entry header before them. If the
+   * proposal gets an entry of its own, `write` receives a view of it, which saves a copy.
+   */
+  readonly frame?: Buffer | undefined;
+  /**
+   * Does part of the work of `write` in steps, for a proposal that fills an entry. The steps may be
+   * abandoned, or repeated with another context, so they must reserve nothing.
+   */
+  stage?(context: SealContext): Steps<void>;
   /** Writes the records to `frame` at `at` and returns the end offset. Called once, on sealing. */
   write(frame: Buffer, at: number, context: SealContext): number;
   /** Committed and applied; its records' results are `results[from .. from + recordCount)`. */

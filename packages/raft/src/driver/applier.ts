@@ -1,4 +1,4 @@
-import { isMqError, type Clock } from '@raftmq/base';
+import { isMqError, type Clock, type Steps } from '@raftmq/base';
 import { entryEnd, entryType, type Entry } from '../core/entry.js';
 import { type LogStorage, type StateMachine } from '../ports.js';
 import { type RaftProbe } from './probe.js';
@@ -28,6 +28,10 @@ export class Applier {
   #appliedEndPosition = 0;
   #waitsForRepair = false;
   #isAtLostEntry = false;
+  /** A large entry that is not applied yet. The log's cache may be too small for it. */
+  #kept: Entry | null = null;
+  /** The next entry, while the state machine stages it. */
+  #staging: { readonly entry: Entry; readonly steps: Steps<void> } | null = null;
 
   constructor(options: ApplierOptions) {
     this.#options = options;
@@ -58,6 +62,13 @@ export class Applier {
     return this.#appliedEndPosition;
   }
 
+  /** Call with the first entry of each append, which replaces any entries from its index on. */
+  appended(entry: Entry): void {
+    if (this.#kept !== null && this.#kept.index < entry.index) return;
+    const isWanted = entry.frame.length > READ_BYTES_MAX && entry.index > this.#appliedIndex;
+    this.#kept = isWanted ? entry : null;
+  }
+
   /**
    * Applies entries up to `throughIndex`, or fewer if the slice is full. Stops before a damaged
    * entry, until {@link repaired} is called.
@@ -69,6 +80,7 @@ export class Applier {
       return true;
     const { stateMachine, clock, applySliceBytes, applySliceMs } = this.#options;
     const endsAtMs = clock.monotonicMs() + applySliceMs;
+    const largeBytes = Math.min(READ_BYTES_MAX, applySliceBytes);
     let leftBytes = applySliceBytes;
     while (this.#appliedIndex < throughIndex && leftBytes > 0 && !this.#isAtLostEntry) {
       const entries = this.#read(throughIndex, Math.min(READ_BYTES_MAX, leftBytes));
@@ -79,6 +91,7 @@ export class Applier {
         if (entry.type === entryType.appliedTombstone)
           this.#isAtLostEntry = entry.index > (stateMachine.tablesIndex ?? 0);
         if (this.#isAtLostEntry) break;
+        if (entry.frame.length > largeBytes && !this.#stage(entry, endsAtMs)) break;
         this.#apply(entry);
         leftBytes -= entry.frame.length;
         if (breaksAtMs !== null && clock.monotonicMs() >= breaksAtMs) break;
@@ -93,10 +106,25 @@ export class Applier {
   /** The damaged entry that {@link run} stopped at may be readable now. */
   repaired(): void {
     this.#waitsForRepair = false;
+    // A tombstone may have replaced it.
+    this.#kept = null;
+  }
+
+  /** @returns false if the slice ended before the entry was staged */
+  #stage(entry: Entry, endsAtMs: number): boolean {
+    const { stateMachine, clock } = this.#options;
+    if (stateMachine.stage === undefined) return true;
+    this.#staging ??= { entry, steps: stateMachine.stage(entry) };
+    while (this.#staging.steps.next().done !== true)
+      if (clock.monotonicMs() >= endsAtMs) return false;
+    this.#staging = null;
+    return true;
   }
 
   #read(throughIndex: number, bytesMax: number): readonly Entry[] {
     const { log, isRepairing } = this.#options;
+    if (this.#staging !== null) return [this.#staging.entry];
+    if (this.#kept?.index === this.#appliedIndex + 1 && !isRepairing()) return [this.#kept];
     try {
       return log.read(this.#appliedIndex + 1, throughIndex, bytesMax);
     } catch (error) {
@@ -111,6 +139,7 @@ export class Applier {
     const results: unknown[] | null = !waiting.isEmpty && waiting.expects(entry) ? [] : null;
     stateMachine.apply(entry, results);
     this.#appliedIndex = entry.index;
+    if (this.#kept?.index === entry.index) this.#kept = null;
     this.#appliedEndPosition = entryEnd(entry);
     probe.appliedEntries++;
     probe.appliedBytes += entry.frame.length;

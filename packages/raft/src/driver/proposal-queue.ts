@@ -1,4 +1,4 @@
-import { assert, RingQueue } from '@raftmq/base';
+import { assert, RingQueue, type Clock, type Steps } from '@raftmq/base';
 import {
   ENTRY_HEADER_SIZE_BYTES,
   ENTRY_SIZE_BYTES_MAX,
@@ -45,6 +45,8 @@ export class ProposalQueue {
   readonly #limits: ProposalQueueLimits;
   readonly #proposals = new RingQueue<Proposal>();
   readonly #marks = new RingQueue<Mark>();
+  /** The work of {@link stage} on the oldest proposal. */
+  #staging: { readonly context: SealContext; readonly steps: Steps<void> } | null = null;
   #bytes = 0;
   #queuedEver = 0;
   #takenEver = 0;
@@ -100,6 +102,23 @@ export class ProposalQueue {
   }
 
   /**
+   * Runs one slice of `Proposal.stage`, if the oldest proposal needs an entry of its own. Starts
+   * again if the log has changed since the last slice.
+   * @param next the context that the next entry would get now
+   * @returns the context to seal with; null if another slice is needed
+   */
+  stage(next: SealContext, clock: Clock, sliceMs: number): SealContext | null {
+    const first = this.#proposals.peek()!;
+    if (first.sizeBytes <= this.#limits.maxBatchBytes || first.stage === undefined) return next;
+    if (this.#staging?.context.index !== next.index || this.#staging.context.term !== next.term)
+      this.#staging = { context: next, steps: first.stage(next) };
+    const endsAtMs = clock.monotonicMs() + sliceMs;
+    while (this.#staging.steps.next().done !== true)
+      if (clock.monotonicMs() >= endsAtMs) return null;
+    return this.#staging.context;
+  }
+
+  /**
    * Writes the oldest proposals into one entry. The queue must not be empty.
    * @throws AssertionFailure when a proposal wrote another size than it announced
    */
@@ -120,7 +139,8 @@ export class ProposalQueue {
       recordCount += next.recordCount;
       taken++;
     }
-    const frame = Buffer.allocUnsafeSlow(sizeBytes);
+    const own = taken === 1 ? first.frame : undefined;
+    const frame = own?.subarray(-sizeBytes) ?? Buffer.allocUnsafeSlow(sizeBytes);
     const proposals = new Array<Proposal>(taken);
     let at = ENTRY_HEADER_SIZE_BYTES;
     for (let i = 0; i < taken; i++) {
@@ -174,6 +194,7 @@ export class ProposalQueue {
     if (proposal === undefined) return undefined;
     this.#bytes -= proposal.sizeBytes;
     this.#takenEver++;
+    this.#staging = null;
     return proposal;
   }
 }

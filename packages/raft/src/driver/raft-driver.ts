@@ -590,6 +590,7 @@ export class RaftDriver {
     this.#committedThrough = effects.committedThrough;
     const { appends, sendNow, reads } = effects;
     if (appends.length > 0) this.#checkApplied(appends[0]!.index, core.role === 'leader');
+    if (appends.length > 0) this.#applier.appended(appends[0]!);
     this.#recovery.stepped(effects, core);
     if (effects.roleChanged) this.#publishRole(core);
     this.#disk.execute(effects, core.term);
@@ -687,7 +688,8 @@ export class RaftDriver {
     if (!this.#takesPart()) return;
     this.#guarded(() => {
       this.#noticeStall(nowMs);
-      while (this.#running() && this.#maySeal(nowMs)) this.#seal(nowMs);
+      while (this.#running() && this.#maySeal(nowMs))
+        if (!this.#seal(nowMs)) return this.#scheduleTurnEnd();
     });
     this.#armTick(nowMs);
   };
@@ -715,14 +717,18 @@ export class RaftDriver {
     );
   }
 
-  #seal(nowMs: number): void {
+  /** @returns false if a large proposal needs another turn */
+  #seal(nowMs: number): boolean {
     const log = this.#log;
-    const { entry, proposals } = this.#queue.seal({
+    const next = {
       index: log.lastIndex + 1,
       term: this.#core!.term,
       position: log.endPosition,
       storeTimestampMs: Math.max(log.lastStoreTimestampMs, this.#clock.wallMs()),
-    });
+    };
+    const context = this.#queue.stage(next, this.#clock, this.#config.applySliceMs);
+    if (context === null) return false;
+    const { entry, proposals } = this.#queue.seal(context);
     this.#waiting.add(entry, proposals, nowMs);
     this.#early?.sealed(entry, proposals, nowMs);
     const probe = this.probe;
@@ -732,6 +738,7 @@ export class RaftDriver {
     probe.sealedProposals += proposals.length;
     if (entry.recordCount > probe.maxBatchRecords) probe.maxBatchRecords = entry.recordCount;
     this.#input({ kind: 'propose', entry }, nowMs);
+    return true;
   }
 
   /** Notifies the state machine when role, term, leader or writability changed. */

@@ -1,4 +1,4 @@
-import { crc32, isMqError } from '@raftmq/base';
+import { crc32, isMqError, type Steps } from '@raftmq/base';
 import { type Entry, type RoleStatus, type StateMachine } from '@raftmq/raft';
 import { type Application } from './application.js';
 
@@ -32,6 +32,10 @@ export class WatchedMachine implements StateMachine {
 
   get appliedIndex(): number {
     return this.#machine.appliedIndex;
+  }
+
+  *stage(entry: Entry): Steps<void> {
+    yield* this.#machine.stage?.(entry) ?? [];
   }
 
   apply(entry: Entry, results: unknown[] | null): void {
