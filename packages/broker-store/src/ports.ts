@@ -146,6 +146,8 @@ export interface ConsumeQueueStore {
     sizeBytes: number,
     tagHash: number,
   ): void;
+  /** Like {@link append}, for consecutive entries that `writeQueueEntry` has encoded. */
+  appendEncoded(topic: string, queueId: number, fromOffset: number, entries: Buffer): void;
   /** Starts an unknown queue at `offset`, also across restarts. The log has no earlier messages. */
   startAt(topic: string, queueId: number, offset: number): void;
   /** At most `countMax` entries from `fromOffset` on; fewer at the end of the queue. */

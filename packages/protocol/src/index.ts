@@ -128,6 +128,7 @@ export {
 export { encodeSendMessageRequest, type OutgoingMessage } from './grpc/send-encode.js';
 export {
   countSentMessages,
+  sentFieldsBytes,
   decodeSendMessageRequest,
   decodeSendSteps,
   partOfSendRequest,
@@ -182,6 +183,7 @@ export {
   type StoredMessage,
 } from './stored/stored-fields.js';
 export { areSealedMessages, sealStoredMessage } from './stored/record-checksum.js';
+export { placeSealedMessages } from './stored/place-sealed.js';
 export { StoredView } from './stored/stored-view.js';
 export {
   formatStoredHost,
@@ -191,7 +193,6 @@ export {
 } from './stored/stored-host.js';
 export {
   placeStoredMessage,
-  writePlacement,
   prepareStoredMessage,
   type PrepareOptions,
   sysFlag,

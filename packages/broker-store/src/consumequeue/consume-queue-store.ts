@@ -172,6 +172,14 @@ export class FileConsumeQueueStore implements ConsumeQueueStore, Verifiable {
     queue.append(position, sizeBytes, tagHash);
   }
 
+  appendEncoded(topic: string, queueId: number, fromOffset: number, entries: Buffer): void {
+    const queue = this.#queueOf(topic, queueId);
+    if (queue.empty && fromOffset > queue.maxOffset) queue.startAt(fromOffset);
+    assert(fromOffset <= queue.maxOffset, `queue offsets of ${topic}/${queueId} are dense`);
+    queue.appendEncoded(entries.subarray((queue.maxOffset - fromOffset) * QUEUE_ENTRY_SIZE_BYTES));
+    if (queue.tailSizeBytes > 0) this.#withTail.add(queue);
+  }
+
   startAt(topic: string, queueId: number, offset: number): void {
     const queue = this.#queueOf(topic, queueId);
     // A placeholder entry persists the start offset. Its position 0 is before the start of any

@@ -26,6 +26,7 @@ import {
  *          16    4 hash of its tag (Java's String.hashCode), 0 without a tag
  */
 export const QUEUE_FILE_HEADER_SIZE_BYTES = 32;
+/** The size of one encoded entry. */
 export const QUEUE_ENTRY_SIZE_BYTES = 20;
 const MAGIC = 0x524d5143;
 const FORMAT_VERSION = 2;
@@ -65,6 +66,7 @@ export function firstDamaged(bytes: Buffer, fromOffset: number, writtenFrom: () 
   return -1;
 }
 
+/** Encodes the entry of the queue offset `offset` to `target` at `at`. */
 export function writeQueueEntry(
   target: Buffer,
   at: number,

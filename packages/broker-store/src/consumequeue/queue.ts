@@ -103,6 +103,13 @@ export class Queue {
     this.maxOffset++;
   }
 
+  appendEncoded(entries: Buffer): void {
+    const at = (this.maxOffset - this.#tailFrom) * ENTRY;
+    if (at + entries.length > this.#tail.length) this.#growTail(at + entries.length);
+    this.#tail.set(entries, at);
+    this.maxOffset += entries.length / ENTRY;
+  }
+
   read(fromOffset: number, countMax: number): QueueSlice {
     assert(fromOffset >= 0, 'queue offsets start at 0');
     const from = Math.max(fromOffset, this.minOffset);
@@ -285,11 +292,8 @@ export class Queue {
     this.#starts = [];
     for (let file = filesThrough - fileCount; file < filesThrough; file++)
       this.#starts.push(file * entriesPerFile);
-    const at = (this.maxOffset - this.#tailFrom) * ENTRY;
-    if (at + entries.length > this.#tail.length) this.#growTail(at + entries.length);
-    this.#tail.set(entries, at);
+    this.appendEncoded(entries);
     this.minOffset = minOffset;
-    this.maxOffset += entries.length / ENTRY;
     this.#recordedEnd = this.maxOffset;
     return true;
   }

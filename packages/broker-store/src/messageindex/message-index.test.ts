@@ -60,6 +60,18 @@ async function expectAll(index: MessageIndex): Promise<void> {
 }
 
 describe('MessageIndex', () => {
+  test('neither finds nor saves the terms of an entry that is not applied', async () => {
+    const index = await log.open(directory, 0);
+    fill(index, 1);
+    log.collect(log.append(one('staged')), index);
+    expect(await positionsOf(index, messageIdTerm('staged'))).toEqual([]);
+    await index.close();
+    const reopened = await log.open(directory, 1);
+    log.applyTo(reopened, 1);
+    await expectAll(reopened);
+    await reopened.close();
+  });
+
   test('finds ids anywhere and keys within their topic', async () => {
     const index = await log.open(directory, 0);
     log.append(one('a', ['red', 'blue'], 'T'));

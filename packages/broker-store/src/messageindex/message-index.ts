@@ -66,6 +66,8 @@ export class MessageIndex implements TermSink, Verifiable {
   readonly #limits: MessageIndexLimits;
   /** Every position below this value is covered by a file, a buffer or a gap. */
   #end: number;
+  /** The pairs of the open buffer below `#end`. Any others belong to an entry that is being staged. */
+  #appliedPairs = 0;
 
   /** Loads the files that match the log. Uncovered ranges are indexed in the background. */
   static async open(options: MessageIndexOptions): Promise<MessageIndex> {
@@ -165,6 +167,7 @@ export class MessageIndex implements TermSink, Verifiable {
     if (end <= this.#end) return;
     this.#end = end;
     const { buffer } = this.#collector;
+    this.#appliedPairs = buffer.count;
     const { runPairs, runSpanBytes } = this.#limits;
     if (buffer.count >= runPairs || end - buffer.from >= runSpanBytes) this.#pushFull();
   }
@@ -173,7 +176,8 @@ export class MessageIndex implements TermSink, Verifiable {
   async find(term: Term, range: FindRange): Promise<Found> {
     const store = this.#store;
     store.counters.lookups++;
-    const { fromPosition, endPosition, ascending, countMax } = range;
+    const { fromPosition, ascending, countMax } = range;
+    const endPosition = Math.min(range.endPosition, this.#end);
     const query: PairQuery = { ...term, fromPosition, endPosition, ascending };
     for (;;) {
       const missingBytes = store.gaps.missingBytes(fromPosition, endPosition);
@@ -248,6 +252,8 @@ export class MessageIndex implements TermSink, Verifiable {
   #pushFull(): void {
     const { buffer } = this.#collector;
     if (this.#end === buffer.from) return;
+    buffer.count = this.#appliedPairs;
+    this.#appliedPairs = 0;
     const expectedCount = Math.min(buffer.count, this.#limits.runPairs);
     this.#collector.begin(new PairBuffer(this.#end, expectedCount));
     this.#store.push(buffer, this.#end);

@@ -200,6 +200,11 @@ export class RecentSends {
     return places;
   }
 
+  /** Does the work that the next lookup would do for the new entries. */
+  link(): void {
+    for (const table of this.#tables) table.link();
+  }
+
   /** Frees expired tables. Call it periodically, because otherwise only new sends free them. */
   forgetOld(nowMs: number): void {
     const [first] = this.#tables;

@@ -6,6 +6,7 @@
  * - tables/: topics, queues, consumer groups, timers, half messages, cluster metadata
  * - deliveries/: consumer offsets, leases and delivery attempts
  * - checkpoints.ts, recovery.ts: checkpoints and crash recovery
+ * - staged-entry.ts: the steps that precede the apply of a large entry
  * - digest.ts: the state digest
  * - recent-sends.ts: the deduplication window
  *
@@ -34,13 +35,14 @@ import {
   isRunHead,
   type ApplyContext,
 } from './commands/index.js';
-import { rowSizeBytes, rowTerms, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
+import { rowSizeBytes, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
 import { digestSteps, type StateDigest } from './digest.js';
 import { appendLost, dependsOnCounters, lostRecordAt, noteSkipped } from './lost-entries.js';
 import { createStateProbe, type StateProbe } from './probe.js';
 import { type QueueFill } from './queue-fill.js';
 import { type RecentSends } from './recent-sends.js';
 import { type AppliedTermSink } from './index-terms.js';
+import { indexRow, StagedEntry, type MessageSinks } from './staged-entry.js';
 import { TopicChanges } from './topic-changes.js';
 import {
   type ChangedRows,
@@ -92,6 +94,9 @@ export class BrokerStateMachine implements StateMachine {
   #onRoute: () => void = () => undefined;
   #onFormat: (version: number) => void = () => undefined;
   #terms: AppliedTermSink | null = null;
+  /** For the entry that is being applied. A staged entry has passed its terms already. */
+  readonly #sinks: MessageSinks;
+  #staged: StagedEntry | null = null;
   /** Deleted topics whose ConsumeQueue files stay until the next checkpoint, for crash recovery. */
   #deletedTopics = new Set<string>();
   #unsavedMax = Infinity;
@@ -113,6 +118,7 @@ export class BrokerStateMachine implements StateMachine {
   ) {
     this.tables = tables;
     this.recentSends = recentSends;
+    this.#sinks = { terms: null, recentSends };
     this.#consumeQueues = consumeQueues;
     this.#appliedIndex = appliedIndex;
     this.topicChanges = new TopicChanges(appliedIndex);
@@ -177,6 +183,16 @@ export class BrokerStateMachine implements StateMachine {
   /** Passes the index terms of every entry applied from now on to the message index. */
   setTermSink(sink: AppliedTermSink | null): void {
     this.#terms = sink;
+  }
+
+  /** Does most of the work for the next entry, without a visible effect. Run all steps or none. */
+  *stage(entry: Entry): Steps<void> {
+    const { tables, recentSends } = this;
+    if (entry.type !== entryType.records || this.filling || tables.shared.skipped !== null) return;
+    const staged = new StagedEntry(entry, { terms: this.#terms, recentSends });
+    for (const steps = staged.steps(tables); steps.next().done !== true; yield)
+      if (this.role.writable) recentSends?.link();
+    this.#staged = staged;
   }
 
   /**
@@ -256,8 +272,13 @@ export class BrokerStateMachine implements StateMachine {
 
   #applyRecords(entry: Entry, results: unknown[] | null): void {
     const { frame } = entry;
-    let at = ENTRY_HEADER_SIZE_BYTES;
-    for (let left = entry.recordCount; left > 0; left--) {
+    const staged = this.#staged;
+    assert(staged === null || staged.entry === entry, 'the staged entry is applied next');
+    this.#staged = null;
+    this.#sinks.terms = staged === null ? this.#terms : null;
+    const stagedRecords = staged === null ? 0 : this.#applyStaged(staged, results);
+    let at = staged?.end ?? ENTRY_HEADER_SIZE_BYTES;
+    for (let left = entry.recordCount - stagedRecords; left > 0; left--) {
       const sizeBytes = at + 8 <= frame.length ? readUInt32(frame, at) : 0;
       if (sizeBytes < 8 || at + sizeBytes > frame.length) {
         throw new MqError(
@@ -291,7 +312,7 @@ export class BrokerStateMachine implements StateMachine {
    * @returns the offset after the run; 0 if its records must be applied one by one
    */
   #applyRun(entry: Entry, at: number, recordsLeft: number, results: unknown[] | null): number {
-    const { frame, position, storeTimestampMs } = entry;
+    const { frame, position } = entry;
     const rowsEnd = at + readUInt32(frame, at);
     let row = at + COMMAND_HEADER_SIZE_BYTES;
     const count = (rowsEnd - row) / RUN_ROW_SIZE_BYTES;
@@ -305,8 +326,6 @@ export class BrokerStateMachine implements StateMachine {
     const { name } = topic.config;
     const queue = this.tables.queue(topic, queueId);
     assert(message.queueOffset === queue.endOffset, 'queue offsets are dense');
-    const { recentSends } = this;
-    const terms = this.#terms;
     results?.push(null);
     for (at = rowsEnd; row < rowsEnd; row += RUN_ROW_SIZE_BYTES) {
       const sizeBytes = rowSizeBytes(frame, row);
@@ -322,21 +341,7 @@ export class BrokerStateMachine implements StateMachine {
         tagHash,
       );
       queue.append(recordPosition, sizeBytes, tagHash);
-      const rowHas = frame[row + runRow.SIZE];
-      if (rowHas === rowTerms.NONE) {
-        message.read(frame, at, sizeBytes);
-        terms?.message(message, recordPosition);
-        recentSends?.add(topic.idSalt, message, recordPosition, storeTimestampMs);
-      } else {
-        const high = readUInt32(frame, row + runRow.ID);
-        const low = readUInt32(frame, row + runRow.ID + 4);
-        recentSends?.addTerm(topic.idSalt, high, low, recordPosition, sizeBytes, storeTimestampMs);
-        terms?.hashed(high, low, recordPosition);
-      }
-      if (rowHas === rowTerms.ID_AND_KEY) {
-        const key = row + runRow.KEY;
-        terms?.hashed(readUInt32(frame, key), readUInt32(frame, key + 4), recordPosition);
-      }
+      indexRow(this.#sinks, entry, row, at, topic.idSalt);
       at += sizeBytes;
     }
     this.tables.changed(queue);
@@ -347,12 +352,47 @@ export class BrokerStateMachine implements StateMachine {
     return at;
   }
 
+  /** @returns the number of records in the staged run, including its head */
+  #applyStaged(staged: StagedEntry, results: unknown[] | null): number {
+    const { first, count } = staged;
+    if (count === 0) return 0;
+    const hasHead = first.at > ENTRY_HEADER_SIZE_BYTES;
+    const error = this.#appendStaged(staged) ? null : this.#dropped(first.topic(), count);
+    this.#context.followsStored = error === null;
+    if (hasHead) results?.push(null);
+    const { queueOffset } = first;
+    if (results !== null) for (let i = 0; i < count; i++) results.push(error ?? queueOffset + i);
+    return count + Number(hasHead);
+  }
+
+  /**
+   * Changes the state as {@link #applyMessage} does for each message of the staged run.
+   * @returns false if they are dropped
+   */
+  #appendStaged(staged: StagedEntry): boolean {
+    const { first, count, liteName } = staged;
+    const { queueId, queueOffset } = first;
+    const topic = this.#topicOf(first);
+    if (topic === null || queueId >= topic.config.queues) return false;
+    const { name } = topic.config;
+    const queue = this.tables.queue(topic, queueId);
+    assert(queueOffset === queue.endOffset, 'queue offsets are dense');
+    staged.appendTo(this.#consumeQueues, name, queue);
+    this.tables.changed(queue);
+    this.tables.arrived(topic);
+    if (liteName !== null && !this.#applyLite(topic, liteName, queueId, queueOffset, count))
+      return false;
+    this.probe.messagesApplied += count;
+    this.probe.messageBytesApplied += staged.end - first.at;
+    return true;
+  }
+
   #applyRecord(entry: Entry, at: number, sizeBytes: number): unknown {
     const { frame } = entry;
     if (isStoredMessage(frame, at)) {
       const message = this.#view;
       message.read(frame, at, sizeBytes);
-      this.#terms?.message(message, entry.position + at);
+      this.#sinks.terms?.message(message, entry.position + at);
       return this.#applyMessage(message, entry.position + at);
     }
     if (isCommandMagic(readUInt32(frame, at + 4))) {
@@ -360,7 +400,7 @@ export class BrokerStateMachine implements StateMachine {
       const command = decodeCommand(frame, at, sizeBytes);
       if (this.tables.shared.skipped !== null && dependsOnCounters(command)) return null;
       this.#context.position = entry.position + at;
-      const result = applyCommand(this.#context, command, this.#terms, entry.position);
+      const result = applyCommand(this.#context, command, this.#sinks.terms, entry.position);
       if (command.kind === 'put-timer' && typeof result === 'number') {
         this.#rememberTimer(command.record, result, { position: entry.position + at, sizeBytes });
       } else if (command.kind === 'set-format') this.#onFormat(this.tables.shared.formatVersion);
@@ -429,17 +469,24 @@ export class BrokerStateMachine implements StateMachine {
    *   earlier topic with this name and another queue count. The message then occupies its offset
    *   but is never read.
    */
-  #applyLite(topic: TopicRow, name: string, queueId: number, queueOffset: number): boolean {
+  #applyLite(
+    topic: TopicRow,
+    name: string,
+    queueId: number,
+    queueOffset: number,
+    count = 1,
+  ): boolean {
     const { lite } = this.tables;
     const { name: topicName, queues } = topic.config;
     const row = lite.open(topicName, queues, name, this.#context.nowMs);
     if (row.queueId !== queueId) return false;
-    lite.append(row, queueOffset, this.#context.nowMs);
+    if (count > 1) row.appendRange(queueOffset, count - 1, this.#context.nowMs);
+    lite.append(row, queueOffset + count - 1, this.#context.nowMs);
     return true;
   }
 
-  #dropped(topic: string): MqError {
-    this.probe.messagesDropped++;
+  #dropped(topic: string, count = 1): MqError {
+    this.probe.messagesDropped += count;
     return new MqError(
       'TOPIC_NOT_FOUND',
       `topic ${topic} was deleted before the message was stored`,

@@ -4,6 +4,7 @@ import {
   type ColdRow,
   type InstalledAt,
   type ConsumeQueueStore,
+  QUEUE_ENTRY_SIZE_BYTES,
   type QueueSlice,
   type RowChanges,
   type StateStore,
@@ -111,6 +112,13 @@ export class MemoryConsumeQueueStore implements ConsumeQueueStore {
     if (queueOffset < max) return;
     assert(queueOffset === max, `queue offsets of ${key} are dense`);
     entries.push({ position, sizeBytes, tagHash });
+  }
+
+  appendEncoded(topic: string, queueId: number, offset: number, entries: Buffer): void {
+    for (let at = 0; at < entries.length; at += QUEUE_ENTRY_SIZE_BYTES) {
+      const [sizeBytes, tagHash] = [entries.readInt32BE(at + 8), entries.readInt32BE(at + 16)];
+      this.append(topic, queueId, offset++, Number(entries.readBigInt64BE(at)), sizeBytes, tagHash);
+    }
   }
 
   startAt(topic: string, queueId: number, offset: number): void {

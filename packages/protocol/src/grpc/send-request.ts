@@ -35,6 +35,9 @@ interface SendContext {
   readonly nowMs: number;
 }
 
+/** Twice the fields of the largest valid message, whose keys have one byte each. */
+const FIELDS_MAX = 2 * protocolLimits.propertiesSizeBytesMax;
+
 const NOTHING: readonly string[] = [];
 
 /**
@@ -77,6 +80,30 @@ export function countSentMessages(frame: Buffer): number {
   let count = 0;
   for (; count < protocolLimits.messagesPerSendMax && reader.seek(tag); count++) reader.skip(tag);
   return count;
+}
+
+/**
+ * The bytes of a request outside its bodies. Counting ends soon after `bytesMax`.
+ *
+ * @throws MqError BAD_REQUEST
+ */
+export function sentFieldsBytes(frame: Buffer, bytesMax: number): number {
+  const reader = new WireReader(frame);
+  let bodiesBytes = 0;
+  while (
+    reader.position - bodiesBytes <= bytesMax &&
+    reader.seek(tags.SendMessageRequest.messages)
+  ) {
+    const outer = reader.enter();
+    for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
+      const from = reader.position;
+      if (from - bodiesBytes > bytesMax) return from - bodiesBytes;
+      reader.skip(tag);
+      if (tag === tags.Message.body) bodiesBytes += reader.position - from;
+    }
+    reader.leave(outer);
+  }
+  return reader.position - bodiesBytes;
 }
 
 function addMessage(
@@ -145,6 +172,7 @@ class MessageFields {
   #topicStart = 0;
   #topicEnd = 0;
   #hasTopic = false;
+  #fieldCount = 0;
   #body: Buffer;
   #messageId = '';
   #tag: string | null = null;
@@ -170,6 +198,7 @@ class MessageFields {
 
   clear(): void {
     this.#hasTopic = false;
+    this.#fieldCount = 0;
     this.#body = EMPTY;
     this.#messageId = '';
     this.#tag = null;
@@ -192,6 +221,7 @@ class MessageFields {
   readMessage(reader: WireReader): void {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
+      if (++this.#fieldCount > FIELDS_MAX) throw tooManyFields();
       switch (tag) {
         case tags.Message.topic:
           this.#readTopic(reader);
@@ -308,6 +338,7 @@ class MessageFields {
   #readSystemProperties(reader: WireReader): void {
     const outer = reader.enter();
     for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
+      if (++this.#fieldCount > FIELDS_MAX) throw tooManyFields();
       switch (tag) {
         case tags.SystemProperties.tag:
           this.#tag = textOrNull(reader.cachedText('ILLEGAL_MESSAGE_TAG'));
@@ -368,6 +399,13 @@ class MessageFields {
 }
 
 const EMPTY = Buffer.alloc(0);
+
+function tooManyFields(): MqError {
+  return new MqError(
+    'MESSAGE_PROPERTIES_TOO_LARGE',
+    `a message has more than ${FIELDS_MAX} keys and properties; move data into the body`,
+  );
+}
 
 function textOrNull(text: string): string | null {
   return text === '' ? null : text;

@@ -31,7 +31,11 @@ export const protocolLimits = {
   transactionRecoveryMsMax: HOUR_MS,
   /** Ours: messages in one SendMessage call of gRPC. The official SDKs send one. */
   messagesPerSendMax: 8192,
-  /** Ours: keys of one send call together, which every replica indexes in one event loop turn. */
+  /** Ours: delayed or transactional messages in one call, which are applied in one turn. */
+  pendingMessagesPerSendMax: 1024,
+  /** Ours: the stored size of those messages together. */
+  pendingSendSizeBytesMax: 8 * MIB,
+  /** Ours: keys of one send call together, which every replica indexes before the next entry. */
   keysPerSendMax: 512 * KIB,
   /** Ours: bodies of one SendMessage call together; they become one entry of the log. */
   sendBodiesSizeBytesMax: 32 * MIB,

@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { readInt64 } from '@raftmq/base';
 import { decodeOrigin, storedOriginField } from './origin.js';
+import { placeSealedMessages } from './place-sealed.js';
 import { areSealedMessages, sealStoredMessage } from './record-checksum.js';
 import { copyStoredMessage } from './rewrite.js';
 import { storedSender } from './stored-fields.js';
@@ -63,6 +64,31 @@ describe('the record checksum', () => {
     expect(areSealedMessages(record, 9)).toBe(false);
     sealStoredMessage(record, 0);
     expect(areSealedMessages(record, 9)).toBe(true);
+  });
+
+  test('is the same whether it is updated for a placement or computed after it', () => {
+    const records = [
+      sealed(),
+      sealed({ storeHost: parseStoredHost('[fe80::1]:10911') }),
+      sealed({ sender: -1 }),
+      sealed({ brokerProperties: ['long', 'x'.repeat(32_000)] }),
+    ];
+    const first = {
+      queueId: 1023,
+      queueOffset: 2 ** 32 - 2,
+      physicalOffset: 2 ** 45 - 9,
+      storeTimestampMs: 1.8e12,
+    };
+    const [updated, computed] = [Buffer.concat(records), Buffer.concat(records)];
+    let at = 0;
+    for (const [i, record] of records.entries()) {
+      const own = { queueOffset: first.queueOffset + i, physicalOffset: first.physicalOffset + at };
+      placeStoredMessage(record, computed, at, { ...first, ...own });
+      sealStoredMessage(computed, at);
+      at += record.length;
+    }
+    placeSealedMessages(updated, 0, at, first);
+    expect(updated.equals(computed)).toBe(true);
   });
 
   test('keeps the sender, is not an origin, and is not inherited by a copy', () => {

@@ -11,7 +11,8 @@ import { crc32OfRange, readInt32, readUInt32, writeInt32 } from '@raftmq/base';
 import { STORED_MESSAGE_MAGIC, sysFlag } from './stored-message.js';
 
 const MARK = 0x4000_0000;
-const CRC_MASK = MARK - 1;
+/** The bits of the CRC-32 that a record checksum keeps. */
+export const CRC_MASK = MARK - 1;
 /** The offset of the prepared transaction offset with two IPv4 hosts. */
 const FIELD_AT = 76;
 const IPV6_EXTRA_BYTES = 12;
@@ -65,7 +66,8 @@ function isSealedMessage(bytes: Buffer, at: number, position: number): boolean {
   );
 }
 
-function checksumAt(bytes: Buffer, at: number): number {
+/** The offset of the checksum of the record at `bytes[at]`. */
+export function checksumAt(bytes: Buffer, at: number): number {
   const flags = bytes[at + 39]!;
   let fieldAt = at + FIELD_AT;
   if ((flags & sysFlag.BORN_HOST_IPV6) !== 0) fieldAt += IPV6_EXTRA_BYTES;

@@ -11,6 +11,7 @@ import {
   protocolLimits,
   readPlainSend,
   resolveTopic,
+  sentFieldsBytes,
   statusCode,
   statusOf,
   topicTypeFor,
@@ -23,7 +24,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
-import { isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/large-sends.js';
+import { FIELDS_BYTES_MAX, isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/large-sends.js';
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
@@ -64,8 +65,13 @@ export function sendMessage(services: ApiServices): RawMethod {
     if (owner === null && call.hops === 0 && send.messages.some(hasOwner))
       owners = await ownersOf(services, topic, send.messages, slicer);
     if (owners?.some((other) => other !== owners[0]) === true)
-      return splitSend(services, call, request, owners, (part, group) =>
-        handle(call, part, group, moves),
+      return splitSend(
+        services,
+        call,
+        request,
+        owners,
+        (part, group) => handle(call, part, group, moves),
+        slicer,
       );
     const { metadata } = services.messaging;
     const isHere = metadata.topic(topic) !== null;
@@ -161,8 +167,11 @@ export function sendMessage(services: ApiServices): RawMethod {
 }
 
 function isLargeRequest(request: Buffer): boolean {
+  const { length } = request;
+  if (length <= UNCOUNTED_BYTES_MAX) return false;
+  const fieldsBytes = length > FIELDS_BYTES_MAX ? sentFieldsBytes(request, FIELDS_BYTES_MAX) : 0;
   return (
-    request.length > UNCOUNTED_BYTES_MAX && isLargeSend(countSentMessages(request), request.length)
+    fieldsBytes > FIELDS_BYTES_MAX || isLargeSend(countSentMessages(request), length, fieldsBytes)
   );
 }
 

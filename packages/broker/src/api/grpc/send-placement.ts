@@ -1,4 +1,4 @@
-import { isMqError } from '@raftmq/base';
+import { isMqError, type Slicer } from '@raftmq/base';
 import {
   commonStatus,
   decodeSendMessageResponse,
@@ -55,6 +55,7 @@ export async function splitSend(
   request: Buffer,
   owners: readonly string[],
   send: (part: Buffer, group: string) => Promise<Buffer>,
+  slicer?: Slicer,
 ): Promise<Buffer> {
   const entries = new Array<SendResultEntry>(owners.length);
   const fail = (error: unknown): Pick<SendResultEntry, 'status'> => {
@@ -67,7 +68,9 @@ export async function splitSend(
     const nothing = { messageId: '', transactionId: '', offset: 0, recallHandle: '' };
     let respond: (at: number) => SendResultEntry;
     try {
-      const { status, entries: found } = decodeSendMessageResponse(await send(part, group));
+      const response = await send(part, group);
+      if (slicer?.isDue === true) await slicer.pause();
+      const { status, entries: found } = decodeSendMessageResponse(response);
       respond = (at) => found[at] ?? { ...nothing, status };
     } catch (error) {
       const failure = { ...nothing, ...fail(error) };
@@ -75,7 +78,13 @@ export async function splitSend(
     }
     places.forEach((place, at) => (entries[place] = respond(at)));
   };
-  await Promise.all([...new Set(owners)].map(sendPart));
+  const sending: Promise<void>[] = [];
+  for (const group of new Set(owners)) {
+    if (slicer?.isDue === true) await slicer.pause();
+    sending.push(sendPart(group));
+  }
+  await Promise.all(sending);
+  if (slicer?.isDue === true) await slicer.pause();
   return encodeSendMessageResponse({
     status: commonStatus(entries.map(({ status }) => status)),
     entries,

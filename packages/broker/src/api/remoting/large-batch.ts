@@ -14,7 +14,9 @@ export function isLargeBatch(request: Frame): boolean {
   const { body } = request;
   if (body.length <= UNCOUNTED_BYTES_MAX) return false;
   const header = decodeSendHeader(request);
-  return header.isBatch && isLargeSend(scanBatch(header, body).count, body.length);
+  if (!header.isBatch) return false;
+  const { count, bodiesSizeBytes } = scanBatch(header, body);
+  return isLargeSend(count, body.length, body.length - bodiesSizeBytes);
 }
 
 /**

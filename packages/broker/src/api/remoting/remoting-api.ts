@@ -281,7 +281,7 @@ export class RemotingApi {
   };
 
   async #forward(
-    { request, peer, caller, connectionId, signal, deadlineMs }: Call,
+    { request, peer, caller, connectionId, signal, deadlineMs, slicer }: Call,
     isSend: boolean,
     local: () => Promise<FrameContent>,
     brokerGroup = this.#services.ownGroup,
@@ -312,7 +312,10 @@ export class RemotingApi {
       async () => wrap(await local()),
     );
     // The response to a batch names each of its messages in the header.
-    return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame, Infinity);
+    if (slicer?.isDue === true) await slicer.pause();
+    const response = wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame, Infinity);
+    if (slicer?.isDue === true) await slicer.pause();
+    return response;
   }
 
   async #forwarded(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {

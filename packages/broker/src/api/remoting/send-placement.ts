@@ -1,6 +1,6 @@
 /* The lite topic and the priority of a remoting send, which override the producer's queue. */
 
-import { atOnce, MqError } from '@raftmq/base';
+import { atOnce, MqError, type Steps } from '@raftmq/base';
 import {
   checkLiteTopic,
   decodeSendHeader,
@@ -92,17 +92,33 @@ async function sendToOwners(
     }),
   );
   const parts = slicer === undefined ? atOnce(encoding) : await slicer.run(encoding);
-  const responses = await Promise.all(
-    groups.map((group) => {
-      const body = Buffer.concat(parts.filter((_, i) => owners[i] === group));
-      return runAt(group, { ...call, request: { ...request, body } });
-    }),
-  );
+  const sending: Promise<FrameContent>[] = [];
+  for (const group of groups) {
+    const joining = concatSteps(parts.filter((_, i) => owners[i] === group));
+    const body = slicer === undefined ? atOnce(joining) : await slicer.run(joining);
+    const response = runAt(group, { ...call, request: { ...request, body } });
+    // It may fail during a pause, before it is awaited.
+    response.catch(() => undefined);
+    sending.push(response);
+  }
+  const responses = await Promise.all(sending);
+  if (slicer?.isDue === true) await slicer.pause();
   const failure = responses.find(({ fields }) => fields?.['msgId'] === undefined);
   if (failure !== undefined) return failure;
   const ids = responses.map(({ fields }) => fields!['msgId']!.split(',').reverse());
   const msgId = owners.map((owner) => ids[groups.indexOf(owner)]!.pop()).join(',');
+  if (slicer?.isDue === true) await slicer.pause();
   // A master may have stored its messages without its slave.
   const { code } = responses.find((one) => one.code !== responseCode.SUCCESS) ?? responses[0]!;
   return { code, fields: { ...responses[0]!.fields, msgId } };
+}
+
+function* concatSteps(parts: readonly Buffer[]): Steps<Buffer> {
+  const all = Buffer.allocUnsafe(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    at += part.copy(all, at);
+    yield;
+  }
+  return all;
 }

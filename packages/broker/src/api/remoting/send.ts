@@ -32,7 +32,7 @@ import {
   type SendPart,
   ZLIB_READER,
 } from '@raftmq/protocol';
-import { encodeFrame, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
+import { encodeFrame, frameFlag, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { requestKey } from '../../cluster/clients/remoting-clients.js';
 import { producerGroupOf } from '../../leader/transactions/producers.js';
 import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.js';
@@ -110,8 +110,7 @@ function noteProducer(
 function store(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { messaging, settings, disk, probe } = services;
   const header = decodeSendHeader(call.request);
-  if (call.slicer !== undefined)
-    return services.largeSends.alone(() => storeMessages(services, call, header));
+  if (call.slicer !== undefined) return storeLarge(services, call, header);
   const { topic } = header;
   const plain = readPlainRemotingSend(
     header,
@@ -130,6 +129,17 @@ function store(services: RemotingServices, call: Call): Promise<FrameContent> {
     if (!messaging.sends.sendPlain(topic, plain, sender, { stored, failed }))
       resolve(storeMessages(services, call, header));
   });
+}
+
+function storeLarge(
+  services: RemotingServices,
+  call: Call,
+  header: SendHeader,
+): Promise<FrameContent> {
+  const { caller, connectionId, deadlineMs, request } = call;
+  const signal = (request.flag & frameFlag.ONE_WAY) === 0 ? call.signal : null;
+  const batch = { sender: caller.userName ?? connectionId, deadlineMs, signal };
+  return services.largeSends.alone(batch, () => storeMessages(services, call, header));
 }
 
 async function storeMessages(
@@ -193,6 +203,7 @@ async function storeMessages(
   if (slicer?.isDue === true) await slicer.pause();
   countStored(services, topic, messages, result.outcomes);
   const ids = slicer && (await slicer.run(offsetIdSteps(services, topic, result, messages.length)));
+  if (slicer?.isDue === true) await slicer.pause();
   return sendResponse(services, topic, messages, result, ids);
 }
 

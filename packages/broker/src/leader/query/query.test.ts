@@ -203,7 +203,8 @@ describe('queries', () => {
     await service.metadata.putTopic({ ...topic, name: 'D', type: 'DELAY' });
     const deliveryTimestampMs = clock.nowMs + 60_000;
     const timed = (_: unknown, i: number) => ({ ...message(`m${i}`), deliveryTimestampMs });
-    await service.sends.send('D', Array.from({ length: 2_100 }, timed));
+    const messages = Array.from({ length: 2_100 }, timed);
+    while (messages.length > 0) await service.sends.send('D', messages.splice(0, 700));
     expect((await queries.byId('m2099', 'D')).messages).toMatchObject([{ state: 'TIMER' }]);
   });
 

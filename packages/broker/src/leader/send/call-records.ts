@@ -1,9 +1,10 @@
-import { readInt32, type Slicer } from '@raftmq/base';
+import { isDeepStrictEqual } from 'node:util';
+import { atOnce, type Slicer, type Steps } from '@raftmq/base';
 import {
+  placeSealedMessages,
   prepareStoredMessage,
   sealStoredMessage,
   StoredView,
-  writePlacement,
   writeStoredMessage,
   type PlainSend,
   type PlainTarget,
@@ -12,6 +13,8 @@ import {
   type StoredHost,
   type StoredPlacement,
 } from '@raftmq/protocol';
+import { ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
+import { COMMAND_HEADER_SIZE_BYTES } from '../../state/commands/index.js';
 import { RUN_ROW_SIZE_BYTES, writeRunRow } from '../../state/commands/message-run.js';
 import { type CallRecords } from './message-run.js';
 
@@ -48,36 +51,51 @@ export class PreparedRecords implements CallRecords {
   }
 }
 
-/** The records of a large call, encoded in advance. Sealing adds only placements and checksums. */
+const STEP_BYTES = 32 * 1024;
+const ROWS_AT = ENTRY_HEADER_SIZE_BYTES + COMMAND_HEADER_SIZE_BYTES;
+
+/** The records of a large call, encoded in advance into their frame. Sealing only places them. */
 export class EncodedRecords extends PreparedRecords {
-  readonly rows = Buffer.allocUnsafe(this.count * RUN_ROW_SIZE_BYTES);
-  readonly #bytes = Buffer.allocUnsafe(this.sizeBytes);
+  readonly frame = Buffer.allocUnsafeSlow(
+    ROWS_AT + this.count * RUN_ROW_SIZE_BYTES + this.sizeBytes,
+  );
+  readonly rows = this.frame.subarray(ROWS_AT, ROWS_AT + this.count * RUN_ROW_SIZE_BYTES);
+  readonly #bytes = this.frame.subarray(ROWS_AT + this.rows.length);
+  /** The placement of the first record, if all records have theirs. */
+  #placed: StoredPlacement | null = null;
 
   static async of(messages: readonly PreparedMessage[], slicer: Slicer): Promise<EncodedRecords> {
     const records = new EncodedRecords(messages);
-    const bytes = records.#bytes;
-    const placement = { queueId: 0, queueOffset: 0, physicalOffset: 0, storeTimestampMs: 0 };
-    let at = 0;
-    await slicer.each(messages, (message, i) => {
-      writeStoredMessage(bytes, at, message, placement);
-      record.read(bytes, at, message.sizeBytes);
-      writeRunRow(records.rows, i * RUN_ROW_SIZE_BYTES, record);
-      at += message.sizeBytes;
-    });
+    await slicer.run(records.#encode());
     return records;
   }
 
-  override write({ frame }: RecordOutput, at: number, placement: StoredPlacement): number {
-    const end = at + this.#bytes.copy(frame, at);
-    while (at < end) {
-      const sizeBytes = readInt32(frame, at);
-      writePlacement(frame, at, placement);
-      sealStoredMessage(frame, at);
-      placement.queueOffset++;
-      placement.physicalOffset += sizeBytes;
-      at += sizeBytes;
+  *place(first: StoredPlacement): Steps<void> {
+    if (isDeepStrictEqual(first, this.#placed)) return;
+    this.#placed = null;
+    const next = { ...first };
+    for (let at = 0; at < this.sizeBytes; yield)
+      at = placeSealedMessages(this.#bytes, at, Math.min(at + STEP_BYTES, this.sizeBytes), next);
+    this.#placed = { ...first };
+  }
+
+  override write({ frame }: RecordOutput, at: number, first: StoredPlacement): number {
+    atOnce(this.place(first));
+    if (frame.buffer !== this.frame.buffer) this.#bytes.copy(frame, at);
+    return at + this.sizeBytes;
+  }
+
+  *#encode(): Steps<void> {
+    const bytes = this.#bytes;
+    const placement = { queueId: 0, queueOffset: 0, physicalOffset: 0, storeTimestampMs: 0 };
+    for (let i = 0, at = 0; i < this.count; i++) {
+      const end = writeStoredMessage(bytes, at, this.prepared(i), placement);
+      sealStoredMessage(bytes, at);
+      record.read(bytes, at, end - at);
+      writeRunRow(this.rows, i * RUN_ROW_SIZE_BYTES, record);
+      at = end;
+      yield;
     }
-    return end;
   }
 }
 

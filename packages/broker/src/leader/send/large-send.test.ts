@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Slicer } from '@raftmq/base';
+import { messageType, protocolLimits } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
@@ -47,3 +48,28 @@ test('a large send stores nothing in a topic that was recreated meanwhile', asyn
   });
   expect([outcome.code, outcome.storedCount]).toEqual(['TOPIC_NOT_FOUND', 0]);
 });
+
+test.each(['DELAY', 'TRANSACTION'] as const)(
+  'a call with too many or too large %s messages stores nothing',
+  async (type) => {
+    const { service, state } = await ServiceFixture.start();
+    await service.metadata.putTopic({ ...TOPIC, type });
+    const send = (length: number, bodyBytes: number): Promise<string> => {
+      const fields = {
+        messageType: messageType[type],
+        delayMs: 1_000,
+        body: Buffer.alloc(bodyBytes),
+      };
+      return codeOf(
+        service.sends.send(
+          'T',
+          Array.from({ length }, (_, i) => ({ ...testMessage(`m${i}`), ...fields })),
+        ),
+      );
+    };
+    expect(await send(protocolLimits.pendingMessagesPerSendMax + 1, 1)).toBe('PAYLOAD_TOO_LARGE');
+    expect(await send(2, protocolLimits.pendingSendSizeBytesMax / 2)).toBe('PAYLOAD_TOO_LARGE');
+    expect(state.tables.timers.pending + state.tables.halves.openCount).toBe(0);
+    expect(await send(1, protocolLimits.bodySizeBytesMax)).toBe('OK');
+  },
+);

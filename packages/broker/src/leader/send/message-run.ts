@@ -9,7 +9,14 @@
  *   topics therefore share no run: apply decides for each lite topic.
  */
 
-import { FORMAT_VERSION_UNSET, assert, isMqError, LayoutKeeper, type MqError } from '@raftmq/base';
+import {
+  FORMAT_VERSION_UNSET,
+  assert,
+  isMqError,
+  LayoutKeeper,
+  type MqError,
+  type Steps,
+} from '@raftmq/base';
 import {
   viewOf,
   type PreparedMessage,
@@ -17,7 +24,12 @@ import {
   type StoredPlacement,
   type StoredView,
 } from '@raftmq/protocol';
-import { type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
+import {
+  ENTRY_HEADER_SIZE_BYTES,
+  type Proposal,
+  type RejectReason,
+  type SealContext,
+} from '@raftmq/raft';
 import { type SendListener } from '../../messaging.js';
 import { COMMAND_HEADER_SIZE_BYTES, writeCommandHeader } from '../../state/commands/index.js';
 import {
@@ -35,6 +47,10 @@ export interface CallRecords {
   readonly sizeBytes: number;
   /** The rows of the run's head, if they are encoded in advance. `write` then seals the records. */
   readonly rows?: Buffer;
+  /** See `Proposal.frame`. It has space for a head. */
+  readonly frame?: Buffer;
+  /** Does the work of `write` ahead, for the placement that `write` is expected to get. */
+  place?(first: StoredPlacement): Steps<void>;
   /**
    * @param first the placement of the first record, which `write` may change
    * @returns the offset after the last record
@@ -199,6 +215,10 @@ export class MessageRun implements Proposal {
     this.response = Promise.race([this.result, stored]);
   }
 
+  get frame(): Buffer | undefined {
+    return this.#calls.length === 1 ? this.#calls[0]!.frame : undefined;
+  }
+
   /** Adds a call, if the run and the proposer have space for it. */
   take(records: CallRecords): boolean {
     const count = this.messageCount + records.count;
@@ -245,6 +265,18 @@ export class MessageRun implements Proposal {
     let call = 0;
     for (; i >= this.#calls[call]!.count; call++) i -= this.#calls[call]!.count;
     return this.#calls[call]!.prepared(i);
+  }
+
+  *stage({ position, storeTimestampMs }: SealContext): Steps<void> {
+    const { offsets } = this.#options;
+    const { name } = this.topic.config;
+    const queueId = offsets.queueOf(name, this.#queueId, this.#messageGroup);
+    const queueOffset = offsets.take(name, queueId, 0);
+    const physicalOffset =
+      position + ENTRY_HEADER_SIZE_BYTES + this.#headSizeBytes(this.messageCount);
+    yield* (
+      this.#calls[0]!.place?.({ queueId, queueOffset, physicalOffset, storeTimestampMs }) ?? []
+    );
   }
 
   write(frame: Buffer, at: number, { index, position, storeTimestampMs }: SealContext): number {

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce, isMqError, MqError, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, MqError, silentLogger, Slicer } from '@raftmq/base';
 import { prepareStoredMessage, storedBody, storedMessageId } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry, type Proposal } from '@raftmq/raft';
 import { type PublishMessage, type SendResult, type TopicConfig } from '../../messaging.js';
@@ -118,6 +118,25 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
 const offsetsOf = ({ firstQueueOffset, outcomes }: SendResult, count: number): readonly number[] =>
   outcomes?.map(({ offset }) => offset) ??
   Array.from({ length: count }, (_, i) => firstQueueOffset + i);
+
+test('a message of a large run is found while it is in flight, staged and stored', async () => {
+  const messages = Array.from({ length: 4_097 }, (_, i) => message(`m${i}`));
+  const prepared = messages.map((one) => prepareStoredMessage(one, 'T'));
+  const call = { topic: state.tables.topics.get('T')!, queueId: 0, messages, prepared };
+  node.hold = true;
+  const results = [deduplicator.sendLarge(call, new Slicer(clock), () => undefined)];
+  await settle();
+  results.push(send([message('m7')]));
+  node.seal();
+  atOnce(state.stage(node.log.entries.at(-1)!));
+  results.push(send([message('m4096')]));
+  node.hold = false;
+  node.commit();
+  await settle();
+  results.push(send([message('m9')]));
+  expect((await Promise.all(results)).map((one) => one.firstQueueOffset)).toEqual([0, 7, 4096, 9]);
+  expect(consumeQueues.maxOffset('T', 0)).toBe(4_097);
+});
 
 describe('a message that was stored', () => {
   test.each([false, true])(

@@ -1,4 +1,4 @@
-import { type Clock, type MqError, type Slicer } from '@raftmq/base';
+import { type Clock, type MqError, type Slicer, type Steps } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -87,6 +87,8 @@ export class SendDeduplicator {
   readonly #runs: MessageRuns;
   /** Maps the id hash of an in-flight message to the number of its run and its index in the run. */
   #inFlight = new IdTable(IN_FLIGHT_MIN);
+  /** The same for each run with more than {@link IN_FLIGHT_MIN} messages, by its number. */
+  readonly #ownTables = new Map<number, IdTable>();
   /** In-flight runs by number. */
   readonly #open: OpenProposals<number, MessageRun>;
   #nextRun = 1;
@@ -157,6 +159,7 @@ export class SendDeduplicator {
     const hashes = recent === null ? null : new IdHashes(recent);
     const watch = { sender: call.prepared[0]!.sender, hasSent: false };
     let records: EncodedRecords;
+    let ownTable: IdTable | null;
     this.#preparing.add(watch);
     try {
       do {
@@ -175,6 +178,10 @@ export class SendDeduplicator {
           hashes?.id(messages[i]!.messageId);
         }
         records = await EncodedRecords.of(left, slicer);
+        ownTable =
+          hashes !== null && hashes.count > IN_FLIGHT_MIN
+            ? await slicer.run(hashes.tableSteps())
+            : null;
         // Only the same sender can have proposed an original during the slices.
       } while (watch.hasSent && messages.some((_, i) => candidateOf(i) !== null));
     } finally {
@@ -186,7 +193,8 @@ export class SendDeduplicator {
       check();
       this.#noteSender(watch.sender);
       const run = this.#runs.start(topic, queueId, messages[0]!.messageGroup, records);
-      if (hashes !== null) this.#addInFlight(run, 0, hashes);
+      if (ownTable !== null) this.#ownTables.set(this.#register(run), ownTable);
+      else if (hashes !== null) this.#addInFlight(run, 0, hashes);
       const place = await run.response;
       if (count === messages.length) return { ...place, outcomes: null };
       next = place.firstQueueOffset;
@@ -264,10 +272,25 @@ export class SendDeduplicator {
       if (open === undefined || others.has(-number)) continue;
       return { key: -number, open, at: table.extra(found), sizeBytes: 0 };
     }
+    const large = this.#inOwnTable(high, low, others);
+    if (large !== null) return large;
     const places = recent.places(high, low, this.#options.clock.wallMs());
     for (let j = 0; j < places.length; j += 2) {
       if (others.has(places[j]!)) continue;
       return { key: places[j]!, open: null, at: 0, sizeBytes: places[j + 1]! };
+    }
+    return null;
+  }
+
+  /** Also drops the tables of runs that have ended. */
+  #inOwnTable(high: number, low: number, others: ReadonlySet<number>): Candidate | null {
+    if (this.#ownTables.size === 0) return null;
+    for (const [number, table] of this.#ownTables) {
+      const open = this.#open.get(number);
+      const found = table.newest(high, low);
+      if (open === undefined) this.#ownTables.delete(number);
+      else if (found !== 0 && !others.has(-number))
+        return { key: -number, open, at: table.extra(found), sizeBytes: 0 };
     }
     return null;
   }
@@ -315,12 +338,16 @@ export class SendDeduplicator {
     run.notify(listener, count);
   }
 
+  /** @returns the number that the run gets */
+  #register(run: MessageRun): number {
+    run.number = this.#nextRun;
+    this.#nextRun = run.number === 0xffff_ffff ? 1 : run.number + 1;
+    this.#open.add([[run.number, run]], run.result);
+    return run.number;
+  }
+
   #addInFlight(run: MessageRun, first: number, { words, count }: IdHashes): void {
-    if (run.number === 0) {
-      run.number = this.#nextRun;
-      this.#nextRun = run.number === 0xffff_ffff ? 1 : run.number + 1;
-      this.#open.add([[run.number, run]], run.result);
-    }
+    if (run.number === 0) this.#register(run);
     for (let i = 0, lookedAt = 0; i < count; i++) {
       let table = this.#inFlight;
       if (table.isFull && table.oldestStamp !== lookedAt) {
@@ -347,6 +374,7 @@ export class SendDeduplicator {
       const high = words[2 * i]!;
       const low = words[2 * i + 1]!;
       if (this.#inFlight.newest(high, low) !== 0 || recent.has(high, low, clock)) return true;
+      if (this.#inOwnTable(high, low, NO_KEYS) !== null) return true;
     }
     return false;
   }
@@ -387,6 +415,17 @@ class IdHashes implements RangeSink {
     if (this.words.length < 2 * count) this.words = new Uint32Array(4 * count);
     this.#salt = topic.idSalt;
     this.count = 0;
+  }
+
+  /** Builds a table from each hash to its index. */
+  *tableSteps(): Steps<IdTable> {
+    const table = new IdTable(2 ** Math.ceil(Math.log2(this.count)));
+    for (let i = 0; i < this.count; i++) {
+      table.add(this.words[2 * i]!, this.words[2 * i + 1]!, 0, i, 0);
+      table.link();
+      yield;
+    }
+    return table;
   }
 
   #add({ high, low }: SendHash): void {

@@ -46,6 +46,13 @@ import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueSelector } from './queue-selector.js';
 import { type LiteShares } from '../lite/lite-shares.js';
 
+/** How a large send yields to other work. */
+export interface SendSlices {
+  readonly slicer: Slicer;
+  /** Call this after the last pause. It throws if the send can no longer be stored. */
+  readonly check: () => void;
+}
+
 export interface SendsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
@@ -60,6 +67,7 @@ export interface SendsOptions {
       queueId: number,
       sender: number,
       user: ShareUser,
+      slices?: SendSlices,
     ): Promise<readonly SendOutcome[]>;
   };
   /** Stores half messages until their transaction is committed or rolled back. */
@@ -69,6 +77,7 @@ export interface SendsOptions {
       messages: readonly SentMessage[],
       clientId: string,
       user: ShareUser,
+      slices?: SendSlices,
     ): Promise<readonly StoredHalf[]>;
   };
   readonly liteShares: LiteShares;
@@ -80,6 +89,9 @@ export interface SendsOptions {
 
 /** The maximum stored size of one send call, which must fit into a single log entry. */
 const SEND_SIZE_BYTES_MAX = protocolLimits.sendBodiesSizeBytesMax + 16 * 1024 * 1024;
+
+/** The bodies and the keys of a part that is stored without slices. */
+const SMALL_PART = { bytesMax: 1024 * 1024, keysMax: 16 * 1024 };
 
 /** Handles send calls from all protocols. */
 export class Sends implements SendMessaging {
@@ -120,7 +132,7 @@ export class Sends implements SendMessaging {
     if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer, user);
     else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
     else if (path === 'transaction')
-      result = await this.#storeHalves(topic!, messages, clientId, user);
+      result = await this.#storeHalves(topic!, messages, clientId, user, slicer);
     else
       result = await sendInParts(messages, (part, timed) =>
         timed ? this.#storeTimed(name, part, sender, user) : this.#store(topic!, part, sender),
@@ -174,6 +186,16 @@ export class Sends implements SendMessaging {
   }
 
   /** Repeats the checks of {@link send} before each proposal, because other work runs in between. */
+  #checkAgain(topic: TopicRow, messages: readonly SentMessage[], term: number): void {
+    const { leadership, tables, placement } = this.#options;
+    const { name } = topic.config;
+    if (!leadership.serves || leadership.role.term !== term) throw notLeading();
+    if (tables.topics.get(name) !== topic) throw topicNotFound(name);
+    sendPathOf(name, topic.config, messages);
+    const refusal = placement.refusal(topic.config, messages);
+    if (refusal !== null) throw refusal;
+  }
+
   #storeLarge(
     topic: TopicRow,
     messages: readonly SentMessage[],
@@ -182,24 +204,17 @@ export class Sends implements SendMessaging {
     slicer: Slicer,
     user: ShareUser,
   ): Promise<SendResult> {
-    const { leadership, tables, placement, deduplicator, queueSelector, storeHost, probe } =
-      this.#options;
+    const { leadership, deduplicator, queueSelector, storeHost, probe } = this.#options;
     const { name } = topic.config;
     const { term } = leadership.role;
     const options = { storeHost, sender };
     const store = async (part: readonly SentMessage[], timed: boolean): Promise<SendResult> => {
       // Unless they are delayed, all messages of a part have the same placement.
       const placed = timed ? part : [part[0]!];
-      const check = (): void => {
-        if (!leadership.serves || leadership.role.term !== term) throw notLeading();
-        if (tables.topics.get(name) !== topic) throw topicNotFound(name);
-        sendPathOf(name, topic.config, placed);
-        const refusal = placement.refusal(topic.config, placed);
-        if (refusal !== null) throw refusal;
-      };
+      const check = (): void => this.#checkAgain(topic, placed, term);
       check();
-      if (timed) return this.#storeTimed(name, part, sender, user);
-      if (part.length <= FEW_MESSAGES_MAX) return this.#store(topic, part, sender);
+      if (timed) return this.#storeTimed(name, part, sender, user, { slicer, check });
+      if (isSmallPart(part)) return this.#store(topic, part, sender);
       const queueId = queueSelector.forCall(topic.config, placed);
       const prepared = await slicer.map(part, (message) => prepareSent(message, name, options));
       probe.messageBytesSent += sendSizeBytes(prepared);
@@ -216,6 +231,7 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     sender: number,
     user: ShareUser,
+    slices?: SendSlices,
   ): Promise<SendResult> {
     const { tables, secret, queueSelector, timers, probe } = this.#options;
     // Recall handles are signed with the secret. The topic may be deleted during this await.
@@ -224,7 +240,7 @@ export class Sends implements SendMessaging {
     if (topic === undefined) throw topicNotFound(name);
     const queueId = queueSelector.forCall(topic.config, messages);
     try {
-      const outcomes = await timers.send(topic, messages, queueId, sender, user);
+      const outcomes = await timers.send(topic, messages, queueId, sender, user, slices);
       const stored = countNew(messages, outcomes);
       probe.messagesSent += stored;
       probe.messagesRepeated += messages.length - stored;
@@ -239,8 +255,17 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     clientId: string,
     user: ShareUser,
+    slicer?: Slicer,
   ): Promise<SendResult> {
-    const halves = await this.#options.transactions.send(topic.config, messages, clientId, user);
+    const { term } = this.#options.leadership.role;
+    const slices = slicer && { slicer, check: () => this.#checkAgain(topic, messages, term) };
+    const halves = await this.#options.transactions.send(
+      topic.config,
+      messages,
+      clientId,
+      user,
+      slices,
+    );
     const outcomes = halves.map(({ number: offset, transactionId, position }) => {
       return { ...STORED, offset, transactionId, position, isNew: false };
     });
@@ -315,6 +340,7 @@ export function sendPathOf(
   const isHalf = first.messageType === messageType.TRANSACTION;
   let needsParts = false;
   let keys = 0;
+  let pending = 0;
   for (let i = 0; i < messages.length; i++) {
     const message = messages[i]!;
     if ((message.messageType === messageType.TRANSACTION) !== isHalf) {
@@ -325,6 +351,13 @@ export function sendPathOf(
     }
     needsParts ||= isTimed(message) || !shareQueue(message, first);
     keys += message.keys.length;
+    if (isHalf || isTimed(message)) pending++;
+  }
+  if (pending > protocolLimits.pendingMessagesPerSendMax) {
+    throw new MqError(
+      'PAYLOAD_TOO_LARGE',
+      `one call has ${pending} delayed or transactional messages; the limit is ${protocolLimits.pendingMessagesPerSendMax}: send them in several calls`,
+    );
   }
   if (keys > protocolLimits.keysPerSendMax) {
     throw new MqError(
@@ -334,6 +367,14 @@ export function sendPathOf(
   }
   if (isHalf) return 'transaction';
   return needsParts ? 'parts' : 'one queue';
+}
+
+function isSmallPart(part: readonly SentMessage[]): boolean {
+  return (
+    part.length <= FEW_MESSAGES_MAX &&
+    part.reduce((sum, { body }) => sum + body.length, 0) <= SMALL_PART.bytesMax &&
+    part.reduce((sum, { keys }) => sum + keys.length, 0) <= SMALL_PART.keysMax
+  );
 }
 
 function isTimed({ deliveryTimestampMs = null, delayMs = 0 }: SentMessage): boolean {
@@ -415,15 +456,18 @@ export function prepareSent(
 
 /**
  * Returns the total stored size of the messages of one send call.
- * @throws MqError PAYLOAD_TOO_LARGE if they do not fit into one log entry
+ * @throws MqError PAYLOAD_TOO_LARGE above `bytesMax`, by default what fits into one log entry
  */
-export function sendSizeBytes(messages: readonly PreparedMessage[]): number {
+export function sendSizeBytes(
+  messages: readonly PreparedMessage[],
+  bytesMax = SEND_SIZE_BYTES_MAX,
+): number {
   let sizeBytes = 0;
   for (let i = 0; i < messages.length; i++) sizeBytes += messages[i]!.sizeBytes;
-  if (sizeBytes > SEND_SIZE_BYTES_MAX) {
+  if (sizeBytes > bytesMax) {
     throw new MqError(
       'PAYLOAD_TOO_LARGE',
-      `the messages of one call take ${sizeBytes} bytes; the limit is ${SEND_SIZE_BYTES_MAX}: send them in several calls`,
+      `the messages of one call take ${sizeBytes} bytes; the limit is ${bytesMax}: send them in several calls`,
     );
   }
   return sizeBytes;

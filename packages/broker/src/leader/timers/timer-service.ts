@@ -22,6 +22,7 @@ import { ReadFailure } from '@raftmq/broker-store';
 import {
   deliveryDelayMs,
   prepareStoredMessage,
+  protocolLimits,
   propertyName,
   storedQueueOffset,
   storedTopic,
@@ -32,7 +33,7 @@ import { type RejectReason } from '@raftmq/raft';
 import { type SendOutcome, type SentMessage, type TopicConfig } from '../../messaging.js';
 import { type NextOffsets, type Proposer, type RecordsProposer } from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
-import { prepareSent, sendSizeBytes } from '../send/sends.js';
+import { prepareSent, sendSizeBytes, type SendSlices } from '../send/sends.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type TimerEffects, type TimerName } from '../../state/tables/timers-row.js';
 import { countFired, createTimerProbe, type TimerProbe } from './probe.js';
@@ -203,15 +204,23 @@ export class TimerService {
     queueId: number,
     sender: number,
     user: ShareUser = null,
+    slices?: SendSlices,
   ): Promise<readonly SendOutcome[]> {
     const { name } = topic.config;
-    const timed = messages.map((message) => this.#prepare(name, message, sender));
-    sendSizeBytes(timed.map(({ prepared }) => prepared));
+    const prepare = (message: SentMessage): TimedMessage => this.#prepare(name, message, sender);
+    const timed = slices ? await slices.slicer.map(messages, prepare) : messages.map(prepare);
+    slices?.check();
+    sendSizeBytes(
+      timed.map(({ prepared }) => prepared),
+      protocolLimits.pendingSendSizeBytesMax,
+    );
     const call = { topic, queueId, messages, timed, user };
     const places = await this.#deduplicator.send(call, (waiting) =>
       this.checkCapacity(waiting, user),
     );
-    return places.map((place, i) => this.#sent(name, messages[i]!, place));
+    const sent = (place: TimedPlace, i: number): SendOutcome =>
+      this.#sent(name, messages[i]!, place);
+    return slices?.slicer.map(places, sent) ?? places.map(sent);
   }
 
   #put({ timed, queueId }: TimedCall): Promise<readonly number[]> {

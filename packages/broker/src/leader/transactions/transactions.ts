@@ -25,6 +25,7 @@ import {
 import {
   encodeStoredMessage,
   prepareStoredMessage,
+  protocolLimits,
   propertyName,
   storedPhysicalOffset,
   sysFlag,
@@ -65,7 +66,7 @@ import {
   type RecordsProposer,
 } from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
-import { sendSizeBytes } from '../send/sends.js';
+import { sendSizeBytes, type SendSlices } from '../send/sends.js';
 import { TransactionChecker } from './checker.js';
 import { Decisions } from './decisions.js';
 import { OutcomeCleaner } from './outcome-cleaner.js';
@@ -175,15 +176,25 @@ export class Transactions implements TransactionMessaging {
     messages: readonly SentMessage[],
     clientId: string,
     user: ShareUser = null,
+    slices?: SendSlices,
   ): Promise<readonly StoredHalf[]> {
     this.#requireLeader();
     assert(messages.length > 0, 'a send call has messages');
     const { tables } = this.#options;
-    const halves = messages.map((message) => {
+    const prepare = (message: SentMessage) => {
       const transactionId = transactionIdOf(message, clientId, tables.shared.formatVersion);
-      return { transactionId, number: 0, position: 0 };
-    });
-    const keys = halves.map(({ transactionId }) => outcomeKey(topic.name, transactionId));
+      const prepared = this.#prepare(topic.name, message, transactionId);
+      const record = this.#putHalf(prepared, message, clientId, user);
+      return { transactionId, prepared, record, key: outcomeKey(topic.name, transactionId) };
+    };
+    const all = slices ? await slices.slicer.map(messages, prepare) : messages.map(prepare);
+    slices?.check();
+    sendSizeBytes(
+      all.map(({ prepared }) => prepared),
+      protocolLimits.pendingSendSizeBytesMax,
+    );
+    const halves = all.map(({ transactionId }) => ({ transactionId, number: 0, position: 0 }));
+    const keys = all.map(({ key }) => key);
     let stored: Promise<void> = Promise.resolve();
     // A duplicate send must not reopen an ended transaction, so the lookup and the proposal happen
     // in the same event loop turn.
@@ -195,7 +206,8 @@ export class Transactions implements TransactionMessaging {
         else if (rows[i] === null) places.push(i);
       }
       this.probe.halvesRepeated += messages.length - places.length;
-      if (places.length > 0) stored = this.#store(topic, messages, places, clientId, user, halves);
+      const records = places.map((i) => all[i]!.record);
+      if (places.length > 0) stored = this.#store(records, places, user, halves);
     });
     await stored;
     for (const half of halves) {
@@ -314,10 +326,8 @@ export class Transactions implements TransactionMessaging {
 
   /** @param places the indexes of the messages to store; their numbers are written to `halves` */
   async #store(
-    topic: TopicConfig,
-    messages: readonly SentMessage[],
+    records: readonly ProposedRecord[],
     places: readonly number[],
-    clientId: string,
     user: ShareUser,
     halves: readonly { readonly transactionId: string; number: number; position: number }[],
   ): Promise<void> {
@@ -337,13 +347,6 @@ export class Transactions implements TransactionMessaging {
     }
     this.userShares.check(user, places.length);
     this.openShares.check(user, places.length);
-    const prepared = places.map((i) =>
-      this.#prepare(topic.name, messages[i]!, halves[i]!.transactionId),
-    );
-    sendSizeBytes(prepared);
-    const records = prepared.map((half, k) =>
-      this.#putHalf(half, messages[places[k]!]!, clientId, user),
-    );
     this.#arriving += places.length;
     this.#charge(user, places.length, true);
     let results: readonly unknown[];

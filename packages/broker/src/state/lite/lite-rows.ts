@@ -52,6 +52,14 @@ export class LiteTopicRow {
     this.messages++;
   }
 
+  /** Like {@link append} for `count` consecutive offsets, in constant time. */
+  appendRange(fromOffset: number, count: number, nowMs: number): void {
+    this.append(fromOffset, nowMs);
+    const skipped = Math.max(0, count - 1 - TAIL_MAX);
+    this.messages += skipped;
+    for (let i = 1 + skipped; i < count; i++) this.append(fromOffset + i, nowMs);
+  }
+
   /** Offsets of the newest messages, ascending. */
   get tail(): readonly number[] {
     if (this.#tail !== null) return this.#tail;

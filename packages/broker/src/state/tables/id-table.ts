@@ -104,13 +104,13 @@ export class IdTable {
     if (this.#unlinked < this.#size) this.#unlinked++;
     // When the number wraps around, 0 is skipped: its slot holds an unreachable entry.
     if (this.#next !== 0) return;
-    this.#link();
+    this.link();
     this.#next = 1;
   }
 
   /** Number of the newest entry with this hash, 0 without one. Valid until the next `add`. */
   newest(high: number, low: number): number {
-    if (this.#unlinked > 0) this.#link();
+    if (this.#unlinked > 0) this.link();
     const chain = low & this.#headMask;
     if ((this.#marks[chain]! & markOf(high)) === 0) return 0;
     return this.#walk(this.#heads[chain]!, high, low);
@@ -151,7 +151,8 @@ export class IdTable {
     return (number & this.#slotMask) * SLOT_WORDS;
   }
 
-  #link(): void {
+  /** Links the new entries now, instead of in the next lookup. */
+  link(): void {
     const slots = this.#slots;
     const heads = this.#heads;
     const marks = this.#marks;
