@@ -68,8 +68,8 @@ export class MeasuredCluster {
       await this.fill(row.tables ?? []);
       const context = { cluster, leader: await cluster.leader(), name: `row-${++this.#rows}` };
       const result = await this.#measure(await row.prepare(context), context.leader);
-      await row.cleanUp?.(context);
-      return result;
+      const failure = await row.cleanUp?.(context).then(() => null, errorText);
+      return { ...result, failure: result.failure ?? failure ?? null };
     } catch (error) {
       return { turnsMs: [], waitsMs: [0], elections: 0, failure: errorText(error) };
     }
