@@ -247,12 +247,12 @@ export function noteDeletion(
   const deletion = after.value === null ? after.version : after.deletion;
   const limits = kind === 'topic' ? metadata.row(`retention/${name}`)?.record : undefined;
   if (limits !== undefined && isNewer(deletion, limits.version)) metadata.remove(limits.key, index);
-  const starts = new Map([...metadata.records('start')].map((start) => [start.key, start]));
-  for (const start of byName(starts)) {
-    const [, group, topic] = start.key.split('/');
-    if ((kind === 'group' ? group : topic) !== name || !isNewer(deletion, start.version)) continue;
-    metadata.remove(start.key, index);
-  }
+  const starts = new Map<string, MetadataRecord>();
+  const [prefix, suffix] = kind === 'group' ? [`start/${name}/`, ''] : ['', `/${name}`];
+  for (const start of metadata.records('start'))
+    if (start.key.startsWith(prefix) && start.key.endsWith(suffix)) starts.set(start.key, start);
+  for (const start of byName(starts))
+    if (isNewer(deletion, start.version)) metadata.remove(start.key, index);
 }
 
 /** Records a local creation or update of a consumer group in the shared metadata. */

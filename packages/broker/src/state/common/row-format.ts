@@ -19,3 +19,9 @@ export function openRow(row: Buffer, key: string): BinaryReader {
   }
   return reader;
 }
+
+/** The keys of removed rows, which are computed only when they are iterated, once. */
+export interface DroppedRows {
+  readonly count: number;
+  readonly keys: Iterable<string>;
+}

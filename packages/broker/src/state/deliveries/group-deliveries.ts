@@ -1,4 +1,5 @@
 import { type Steps } from '@raftmq/base';
+import { type DroppedRows } from '../common/row-format.js';
 import { isLiteQueueId } from '../lite/lite-queue-ids.js';
 import { deliveryRowSteps, newDelivery, writeDeliveryRow, type Delivery } from './rows.js';
 
@@ -238,23 +239,28 @@ export class GroupDeliveries {
     }
   }
 
-  /**
-   * Removes the rows of a queue, of a topic, or of all topics.
-   * @returns the keys of the removed rows
-   */
-  drop(topic?: string, queueId?: number): string[] {
-    const keys: string[] = [];
-    for (const [name, { rows, compacted, unsaved }] of this.#topics) {
-      if (topic !== undefined && name !== topic) continue;
-      const ids = queueId === undefined ? [...rows.keys(), ...compacted.keys()] : [queueId];
-      for (const id of ids) {
-        if (!rows.delete(id) && !compacted.delete(id)) continue;
-        unsaved.delete(id);
-        keys.push(deliveryKey(this.#group, name, id));
-      }
-      if (rows.size + compacted.size === 0) this.#topics.delete(name);
-    }
-    return keys;
+  /** Removes the row of a queue, and returns its key; null if there is none. */
+  dropQueue(topic: string, queueId: number): string | null {
+    const places = this.#topics.get(topic);
+    if (places === undefined) return null;
+    const { rows, compacted, unsaved } = places;
+    if (!rows.delete(queueId) && !compacted.delete(queueId)) return null;
+    unsaved.delete(queueId);
+    if (rows.size + compacted.size === 0) this.#topics.delete(topic);
+    return deliveryKey(this.#group, topic, queueId);
+  }
+
+  /** Removes the rows of a topic that the group has read. */
+  dropTopic(topic: string): DroppedRows {
+    const places = this.#topics.get(topic)!;
+    this.#topics.delete(topic);
+    places.unsaved.clear();
+    return { count: places.rows.size + places.compacted.size, keys: this.#keysOf(places) };
+  }
+
+  *#keysOf({ topic, rows, compacted }: Places): Iterable<string> {
+    for (const ids of [rows.keys(), compacted.keys()])
+      for (const id of ids) yield deliveryKey(this.#group, topic, id);
   }
 
   #compactedRow(topic: string, queueId: number, fifo: boolean, offset: number): SavedRow {

@@ -9,6 +9,7 @@
  */
 
 import { fifoQueueId } from '@raftmq/protocol';
+import { type DroppedRows } from '../common/row-format.js';
 import { LiteHashCache } from './lite-hash-cache.js';
 import { LITE_QUEUE_ID_MIN } from './lite-queue-ids.js';
 import { LiteClientRow, LiteParentRow, LiteTopicRow } from './lite-rows.js';
@@ -242,18 +243,21 @@ export class LiteTable {
     this.#tracker.dropped(lite);
   }
 
-  /** Removes all lite topics and subscriptions of a deleted parent topic. */
-  dropParent(topic: string): void {
+  /**
+   * Removes all lite topics and subscriptions of a deleted parent topic.
+   * @returns the lite topics, which are not reported to the tracker
+   */
+  dropParent(topic: string): DroppedRows {
     const parent = this.#parents.get(topic);
-    if (parent === undefined) return;
+    if (parent === undefined) return { count: 0, keys: [] };
     this.#parents.delete(topic);
     this.totals.topics -= parent.byId.size;
     this.totals.subscriptions -= parent.subscriptions;
     this.onShrunk(topic);
     this.hashes.dropTopic(topic);
     this.#tracker.dropped(parent.row);
-    for (const lite of parent.byId.values()) this.#tracker.dropped(lite);
     for (const client of parent.clients.values()) this.#clientDropped(client);
+    return { count: parent.byId.size, keys: keysOf(parent) };
   }
 
   /** Removes the subscriptions of a deleted consumer group. */
@@ -339,6 +343,10 @@ export class LiteTable {
     }
     return parent;
   }
+}
+
+function* keysOf({ byId }: LiteParent): Iterable<string> {
+  for (const { key } of byId.values()) yield key;
 }
 
 function leave(parent: LiteParent, client: LiteClientRow, id: number): void {

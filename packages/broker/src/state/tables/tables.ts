@@ -27,7 +27,7 @@ import { cursorName, CursorRow } from './cursor-row.js';
 import { DivergencesRow } from './divergences-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
-import { openRow } from '../common/row-format.js';
+import { openRow, type DroppedRows } from '../common/row-format.js';
 import { RetainedOffsetsRow } from './retained-offsets.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
 import { TimersRow, type TimerEffects } from './timers-row.js';
@@ -71,6 +71,9 @@ export interface ChangedRows {
   readonly rows: Steps<RowChanges>;
   readonly cold: Steps<RowChanges>;
 }
+
+/** A larger deletion leaves the keys of its rows to the next checkpoint. */
+const DROPPED_AT_ONCE_MAX = 1_024;
 
 /** Changed rows by key, null = gone. */
 export type RowWatch = Map<string, SavedRow | null>;
@@ -229,16 +232,15 @@ export class Tables {
     this.#drop(row);
     for (const queue of row.queues) if (queue !== undefined) this.#drop(queue);
     for (const cursor of row.cursors.values()) this.#drop(cursor);
-    for (const group of this.groups.values()) {
-      for (const key of group.deliveries.drop(row.config.name)) this.#drop({ key });
-    }
+    const { name } = row.config;
+    this.#dropAll(this.readersOf(name).map(({ deliveries }) => deliveries.dropTopic(name)));
     for (const retained of this.retainedOffsets.values()) {
       if (!retained.topics.delete(row.config.name)) continue;
       if (retained.topics.size > 0) this.changed(retained);
       else this.takeRetainedOffsets(retained.group);
     }
     this.deletedUnread.dropTopic(row.config.name);
-    this.lite.dropParent(row.config.name);
+    this.#dropAll([this.lite.dropParent(name)]);
     this.halves.removeTopic(row.config.name);
   }
 
@@ -253,7 +255,7 @@ export class Tables {
     this.groups.delete(row.config.name);
     this.#groupsDeleted.push(row.config.name);
     this.#drop(row);
-    for (const key of row.deliveries.drop()) this.#drop({ key });
+    this.#dropAll([...row.deliveries.topics()].map(([topic]) => row.deliveries.dropTopic(topic)));
     this.deletedUnread.dropGroup(row.config.name);
     this.lite.dropGroup(row.config.name);
   }
@@ -278,7 +280,8 @@ export class Tables {
   /** Deletes the delivery state of these consumer groups in one queue. */
   dropDeliveries(groups: readonly GroupRow[], topic: string, queueId: number): void {
     for (const group of groups) {
-      for (const key of group.deliveries.drop(topic, queueId)) this.#drop({ key });
+      const key = group.deliveries.dropQueue(topic, queueId);
+      if (key !== null) this.#drop({ key });
     }
   }
 
@@ -457,6 +460,16 @@ export class Tables {
       group.deliveries.compact(delivery);
       if (!delivery.state.quiet) this.#busy.add(delivery);
     } else openRow(row, key).fail('belongs to an unknown table');
+  }
+
+  #dropAll(all: readonly DroppedRows[]): void {
+    const total = all.reduce((sum, { count }) => sum + count, 0);
+    // A state digest that is being computed needs every key now.
+    const isDeferred = total > DROPPED_AT_ONCE_MAX && this.#watches.size === 0;
+    for (const rows of all) {
+      if (isDeferred) this.unsaved.droppedAll(rows);
+      else for (const key of rows.keys) this.#drop({ key });
+    }
   }
 
   #drop(row: Pick<Row, 'key'>): void {

@@ -1,9 +1,11 @@
 import { RingQueue, type Steps } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
+import { type DroppedRows } from '../common/row-format.js';
 import { isLarge, type SavedRow } from '../deliveries/group-deliveries.js';
 import { type GroupRow, type Row } from './table-rows.js';
 
 const ROWS_PER_STEP = 32;
+const KEYS_PER_STEP = 256;
 
 /** The rows that were changed or deleted since the last checkpoint. */
 export class UnsavedRows {
@@ -15,10 +17,16 @@ export class UnsavedRows {
   #puts = new Map<string, Buffer>();
   /** Snapshots of large rows that are not encoded yet. */
   #later = new Map<string, Steps<Buffer>>();
+  #bulks: DroppedRows[] = [];
+  #bulkRows = 0;
+  /** By key: the number of bulk deletions after which the row was known to exist. */
+  #survivors = new Map<string, number>();
 
   /** The approximate number of rows that {@link take} would return. */
   get count(): number {
-    return this.unencodedCount + this.#deletes.size + this.#puts.size + this.#later.size;
+    return (
+      this.unencodedCount + this.#bulkRows + this.#deletes.size + this.#puts.size + this.#later.size
+    );
   }
 
   /** The approximate number of rows that {@link take} would encode without yielding. */
@@ -44,9 +52,16 @@ export class UnsavedRows {
     this.#later.delete(key);
   }
 
+  /** Like {@link dropped} for each key, but leaves the work to the steps of {@link take}. */
+  droppedAll(rows: DroppedRows): void {
+    this.#bulks.push(rows);
+    this.#bulkRows += rows.count;
+  }
+
   /** Records that a row with this key exists, which cancels a pending deletion. */
   cancelDeletion(key: string): void {
     this.#deletes.delete(key);
+    if (this.#bulks.length > 0) this.#survivors.set(key, this.#bulks.length);
   }
 
   /**
@@ -65,7 +80,11 @@ export class UnsavedRows {
   /** Takes all changes as of this call. The rows count as saved from now on. */
   take(): Steps<RowChanges> {
     for (const row of this.#unencoded()) this.#encode(row, true);
-    const steps = encodeLater({ puts: this.#puts, deletes: this.#deletes }, this.#later);
+    const rows = { puts: this.#puts, deletes: this.#deletes };
+    const steps = complete(rows, this.#later, this.#bulks, this.#survivors);
+    this.#bulks = [];
+    this.#bulkRows = 0;
+    this.#survivors = new Map();
     this.#liteGroups.clear();
     this.#liteChanged = 0;
     this.#deletes = new Set();
@@ -99,13 +118,24 @@ export class UnsavedRows {
   }
 }
 
-function* encodeLater(
-  rows: { readonly puts: Map<string, Buffer>; readonly deletes: ReadonlySet<string> },
+function* complete(
+  rows: { readonly puts: Map<string, Buffer>; readonly deletes: Set<string> },
   later: ReadonlyMap<string, Steps<Buffer>>,
+  bulks: readonly DroppedRows[],
+  survivors: ReadonlyMap<string, number>,
 ): Steps<RowChanges> {
   for (const [key, steps] of later) {
     rows.puts.set(key, yield* steps);
     yield;
+  }
+  let count = 0;
+  for (const [i, { keys }] of bulks.entries()) {
+    for (const key of keys) {
+      if (++count % KEYS_PER_STEP === 0) yield;
+      if ((survivors.get(key) ?? 0) > i) continue;
+      rows.puts.delete(key);
+      rows.deletes.add(key);
+    }
   }
   return rows;
 }
