@@ -406,7 +406,14 @@ export class Servers {
     const { driver, state, log, messageIndex } = replica;
     const { audit } = parts.authorizer;
     const queues = { tables: state.tables, consumeQueues: messaging.queues };
-    const queries = { ...queues, log, messageIndex, settings, storeHost: addresses.storeHost };
+    const queries = {
+      ...queues,
+      log,
+      messageIndex,
+      settings,
+      clock,
+      storeHost: addresses.storeHost,
+    };
     const stored = (this.#stored = new MessageQueries(queries));
     const progress = new ConsumerProgress(replica, messaging, services.subscriptions);
     return {

@@ -1,6 +1,7 @@
+import { type adminProto } from '@raftmq/rpc';
 import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { statusCode, statusOf, checkGroupName, OK_STATUS, deadLetterTopic } from '@raftmq/protocol';
-import { deadLetterLimits } from '../../leader/dead-letters/resend.js';
+import { deadLetterLimits, type DeadLetter } from '../../leader/dead-letters/resend.js';
 import { resendCheck } from '../common/object-permissions.js';
 import { operations } from './operation.js';
 
@@ -22,11 +23,7 @@ export const DEAD_LETTER_OPERATIONS = operations({
         selection ?? undefined,
       );
       return {
-        letters: letters.map((letter) => ({
-          ...letter,
-          tag: letter.tag ?? '',
-          properties: Object.fromEntries(letter.properties),
-        })),
+        letters: wireLetters(letters),
         nextOffset,
         endOffset,
         selected: true,
@@ -80,3 +77,8 @@ export const DEAD_LETTER_OPERATIONS = operations({
     },
   },
 });
+
+function* wireLetters(letters: readonly DeadLetter[]): Iterable<adminProto.DeadLetter> {
+  for (const letter of letters)
+    yield { ...letter, tag: letter.tag ?? '', properties: Object.fromEntries(letter.properties) };
+}

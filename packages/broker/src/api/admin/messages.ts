@@ -1,5 +1,5 @@
 import { onGroup, onTopic, onSome, type Caller, shareUserOf } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import {
   checkTopicName,
   compressionOf,
@@ -228,14 +228,16 @@ function startOf({
 }
 
 async function wireResponse(
-  services: Pick<ApiServices, 'messaging' | 'bodies'>,
+  services: Pick<ApiServices, 'messaging' | 'bodies' | 'clock'>,
   caller: Caller,
   { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
 ): Promise<Reply<'GetMessage'>> {
   const budget = { leftBytes: DECOMPRESSION_BUDGET_BYTES };
   const converted: adminProto.FoundMessage[] = [];
+  const slicer = new Slicer(services.clock);
   for (const found of permittedResults(services, caller, messages)) {
+    if (slicer.isDue) await slicer.pause();
     const wire = wireMessage(found, bodySizeMax);
     const compression = compressionOf(found.message.sysFlag);
     if (compression === null || bodySizeMax <= 0) converted.push(wire);

@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, Slicer, type Clock } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   deadLetterProperty,
@@ -96,6 +96,7 @@ export interface DeadLetterResendOptions {
   /** Ends the long polls of a consumer group, whose next calls read its retry topic. */
   readonly endPolls: (group: string) => void;
   readonly probe: MessagingProbe;
+  readonly clock: Clock;
   /** Returns null while this replica is the leader, otherwise the error for the client. */
   readonly refusal: () => MqError | null;
 }
@@ -108,6 +109,8 @@ const BYTES_MAX = 8 * 1024 * 1024;
 
 /** The number of records read for one page, including those that are not selected. */
 const EXAMINED_MAX = 1_024;
+/** A page up to this size is read without a pause. */
+const UNSLICED_BYTES = 64 * 1024;
 
 const EVERY_LETTER: DeadLetterSelection = {
   reason: '',
@@ -163,8 +166,11 @@ export class DeadLetterResend {
     let nextOffset = from(Math.max(fromOffset, first));
     let sizeBytes = 0;
     const max = Math.min(countMax, deadLetterLimits.pageMax);
+    const slicer = new Slicer(this.#options.clock);
     for (let left = EXAMINED_MAX; left > 0; left--) {
       if (letters.length >= max || nextOffset >= endOffset || sizeBytes >= BYTES_MAX) break;
+      if (sizeBytes > UNSLICED_BYTES && slicer.isDue) await slicer.pause();
+      if (this.#topicOf(group) !== row) return { letters: [], nextOffset: 0, endOffset: 0 };
       const record = await this.#read(topic, nextOffset);
       if (record !== null) {
         sizeBytes += record.length;

@@ -27,6 +27,8 @@ interface DelayedMessage extends TimerName {
 const PAGE_MAX = 256;
 /** One read returns up to 1,024 timers or 4 MiB. */
 const READS_PER_CALL = 10;
+/** Decoding takes a few milliseconds if all of these bytes are properties. */
+const BYTES_PER_TURN = 64 * 1024;
 
 /** Lets operators list and recall the delayed messages that are not due yet. */
 export class DelayedMessages {
@@ -52,7 +54,12 @@ export class DelayedMessages {
     for (let reads = 0; reads < READS_PER_CALL && next !== null; reads++) {
       if (reads > 0) await setImmediate();
       const page = await this.#reader.timers(next);
+      let turnBytes = 0;
       for (const { dueMs, id, record } of page.timers) {
+        if ((turnBytes += record.length) > BYTES_PER_TURN) {
+          turnBytes = 0;
+          await setImmediate();
+        }
         if (dueMs > throughMs) return { messages, next: null };
         const message = matching(query, record);
         if (message === null) continue;

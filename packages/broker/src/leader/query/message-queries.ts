@@ -8,8 +8,7 @@
  * Callers: the admin and remoting APIs.
  */
 
-import { setImmediate } from 'node:timers/promises';
-import { MqError, UserShares, type ShareUser } from '@raftmq/base';
+import { MqError, Slicer, type Clock, UserShares, type ShareUser } from '@raftmq/base';
 import {
   keyTerm,
   messageIdTerm,
@@ -38,6 +37,7 @@ export interface QuerySource {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read' | 'minOffset' | 'maxOffset'>;
   readonly log: LogByPosition & OffsetByTimeSource['log'];
   readonly messageIndex: Pick<MessageIndex, 'find'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
   /** This replica's address in offset message ids. */
   readonly storeHost?: StoredHost;
   readonly settings: {
@@ -102,9 +102,8 @@ interface Search {
 const PAGE = 64;
 /** The maximum number of candidates that one query reads, including those that do not match. */
 const CANDIDATES_MAX = 4_096;
-/** A search by key looks up this many topics per call, and yields after each few. */
+/** A search by key looks up this many topics per call. */
 const TOPICS_PER_CALL = 2_048;
-const TOPICS_PER_TURN = 32;
 
 /** RocketMQ matches a cancellation with the timers of the same second. */
 const TIMER_PRECISION_MS = 1_000;
@@ -269,7 +268,9 @@ export class MessageQueries {
     const names = topic === '' ? [...tables.topics.keys()].sort() : [topic];
     let scanned = 0;
     let nextTopic = '';
+    const slicer = new Slicer(this.#source.clock);
     for (const name of names) {
+      if (slicer.isDue) await slicer.pause();
       if (name < fromTopic || !this.#hasMessages(name) || !mayRead(name)) continue;
       const isFull = found.size >= countMax || sizeBytes >= settings.maxQueryResponseBytes;
       if (isFull || scanned === TOPICS_PER_CALL) {
@@ -278,7 +279,7 @@ export class MessageQueries {
       }
       const anyTime = { fromMs: 0, throughMs: Infinity, beforePosition: null };
       take(await this.byKey({ topic: name, key: text, countMax, ...anyTime }, user));
-      if (++scanned % TOPICS_PER_TURN === 0) await setImmediate();
+      scanned++;
     }
     return { messages: [...found.values()], nextTopic, more, missingBytes };
   }
@@ -427,6 +428,7 @@ export class MessageQueries {
     let from = ascending ? (continueAt ?? log.firstPosition) : log.firstPosition;
     let end = ascending ? log.endPosition : (continueAt ?? log.endPosition);
     let last = -1;
+    const slicer = new Slicer(this.#source.clock);
     for (let scanned = 0; scanned < CANDIDATES_MAX;) {
       const range = { fromPosition: from, endPosition: end, ascending, countMax: PAGE };
       const page = await messageIndex.find(term, range);
@@ -436,6 +438,7 @@ export class MessageQueries {
         // A message that repeats a key appears in the index twice.
         if (position === last) continue;
         last = position;
+        if (slicer.isDue) await slicer.pause();
         for (const found of await read(position)) {
           if (over(found)) return { messages, nextPosition: null, missingBytes };
           if (!matches(found)) continue;

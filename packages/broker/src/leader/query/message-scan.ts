@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer, type Clock } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
 import { type MessageFilter, passesFilter } from '@raftmq/protocol';
 import { filterFor } from '../../state/lite/delivery-queues.js';
@@ -12,6 +12,7 @@ interface ScanSource extends MessageSource {
   readonly tables: MessageSource['tables'] & Pick<Tables, 'topics'>;
   readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
   readonly log: MessageSource['log'] & OffsetByTimeSource['log'];
+  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
   readonly settings: {
     readonly maxQueryMessages: number;
     readonly maxQueryResponseBytes: number;
@@ -116,9 +117,18 @@ class Merge {
   /** The next entry of each queue that has one; the very next entry is last. */
   readonly #heads: Entry[] = [];
 
-  constructor(walks: readonly QueueWalk[], newestFirst: boolean) {
+  private constructor(newestFirst: boolean) {
     this.#newestFirst = newestFirst;
-    for (const walk of walks) this.#insert(walk);
+  }
+
+  static async of(
+    { clock }: ScanSource,
+    walks: readonly QueueWalk[],
+    newestFirst: boolean,
+  ): Promise<Merge> {
+    const merge = new Merge(newestFirst);
+    await new Slicer(clock).each(walks, (walk) => merge.#insert(walk));
+    return merge;
   }
 
   get next(): Entry | undefined {
@@ -166,10 +176,11 @@ export async function scanMessages(
   const countMax = Math.min(query.countMax, settings.maxQueryMessages);
   const scanMax = Math.min(query.scanMax || SCAN_DEFAULT, SCAN_MAX);
   const walks = await openWalks(source, query, queues, countMax);
-  const merge = new Merge(walks, newestFirst);
+  const merge = await Merge.of(source, walks, newestFirst);
   const messages: FoundMessage[] = [];
   const used = { scanned: 0, scanBytes: 0, responseBytes: 0 };
   let unread: readonly Entry[] = [];
+  const slicer = new Slicer(source.clock);
   while (unread.length === 0 && messages.length < countMax) {
     if (used.scanned >= scanMax || used.scanBytes >= settings.maxTraceScanBytes) break;
     if (used.scanned > 0) await setImmediate();
@@ -182,6 +193,7 @@ export async function scanMessages(
         unread = entries.slice(entries.indexOf(entry));
         break;
       }
+      if (slicer.isDue) await slicer.pause();
       const found = await readFoundMessage(source, entry.position);
       if (found !== null) messages.push(found);
     }
@@ -199,7 +211,7 @@ export async function scanMessages(
 
 /** The entries whose messages pass the filters. The tag hash saves most reads of a tag filter. */
 async function passing(
-  { log }: ScanSource,
+  { log, clock }: ScanSource,
   entries: readonly Entry[],
   filters: readonly MessageFilter[],
   used: { scanBytes: number },
@@ -209,11 +221,12 @@ async function passing(
     filters.every(({ tagHashes }) => tagHashes?.has(tagHash) ?? true),
   );
   const records = await readRecords(log, possible);
-  return possible.filter(({ sizeBytes }, i) => {
+  const passes = await new Slicer(clock).map(possible, ({ sizeBytes }, i) => {
     used.scanBytes += sizeBytes;
     const record = records[i] ?? null;
     return record !== null && filters.every((filter) => passesFilter(filter, record));
   });
+  return possible.filter((_, i) => passes[i]);
 }
 
 async function openWalks(
@@ -233,7 +246,7 @@ async function openWalks(
   }
   if (start.kind !== 'newest' || newestFirst) return walks;
   const ends = walks.map(({ high }) => high);
-  new Merge(walks, true).take(countMax);
+  (await Merge.of(source, walks, true)).take(countMax);
   for (const [at, walk] of walks.entries()) [walk.low, walk.high] = [walk.high, ends[at]!];
   return walks;
 }

@@ -1,4 +1,4 @@
-import { MqError, type ShareUser } from '@raftmq/base';
+import { MqError, Slicer, type ShareUser } from '@raftmq/base';
 import { queueRangeTerm, STRIPE_SIZE_BYTES } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandMagic } from '../../state/commands/index.js';
@@ -114,6 +114,7 @@ export class MessageTraces {
     let missingBytes = 0;
     let leftBytes = settings.maxTraceScanBytes;
     let from = fromPosition;
+    const slicer = new Slicer(this.#source.clock);
     for (;;) {
       const range = { fromPosition: stripeStart(from), endPosition, ascending: true };
       const page = await messageIndex.find(term, { ...range, countMax: PAGE });
@@ -122,6 +123,7 @@ export class MessageTraces {
         const stripeEnd = stripeStart(position) + STRIPE_SIZE_BYTES;
         let at = Math.max(position, from);
         while (at < stripeEnd) {
+          if (slicer.isDue) await slicer.pause();
           const entry = await log.entryAt(at);
           if (entry === null) break;
           collectEvents(entry, target, events);

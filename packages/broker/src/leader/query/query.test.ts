@@ -89,7 +89,14 @@ async function openIndex(): Promise<MessageIndex> {
     logger: silentLogger,
   });
   state.setTermSink(opened);
-  const source = { tables: state.tables, consumeQueues, log, messageIndex: opened, settings };
+  const source = {
+    tables: state.tables,
+    consumeQueues,
+    log,
+    messageIndex: opened,
+    settings,
+    clock,
+  };
   queries = new MessageQueries(source);
   traces = new MessageTraces(source, queries);
   return opened;
@@ -271,7 +278,14 @@ describe('queries', () => {
     const dueMs = clock.nowMs + 60_000;
     await service.sends.send('D', [{ ...message('late'), deliveryTimestampMs: dueMs }]);
     const messageIndex = { find: () => Promise.resolve({ positions: [], missingBytes: 0 }) };
-    const source = { tables: state.tables, consumeQueues, log: node.log, messageIndex, settings };
+    const source = {
+      tables: state.tables,
+      consumeQueues,
+      log: node.log,
+      messageIndex,
+      settings,
+      clock,
+    };
     const unindexed = new MessageQueries(source);
     expect(await unindexed.timersOf('D', 'late', dueMs + 500)).toEqual([{ dueMs, id: 1 }]);
     expect(await unindexed.timersOf('T', 'late', dueMs)).toBeNull();
@@ -468,7 +482,7 @@ describe('a trace', () => {
     await index.idle();
     const source = { tables: state.tables, consumeQueues, log: node.log, messageIndex: index };
     const small = { ...settings, maxTraceScanBytes: 300_000 };
-    const paged = new MessageTraces({ ...source, settings: small }, queries);
+    const paged = new MessageTraces({ ...source, settings: small, clock }, queries);
     const events: TraceEvent[] = [];
     let next: number | null = null;
     let calls = 0;
@@ -524,4 +538,26 @@ describe('a trace', () => {
     expect(trace.events).toEqual([]);
     await expect(traces.trace(1, null)).rejects.toMatchObject({ code: 'MESSAGE_NOT_FOUND' });
   });
+});
+
+test('queries of cached messages pause when their slice is used up', async () => {
+  for (let i = 0; i < 4; i++) await send('same', { keys: ['k'] });
+  let nowMs = 0;
+  const slow = { monotonicMs: () => (nowMs += 5), setTimer: jest.fn(fastTimer) };
+  const sliced = new MessageQueries({
+    tables: state.tables,
+    consumeQueues,
+    log: node.log,
+    messageIndex: index,
+    settings,
+    clock: slow,
+  });
+  for (const query of [
+    () => sliced.byId('same', ''),
+    () => sliced.list({ topic: 'T', queueId: null, start: { kind: 'newest' }, countMax: 5 }),
+  ]) {
+    slow.setTimer.mockClear();
+    expect((await query()).messages).toHaveLength(4);
+    expect(slow.setTimer.mock.calls.length).toBeGreaterThanOrEqual(4);
+  }
 });

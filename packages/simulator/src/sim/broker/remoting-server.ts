@@ -118,6 +118,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
       consumeQueues: messaging.queues,
       log,
       messageIndex: messageIndexOf(site.watch),
+      clock,
       settings,
     }),
     orderlyLocks: new OrderlyLockTable(
