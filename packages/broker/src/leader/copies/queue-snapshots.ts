@@ -1,4 +1,4 @@
-import { atOnce } from '@raftmq/base';
+import { Slicer, type Clock, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { type BrokerGroupState } from '../../messaging.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
@@ -18,6 +18,7 @@ export interface QueueSnapshotsOptions {
   readonly log: Pick<CommitLogReader, 'firstPosition'>;
   readonly placement: Placement;
   readonly secret: ReceiptSecret;
+  readonly clock: Clock;
   readonly confirmLeading: () => Promise<unknown>;
 }
 
@@ -70,10 +71,11 @@ export class QueueSnapshots {
     leadership.requireLeader();
     if (!secret.ready) await secret.ensure();
     await confirmLeading();
+    const readers = withOffsets ? await new Slicer(this.#options.clock).run(this.#readers()) : null;
     const halves = new Map<string, number>();
     for (const { topic } of tables.halves.rows()) halves.set(topic, (halves.get(topic) ?? 0) + 1);
     const names = only === '' ? [...tables.topics.keys()].sort() : [only];
-    return this.#snapshots(names, halves, withOffsets ? this.#readers() : null);
+    return this.#snapshots(names, halves, readers);
   }
 
   /** The log entry that created each consumer group. */
@@ -99,10 +101,12 @@ export class QueueSnapshots {
   }
 
   /** The consumer groups of each topic. */
-  #readers(): Map<string, string[]> {
+  *#readers(): Steps<Map<string, string[]>> {
     const readers = new Map<string, string[]>();
-    for (const { topic, group } of atOnce(readersOf(this.#options.tables)))
+    for (const { topic, group } of yield* readersOf(this.#options.tables)) {
       if (readers.get(topic)?.push(group) === undefined) readers.set(topic, [group]);
+      yield;
+    }
     return readers;
   }
 

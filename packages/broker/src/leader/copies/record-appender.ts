@@ -9,7 +9,7 @@
  * Callers: api/admin/records.ts.
  */
 
-import { MqError, readInt64, type Clock, type ShareUser } from '@raftmq/base';
+import { MqError, readInt64, type Clock, Slicer, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
   COPY_CURSOR_ID_MAX,
@@ -45,6 +45,8 @@ import { type LiteShares } from '../lite/lite-shares.js';
 
 const COPIES_MAX = 4_096;
 const SIZE_BYTES_MAX = 8 * 1024 * 1024;
+/** More copies than this are checked and rewritten in slices. */
+const UNSLICED_COPIES_MAX = 128;
 const TEXT_BYTES_MAX = { name: 255, key: 2_048, note: 255 } as const;
 
 export interface RecordAppenderOptions {
@@ -104,6 +106,9 @@ export class RecordAppender {
   async append(request: AppendRequest): Promise<CursorRow> {
     checkRequest(request);
     const { copies } = request;
+    const check = (copy: RecordCopy): void => checkCopy(copy, request.queues);
+    if (copies.length <= UNSLICED_COPIES_MAX) copies.forEach(check);
+    else await new Slicer(this.#options.clock).each(copies, check);
     const cursor = this.#expectedCursor(request);
     if (cursor !== undefined || copies.length === 0) return this.#propose(request, cursor?.id ?? 0);
     // Copies name the id of their cursor, which is assigned when the cursor is created.
@@ -142,13 +147,18 @@ export class RecordAppender {
   }
 
   async #propose(request: AppendRequest, cursorId: number): Promise<CursorRow> {
-    const { tables, proposer, offsets, timers, liteShares } = this.#options;
+    const { tables, proposer, offsets, timers, liteShares, storeHost, clock } = this.#options;
     const { topic, name, key: source, nextOffset, note, copies, queues, user = null } = request;
+    const rewrite = ({ record, sourceOffset: offset }: RecordCopy): Buffer =>
+      copyStoredMessage(record, { topic, storeHost, origin: { cursorId, offset } });
+    const isSliced = copies.length > UNSLICED_COPIES_MAX;
+    const rewritten = isSliced ? await new Slicer(clock).map(copies, rewrite) : copies.map(rewrite);
+    if (isSliced) this.#expectedCursor(request);
     const row = tables.topics.get(topic)!;
     if (row.config.queues !== queues) throw topicChanged(topic);
     const count = copies.filter(({ dueMs }) => dueMs === 0).length;
     if (copies.length > 0) this.#admit(row, request, copies.length - count);
-    const records = copies.map((copy) => this.#recordOf(row, copy, cursorId));
+    const records = copies.map((copy, i) => this.#recordOf(row, copy, rewritten[i]!));
     const kind = 'advance-cursor';
     records.push({ command: { kind, topic, name, source, nextOffset, count, note } });
     const propose = (): Promise<readonly unknown[]> =>
@@ -187,10 +197,8 @@ export class RecordAppender {
     if (refusal !== null) throw new MqError('PRECONDITION_FAILED', refusal.message);
   }
 
-  #recordOf({ config }: TopicRow, source: RecordCopy, cursorId: number): ProposedRecord {
-    const { storeHost, queueSelector, clock, tables } = this.#options;
-    const origin = { cursorId, offset: source.sourceOffset };
-    const copy = copyStoredMessage(source.record, { topic: config.name, storeHost, origin });
+  #recordOf({ config }: TopicRow, source: RecordCopy, copy: Buffer): ProposedRecord {
+    const { queueSelector, clock, tables } = this.#options;
     if (source.dueMs > 0) {
       const nowMs = Math.max(clock.wallMs(), tables.appliedAtMs);
       stampStoredMessage(copy, nowMs, 0);
@@ -229,7 +237,7 @@ function liteOf(record: Buffer): string {
 }
 
 function checkRequest(request: AppendRequest): void {
-  const { copies, queues, nextOffset } = request;
+  const { copies, nextOffset } = request;
   for (const field of ['name', 'key', 'note'] as const)
     if (Buffer.byteLength(request[field]) > TEXT_BYTES_MAX[field])
       invalid(`the ${field} of the cursor exceeds ${TEXT_BYTES_MAX[field]} bytes`);
@@ -239,16 +247,17 @@ function checkRequest(request: AppendRequest): void {
     invalid(
       `${copies.length} records of ${sizeBytes} bytes exceed the limit of ${COPIES_MAX} records and ${SIZE_BYTES_MAX} bytes`,
     );
-  for (const { record, queueId, sourceOffset, dueMs } of copies) {
-    if (!isCount(sourceOffset) || !isCount(dueMs))
-      invalid(`a record has the source offset ${sourceOffset} and the delivery time ${dueMs}`);
-    if (queueId < 0 || queueId >= queues) invalid(`the topic has no writable queue ${queueId}`);
-    if (record.length > RECORD_SIZE_BYTES_MAX)
-      invalid(
-        `the record at source offset ${sourceOffset} has ${record.length} bytes; the limit is ${RECORD_SIZE_BYTES_MAX}`,
-      );
-    checkStoredMessage(record);
-  }
+}
+
+function checkCopy({ record, queueId, sourceOffset, dueMs }: RecordCopy, queues: number): void {
+  if (!isCount(sourceOffset) || !isCount(dueMs))
+    invalid(`a record has the source offset ${sourceOffset} and the delivery time ${dueMs}`);
+  if (queueId < 0 || queueId >= queues) invalid(`the topic has no writable queue ${queueId}`);
+  if (record.length > RECORD_SIZE_BYTES_MAX)
+    invalid(
+      `the record at source offset ${sourceOffset} has ${record.length} bytes; the limit is ${RECORD_SIZE_BYTES_MAX}`,
+    );
+  checkStoredMessage(record);
 }
 
 function isCount(value: number): boolean {
