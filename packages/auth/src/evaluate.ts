@@ -50,12 +50,12 @@ class Rule {
   readonly name: string;
   readonly isPrefix: boolean;
   readonly isAllow: boolean;
-  readonly #ranges: AddressRanges | null;
+  #ranges: AddressRanges | null = null;
   /** Matching a range costs more than the rest of the evaluation. */
   #knownAddresses: Map<string, boolean> | null = null;
 
   constructor(entry: AclEntry, policyType: PolicyType) {
-    const { resource, sourceIps } = entry;
+    const { resource } = entry;
     const colon = resource.indexOf(':');
     this.entry = entry;
     this.policyType = policyType;
@@ -63,7 +63,6 @@ class Rule {
     this.isPrefix = resource.endsWith('*');
     this.name = resource.slice(colon + 1, this.isPrefix ? -1 : undefined);
     this.isAllow = entry.decision === 'Allow';
-    this.#ranges = sourceIps.length === 0 ? null : new AddressRanges(sourceIps);
   }
 
   fits(actions: Permission['actions'], sourceIp: string): boolean {
@@ -73,7 +72,8 @@ class Rule {
   }
 
   #hasAddress(sourceIp: string): boolean {
-    if (this.#ranges === null) return true;
+    if (this.entry.sourceIps.length === 0) return true;
+    this.#ranges ??= new AddressRanges(this.entry.sourceIps);
     const known = (this.#knownAddresses ??= new Map<string, boolean>());
     let has = known.get(sourceIp);
     if (has === undefined) {
@@ -152,7 +152,7 @@ function decidingRule(acl: Acl, permission: Permission, origin: RequestOrigin): 
   if ((general?.isAllow ?? false) === isAnyOne) return general;
   for (const { rules } of [custom, fallback]) {
     for (const rule of rules) {
-      if (rule.isAllow !== isAnyOne) continue;
+      if (rule.isAllow !== isAnyOne || !rule.fits(actions, origin.sourceIp)) continue;
       if (find(rule.isPrefix ? rule.name + OTHER : rule.name) === rule) return rule;
     }
   }

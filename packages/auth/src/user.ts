@@ -90,6 +90,7 @@ export function checkPassword(password: string): void {
 
 /** Finds a word in any case. */
 function wordOf<Word extends string>(words: readonly Word[], text: string, error: string): Word {
+  if (words.includes(text as Word)) return text as Word;
   const word = words.find((one) => one.toLowerCase() === text.trim().toLowerCase());
   if (word !== undefined) return word;
   throw invalid(`${error} "${text}" is not one of ${words.join(', ')}`);

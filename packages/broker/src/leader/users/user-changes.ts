@@ -1,5 +1,6 @@
 import { hash, timingSafeEqual } from 'node:crypto';
-import { MqError, type Clock } from '@raftmq/base';
+import { setImmediate } from 'node:timers/promises';
+import { MqError, type Clock, runYielding, type Steps } from '@raftmq/base';
 import {
   checkPassword,
   checkUserName,
@@ -27,8 +28,10 @@ import { isEnabledSuperUser, type StoredUser, type UserStore } from './user-stor
 
 const USERS_MAX = 10_000;
 const ENTRIES_PER_USER_MAX = 4_000;
+const SOURCE_IPS_PER_USER_MAX = 16_000;
 const ENTRIES_MAX = 100_000;
 const WAITING_CHANGES_MAX = 1_000;
+const EDITS_PER_STEP = 8;
 
 export interface UserChangesOptions {
   readonly store: UserStore;
@@ -62,6 +65,8 @@ export interface UserUpdate {
 }
 
 type Write = readonly [key: string, value: Buffer | null];
+/** Returns the writes of a change that gets this version counter. */
+type Plan = (counter: number) => readonly Write[] | Promise<readonly Write[]>;
 
 /**
  * Changes users and ACLs on the leader, one change at a time. Each method resolves when the change
@@ -98,7 +103,7 @@ export class UserChanges {
   create(wanted: NewUser, authority: Authority, dryRun = false): Promise<readonly string[]> {
     const { store, clock } = this.#options;
     const { name, type, status, ciphertext, acl = [] } = wanted;
-    return this.#change((counter) => {
+    return this.#change(async (counter) => {
       checkUserName(name);
       if (type === 'Super') authority.caller.require(SUPER_USER);
       const password = this.#decrypt(name, ciphertext);
@@ -121,7 +126,7 @@ export class UserChanges {
       return [
         [accountKey(id), encodeAccount({ type, status, createdAtMs })],
         this.#passwordWrite(id, ciphertext),
-        ...this.#editAcl(id, [], acl),
+        ...(await this.#editAcl(id, [], acl)),
       ];
     }, dryRun);
   }
@@ -160,11 +165,11 @@ export class UserChanges {
 
   /**
    * Applies all edits or none.
-   * @param editsOf gets the user as it is when the change is made
+   * @param editsOf gets the user as it is when the change is made; each edit is applied before the next one is read
    */
   changeAcl(
     name: string,
-    editsOf: (user: StoredUser) => readonly AclEdit[],
+    editsOf: (user: StoredUser) => Iterable<AclEdit>,
     authority: Authority,
   ): Promise<readonly string[]> {
     return this.#change(() => {
@@ -173,12 +178,9 @@ export class UserChanges {
     });
   }
 
-  async #change(
-    plan: (counter: number) => readonly Write[],
-    dryRun = false,
-  ): Promise<readonly string[]> {
+  async #change(plan: Plan, dryRun = false): Promise<readonly string[]> {
     if (dryRun) {
-      plan(0);
+      await plan(0);
       return [];
     }
     if (this.#waiting >= WAITING_CHANGES_MAX)
@@ -192,7 +194,7 @@ export class UserChanges {
     return this.#options.propagate(await committed);
   }
 
-  async #commit(plan: (counter: number) => readonly Write[]): Promise<readonly MetadataRecord[]> {
+  async #commit(plan: Plan): Promise<readonly MetadataRecord[]> {
     const { metadata, clock } = this.#options;
     const { table } = metadata;
     if (!table.joined)
@@ -203,15 +205,13 @@ export class UserChanges {
     // With the time as a lower bound, the later of two changes wins even across a partition.
     const counter = Math.max(table.clock + 1, Math.round(clock.wallMs()));
     const version = { counter, brokerGroup: table.brokerGroup };
-    const records = plan(counter).map(([key, value]) => ({ key, version, deletion: null, value }));
+    const writes = await plan(counter);
+    const records = writes.map(([key, value]) => ({ key, version, deletion: null, value }));
     await metadata.merge(records, 0);
     const hasLost = ({ key, value }: MetadataRecord): boolean =>
       value !== null && table.row(key)?.record.version.counter !== counter;
     if (!records.some(hasLost)) return records;
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      'the user was changed by a concurrent request at another broker group; check it and try again',
-    );
+    throw changedConcurrently();
   }
 
   #changeable(name: string, authority: Authority): StoredUser {
@@ -244,12 +244,30 @@ export class UserChanges {
     return [passwordKey(id), encodePassword({ changedAtMs, ciphertexts: [ciphertext] })];
   }
 
-  #editAcl(id: UserId, entries: readonly PolicyEntry[], edits: readonly AclEdit[]): Write[] {
-    const byResource = new Map(
-      entries.map((entry) => [`${entry.policy} ${entry.resource}`, entry]),
-    );
+  #editAcl(
+    id: UserId,
+    entries: readonly PolicyEntry[],
+    edits: Iterable<AclEdit>,
+  ): Promise<Write[]> {
+    return runYielding(this.#aclWrites(id, entries, edits), () => setImmediate());
+  }
+
+  *#aclWrites(
+    id: UserId,
+    entries: readonly PolicyEntry[],
+    edits: Iterable<AclEdit>,
+  ): Steps<Write[]> {
+    const { store } = this.#options;
+    const user = store.get(id.name);
+    const byResource = new Map<string, PolicyEntry>();
+    let count = 0;
+    for (const entry of entries) {
+      if (++count % EDITS_PER_STEP === 0) yield;
+      byResource.set(`${entry.policy} ${entry.resource}`, entry);
+    }
     const writes = new Map<string, Buffer>();
     for (const edit of edits) {
+      if (++count % EDITS_PER_STEP === 0) yield;
       const position = `${edit.policy} ${edit.resource}`;
       const before = byResource.get(position) ?? null;
       const after = edit.apply(before);
@@ -260,8 +278,15 @@ export class UserChanges {
         throw limitReached(`${ENTRIES_PER_USER_MAX} ACL entries per user`);
       writes.set(entryKey(id, edit), after === null ? DELETION_MARKER : encodeEntry(after));
     }
+    if (store.get(id.name) !== user) throw changedConcurrently();
+    const sourceIps = sourceIpCount(byResource.values());
+    if (sourceIps > Math.max(SOURCE_IPS_PER_USER_MAX, sourceIpCount(entries)))
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `the ACL of ${id.name} would list ${sourceIps} source addresses; the limit is ${SOURCE_IPS_PER_USER_MAX}; combine them into CIDR ranges`,
+      );
     const added = byResource.size - entries.length;
-    if (added > 0 && this.#options.store.entryCount + added > ENTRIES_MAX)
+    if (added > 0 && store.entryCount + added > ENTRIES_MAX)
       throw limitReached(`${ENTRIES_MAX} ACL entries`);
     return [...writes];
   }
@@ -272,6 +297,17 @@ export function noUser(name: string): MqError {
     'NOT_FOUND',
     `The user is not exist: there is no user ${name}; see "raftmq user list"`,
   );
+}
+
+function changedConcurrently(): MqError {
+  return new MqError(
+    'PRECONDITION_FAILED',
+    'the user was changed by a concurrent request at another broker group; check it and try again',
+  );
+}
+
+function sourceIpCount(entries: Iterable<PolicyEntry>): number {
+  return [...entries].reduce((count, { sourceIps }) => count + sourceIps.length, 0);
 }
 
 function limitReached(limit: string): MqError {

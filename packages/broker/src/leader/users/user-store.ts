@@ -10,8 +10,9 @@
  * Callers: the authorizer, the admin and remoting APIs, and cluster/metadata/user-sync.ts.
  */
 
+import { setImmediate } from 'node:timers/promises';
 import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
-import { gauge, type ProbedMetric } from '@raftmq/base';
+import { gauge, type ProbedMetric, runYielding, type Steps } from '@raftmq/base';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import {
   accountKey,
@@ -50,6 +51,7 @@ export interface UserTotals {
 
 const UNREADABLE_ACCOUNT: Account = { type: 'Super', status: 'disable', createdAtMs: 0 };
 const NO_PASSWORD: StoredPassword = { changedAtMs: 0, ciphertexts: [] };
+const ENTRIES_PER_STEP = 16;
 
 /**
  * The users in the metadata table. They are decoded at the start and after each change, because
@@ -73,6 +75,7 @@ export class UserStore implements UserDirectory {
   readonly #entries = new WeakMap<MetadataRecord, PolicyEntry | null>();
   readonly #listeners = new Set<() => void>();
   #isNotifying = false;
+  #isDecoding = false;
 
   constructor(table: MetadataTable, cipher: PasswordCipher | null) {
     this.#table = table;
@@ -104,7 +107,8 @@ export class UserStore implements UserDirectory {
   }
 
   get(name: string): StoredUser | null {
-    return this.#current().get(name) ?? null;
+    if (this.#stale.size > 0) this.#refresh(name);
+    return this.#users.get(name) ?? null;
   }
 
   get count(): number {
@@ -208,20 +212,35 @@ export class UserStore implements UserDirectory {
     this.#isNotifying = true;
     queueMicrotask(() => {
       this.#isNotifying = false;
-      this.#current();
+      if (!this.#isDecoding) void runYielding(this.#decodeAhead(), () => setImmediate());
       for (const listener of this.#listeners) listener();
     });
   }
 
-  #current(): ReadonlyMap<string, StoredUser> {
-    if (this.#stale.size === 0) return this.#users;
+  /** A reader that comes before the last step decodes the rest itself, so it sees every change. */
+  *#decodeAhead(): Steps<void> {
+    this.#isDecoding = true;
     for (const name of this.#stale) {
-      const user = this.#decode(name);
-      if (user === null) this.#users.delete(name);
-      else this.#users.set(name, user);
+      for (const [i, key] of this.keysOf(name).entries()) {
+        if (this.#entryKeys.has(key)) this.#entryOf(this.#table.row(key)!.record);
+        if (i % ENTRIES_PER_STEP === 0) yield;
+      }
+      this.#refresh(name);
     }
-    this.#stale.clear();
+    this.#isDecoding = false;
+  }
+
+  #current(): ReadonlyMap<string, StoredUser> {
+    for (const name of this.#stale) this.#refresh(name);
     return this.#users;
+  }
+
+  #refresh(name: string): void {
+    if (!this.#stale.has(name)) return;
+    const user = this.#decode(name);
+    if (user === null) this.#users.delete(name);
+    else this.#users.set(name, user);
+    this.#stale.delete(name);
   }
 
   #decode(name: string): StoredUser | null {

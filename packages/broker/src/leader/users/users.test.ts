@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { hash } from 'node:crypto';
 import { createPrng, silentLogger } from '@raftmq/base';
@@ -302,5 +303,35 @@ describe('an ACL', () => {
     await expect(a.grant('app', ...entries)).rejects.toThrow('at most 4000 ACL entries per user');
     await a.grant('app', ...entries.slice(1));
     expect(a.store.find('app')!.acl.Custom).toHaveLength(4_000);
+  });
+});
+
+describe('a large ACL', () => {
+  const entries = (length: number, more = {}) =>
+    Array.from({ length }, (_, i) => entry(`Topic:t-${i}`, more));
+
+  test('is complete for a reader that comes before it was decoded', async () => {
+    const leader = new Leader('a');
+    await leader.create('app', 'first', entries(600));
+    expect(leader.store.find('app')!.acl.Custom).toHaveLength(600);
+  });
+
+  test('is not written if its user changes during a pause', async () => {
+    const [leader, other] = [new Leader('a'), new Leader('b')];
+    await leader.create('app');
+    await other.merge(leader.records());
+    await other.changes.update('app', { ...KEEP, type: 'Super' }, SUPER);
+    const change = leader.changes.changeAcl('app', () => entries(600).map(granting), SUPER);
+    await setImmediate();
+    await leader.merge(other.records());
+    await expect(change).rejects.toThrow('concurrent request');
+    expect(leader.store.entryCount).toBe(0);
+  });
+
+  test('has a limit on source addresses', async () => {
+    const sourceIps = Array.from({ length: 64 }, (_, i) => `10.0.0.${i}`);
+    await expect(
+      new Leader('a').create('app', 'first', entries(251, { sourceIps })),
+    ).rejects.toThrow('16064 source addresses; the limit is 16000');
   });
 });
