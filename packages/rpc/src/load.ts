@@ -70,7 +70,7 @@ export function loadProto(file: string): PackageDefinition {
  * The file that declares a service or message: `apache/rocketmq/v2/service.proto` for
  * `apache.rocketmq.v2.X`, and `<owner>/<name>/v1/<name>.proto` for `<owner>.<name>.v1.X`.
  */
-function fileOf(fullName: string): string {
+export function fileOf(fullName: string): string {
   const parts = fullName.split('.').slice(0, 3);
   const file = parts[0] === 'apache' ? 'service' : parts[1]!;
   return `${parts.join('/')}/${file}.proto`;

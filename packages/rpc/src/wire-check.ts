@@ -1,5 +1,5 @@
 /** What a descriptor says about one field; only what this file needs. */
-interface FieldShape {
+export interface FieldShape {
   readonly number: number;
   readonly type: string;
   readonly label: string;
@@ -7,11 +7,11 @@ interface FieldShape {
 
 const VARINT = 0;
 const FIXED64 = 1;
-const BYTES = 2;
+export const BYTES = 2;
 const FIXED32 = 5;
 const LENGTH_DELIMITED = ['TYPE_STRING', 'TYPE_BYTES', 'TYPE_MESSAGE'];
 
-function wireTypeOf(type: string): number {
+export function wireTypeOf(type: string): number {
   if (LENGTH_DELIMITED.includes(type)) return BYTES;
   if (type === 'TYPE_DOUBLE' || type === 'TYPE_FIXED64' || type === 'TYPE_SFIXED64') return FIXED64;
   if (type === 'TYPE_FLOAT' || type === 'TYPE_FIXED32' || type === 'TYPE_SFIXED32') return FIXED32;
@@ -85,7 +85,7 @@ export function splitMessage(
   return { head: Buffer.concat(heads), parts };
 }
 
-function skip(bytes: Buffer, at: number, wireType: number): number {
+export function skip(bytes: Buffer, at: number, wireType: number): number {
   switch (wireType) {
     case VARINT:
       return readVarint(bytes, at).end;
@@ -102,7 +102,10 @@ function skip(bytes: Buffer, at: number, wireType: number): number {
   }
 }
 
-function readVarint(bytes: Buffer, at: number): { readonly value: number; readonly end: number } {
+export function readVarint(
+  bytes: Buffer,
+  at: number,
+): { readonly value: number; readonly end: number } {
   let value = 0;
   let factor = 1;
   for (let size = 0; size < 10; size++) {

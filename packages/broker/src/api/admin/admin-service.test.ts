@@ -477,3 +477,10 @@ describe('offsets and dead letters', () => {
     }
   });
 });
+
+it('refuses a request with too many values', async () => {
+  expect(await call('PutQuota', { remove: Array(32_769).fill('') })).toMatchObject({
+    code: 40000,
+    message: expect.stringContaining('more than 32768 values'),
+  });
+});

@@ -25,6 +25,7 @@ import { CLUSTER_SERVICE } from '../../cluster/metadata/sync-call.js';
 import { countCall } from '../common/api-probe.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 import { type AdminServices, type AdminOperations, type Operation } from './operation.js';
+import { decodeLargeRequest, decodeRequest, isLargeRequest } from './wire/request.js';
 import { writeLongResponse } from './wire/response.js';
 import { AUDIT_OPERATIONS } from './audit.js';
 import { BACKUP_OPERATIONS } from './backups.js';
@@ -76,15 +77,17 @@ export const adminApi: GrpcApi = {
     const permission = BY_NAME.get(name)?.permission;
     if (typeof permission !== 'function') return permission;
     const method = loadService(SERVICE).get(name)!;
-    return ({ bytes }) => permission(decodeRequest(method, bytes));
+    const readsRequest = permission.length > 0;
+    return ({ bytes }) => permission(readsRequest ? decodeRequest(method, bytes) : {});
   },
   auditOf(name) {
     const { audit } = BY_NAME.get(name)!;
     if (audit === null) return null;
-    const { request, response } = loadService(SERVICE).get(name)!;
+    const method = loadService(SERVICE).get(name)!;
+    const { response } = method;
     return {
       change(requestBytes, responseBytes) {
-        const decoded: { dryRun?: boolean } = request.decode(requestBytes);
+        const decoded: { dryRun?: boolean } = decodeRequest(method, requestBytes);
         if (decoded.dryRun === true) return null;
         return audit(decoded, responseBytes === null ? null : response.decode(responseBytes));
       },
@@ -143,6 +146,7 @@ function charged(operation: AnyOperation): AnyOperation {
 /** `Cluster.SyncMetadata`, which only brokers call. It is forwarded like an admin operation. */
 export function syncMetadataMethod(services: AdminServices, exchange: MetadataExchange): RawMethod {
   return leaderMethod(services, loadService(CLUSTER_SERVICE).get('SyncMetadata')!, {
+    valuesMax: Infinity,
     handle: async ({ users }, request: SyncMetadataRequest) => {
       const response = await exchange.respond(request);
       if (request.awaitFollowers) await users.sync.awaitFollowers();
@@ -157,7 +161,8 @@ function leaderMethod<Request extends object>(
   {
     handle,
     beforeForwarding,
-  }: Pick<Operation<Request, object, unknown>, 'handle' | 'beforeForwarding'>,
+    valuesMax,
+  }: Pick<Operation<Request, object, unknown>, 'handle' | 'beforeForwarding' | 'valuesMax'>,
 ): RawMethod {
   const { clock, forwarder, ownGroup, settings } = services;
   const probe = services.probe.method(`Admin.${method.name}`);
@@ -167,13 +172,18 @@ function leaderMethod<Request extends object>(
     handler: async (bytes, context) => {
       const startedMs = clock.monotonicMs();
       const call = apiCall(context, clock, settings.maxRequestTimeoutMs);
-      let request = decodeRequest(method, bytes) as Request;
+      const isSliced = isLargeRequest(bytes) && valuesMax !== Infinity;
+      let request = (isSliced ? null : decodeRequest(method, bytes, valuesMax)) as Request;
       let result = OK;
       let response: Buffer;
       try {
+        if (isSliced)
+          request = (await decodeLargeRequest(method, bytes, clock, valuesMax)) as Request;
         if (beforeForwarding !== undefined && call.hops === 0) {
           request = beforeForwarding(services, request);
-          bytes = method.request.encode(request);
+          bytes = isSliced
+            ? await writeLongResponse(method.request, request, clock)
+            : method.request.encode(request);
         }
         requireOwnGroup(call, ownGroup);
         response = await forwarder.unary(call, bytes, ownGroup, async () => {
@@ -240,18 +250,6 @@ function streamMethod(
       }
     },
   };
-}
-
-function decodeRequest({ name, request }: ProtoMethod, bytes: Buffer): object {
-  try {
-    return request.decode(bytes);
-  } catch (error) {
-    throw new MqError(
-      'BAD_REQUEST',
-      `the request is not a valid ${name}Request: ${(error as Error).message}`,
-      { cause: error },
-    );
-  }
 }
 
 /** A response has an `AdminResult` in its field `result`, or is one, or has none. */

@@ -7,6 +7,7 @@ import { operations, type AdminServices } from './operation.js';
 
 const MARK_TIMEOUT_MS = 5_000;
 const MARK_POLL_MS = 50;
+const ABANDONED_KINDS_MAX = 64;
 
 export const BROKER_GROUP_OPERATIONS = operations({
   ListBrokerGroups: {
@@ -51,14 +52,25 @@ export const BROKER_GROUP_OPERATIONS = operations({
   },
   DecommissionBrokerGroup: {
     runsOn: 'leader',
+    // Three for each topic that each consumer group reads.
+    valuesMax: 2 ** 21,
     permission: () => [onCluster('Update')],
     audit: ({ abandon }, response) => ({
       resource: 'Cluster',
-      details: { abandon: abandon.join(','), state: response?.brokerGroupState },
+      details: {
+        abandon: abandon.slice(0, ABANDONED_KINDS_MAX).join(','),
+        state: response?.brokerGroupState,
+      },
       repeats: 'operation',
     }),
-    handle: ({ messaging }, { readers, abandon }) =>
-      messaging.moves.decommission(readers, abandon as readonly RemainderKind[]),
+    handle: ({ messaging }, { readers, abandon }) => {
+      if (abandon.length > ABANDONED_KINDS_MAX)
+        throw new MqError(
+          'BAD_REQUEST',
+          `the request abandons ${abandon.length} kinds of data; name each kind once`,
+        );
+      return messaging.moves.decommission(readers, abandon as readonly RemainderKind[]);
+    },
   },
   ForgetBrokerGroup: {
     runsOn: 'leader',

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { onGroup, onTopic, onCluster } from '@raftmq/auth';
-import { MqError, runYielding } from '@raftmq/base';
+import { MqError, runYielding, Slicer } from '@raftmq/base';
 import {
   statusCode,
   checkGroupName,
@@ -51,17 +51,22 @@ export const CLIENT_OPERATIONS = operations({
     runsOn: 'replica',
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: async ({ messaging, state, registry, subscriptions, groupClock }, query, caller) => {
+    handle: async (
+      { messaging, state, registry, subscriptions, groupClock, clock },
+      query,
+      caller,
+    ) => {
       const deliveries = messaging.role.writable ? state.tables.deliveries() : [];
       const clients = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
       const list = await runYielding(listClients(clients, query), () => setImmediate());
       const isShown = ({ group, clientType: type }: (typeof list.clients)[number]): boolean =>
         group === '' || type === clientType.PRODUCER || caller.may(onGroup(group, 'Get', 'List'));
-      const shown = list.clients.filter(isShown).map((client) => ({
-        ...client,
-        topics: client.topics.filter(({ topic }) => caller.may(onTopic(topic, 'Get', 'List'))),
-      }));
-      return { ...list, clients: shown };
+      const isTopicShown = ({ topic }: { readonly topic: string }): boolean =>
+        caller.may(onTopic(topic, 'Get', 'List'));
+      const shown = await new Slicer(clock).map(list.clients, (client) =>
+        isShown(client) ? { ...client, topics: client.topics.filter(isTopicShown) } : [],
+      );
+      return { ...list, clients: shown.flat() };
     },
   },
   VerifyMessage: {

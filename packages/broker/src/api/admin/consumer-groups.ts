@@ -3,7 +3,6 @@ import { MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, consumeLimits, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type GroupConfig, type ResetTarget } from '../../messaging.js';
-import { listedGroups } from '../common/object-permissions.js';
 import { requireNoMembers } from '../common/resource-checks.js';
 import { operations } from './operation.js';
 import { visibleTo } from './summaries/summaries.js';
@@ -47,11 +46,17 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     // The list contains only what the caller may list.
     permission: ({ name }) => [name === '' ? onSome('Group', 'List') : onGroup(name, 'Get')],
     audit: null,
-    handle: async ({ messaging: { metadata }, subscriptions, progress }, { name }, caller) => {
+    handle: async (
+      { messaging: { metadata }, subscriptions, progress, clock },
+      { name },
+      caller,
+    ) => {
       if (name === '') {
         // With the progress of all groups, the response would be too large.
-        const groups = sortedByName(listedGroups(caller, metadata.groups())).map(groupToWire);
-        return { groups: groups.map((group) => ({ group, progress: [], conflicts: [] })) };
+        const groups = await sortedByName(metadata.groups(), visibleTo(caller).group, clock);
+        return {
+          groups: groups.map((one) => ({ group: groupToWire(one), progress: [], conflicts: [] })),
+        };
       }
       const group = metadata.group(name);
       if (group === null) throw noGroup(name);

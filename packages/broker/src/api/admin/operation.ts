@@ -78,6 +78,11 @@ export interface Operation<Request, Response, Output> {
    * the request succeeded. A dry run is never recorded.
    */
   readonly audit: ((request: Request, response: Response | null) => Change) | null;
+  /**
+   * Raises the limit on the fields and list elements of a request at the leader. Authorization cannot
+   * pause, so `permission` must then have no parameter.
+   */
+  readonly valuesMax?: number;
   /** Rewrites a request for the leader once, at the replica that the client called. */
   readonly beforeForwarding?: (services: AdminServices, request: Request) => Request;
   /** A thrown error becomes the `AdminResult`, or the gRPC status if the response has none. */

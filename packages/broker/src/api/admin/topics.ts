@@ -6,7 +6,6 @@ import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { listLiteTopics } from '../../leader/query/lite-topic-list.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
-import { listedTopics } from '../common/object-permissions.js';
 import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { operations } from './operation.js';
 import { visibleTo } from './summaries/summaries.js';
@@ -65,12 +64,12 @@ export const TOPIC_OPERATIONS = operations({
     // The list contains only what the caller may list.
     permission: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
     audit: null,
-    handle: ({ messaging, progress }, { name }, caller) => {
+    handle: async ({ messaging, progress, clock }, { name }, caller) => {
       const { metadata } = messaging;
       if (name !== '' && metadata.topic(name) === null) throw noTopic(name);
       const topics =
         name === ''
-          ? sortedByName(listedTopics(caller, metadata.topics()))
+          ? await sortedByName(metadata.topics(), visibleTo(caller).topic, clock)
           : [metadata.topic(name)!];
       return { topics: withQueues(progress, topics) };
     },

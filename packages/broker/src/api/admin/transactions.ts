@@ -1,5 +1,5 @@
 import { onTopic, onSome } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import { decodeStoredMessage, isBlank, transactionSource } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
@@ -36,8 +36,11 @@ export const TRANSACTION_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: ({ messaging: { transactions } }, request) => ({
-      transactions: transactions.list(checkFilter(request)).map(wireStatus),
+    handle: async ({ messaging: { transactions }, clock }, request) => ({
+      transactions: await new Slicer(clock).map(
+        transactions.list(checkFilter(request)),
+        wireStatus,
+      ),
     }),
   },
   ResumeTransactions: {

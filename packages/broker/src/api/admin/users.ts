@@ -13,8 +13,9 @@ import {
   sourceIpOf,
   type Permission,
   type User,
+  type AclEntry,
 } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer, type Steps } from '@raftmq/base';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import {
   eachAction,
@@ -32,6 +33,10 @@ const USERS_PER_PAGE = 500;
 /** A page ends after the user that reaches this count. */
 const ENTRIES_PER_PAGE = 2_000;
 const ENTRIES_PER_REQUEST_MAX = 4_000;
+/** Enough to revoke the largest ACL and to grant another. */
+const ACL_VALUES_MAX = 2 ** 17;
+/** The audit log truncates a text before this many entries. */
+const AUDITED_ENTRIES_MAX = 512;
 
 /** Users and their ACLs. `UserChanges` also checks that only a Super user changes a Super user. */
 export const USER_OPERATIONS = operations({
@@ -67,15 +72,16 @@ export const USER_OPERATIONS = operations({
   },
   CreateUser: {
     runsOn: 'leader',
+    valuesMax: ACL_VALUES_MAX,
     permission: () => [onCluster('Update')],
     audit: userChange,
     beforeForwarding: encryptPassword,
-    handle: async ({ users: { changes } }, request, caller) => {
+    handle: async ({ users: { changes }, clock }, request, caller) => {
       const { name, encryptedPassword: ciphertext } = request;
       if (ciphertext.length === 0) throw new MqError('BAD_REQUEST', 'password can not be blank');
       const type = parseUserType(request.type || 'Normal');
       const status = parseUserStatus(request.status || 'enable');
-      const entries = limited(request.acl).map(entryOf);
+      const entries = await new Slicer(clock).map(limited(request.acl), entryOf);
       const wanted = { name, type, status, ciphertext, acl: entries.map(granting) };
       const warnings = await changes.create(wanted, { caller }, request.dryRun);
       return { warnings: [...denialWarnings(wanted, entries), ...warnings] };
@@ -114,11 +120,12 @@ export const USER_OPERATIONS = operations({
     runsOn: 'leader',
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: ({ users: { store } }, { user, resourceFilter, cursor }) =>
-      aclPage(selectUsers(store, user, '', cursor), resourceFilter),
+    handle: ({ users: { store }, clock }, { user, resourceFilter, cursor }) =>
+      new Slicer(clock).run(aclPage(selectUsers(store, user, '', cursor), resourceFilter)),
   },
   ChangeAcl: {
     runsOn: 'leader',
+    valuesMax: ACL_VALUES_MAX,
     permission: () => [onCluster('Update')],
     audit: ({ user, grant, revoke, replace }) => ({
       resource: `User:${user}`,
@@ -126,7 +133,7 @@ export const USER_OPERATIONS = operations({
     }),
     handle: async ({ users: { changes } }, request, caller) => {
       const warnings: string[] = [];
-      const edits = (user: StoredUser): readonly AclEdit[] =>
+      const edits = (user: StoredUser): Iterable<AclEdit> =>
         editsOf(request, user, (text) => warnings.push(text));
       return {
         warnings: warnings.concat(await changes.changeAcl(request.user, edits, { caller })),
@@ -135,20 +142,22 @@ export const USER_OPERATIONS = operations({
   },
   CheckAccess: {
     runsOn: 'leader',
+    valuesMax: ACL_VALUES_MAX,
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: ({ users, settings: { cluster } }, request, { address }) => {
+    handle: async ({ users, settings: { cluster }, clock }, request, { address }) => {
       const user = requireUser(users.store, request.user);
       const sourceIp = request.sourceIp || sourceIpOf(address);
       if (isIP(sourceIp) === 0)
         throw new MqError('BAD_REQUEST', `the source ip "${sourceIp}" is not an IP address`);
       if (request.requests.length === 0) throw new MqError('BAD_REQUEST', 'nothing to check');
-      const checks = limited(request.requests)
-        .map(entryOf)
-        .flatMap(({ resource, actions }) =>
-          eachAction(actions).map((action) => check(user, resource, action, { sourceIp, cluster })),
+      const checks = await new Slicer(clock).map(limited(request.requests), (entry) => {
+        const { resource, actions } = entryOf(entry);
+        return eachAction(actions).map((action) =>
+          check(user, resource, action, { sourceIp, cluster }),
         );
-      return { checks };
+      });
+      return { checks: checks.flat() };
     },
   },
   GetPasswordKeys: {
@@ -169,7 +178,7 @@ function aclText(entries: readonly adminProto.AclEntry[]): string {
     const from = sourceIps.length === 0 ? '' : `from ${sourceIps.join(',')}`;
     return [policy, decision, actions.join(','), resource, from].filter(Boolean).join(' ');
   };
-  return entries.map(entryText).join('; ');
+  return entries.slice(0, AUDITED_ENTRIES_MAX).map(entryText).join('; ');
 }
 
 function userChange(request: adminProto.PutUserRequest): Change {
@@ -216,10 +225,10 @@ function userToWire(user: StoredUser): ProtoComplete<adminProto.User> {
   };
 }
 
-function aclPage(
+function* aclPage(
   users: readonly StoredUser[],
   resourceFilter: string,
-): { readonly acls: adminProto.UserAcl[]; readonly nextCursor: string } {
+): Steps<{ readonly acls: adminProto.UserAcl[]; readonly nextCursor: string }> {
   const acls: adminProto.UserAcl[] = [];
   let count = 0;
   for (const { name, entries: all } of users) {
@@ -227,6 +236,7 @@ function aclPage(
     const entries = all.filter(({ resource }) => resource.includes(resourceFilter));
     if (entries.length > 0) acls.push({ user: name, entries });
     count += entries.length;
+    yield;
   }
   return { acls, nextCursor: '' };
 }
@@ -245,33 +255,44 @@ function entryOf(entry: adminProto.AclEntry): PolicyEntry {
 }
 
 /** @throws MqError NOT_FOUND if the request only revokes, and the user has none of that */
-function editsOf(
+function* editsOf(
   request: adminProto.ChangeAclRequest,
   user: StoredUser,
   warn: (text: string) => void,
-): readonly AclEdit[] {
-  const revocations = limited(request.revoke).map((given) => {
+): Iterable<AclEdit> {
+  const [revoke, grant] = [limited(request.revoke), limited(request.grant)];
+  /** By resource: whether anything was revoked. */
+  const revoked = new Map<string, boolean>();
+  for (const given of revoke) {
     const isWhole = given.actions.length === 0;
     const entry = entryOf(isWhole ? { ...given, actions: ['All'] } : given);
-    const decision = isWhole && given.decision === '' ? null : entry.decision;
-    return revoking(entry, entry.actions, decision);
-  });
-  const entries = limited(request.grant).map(entryOf);
-  for (const warning of denialWarnings(user, entries)) warn(warning);
-  const grants = entries.map(request.replace ? replacing : granting);
-  const changes = ({ policy, resource, apply }: AclEdit): boolean =>
-    user.entries.some(
-      (one) => one.resource === resource && one.policy === policy && apply(one) !== one,
+    const edit = revoking(
+      entry,
+      entry.actions,
+      isWhole && given.decision === '' ? null : entry.decision,
     );
-  const revoked = new Set(revocations.filter(changes).map(({ resource }) => resource));
-  for (const resource of new Set(revocations.map((edit) => edit.resource)))
-    if (!revoked.has(resource))
-      warn(`nothing was revoked on ${resource}: ${user.name} has no such entry`);
-  if (grants.length > 0 || revoked.size > 0) return [...revocations, ...grants];
-  if (revocations.length === 0) throw new MqError('BAD_REQUEST', 'the request has no entries');
+    const apply: AclEdit['apply'] = (before) => {
+      const after = edit.apply(before);
+      revoked.set(edit.resource, revoked.get(edit.resource) === true || after !== before);
+      return after;
+    };
+    yield { ...edit, apply };
+  }
+  const entries: PolicyEntry[] = [];
+  for (const given of grant) {
+    const entry = entryOf(given);
+    entries.push(entry);
+    yield request.replace ? replacing(entry) : granting(entry);
+  }
+  for (const warning of denialWarnings(user, entries)) warn(warning);
+  for (const [resource, isRevoked] of revoked)
+    if (!isRevoked) warn(`nothing was revoked on ${resource}: ${user.name} has no such entry`);
+  if (grant.length > 0 || [...revoked.values()].includes(true)) return;
+  const [first] = revoked.keys();
+  if (first === undefined) throw new MqError('BAD_REQUEST', 'the request has no entries');
   throw new MqError(
     'NOT_FOUND',
-    `The acl is not exist: ${user.name} has no such entry for ${revocations[0]!.resource}; see "raftmq acl list ${user.name}"`,
+    `The acl is not exist: ${user.name} has no such entry for ${first}; see "raftmq acl list ${user.name}"`,
   );
 }
 
@@ -327,8 +348,7 @@ function permissionOf(resource: string, action: Action, cluster: string): Permis
 /** Whether the user is allowed anything but reading, on any resource. */
 function mayChange(user: User | null): boolean {
   if (user === null) return false;
-  const allowed = Object.values(user.acl)
-    .flat()
-    .flatMap(({ decision, actions }) => (decision === 'Allow' ? actions : []));
-  return user.type === 'Super' || allowed.some((action) => action !== 'Get' && action !== 'List');
+  const changes = ({ decision, actions }: AclEntry): boolean =>
+    decision === 'Allow' && actions.some((action) => action !== 'Get' && action !== 'List');
+  return user.type === 'Super' || Object.values(user.acl).some((entries) => entries.some(changes));
 }

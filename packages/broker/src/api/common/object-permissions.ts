@@ -21,22 +21,6 @@ export function readableRecord(services: ApiServices, caller: Caller, record: Bu
   return record;
 }
 
-/** The topics that the caller may see in a list. */
-export function listedTopics<T extends { readonly name: string }>(
-  caller: Caller,
-  topics: Iterable<T>,
-): T[] {
-  return [...topics].filter(({ name }) => caller.may(onTopic(name, 'List')));
-}
-
-/** The consumer groups that the caller may see in a list. */
-export function listedGroups<T extends { readonly name: string }>(
-  caller: Caller,
-  groups: Iterable<T>,
-): T[] {
-  return [...groups].filter(({ name }) => caller.may(onGroup(name, 'List')));
-}
-
 /** Checks each dead letter of a resend against the place where its copy goes. */
 export function resendCheck(caller: Caller, group: string): ResendCheck {
   return ({ topic, queueId }, target) => {

@@ -1,22 +1,22 @@
 import { expect, test } from '@jest/globals';
+import { systemClock } from '@raftmq/base';
 import { loadService } from '@raftmq/rpc';
-import { ManualClock } from '../../../testing/single-node.js';
 import { writeLongResponse } from './response.js';
 
-const { response } = loadService('raftmq.admin.v1.Admin').get('ListTopics')!;
-
-test('a long list is generated and written in parts, and read as one response', async () => {
-  const clock = new ManualClock();
-  let made = 0;
-  function* topics(): Iterable<object> {
-    for (; made < 1_000; made++) yield { topic: { name: `t-${made}` }, queues: [{ queueId: 3 }] };
-  }
-  const result = { code: 20000, message: 'OK' };
-  const writing = writeLongResponse(response, { result, topics: topics() }, clock);
-  expect(made).toBeLessThan(100);
-  await clock.advance(1);
-  const reply = response.decode(await writing) as { result: object; topics: object[] };
-  expect(reply.result).toEqual(result);
-  expect(reply.topics).toHaveLength(1_000);
-  expect(reply.topics[999]).toMatchObject({ topic: { name: 't-999' }, queues: [{ queueId: 3 }] });
+test('the long lists inside an entry are encoded in parts too', async () => {
+  const { response: codec } = loadService('raftmq.admin.v1.Admin').get('DescribeQueues')!;
+  const offsets = Array.from({ length: 3_000 }, (_, queueId) => ({ queueId, offset: 1 }));
+  const readers = [{ group: 'a' }, { group: 'b', offsets }, { group: 'c' }];
+  const response = {
+    topics: [{ generation: '1' }, { generation: '2', readers }, { generation: '3' }],
+  };
+  const sizes: number[] = [];
+  const encode = (part: object): Buffer => {
+    const bytes = codec.encode(part);
+    sizes.push(bytes.length);
+    return bytes;
+  };
+  const bytes = await writeLongResponse({ ...codec, encode }, response, systemClock);
+  expect(codec.decode(bytes)).toEqual(codec.decode(codec.encode(response)));
+  expect(Math.max(...sizes)).toBeLessThan(bytes.length / 2);
 });
