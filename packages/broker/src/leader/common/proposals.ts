@@ -167,7 +167,14 @@ export class RecordsProposal implements Proposal {
       if ('message' in record) writeStoredMessage(frame, at, record.message, placement);
       else {
         const { transactionFlag, preparedTransactionOffset } = record;
-        const transition = { ...placement, transactionFlag, preparedTransactionOffset };
+        const transition = {
+          queueId,
+          queueOffset,
+          physicalOffset,
+          storeTimestampMs,
+          transactionFlag,
+          preparedTransactionOffset,
+        };
         placeTransactionalMessage(record.copy, frame, at, transition);
       }
       at = this.#offsets.seal(frame, at);
