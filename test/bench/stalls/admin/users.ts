@@ -6,9 +6,9 @@ import { grpcCall, type Row, type RowContext, type Rows } from '../row.js';
 import { call, callRows, cleanUp, times } from './calls.js';
 
 /** The most entries and source addresses of a user, with the longest names. */
-const largestAcl = (prefix = 'a') =>
+const largestAcl = () =>
   times(4_000, (i) => ({
-    resource: `Topic:${`${prefix}${i}`.padStart(511, 'x')}*`,
+    resource: `Topic:${String(i).padStart(511, 'x')}*`,
     actions: ['Pub', 'Sub', 'Create', 'Update', 'Delete', 'Get', 'List'],
     sourceIps: times(4, (n) => (i + n === 0 ? '127.0.0.1' : `2001:db8:${i}:${n}::/64`)),
     decision: 'Allow',
@@ -55,7 +55,7 @@ export const USER_ROWS: Rows = {
     { before: largestUser },
     {
       UpdateUser: (_, name) => ({ name, status: 'disable' }),
-      ChangeAcl: (_, user) => ({ user, revoke: largestAcl(), grant: largestAcl('b') }),
+      ChangeAcl: (_, user) => ({ user, revoke: largestAcl(), grant: largestAcl() }),
       ListAcls: () => ({}),
       CheckAccess: (_, user) => ({
         user,

@@ -32,6 +32,8 @@ const SOURCE_IPS_PER_USER_MAX = 16_000;
 const ENTRIES_MAX = 100_000;
 const WAITING_CHANGES_MAX = 1_000;
 const EDITS_PER_STEP = 8;
+/** The marker alone deletes a user. The sweep removes the records beyond this number. */
+const DELETED_AT_ONCE_MAX = 500;
 
 export interface UserChangesOptions {
   readonly store: UserStore;
@@ -158,7 +160,10 @@ export class UserChanges {
     return this.#change(() => {
       this.#keepSuperUser(this.#changeable(name, authority), authority);
       const marker = deletionKey(name);
-      const keys = this.#options.store.keysOf(name).filter((key) => key !== marker);
+      const keys = this.#options.store
+        .keysOf(name)
+        .filter((key) => key !== marker)
+        .slice(0, DELETED_AT_ONCE_MAX);
       return [[marker, DELETION_MARKER], ...keys.map((key): Write => [key, null])];
     });
   }
@@ -279,6 +284,12 @@ export class UserChanges {
       writes.set(entryKey(id, edit), after === null ? DELETION_MARKER : encodeEntry(after));
     }
     if (store.get(id.name) !== user) throw changedConcurrently();
+    // Every replica applies the writes in one turn of its event loop.
+    if (writes.size > Math.max(ENTRIES_PER_USER_MAX, entries.length))
+      throw new MqError(
+        'BAD_REQUEST',
+        `the request changes ${writes.size} ACL entries; change at most ${ENTRIES_PER_USER_MAX} at a time`,
+      );
     const sourceIps = sourceIpCount(byResource.values());
     if (sourceIps > Math.max(SOURCE_IPS_PER_USER_MAX, sourceIpCount(entries)))
       throw new MqError(

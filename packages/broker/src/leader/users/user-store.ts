@@ -51,7 +51,7 @@ export interface UserTotals {
 
 const UNREADABLE_ACCOUNT: Account = { type: 'Super', status: 'disable', createdAtMs: 0 };
 const NO_PASSWORD: StoredPassword = { changedAtMs: 0, ciphertexts: [] };
-const ENTRIES_PER_STEP = 16;
+const ENTRIES_PER_STEP = 4;
 
 /**
  * The users in the metadata table. They are decoded at the start and after each change, because
@@ -194,7 +194,7 @@ export class UserStore implements UserDirectory {
   #changed(key: string): void {
     const { kind, name } = parseKey(key);
     const value = this.#table.value(key);
-    const isMarker = value?.equals(DELETION_MARKER) === true;
+    const isMarker = value?.length === 1 && value[0] === DELETION_MARKER[0];
     const keys = this.#keys.get(name) ?? new Set();
     include(keys, key, value !== null);
     include(this.markers, key, isMarker);
@@ -245,16 +245,19 @@ export class UserStore implements UserDirectory {
 
   #decode(name: string): StoredUser | null {
     const table = this.#table;
-    const keys = this.keysOf(name).map((key) => ({ key, ...parseKey(key) }));
-    const generations = keys.flatMap((one) => (one.kind === 'user' ? one.generation : []));
+    const keys = this.keysOf(name);
+    const generations = keys
+      .filter((key) => key.startsWith('user/'))
+      .map((key) => parseKey(key).generation);
     const generation = Math.max(-1, ...generations);
     if (!(generation > this.deletedThrough(name))) return null;
     const id = { name, generation };
     const account = tryDecode(decodeAccount, table.value(accountKey(id)));
     const password = tryDecode(decodePassword, table.value(passwordKey(id))) ?? NO_PASSWORD;
+    const prefix = `acl/${name}/${generation}/`;
     const decoded = keys
-      .filter((one) => one.generation === generation && this.#entryKeys.has(one.key))
-      .map(({ key }) => this.#entryOf(table.row(key)!.record));
+      .filter((key) => key.startsWith(prefix) && this.#entryKeys.has(key))
+      .map((key) => this.#entryOf(table.row(key)!.record));
     const entries = decoded.filter((entry) => entry !== null).sort(byPolicyAndResource);
     const acl = {
       Custom: entries.filter(({ policy }) => policy === 'Custom'),

@@ -32,7 +32,8 @@ export async function sweepUsers(
       if (Math.max(records.length, names.length) >= RECORDS_PER_ENTRY) break;
     }
     try {
-      await metadata.publish(records);
+      do await metadata.publish(records.splice(0, RECORDS_PER_ENTRY));
+      while (records.length > 0);
       if (store.unswept.size > 0) await setImmediate();
     } catch (error) {
       for (const name of names) store.unswept.add(name);

@@ -328,6 +328,17 @@ describe('a large ACL', () => {
     expect(leader.store.entryCount).toBe(0);
   });
 
+  test('ends with its user at once, and the sweep removes its records', async () => {
+    const leader = new Leader('a');
+    await leader.create('app', 'first', entries(1_600));
+    await leader.changes.delete('app', SUPER);
+    expect(leader.store.get('app')).toBeNull();
+    await leader.create('app');
+    expect(leader.store.get('app')!.entries).toEqual([]);
+    await sweepUsers(leader.store, leader);
+    expect(leader.store.entryCount).toBe(0);
+  });
+
   test('has a limit on source addresses', async () => {
     const sourceIps = Array.from({ length: 64 }, (_, i) => `10.0.0.${i}`);
     await expect(
