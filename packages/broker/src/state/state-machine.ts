@@ -188,7 +188,8 @@ export class BrokerStateMachine implements StateMachine {
   /** Does most of the work for the next entry, without a visible effect. Run all steps or none. */
   *stage(entry: Entry): Steps<void> {
     const { tables, recentSends } = this;
-    if (entry.type !== entryType.records || this.filling || tables.shared.skipped !== null) return;
+    if (this.#fill !== null) return yield* this.#fill.steps(entry, this.#terms);
+    if (entry.type !== entryType.records || tables.shared.skipped !== null) return;
     const staged = new StagedEntry(entry, { terms: this.#terms, recentSends });
     for (const steps = staged.steps(tables); steps.next().done !== true; yield)
       if (this.role.writable) recentSends?.link();
