@@ -5,6 +5,9 @@ type Groups = readonly number[];
 
 const MAPPED = [0, 0, 0, 0, 0, 0xffff];
 
+/** An evaluation of an ACL looks for one address in many sets. */
+let last: { readonly address: string; readonly groups: Groups | null } | null = null;
+
 /**
  * A set of IP addresses, such as the trusted load balancers or the `sourceIps` of an ACL. It matches
  * like `net.BlockList`, whose native objects are too slow to create for the ranges of a large ACL.
@@ -29,8 +32,10 @@ export class AddressRanges {
 
   /** An IPv4 range also matches the IPv4-mapped addresses of a dual-stack socket. */
   has(address: string): boolean {
-    if (isIP(address) === 0) return false;
-    const groups = groupsOf(address);
+    if (last?.address !== address)
+      last = { address, groups: isIP(address) === 0 ? null : groupsOf(address) };
+    const { groups } = last;
+    if (groups === null) return false;
     return this.#ranges.some((range) =>
       sharePrefix(groups, (range.groups ??= groupsOf(range.address)), range.bits),
     );
@@ -55,5 +60,8 @@ function groupsOf(address: string): Groups {
       groups.push(value >>> 16, value & 0xffff);
     }
   }
-  return groups.toSpliced(gapAt, 0, ...Array<number>(8 - groups.length).fill(0));
+  const gap = 8 - groups.length;
+  while (groups.length < 8) groups.push(0);
+  for (let i = 7; i >= gapAt; i--) groups[i] = i - gap >= gapAt ? groups[i - gap]! : 0;
+  return groups;
 }
