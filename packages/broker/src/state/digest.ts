@@ -28,7 +28,7 @@ export function* digestSteps(tables: Tables, appliedIndex: () => number): Steps<
   const hashes = new Map<string, string>();
   let rows = 0;
   try {
-    for (const row of [...tables.rows()]) {
+    for (const row of tables.rows()) {
       hashes.set(row.key, yield* hashOf(row.key, encodeNow(row)));
       if (++rows % ROWS === 0) yield;
     }

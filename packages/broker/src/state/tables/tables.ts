@@ -346,7 +346,8 @@ export class Tables {
     }
     for (const group of this.groups.values()) {
       yield group;
-      yield* group.deliveries.saved(group.config.fifo);
+      // A read moves a compacted row without changing it, so a paused iteration could miss it.
+      yield* [...group.deliveries.saved(group.config.fifo)];
     }
     yield* this.retainedOffsets.values();
     yield* this.deletedUnread.rows();
