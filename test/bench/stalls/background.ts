@@ -84,10 +84,10 @@ export const BACKGROUND_ROWS: Rows = {
       await cluster.createTopic('trial', 'DELAY');
       const startMs = Date.now();
       await sendFor('trial', 10, startMs + 3_600_000);
-      const dueMs = Date.now() + 10 * (Date.now() - startMs);
+      const dueMs = Date.now() + 12 * (Date.now() - startMs);
       const client = cluster.remoting(context.leader);
+      await sendFor(name, 100, dueMs);
       return async () => {
-        await sendFor(name, 100, dueMs);
         await sleep(Math.max(0, dueMs - Date.now()));
         await cluster.eventually('all messages are in the queue', async () => {
           const { fields } = await client.ok('GET_MAX_OFFSET', { topic: name, queueId: 0 });
