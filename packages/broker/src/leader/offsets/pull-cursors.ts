@@ -57,8 +57,8 @@ export const ABSENT_MS = 24 * 3_600_000;
 /** How long a new leader waits for broadcasting consumers, which refresh routes every 30 s. */
 const RETURN_MS = 120_000;
 const SWEEP_INTERVAL_MS = 60_000;
-/** In units of one cursor. Loading or dropping an entry costs as much as many of them. */
-const [ENTRY_COST, COST_PER_STEP] = [32, 512];
+/** In units of visiting one cursor: loading one, and loading or dropping an entry. */
+const [LOAD_COST, ENTRY_COST, COST_PER_STEP] = [8, 32, 512];
 const SAVE_RETRY_MS = 1_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
@@ -384,7 +384,11 @@ export class PullCursors {
   *#loadAll(): Steps<void> {
     if (this.#loaded === null) return;
     const records = this.#options.tables.metadata.records(RECORD_KIND);
-    yield* eachInSteps(records, COST_PER_STEP, ({ key }) => ENTRY_COST + this.#loadKey(key));
+    yield* eachInSteps(
+      records,
+      COST_PER_STEP,
+      ({ key }) => ENTRY_COST + LOAD_COST * this.#loadKey(key),
+    );
   }
 
   /** Loads the entries of a topic or a group. */

@@ -14,7 +14,7 @@ export function transactionMetrics(
       gauge(
         'rocketmq_half_messages',
         'Transactional messages that wait for a decision.',
-        () => (isLeader() ? samplesBy('topic', transactions.pendingByTopic()) : []),
+        async () => (isLeader() ? samplesBy('topic', await transactions.pendingByTopic()) : []),
         ['topic'],
       ),
       counter('rocketmq_commit_messages_total', 'Transactions committed.', () => probe.committed),

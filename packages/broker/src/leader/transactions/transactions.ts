@@ -147,9 +147,12 @@ export class Transactions implements TransactionMessaging {
   start(): void {
     this.#checker.start();
     this.#outcomes.start();
+    void this.#eachRow((row) => this.#hold(row.number, row.user));
+  }
+
+  #eachRow(visit: (row: HalfRow) => void): Promise<void> {
     const { tables, clock } = this.#options;
-    const steps = eachInSteps(tables.halves.rows(), 256, (row) => this.#hold(row.number, row.user));
-    void runYielding(steps, pauseOn(clock));
+    return runYielding(eachInSteps(tables.halves.rows(), 128, visit), pauseOn(clock));
   }
 
   stop(): void {
@@ -302,11 +305,11 @@ export class Transactions implements TransactionMessaging {
   }
 
   /** Gauge: the number of pending half messages by topic. */
-  pendingByTopic(): ReadonlyMap<string, number> {
+  async pendingByTopic(): Promise<ReadonlyMap<string, number>> {
     const counts = new Map<string, number>();
-    for (const { topic, parked } of this.#options.tables.halves.rows()) {
+    await this.#eachRow(({ topic, parked }) => {
       if (!parked) counts.set(topic, (counts.get(topic) ?? 0) + 1);
-    }
+    });
     return counts;
   }
 
