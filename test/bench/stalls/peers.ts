@@ -2,7 +2,13 @@
 import { ClusterSecret } from '@raftmq/auth';
 import { assert } from '@raftmq/base';
 import { encodeClusterTopic, PEER_SERVICE } from '@raftmq/broker/internal';
-import { clientType, protocolLimits, requestCode, statusCode } from '@raftmq/protocol';
+import {
+  clientLimits,
+  clientType,
+  protocolLimits,
+  requestCode,
+  statusCode,
+} from '@raftmq/protocol';
 import { encodeFrame, loadMessage, loadService, RpcChannel, type peerProto } from '@raftmq/rpc';
 import { MESSAGING } from '../../harness/grpc-caller.js';
 import { inParallel, TIMEOUT_MS } from '../../large-cluster.js';
@@ -145,7 +151,7 @@ export const PEER_ROWS: Rows = {
     return { nodeId: 99, groups, changed: groups };
   }),
   ...row('NoteQueueOwner', ({ name }) => {
-    const queues = listOf(8 * QUEUES_MAX, (i) => `t-${i >> 3}/${i % 8}`);
+    const queues = listOf(clientLimits.lockedQueuesMax, (i) => `t-${i >> 3}/${i % 8}`);
     return { group: name, clientId: name, queues, owns: true };
   }),
   ...row('NoteFilters', async ({ cluster, name }) => {
