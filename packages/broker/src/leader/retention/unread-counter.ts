@@ -18,6 +18,9 @@ import { type Leadership } from '../common/leadership.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { countLiteMessages, liteOffsets } from '../lite/lite-counts.js';
 
+/** Lite topics times readers. Every segment that retention deletes waits for all steps. */
+const OFFSETS_PER_STEP = 256;
+
 interface UnreadCounterOptions {
   readonly tables: Tables;
   readonly consumeQueues: ReadableQueues;
@@ -118,8 +121,10 @@ export class UnreadCounter {
       Math.max(this.#firstOffset(topic, id), tables.deletedUnread.countedEnd(topic, id)),
     );
     const starts = new Map<string, [LiteTopicRow, number][]>();
+    const topicsPerStep = Math.ceil(OFFSETS_PER_STEP / (1 + readers.length));
+    let scanned = 0;
     for (const lite of tables.lite.topicsOf(name)) {
-      yield;
+      if (scanned++ % topicsPerStep === 0) yield;
       const fromOffset = Math.max(lite.firstOffset, fromOffsets[lite.queueId] ?? 0);
       const endOffset = Math.min(lite.endOffset, endOffsets[lite.queueId] ?? 0);
       if (fromOffset >= endOffset) continue;
