@@ -91,7 +91,10 @@ export class Applier {
         if (entry.type === entryType.appliedTombstone)
           this.#isAtLostEntry = entry.index > (stateMachine.tablesIndex ?? 0);
         if (this.#isAtLostEntry) break;
-        if (entry.frame.length > largeBytes && !this.#stage(entry, endsAtMs)) break;
+        // The last entry that a snapshot covers ends the rebuild of all derived data.
+        const isCostly =
+          entry.frame.length > largeBytes || entry.index === stateMachine.tablesIndex;
+        if (isCostly && !this.#stage(entry, endsAtMs)) break;
         this.#apply(entry);
         leftBytes -= entry.frame.length;
         if (breaksAtMs !== null && clock.monotonicMs() >= breaksAtMs) break;
