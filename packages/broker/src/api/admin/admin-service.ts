@@ -172,7 +172,7 @@ function leaderMethod<Request extends object>(
     handler: async (bytes, context) => {
       const startedMs = clock.monotonicMs();
       const call = apiCall(context, clock, settings.maxRequestTimeoutMs);
-      const isSliced = isLargeRequest(bytes) && valuesMax !== Infinity;
+      const isSliced = isLargeRequest(bytes);
       let request = (isSliced ? null : decodeRequest(method, bytes, valuesMax)) as Request;
       let result = OK;
       let response: Buffer;

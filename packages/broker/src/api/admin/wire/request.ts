@@ -37,8 +37,8 @@ export async function decodeLargeRequest(
 
 function* decoding(method: ProtoMethod, bytes: Buffer, valuesMax: number): Steps<object> {
   try {
-    if (!isLargeRequest(bytes) || valuesMax === Infinity) return method.request.decode(bytes);
-    if (bytes.length > SIZE_BYTES_MAX)
+    if (!isLargeRequest(bytes)) return method.request.decode(bytes);
+    if (bytes.length > SIZE_BYTES_MAX && valuesMax !== Infinity)
       throw new Error(`it has ${bytes.length} bytes; send at most ${SIZE_BYTES_MAX}`);
     if (!decoded.has(bytes)) decoded.set(bytes, yield* decodeInSteps(method, bytes, valuesMax));
     return decoded.get(bytes)!;
