@@ -48,6 +48,8 @@ const SILENT_CHECKS_MAX = 3;
 const JOIN_BELOW_BYTES = 4096;
 /** The read buffer for frame heads. All connections share it, because nothing in it is retained. */
 const CHUNK = Buffer.allocUnsafeSlow(64 * 1024);
+/** Node.js would otherwise read most of a large entry in one turn of the event loop. */
+const YIELD_AFTER_BYTES = 2 * 1024 * 1024;
 const ALIVE = sealFrame(newFrame(frameKind.alive, 0, 0));
 
 /**
@@ -153,10 +155,17 @@ export class Connection {
    * Adopts the socket, so that large bodies are read directly into their final buffer (zero copy).
    */
   #adopt(accepted: Socket): Socket | null {
+    let readBytes = 0;
     const adopted = adoptSocket(
       accepted,
       () => (this.#target = this.#decoder.bodySpace ?? CHUNK),
-      (sizeBytes) => (this.#read(this.#target === CHUNK ? CHUNK : null, sizeBytes), true),
+      (sizeBytes) => {
+        this.#read(this.#target === CHUNK ? CHUNK : null, sizeBytes);
+        if ((readBytes += sizeBytes) < YIELD_AFTER_BYTES) return true;
+        readBytes = 0;
+        setImmediate(() => this.#socket.resume());
+        return false;
+      },
     );
     // The server counts connections by the original socket, so destroy that too.
     return adopted?.once('close', () => accepted.destroy()) ?? null;
