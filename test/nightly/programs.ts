@@ -128,6 +128,8 @@ const BENCH: Readonly<Record<string, Program>> = {
   stalls: {
     source: 'bench/stalls/main.ts',
     summary: 'the longest turn of the event loop during the largest requests',
+    // A shared machine can double the CPU time of a turn.
+    nightlyArgs: '--max-turn-ms 200',
   },
   peers: {
     source: 'bench/peers/main.ts',
