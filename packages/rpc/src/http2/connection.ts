@@ -44,6 +44,9 @@ import {
   setting,
 } from './frames/protocol.js';
 
+/** The calls of a connection that end at their deadline together. Others wait for the next tick. */
+const EXPIRED_PER_TICK = 1_024;
+
 /** What the connections of one server or channel share. */
 export interface ConnectionHost {
   readonly turn: FlushTurn;
@@ -399,9 +402,10 @@ export abstract class Connection
     if (nowMs < this.nextDeadlineMs) return;
     // Calls that begin while others end are counted too.
     this.nextDeadlineMs = Infinity;
+    let left = EXPIRED_PER_TICK;
     for (const stream of this.streams.values()) {
       if (stream.over) continue;
-      if (stream.deadlineAtMs <= nowMs) {
+      if (stream.deadlineAtMs <= nowMs && left-- > 0) {
         this.probe.deadlinesPassed++;
         stream.expire();
       } else {

@@ -309,6 +309,14 @@ test('a call ends at its deadline, and its handler is notified', async () => {
   expect(contexts[1]!.deadlineMs).toBeNull();
 });
 
+test('calls that exceed the limit of one tick still end after their deadline', async () => {
+  const peer = await start();
+  for (let id = 1; id < 2_200; id += 2)
+    peer.request(id, '/t/Never', Buffer.from('x'), { 'grpc-timeout': '1m' });
+  await peer.ended(2_199);
+  expect(served!.server.connectionProbe.deadlinesPassed).toBe(1_100);
+});
+
 test('an incomplete request and an unread response both time out', async () => {
   const peer = await start({ callMsMax: 50, streamWindowBytes: 65_535 }, NO_WINDOW);
   peer.request(1, '/t/Echo');
