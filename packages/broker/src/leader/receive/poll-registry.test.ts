@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import { ManualClock } from '../../testing/single-node.js';
-import { PollRegistry, type Poll, type PollPlace } from './poll-registry.js';
+import { PollRegistry, PULL_KEY, type Poll, type PollPlace } from './poll-registry.js';
 
 let clock: ManualClock;
 let polls: PollRegistry;
@@ -19,6 +19,7 @@ class TestPoll implements Poll {
   readonly queueId: number | null;
   readonly filterKey: string;
   recheckAtMs = Infinity;
+  settled = false;
 
   constructor(
     name: string,
@@ -204,6 +205,18 @@ describe('many polls', () => {
     expect(attempts).toBeLessThan(10);
     await clock.advance(1_000);
     expect(attempts).toBe(names.length);
+  });
+
+  test.each([
+    ['endPulls', () => polls.endPulls('t', 'g')],
+    ['timeOutGroup', () => polls.timeOutGroup('g')],
+  ])('time out over several turns after %s, unless they have ended', async (_, end) => {
+    const all = names.map((name) => park(new TestPoll(name, 't', 'g', 0, PULL_KEY)));
+    end();
+    expect(polls.size).toBe(0);
+    all.at(-1)!.settled = true;
+    await clock.advance(100);
+    expect(events).toEqual(names.slice(0, -1).map((name) => `${name} timed out`));
   });
 
   test('leave the registry at once when they fail, and get their errors over several turns', async () => {

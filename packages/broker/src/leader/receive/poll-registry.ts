@@ -6,7 +6,7 @@ import {
   pauseOn,
   runYielding,
   type CancelTimer,
-  type Steps,
+  eachInSteps,
 } from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
@@ -21,7 +21,7 @@ const SLICE_MS = 4;
 const SERVED_MAX = 64;
 /** A poll counts once more for each this many bytes of its messages. */
 const BYTES_PER_POLL = 32 * 1024;
-const FAILURES_PER_STEP = 8;
+const ENDED_PER_STEP = 8;
 
 /** A long polling receive or pull call that waits for messages. */
 export interface Poll {
@@ -35,6 +35,8 @@ export interface Poll {
   readonly filterKey: string;
   /** Maintained by the registry. */
   place: PollPlace | null;
+  /** Whether the call has its response or error. */
+  readonly settled?: boolean;
   /** The size of the messages that the last successful attempt selected. */
   readonly selectedBytes?: number;
   /**
@@ -263,24 +265,19 @@ export class PollRegistry {
     const pulls = [...waitQueues].flatMap(({ key, polls }) =>
       key.startsWith(PULL_KEY) ? [...polls] : [],
     );
-    for (const poll of pulls) {
-      this.remove(poll);
-      poll.timedOut();
-    }
+    this.#end(pulls, (poll) => poll.timedOut());
   }
 
   /** Ends the polls of a consumer group now, as their timeout would. */
   timeOutGroup(group: string): void {
-    for (const { groups } of [...this.#topics.values()]) {
-      const waitQueues = [...(groups.get(group)?.waitQueues.values() ?? [])];
-      for (const poll of waitQueues.flatMap(({ polls }) => [...polls])) {
-        this.remove(poll);
-        poll.timedOut();
-      }
-    }
+    const ended: Poll[] = [];
+    for (const { groups } of this.#topics.values())
+      for (const { polls } of groups.get(group)?.waitQueues.values() ?? [])
+        for (const poll of polls) ended.push(poll);
+    this.#end(ended, (poll) => poll.timedOut());
   }
 
-  /** Fails every poll, or those of one topic. Many polls get the error over several turns. */
+  /** Fails every poll, or those of one topic. */
   failAll(error: MqError, topic: string | null = null): void {
     const failed: Poll[] = [];
     for (const waiters of topic === null ? this.#topics.values() : [this.#topics.get(topic)]) {
@@ -288,8 +285,17 @@ export class PollRegistry {
       for (const { waitQueues } of [...waiters.groups.values(), ...waiters.clients.values()])
         for (const { polls } of waitQueues.values()) for (const poll of polls) failed.push(poll);
     }
-    for (const poll of failed) this.remove(poll);
-    void runYielding(failEach(failed, error), pauseOn(this.#clock));
+    this.#end(failed, (poll) => poll.failed(error));
+  }
+
+  /** Removes the polls at once. Many get their responses over several turns. */
+  #end(polls: readonly Poll[], respond: (poll: Poll) => void): void {
+    for (const poll of polls) this.remove(poll);
+    const steps = eachInSteps(polls, ENDED_PER_STEP, (poll) => {
+      // The timeout of a call that a retry has replaced would return the retry's leases.
+      if (poll.settled !== true) respond(poll);
+    });
+    void runYielding(steps, pauseOn(this.#clock));
   }
 
   /** Cancels all timers. Call {@link failAll} first. */
@@ -413,13 +419,6 @@ export class PollRegistry {
     if (count === 0) this.#groupCounts.delete(group);
     else this.#groupCounts.set(group, count);
     if (waiters.groups.size + waiters.clients.size === 0) this.#topics.delete(topic);
-  }
-}
-
-function* failEach(polls: readonly Poll[], error: MqError): Steps<void> {
-  for (const [i, poll] of polls.entries()) {
-    poll.failed(error);
-    if ((i + 1) % FAILURES_PER_STEP === 0) yield;
   }
 }
 
