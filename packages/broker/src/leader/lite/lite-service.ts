@@ -53,7 +53,7 @@ export interface LiteServiceOptions extends LiteOffsetSource {
 const MINUTE_MS = 60_000;
 const SCAN_INTERVAL_MS = 30_000;
 const ITEMS_PER_STEP = 64;
-/** The maximum number of lite topics expired by one command. */
+/** The maximum number of lite topics of one parent that a scan expires. */
 const EXPIRE_BATCH = 1_000;
 /** The maximum number of lite topics times readers in one command. */
 const EXPIRE_OFFSETS = 32_000;
@@ -376,14 +376,17 @@ export class LiteService {
    * The idle lite topics that may expire. Expiry makes the stored messages unreachable, so it waits
    * until each of its readers has finished them, or retention has deleted them.
    */
-  *#expirable(topic: string, beforeMs: number, recorded: readonly TopicReader[]): Steps<number[]> {
+  *#expirable(
+    topic: string,
+    beforeMs: number,
+    readers: readonly GroupRow[],
+    subscribed: ReadonlySet<string>,
+  ): Steps<number[]> {
     const { tables, queues } = this.#options;
-    const [readers, subscribed] = yield* this.#readers(topic, recorded);
     // A wildcard group keeps one lite topic, whose offset records that it reads the parent.
     const unrecorded = new Set(readers.filter(({ config }) => config.liteWildcard === true));
     const ids: number[] = [];
     const topicsPerStep = Math.ceil(ITEMS_PER_STEP / Math.max(1, readers.length / 16));
-    const idsMax = Math.min(EXPIRE_BATCH, Math.ceil(EXPIRE_OFFSETS / readers.length));
     let scanned = 0;
     for (const { id, queueId, lastMs, endOffset } of tables.lite.topicsOf(topic)) {
       if (++scanned % topicsPerStep === 0) yield;
@@ -397,22 +400,33 @@ export class LiteService {
         if (committedOffset + open > 0 && unrecorded.delete(group)) isRecord = true;
       }
       if (isRecord || (isUnread && endOffset > queues.minOffset(topic, queueId))) continue;
-      if (ids.push(id) === idsMax) break;
+      if (ids.push(id) === EXPIRE_BATCH) break;
     }
     return ids;
   }
 
   *#expireTopics(): Steps<void> {
-    const { tables, proposer, logger, clock } = this.#options;
+    const { tables, logger, clock } = this.#options;
     let recorded: TopicReader[] | undefined;
     for (const topic of tables.lite.parents()) {
       recorded ??= yield* recordedReaders(tables);
       const beforeMs = clock.wallMs() - this.idleMs(topic);
-      const ids = yield* this.#expirable(topic, beforeMs, recorded);
+      const [readers, subscribed] = yield* this.#readers(topic, recorded);
+      const ids = yield* this.#expirable(topic, beforeMs, readers, subscribed);
       if (ids.length === 0) continue;
-      proposer.command({ kind: 'lite-expire', topic, ids, beforeMs }).catch((error: unknown) => {
+      const idsMax = Math.ceil(EXPIRE_OFFSETS / readers.length);
+      this.#expire(topic, ids, beforeMs, idsMax).catch((error: unknown) => {
         logger.debug({ error: errorText(error) }, 'failed to expire idle lite topics; will retry');
       });
+    }
+  }
+
+  /** Proposes one command at a time, so that each is applied in its own turn. */
+  async #expire(topic: string, all: number[], beforeMs: number, idsMax: number): Promise<void> {
+    const next = this.#cancelScan;
+    while (all.length > 0 && this.#cancelScan === next) {
+      const ids = all.splice(0, idsMax);
+      await this.#options.proposer.command({ kind: 'lite-expire', topic, ids, beforeMs });
     }
   }
 }
