@@ -585,6 +585,8 @@ export interface RetryAccess {
   /** The original topic of a retry. */
   originOf(record: Buffer): string;
   mayRead(origin: string): boolean;
+  /** @throws MqError UNAUTHORIZED if the caller may not read this topic */
+  require(origin: string): void;
   /**
    * Selects the leased retries that the caller may have, and releases the rest.
    * @throws MqError UNAUTHORIZED if all were released

@@ -1,6 +1,6 @@
 /* A leader loads and sweeps large tables in several turns. The fake clock holds it after the first. */
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { ALL_MESSAGES } from '@raftmq/protocol';
+import { ALL_MESSAGES, retryTopic } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
 import { Cursor } from './offsets/pull-cursors.js';
@@ -79,6 +79,20 @@ test('a repeated receive waits until the new leader knows all leases', async () 
   expect(await repeated).toMatchObject([{ body: 'm', attempt: 1 }]);
 });
 
+test('a repeated receive gets its lost retry while the new leader loads the leases', async () => {
+  await inAllGroups((group) => a.receive({ group, autoRenew: true }));
+  const name = retryTopic(LAST);
+  await a.service.metadata.putTopic({ name, type: 'NORMAL', queues: 1, permission: 6 });
+  await a.publish(testMessage('retry'), name);
+  const receive = () => a.receive({ group: LAST, autoRenew: true, attemptId: 'lost' });
+  await receive();
+  a = await a.successor();
+  const repeated = receive();
+  await settle();
+  await a.clock.advance(1);
+  expect(await repeated).toMatchObject([{ body: 'retry', attempt: 1 }]);
+});
+
 test('the offsets of a slave are committed in several entries', async () => {
   const queue = { topic: 'T', queueId: 0, offset: 1, baseOffset: -1, topicEpoch: 0 };
   const commit = jest.spyOn(a.service.keptOffsets, 'commit');
@@ -87,4 +101,19 @@ test('the offsets of a slave are committed in several entries', async () => {
   await done;
   expect(atFirst).toBeLessThan(500);
   expect(await a.service.consumers.committedOffset({ ...queue, group: LAST })).toBe(1);
+});
+
+test('one scan expires as many lite topics with many readers as with few', async () => {
+  const { metadata, sends, retention, lite } = a.service;
+  await metadata.putTopic({ name: 'L', type: 'LITE', queues: 1, permission: 6 });
+  const filters = new Map([['L', ALL_MESSAGES.key]]);
+  await inAllGroups((group) => a.service.subscriptions.declared('a', group, filters, 'heartbeat'));
+  await sends.send(
+    'L',
+    GROUPS.slice(0, 100).map((liteTopic) => testMessage('m', { liteTopic })),
+  );
+  await retention.purge('L', Infinity, false);
+  jest.spyOn(lite, 'idleMs').mockReturnValue(0);
+  await a.clock.advance(31_000);
+  expect(a.state.tables.lite.count('L')).toBe(0);
 });

@@ -335,7 +335,7 @@ export class MessagingService implements Messaging, StateListener {
       puller: new Puller({ ...shared, consumeQueues, polls, overlaps }),
       subscriptions: this.subscriptions,
       shares,
-      retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
+      retryDrainer: new RetryTopicDrainer({ ...shared, consumeQueues, receiver: this.#receiver }),
       groupOffsets,
       lite: this.lite,
       renewals: this.#renewals,

@@ -93,6 +93,7 @@ export function retryAccessOf(services: ApiServices, caller: Caller, group: stri
   return {
     originOf: (record) => services.messaging.failedCopies.originOf(record, group).topic,
     mayRead: (origin) => origin === '' || caller.may(onTopic(origin, 'Sub')),
+    require: (origin) => caller.require(onTopic(origin, 'Sub')),
     permit: (leased) =>
       permittedDeliveries(services, caller, { group, topic: retryTopic(group) }, leased),
   };

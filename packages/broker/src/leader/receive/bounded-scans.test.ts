@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { MqError } from '@raftmq/base';
 import { filterType, parseMessageFilter, retryTopic, storedBody } from '@raftmq/protocol';
 import { type RetryAccess } from '../../messaging.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
@@ -80,7 +81,8 @@ test('lite topics that wait for acknowledgments are scanned in parts, once for e
   expect([await idle, scanned.size]).toEqual([[], 0]);
 });
 
-test.each([false, true])('a denied retry is leased only once (FIFO: %s)', async (fifo) => {
+/** A group with one retry, which its member may not read until `grant` is called. */
+async function withDeniedRetry(fifo: boolean) {
   await create('NORMAL', { fifo });
   const { service, node, clock } = fixture;
   const topic = retryTopic('g');
@@ -90,6 +92,9 @@ test.each([false, true])('a denied retry is leased only once (FIFO: %s)', async 
   const retryAccess: RetryAccess = {
     originOf: (record) => storedBody(record).toString(),
     mayRead: (origin) => isGranted || origin !== 'denied',
+    require: (origin) => {
+      if (!retryAccess.mayRead(origin)) throw new MqError('UNAUTHORIZED');
+    },
     permit: (leased) =>
       leased.filter(({ record, receiptHandle }) => {
         if (retryAccess.mayRead(retryAccess.originOf(record))) return true;
@@ -115,12 +120,46 @@ test.each([false, true])('a denied retry is leased only once (FIFO: %s)', async 
     for (let i = 0; i < 3; i++) expect(await receive()).toEqual([]);
     expect(node.log.lastIndex).toBe(lastIndex);
   };
+  return { topic, retryAccess, receive, expectNoWrites, grant: () => (isGranted = true) };
+}
+
+test.each([false, true])('a denied retry is leased only once (FIFO: %s)', async (fifo) => {
+  const { topic, receive, expectNoWrites, grant } = await withDeniedRetry(fifo);
   await expectNoWrites();
   if (!fifo) {
     await fixture.publish(testMessage('allowed'), topic);
     expect(await receive()).toMatchObject([{ body: 'allowed' }]);
     await expectNoWrites();
   }
-  isGranted = true;
+  grant();
   expect(await receive()).toMatchObject([{ body: 'denied', attempt: 1 }]);
+});
+
+test('a denied retry does not hide the lost response of a repeated receive', async () => {
+  const { topic, retryAccess } = await withDeniedRetry(false);
+  await fixture.publish(testMessage('allowed'), topic);
+  for (let i = 0; i < 2; i++) {
+    const messages = await fixture.receive({ retryAccess, attemptId: 'lost' });
+    expect(messages).toMatchObject([{ body: 'allowed', attempt: 1 }]);
+    await fixture.clock.advance(1_000);
+  }
+});
+
+test('a denied retry no longer blocks a FIFO group after it is deleted', async () => {
+  const { topic, receive } = await withDeniedRetry(true);
+  await receive();
+  await fixture.service.retention.purge(topic, Infinity, false);
+  await fixture.publish(testMessage('allowed'), topic);
+  expect(await receive()).toMatchObject([{ body: 'allowed' }]);
+});
+
+test('a receive that names the retry topic is refused without another lease', async () => {
+  const { topic, retryAccess, grant } = await withDeniedRetry(false);
+  const receive = () => fixture.receive({ topic, retryAccess, invisibleMs: 10_000 });
+  await receive();
+  await fixture.clock.advance(11_000);
+  await expect(receive()).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  expect(fixture.service.probe.messagesDelivered).toBe(1);
+  grant();
+  expect(await receive()).toMatchObject([{ body: 'denied' }]);
 });

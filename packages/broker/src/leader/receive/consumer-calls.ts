@@ -96,6 +96,11 @@ export class ConsumerCalls implements ConsumerMessaging {
       await secret.ensure();
       await this.#begin(request, isLite);
     }
+    // The lost response of a repeated call decides whether it reads the retry topic.
+    while (request.attemptId !== null && receiver.attempts.loaded !== null) {
+      await receiver.attempts.loaded;
+      leadership.requireLeader();
+    }
     const { retryDrainer } = this.#options;
     if (retryDrainer.mayHaveSome(request)) {
       const retries = await retryDrainer.receive(request, sinceMs);
@@ -103,8 +108,10 @@ export class ConsumerCalls implements ConsumerMessaging {
       request = { ...request, pollingMs: Math.min(request.pollingMs, RETRY_POLLING_MS) };
       leadership.requireLeader();
     }
-    if (hasBegun || isLite) return receiver.receive(request, sinceMs);
-    const messages = await receiver.receive(request, sinceMs);
+    const received =
+      retryDrainer.receiveByName(request, sinceMs) ?? receiver.receive(request, sinceMs);
+    if (hasBegun || isLite) return received;
+    const messages = await received;
     // A delivery records that the group reads the topic. Without one, record it explicitly.
     if (messages.length === 0) {
       groupOffsets.open(request.group, request.topic).catch(() => {

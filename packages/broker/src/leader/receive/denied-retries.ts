@@ -5,6 +5,7 @@ import { type MessagingSettings } from '../common/settings.js';
 
 export interface DeniedRetriesOptions {
   readonly tables: Tables;
+  readonly consumeQueues: { minOffset(topic: string, queueId: number): number };
   readonly settings: Pick<MessagingSettings, 'maxOpenMessages'>;
 }
 
@@ -34,9 +35,9 @@ export class DeniedRetries {
     }
   }
 
-  /** Whether a receive call would lease only retries that it may not read. */
-  areAll(group: string, access: RetryAccess, nowMs: number): boolean {
-    const { tables, settings } = this.#options;
+  /** If a call would lease only retries that it may not read, the origin of one; otherwise null. */
+  blockingOrigin(group: string, access: RetryAccess, nowMs: number): string | null {
+    const { tables, consumeQueues, settings } = this.#options;
     const topic = retryTopic(group);
     const denied = new Set<string>();
     const isDenied = (origin: string | undefined): boolean => {
@@ -49,16 +50,18 @@ export class DeniedRetries {
       const endOffset = queue?.endOffset ?? 0;
       if (endOffset <= (state?.committedOffset ?? 0)) continue;
       const origins = state && this.#origins.get(state);
-      if (state === undefined || origins === undefined) return false;
+      if (state === undefined || origins === undefined) return null;
+      // Only a delivery moves the group past deleted messages.
+      if (state.committedOffset < consumeQueues.minOffset(topic, queueId)) return null;
       if (state.kind === 'ordered') {
         // Later retries wait behind the first one.
         if (isDenied(origins.get(state.committedOffset))) continue;
-        return false;
+        return null;
       }
-      if (state.nextOffset < endOffset && state.openCount < settings.maxOpenMessages) return false;
+      if (state.nextOffset < endOffset && state.openCount < settings.maxOpenMessages) return null;
       for (const { offset, visibleAtMs } of state.openDeliveries(nowMs))
-        if (visibleAtMs <= nowMs && !isDenied(origins.get(offset))) return false;
+        if (visibleAtMs <= nowMs && !isDenied(origins.get(offset))) return null;
     }
-    return denied.size > 0;
+    return [...denied][0] ?? null;
   }
 }

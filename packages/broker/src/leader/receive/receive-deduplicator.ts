@@ -144,11 +144,14 @@ export class ReceiveDeduplicator {
     for (const resolve of open.over) resolve();
   }
 
-  /** Whether a call with this attempt key is open or may have received messages. */
+  /** Resolves when {@link knows} includes the previous leader's responses; null if it does. */
+  get loaded(): Promise<void> | null {
+    return this.#loading === null ? null : this.#loaded;
+  }
+
+  /** Whether a call with this attempt key is open or has received messages. */
   knows(key: string | null): boolean {
-    return (
-      key !== null && (this.#loading !== null || this.#open.has(key) || this.#find(key) !== null)
-    );
+    return key !== null && (this.#open.has(key) || this.#find(key) !== null);
   }
 
   /** Records the leases of the call's response. */

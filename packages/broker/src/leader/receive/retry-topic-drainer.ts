@@ -1,6 +1,11 @@
 import { isMqError, type Clock } from '@raftmq/base';
 import { ALL_MESSAGES, retryTopic, storedReconsumeTimes } from '@raftmq/protocol';
-import { READABLE, type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
+import {
+  READABLE,
+  type DeliveredMessage,
+  type ReceiveRequest,
+  type RetryAccess,
+} from '../../messaging.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { namedTopic } from '../dead-letters/failed-copies.js';
 import { type Receiver } from './receiver.js';
@@ -53,20 +58,17 @@ export class RetryTopicDrainer {
    * delivery attempt continues from the remoting reconsume count.
    */
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
-    const { tables, receiver, probe, clock } = this.#options;
-    const { group, retryAccess } = request;
-    const nowMs = Math.max(clock.wallMs(), tables.appliedAtMs);
-    if (retryAccess !== undefined && this.#denied.areAll(group, retryAccess, nowMs)) return [];
+    const { tables, receiver, probe } = this.#options;
+    const { retryAccess } = request;
     const topic = retryTopic(request.group);
-    const leased = receiver.receive(
-      { ...request, topic, queueId: null, pollingMs: 0, filter: ALL_MESSAGES },
-      sinceMs,
-    );
+    const own = { ...request, topic, queueId: null, pollingMs: 0, filter: ALL_MESSAGES };
+    if (retryAccess !== undefined && this.#deniedOrigin(own, retryAccess) !== null) return [];
+    const leased = receiver.receive(own, sinceMs);
     const permitted =
       retryAccess === undefined
         ? leased
         : leased.then((all) => {
-            this.#denied.note(group, all, retryAccess);
+            this.#denied.note(request.group, all, retryAccess);
             return retryAccess.permit(all);
           });
     const messages = await permitted.catch((error: unknown) => {
@@ -85,5 +87,32 @@ export class RetryTopicDrainer {
         ...(failedIn !== request.topic && tables.topics.has(failedIn) ? { topic: failedIn } : {}),
       };
     });
+  }
+
+  /**
+   * Serves a call with `retryAccess` that names its retry topic. The caller checks the result.
+   * @returns null for any other call
+   * @throws MqError UNAUTHORIZED if the call would lease only retries that it may not read
+   */
+  receiveByName(
+    request: ReceiveRequest,
+    sinceMs: number,
+  ): Promise<readonly DeliveredMessage[]> | null {
+    const { group, topic, retryAccess } = request;
+    if (retryAccess === undefined || topic !== retryTopic(group)) return null;
+    const origin = this.#deniedOrigin(request, retryAccess);
+    if (origin !== null) retryAccess.require(origin);
+    return this.#options.receiver.receive(request, sinceMs).then((leased) => {
+      this.#denied.note(group, leased, retryAccess);
+      return leased;
+    });
+  }
+
+  #deniedOrigin(request: ReceiveRequest, access: RetryAccess): string | null {
+    const { tables, receiver, clock } = this.#options;
+    // A repeated call must get the messages of its lost response.
+    if (receiver.attempts.knows(attemptKey(request))) return null;
+    const nowMs = Math.max(clock.wallMs(), tables.appliedAtMs);
+    return this.#denied.blockingOrigin(request.group, access, nowMs);
   }
 }
