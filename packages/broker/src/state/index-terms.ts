@@ -12,8 +12,11 @@ export interface AppliedTermSink extends TermSink {
   applied(end: number): void;
 }
 
-/** Passes an entry's index terms to `sink`, exactly as applying the entry would. */
-export function collectTerms(entry: Entry, sink: TermSink): void {
+/**
+ * Passes an entry's index terms to `sink`, exactly as applying the entry would.
+ * @param whole the entry of which `entry` is a part. Commands are indexed at its position.
+ */
+export function collectTerms(entry: Entry, sink: TermSink, whole = entry): void {
   if (entry.type !== entryType.records) return;
   const { frame } = entry;
   const message = new StoredView();
@@ -24,7 +27,7 @@ export function collectTerms(entry: Entry, sink: TermSink): void {
       message.read(frame, at, sizeBytes);
       sink.message(message, entry.position + at);
     } else if (isCommandMagic(frame.readUInt32BE(at + 4))) {
-      commandTerms(decodeCommand(frame, at, sizeBytes), sink, entry.position);
+      commandTerms(decodeCommand(frame, at, sizeBytes), sink, whole.position);
     }
     at += sizeBytes;
   }

@@ -1,6 +1,8 @@
 import { expect, test } from '@jest/globals';
+import { ENTRY_HEADER_SIZE_BYTES, entryType } from '@raftmq/raft';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { MemoryConsumeQueueStore } from '../testing/single-node.js';
+import { encodeCommand } from './commands/index.js';
 import { QueueFill } from './queue-fill.js';
 import { RecentSends } from './recent-sends.js';
 
@@ -29,4 +31,29 @@ test('a large entry refills its queue and the deduplication window in steps, and
   expect([...ends]).toEqual([0, 256, 512, 600]);
   expect(consumeQueues.read('T', 0, 0, 600)).toEqual(a.consumeQueues.read('T', 0, 0, 600));
   expect(recentSends.size).toBe(600);
+});
+
+test('all commands of a large entry are indexed at the position of the entry', () => {
+  const command = encodeCommand({
+    kind: 'change-invisible',
+    group: 'G',
+    topic: 'T',
+    queueId: 0,
+    leaseId: 1,
+    invisibleMs: 1,
+    suspend: false,
+    offsets: [0],
+  });
+  const frame = Buffer.concat([
+    Buffer.alloc(ENTRY_HEADER_SIZE_BYTES),
+    ...Array<Buffer>(600).fill(command),
+  ]);
+  const entry = { type: entryType.records, index: 1, position: 4_096, recordCount: 600, frame };
+  const positions = new Set<unknown>();
+  const terms = { queueRange: (...args: unknown[]) => positions.add(args.at(-1)) };
+  new QueueFill({ recentSends: null, throughIndex: 2 } as never).take(
+    entry as never,
+    terms as never,
+  );
+  expect([...positions]).toEqual([4_096]);
 });

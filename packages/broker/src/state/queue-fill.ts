@@ -59,7 +59,7 @@ export class QueueFill {
     );
     const sends = this.#sends;
     for (const part of yield* partsOf(entry)) {
-      if (terms !== null) collectTerms(part, terms);
+      if (terms !== null) collectTerms(part, terms, entry);
       this.#queues.take(part);
       if (sends !== null && entry.storeTimestampMs >= at.storeTimestampMs - recentSends!.windowMs)
         sends.take(part);
