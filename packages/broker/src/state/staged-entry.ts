@@ -13,7 +13,7 @@ import {
   type ConsumeQueueStore,
   type TermSink,
 } from '@raftmq/broker-store';
-import { isStoredMessage, StoredView } from '@raftmq/protocol';
+import { fifoQueueId, isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import {
   COMMAND_HEADER_SIZE_BYTES,
@@ -113,14 +113,20 @@ export class StagedEntry {
     const { first, end: start } = this;
     const hasHead = this.#sizeAt(start) > 0 && isRunHead(this.entry.frame, start);
     if (!this.#read(first, hasHead ? start + this.#sizeAt(start) : start)) return;
-    this.end = first.at;
     const name = first.topic();
     const topic = tables.topics.get(name);
     const queue = topic?.queues[first.queueId];
     if (queue !== undefined) this.#queue.decode(queue.encode());
     const isLite = topic?.config.type === 'LITE';
     if (isLite) this.liteName = first.liteTopic();
-    // Messages that apply drops enter the window too, where they never count as originals.
+    if (isLite && this.liteName !== null) {
+      const row = tables.lite.byName(name, this.liteName);
+      // Apply drops these but gives them offsets, so in the window they would count as originals.
+      if (first.queueId !== (row?.queueId ?? fifoQueueId(this.liteName, topic.config.queues)))
+        return;
+    }
+    this.end = first.at;
+    // Other messages that apply drops enter the window too, where they never count as originals.
     const idSalt = topic?.idSalt ?? 0;
     if (hasHead && !isLite) while (this.#takeRows(idSalt)) yield;
     else while (this.#takeRecords(name, idSalt, isLite)) yield;

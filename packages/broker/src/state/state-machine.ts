@@ -381,8 +381,7 @@ export class BrokerStateMachine implements StateMachine {
     staged.appendTo(this.#consumeQueues, name, queue);
     this.tables.changed(queue);
     this.tables.arrived(topic);
-    if (liteName !== null && !this.#applyLite(topic, liteName, queueId, queueOffset, count))
-      return false;
+    if (liteName !== null) this.#applyLite(topic, liteName, queueId, queueOffset, count);
     this.probe.messagesApplied += count;
     this.probe.messageBytesApplied += staged.end - first.at;
     return true;

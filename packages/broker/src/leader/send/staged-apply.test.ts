@@ -128,3 +128,15 @@ test.each([1, 2, 3])(
     }
   },
 );
+
+test('staged messages that miss the queue of their lite topic are no originals for a retry', async () => {
+  const leader = await leaderWithLog(createPrng(1));
+  const { state, placesOf } = await openReplica(leader);
+  const { entries } = leader.node.log;
+  const entry = entries.find(({ frame }) => frame.includes('id-1-1-0'))!;
+  for (const old of entries.slice(0, entry.index - 1)) state.apply(old, null);
+  for (const name of ['l1', 'l2']) state.tables.lite.open('LITE', 1_024, name, 0);
+  atOnce(state.stage(entry));
+  state.apply(entry, null);
+  expect([...placesOf('LITE', 'id-1-1-0'), ...placesOf('LITE', 'id-1-2-0')]).toEqual([]);
+});
