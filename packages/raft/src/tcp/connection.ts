@@ -48,8 +48,9 @@ const SILENT_CHECKS_MAX = 3;
 const JOIN_BELOW_BYTES = 4096;
 /** The read buffer for frame heads. All connections share it, because nothing in it is retained. */
 const CHUNK = Buffer.allocUnsafeSlow(64 * 1024);
-/** Node.js would otherwise read most of a large entry in one turn of the event loop. */
+/** Node.js would otherwise read a large entry, or a backlog of small ones, in one turn. */
 const YIELD_AFTER_BYTES = 2 * 1024 * 1024;
+const YIELD_AFTER_MS = 8;
 const ALIVE = sealFrame(newFrame(frameKind.alive, 0, 0));
 
 /**
@@ -69,6 +70,9 @@ export class Connection {
   #cancelTimer: CancelTimer = () => undefined;
   /** The buffer for the next read. */
   #target: Buffer = CHUNK;
+  /** The work since reading last yielded to the event loop. */
+  #sliceBytes = 0;
+  #sliceMs = 0;
 
   /** @param given an outbound socket, or an accepted and paused socket, which will carry entries */
   constructor(given: Socket, options: ConnectionOptions) {
@@ -76,7 +80,10 @@ export class Connection {
     this.#decoder = new FrameDecoder((kind, control, body) => this.#frame(kind, control, body));
     const adopted = given.isPaused() && !(given instanceof TLSSocket) ? this.#adopt(given) : null;
     const socket = (this.#socket = adopted ?? given);
-    if (adopted === null) socket.on('data', (chunk) => this.#read(chunk, chunk.length)).resume();
+    if (adopted === null)
+      socket
+        .on('data', (chunk) => this.#readInSlice(chunk, chunk.length) || socket.pause())
+        .resume();
     socket.on('error', (error) => this.#end(this.#reason ?? error));
     socket.on('end', () => this.#end(this.#reason));
     socket.on('close', () => this.#end(this.#reason));
@@ -155,20 +162,26 @@ export class Connection {
    * Adopts the socket, so that large bodies are read directly into their final buffer (zero copy).
    */
   #adopt(accepted: Socket): Socket | null {
-    let readBytes = 0;
     const adopted = adoptSocket(
       accepted,
       () => (this.#target = this.#decoder.bodySpace ?? CHUNK),
-      (sizeBytes) => {
-        this.#read(this.#target === CHUNK ? CHUNK : null, sizeBytes);
-        if ((readBytes += sizeBytes) < YIELD_AFTER_BYTES) return true;
-        readBytes = 0;
-        setImmediate(() => this.#socket.resume());
-        return false;
-      },
+      (sizeBytes) => this.#readInSlice(this.#target === CHUNK ? CHUNK : null, sizeBytes),
     );
     // The server counts connections by the original socket, so destroy that too.
     return adopted?.once('close', () => accepted.destroy()) ?? null;
+  }
+
+  /** @returns false if the caller must pause the socket, which is resumed after this turn */
+  #readInSlice(chunk: Buffer | null, sizeBytes: number): boolean {
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    this.#read(chunk, sizeBytes);
+    this.#sliceMs += clock.monotonicMs() - startMs;
+    this.#sliceBytes += sizeBytes;
+    if (this.#sliceBytes < YIELD_AFTER_BYTES && this.#sliceMs < YIELD_AFTER_MS) return true;
+    this.#sliceBytes = this.#sliceMs = 0;
+    setImmediate(() => this.#socket.resume());
+    return false;
   }
 
   /** @param chunk null if the bytes were read into the decoder's `bodySpace` */
