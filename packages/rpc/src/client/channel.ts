@@ -328,8 +328,10 @@ export class RpcService {
     this.#methods = methods;
   }
 
-  /** @throws RpcError with the status of the call */
-  /** @param decode replaces the synchronous decoding of the response */
+  /**
+   * @param decode replaces the synchronous decoding of the response
+   * @throws RpcError with the status of the call
+   */
   async unary<Response extends object>(
     method: string,
     request: object,
