@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { loadService } from '@raftmq/rpc';
 import { protocolLimits } from '../model/limits.js';
-import { decodeSendMessageRequest, sentFieldsBytes } from './send-request.js';
+import { decodeSendMessageRequest, peekSendTopic, sentFieldsBytes } from './send-request.js';
 
 const method = loadService('apache.rocketmq.v2.MessagingService').get('SendMessage')!;
 
@@ -24,4 +24,13 @@ test('decoding ends at a message with far more fields than a valid one has', () 
   const keysMax = protocolLimits.propertiesSizeBytesMax;
   expect(decode(keysMax).messages).toHaveLength(2);
   expect(() => decode(2 * keysMax)).toThrow('more than 32768 keys and properties');
+});
+
+test('the limit on fields refuses padding, but not many valid messages', () => {
+  const decode = (request: Buffer) => decodeSendMessageRequest(request, { peer: '', nowMs: 0 });
+  const padded = Buffer.concat([Buffer.alloc(600_000, '7800', 'hex'), requestWithKeys(1)]);
+  for (const read of [decode, peekSendTopic, (request: Buffer) => sentFieldsBytes(request, 500)])
+    expect(() => read(padded)).toThrow('more than 262144 fields');
+  const valid = Buffer.concat(Array<Buffer>(20).fill(requestWithKeys(7_000)));
+  expect(decode(valid).messages).toHaveLength(40);
 });

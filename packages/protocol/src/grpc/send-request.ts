@@ -118,6 +118,7 @@ function addMessage(
       `one call may hold ${messages.length} messages at most; send the rest in another call`,
     );
   }
+  reader.resetFieldCount();
   fields.clear();
   fields.readMessage(reader);
   messages.push(fields.build(context));

@@ -19,6 +19,9 @@ const TWO_32 = 0x1_0000_0000;
 const TIME_MS_MAX = 8.64e15;
 /** Up to this length, a loop copies or compares a string faster than a native call. */
 const SHORT_TEXT_LENGTH = 48;
+/** Bounds the time for a request that is padded with unknown or repeated fields. */
+const FIELDS_MAX = 256 * 1024;
+const TOO_MANY_FIELDS = `it has more than ${FIELDS_MAX} fields; omit unknown and repeated ones`;
 /** A cache of recently read short ASCII strings, indexed by length and last byte. */
 const cachedTexts = new Array<string>(256).fill('');
 
@@ -35,6 +38,7 @@ export class WireReader {
   #end: number;
   #low = 0;
   #high = 0;
+  #fieldCount = 0;
 
   /** Reads all of `buffer`. {@link bytes} returns views of it. */
   constructor(buffer: Buffer) {
@@ -52,9 +56,15 @@ export class WireReader {
     return this.#at >= this.#end;
   }
 
+  /** Starts the count for the limit on fields again, in a list that has a limit of its own. */
+  resetFieldCount(): void {
+    this.#fieldCount = 0;
+  }
+
   /** The next tag, 0 at the end of the message. */
   tag(): number {
     if (this.#at >= this.#end) return 0;
+    if (++this.#fieldCount > FIELDS_MAX) throw this.#malformed(TOO_MANY_FIELDS);
     const byte = this.#buffer[this.#at]!;
     let tag = byte;
     if (byte < 0x80) this.#at++;

@@ -64,10 +64,10 @@ export async function splitSend(
   };
   const sendPart = async (group: string): Promise<void> => {
     const places = owners.flatMap((owner, i) => (owner === group ? [i] : []));
-    const part = partOfSendRequest(request, (i) => owners[i] === group);
     const nothing = { messageId: '', transactionId: '', offset: 0, recallHandle: '' };
     let respond: (at: number) => SendResultEntry;
     try {
+      const part = partOfSendRequest(request, (i) => owners[i] === group);
       const response = await send(part, group);
       if (slicer?.isDue === true) await slicer.pause();
       const { status, entries: found } = decodeSendMessageResponse(response);
