@@ -4,12 +4,12 @@
  * a registration takes effect at once or not at all.
  */
 
-import { errorText, type Slicer } from '@raftmq/base';
+import { eachInSteps, errorText, type Slicer, type Steps } from '@raftmq/base';
 import { NAMESRV_SERVICE, type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import {
+  decodeInParts,
   loadService,
   RpcError,
-  splitMessage,
   type MethodMemory,
   type RpcStream,
 } from '@raftmq/rpc';
@@ -17,9 +17,7 @@ import { type IndexedRegistration, type RouteTable } from './route-table.js';
 
 const SMALL_BYTES_MAX = 16 * 1024;
 const SMALL_TOPICS_MAX = 1_000;
-const FIELDS_PER_STEP = 256;
-/** No field has this number. */
-const NO_FIELD = -1;
+const TOPICS_PER_STEP = 256;
 
 export interface ReaderParts {
   readonly table: Pick<RouteTable, 'topicCount'>;
@@ -59,23 +57,23 @@ export function readRegistration(
     .catch((error: unknown) => stream.fail(error as Error));
 }
 
-/** Protobuf messages that follow each other are one message, with their lists joined. */
 async function decodeInSlices(slicer: Slicer, bytes: Buffer): Promise<IndexedRegistration> {
-  const topicsByName = new Map<string, RouteTopic>();
-  const whole: Record<string, unknown> = { topicsByName };
+  const steps = decodeAndIndex(bytes);
   await slicer.pause();
-  while (slicer.isDue) await slicer.pause();
-  for (const part of wellFormed(() => splitMessage(bytes, NO_FIELD, FIELDS_PER_STEP).parts)) {
+  for (;;) {
     while (slicer.isDue) await slicer.pause();
-    const decoded = decode(part);
-    for (const topic of decoded.topics) topicsByName.set(topic.name, topic);
-    for (const [name, value] of Object.entries<unknown>({ ...decoded })) {
-      const before = whole[name];
-      if (Array.isArray(before)) before.push(...(value as unknown[]));
-      else whole[name] = value || (before ?? value);
-    }
+    const step = wellFormed(() => steps.next());
+    if (step.done === true) return step.value;
   }
-  return whole as unknown as IndexedRegistration;
+}
+
+function* decodeAndIndex(bytes: Buffer): Steps<IndexedRegistration> {
+  const { request } = loadService(NAMESRV_SERVICE).get('Register')!;
+  const registration = (yield* decodeInParts(request, bytes)) as BrokerRegistration;
+  const topicsByName = new Map<string, RouteTopic>();
+  const index = (topic: RouteTopic): void => void topicsByName.set(topic.name, topic);
+  yield* eachInSteps(registration.topics, TOPICS_PER_STEP, index);
+  return { ...registration, topicsByName };
 }
 
 function decode(bytes: Buffer): BrokerRegistration {

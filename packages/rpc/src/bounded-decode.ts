@@ -1,10 +1,11 @@
-/* Decodes requests with the generic codec, whose time grows with the number of values. */
+/* Decodes messages with the generic codec, whose time grows with the number of values. */
 import { type Steps } from '@raftmq/base';
 import { fileOf, loadProto, type ProtoMethod } from './load.js';
 import { BYTES, readVarint, skip, wireTypeOf, type FieldShape } from './wire-check.js';
 
-/** The values that are decoded in one step. */
-const VALUES_PER_PART = 256;
+const BYTES_PER_PART = 4 * 1024;
+/** The values that are counted in one step. */
+const VALUES_PER_STEP = 256;
 /** The values that cannot be split: those of one element of a list, and those outside all lists. */
 const UNSPLIT_VALUES_MAX = 8_192;
 const STRING_BYTES_MAX = 256 * 1024;
@@ -25,6 +26,39 @@ type Shape = ReadonlyMap<number, Field>;
 const shapes = new WeakMap<ProtoMethod, Shape>();
 
 /**
+ * Decodes a message from another node, one part per step: protobuf reads concatenated messages as one,
+ * with their lists joined. At the top level, it must have no map, and only a list may occur twice.
+ *
+ * @throws a plain Error for a malformed message
+ */
+export function* decodeInParts(codec: ProtoMethod['request'], bytes: Buffer): Steps<object> {
+  let end = partEnd(bytes, 0);
+  const message = codec.decode(bytes.subarray(0, end)) as Record<string, unknown>;
+  for (let at = end; at < bytes.length; at = end) {
+    yield;
+    end = partEnd(bytes, at);
+    const part = codec.decode(bytes.subarray(at, end)) as Record<string, unknown>;
+    for (const [name, value] of Object.entries(part)) {
+      if (Array.isArray(value)) for (const item of value) (message[name] as unknown[]).push(item);
+      else if (Buffer.isBuffer(value) ? value.length > 0 : value) message[name] = value;
+    }
+  }
+  return message;
+}
+
+/** The first boundary between fields after the bytes of one part. */
+function partEnd(bytes: Buffer, from: number): number {
+  if (bytes.length - from <= BYTES_PER_PART) return bytes.length;
+  let at = from;
+  while (at < from + BYTES_PER_PART) {
+    const tag = readVarint(bytes, at);
+    at = skip(bytes, tag.end, tag.value % 8);
+  }
+  if (at > bytes.length) throw new Error('a field runs past the end of the message');
+  return at;
+}
+
+/**
  * Decodes a request like `method.request.decode`, but its lists in parts. The request type must not
  * be recursive, and may contain only top-level messages of its own package.
  *
@@ -39,8 +73,7 @@ export function* decodeInSteps(
   const shape = requestShape(method);
   const counter = new ValueCounter(bytes);
   const singles: Buffer[] = [];
-  const lists: Record<string, unknown[]> = {};
-  let [singleValues, decodedValues, from] = [0, 0, 0];
+  let [singleValues, stepValues] = [0, 0];
   while (counter.at < bytes.length) {
     const { at, values } = counter;
     if (counter.pass(shape, bytes.length, values + UNSPLIT_VALUES_MAX)?.isList !== true) {
@@ -49,13 +82,13 @@ export function* decodeInSteps(
     }
     if (singleValues > UNSPLIT_VALUES_MAX) throw tooMany(UNSPLIT_VALUES_MAX, 'outside its lists');
     if (counter.values > valuesMax) throw tooMany(valuesMax, 'in total');
-    if (counter.values - decodedValues < VALUES_PER_PART && counter.at < bytes.length) continue;
-    const part = method.request.decode(bytes.subarray(from, counter.at));
-    for (const [name, list] of Object.entries(part))
-      if (Array.isArray(list)) (lists[name] ??= []).push(...(list as unknown[]));
-    [decodedValues, from] = [counter.values, counter.at];
+    if (counter.values - stepValues < VALUES_PER_STEP) continue;
+    stepValues = counter.values;
     yield;
   }
+  const fields = Object.entries(yield* decodeInParts(method.request, bytes));
+  const lists = Object.fromEntries(fields.filter(([, value]) => Array.isArray(value)));
+  // A client may repeat any field, so the codec gets the other fields together.
   return { ...method.request.decode(Buffer.concat(singles)), ...lists };
 }
 

@@ -35,7 +35,7 @@ export {
 export { splitMessage } from './wire-check.js';
 export { CodecStream, protoMethods } from './proto-method.js';
 export { RpcServer, type RpcServerOptions } from './server/server.js';
-export { decodeInSteps } from './bounded-decode.js';
+export { decodeInParts, decodeInSteps } from './bounded-decode.js';
 export { AddressRanges } from './server/address-ranges.js';
 export { newWrongPortResponder } from './server/wrong-port-responder.js';
 export { type RpcServerProbe } from './server/call-runner.js';

@@ -5,6 +5,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { eachInSteps, errorText, runYielding, type Steps } from '@raftmq/base';
 import {
+  decodeInParts,
   loadService,
   protoMethods,
   RpcError,
@@ -26,7 +27,6 @@ export const LONG_METHODS: ReadonlySet<string> = new Set([
 
 const ITEMS_PER_STEP = 64;
 const BYTES_PER_STEP = 4 * 1024;
-const [VARINT, LENGTH_DELIMITED] = [0, 2];
 
 const run = <T>(steps: Steps<T>): Promise<T> => runYielding(steps, () => setImmediate());
 
@@ -58,7 +58,7 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
 
 /** Decodes a message of {@link LONG_METHODS}. Rejects with the codec's error if it is malformed. */
 export function decodeLong(codec: MessageCodec<object>, bytes: Buffer): Promise<object> {
-  return run(decodeSteps(codec, bytes));
+  return run(decodeInParts(codec, bytes));
 }
 
 function* encodeSteps(codec: MessageCodec<object>, message: object): Steps<Buffer> {
@@ -78,39 +78,4 @@ function* encodeSteps(codec: MessageCodec<object>, message: object): Steps<Buffe
     }
   }
   return Buffer.concat(parts);
-}
-
-function* decodeSteps(codec: MessageCodec<object>, bytes: Buffer): Steps<object> {
-  let end = partEnd(bytes, 0);
-  const message = codec.decode(bytes.subarray(0, end)) as Record<string, unknown>;
-  for (let at = end; at < bytes.length; at = end) {
-    yield;
-    end = partEnd(bytes, at);
-    const part = codec.decode(bytes.subarray(at, end)) as Record<string, unknown>;
-    for (const [name, value] of Object.entries(part)) {
-      if (!Array.isArray(value)) message[name] = value || message[name];
-      else for (const item of value) (message[name] as unknown[]).push(item);
-    }
-  }
-  return message;
-}
-
-/** The first boundary between fields after one step's bytes. The codec checks the fields. */
-function partEnd(bytes: Buffer, from: number): number {
-  let at = from;
-  const varint = (): number => {
-    let value = 0;
-    for (let shift = 0; shift < 70; shift += 7) {
-      const byte = bytes[at++] ?? 0;
-      value += (byte & 0x7f) * 2 ** shift;
-      if (byte < 0x80) break;
-    }
-    return value;
-  };
-  while (at < bytes.length && at < from + BYTES_PER_STEP) {
-    const [wireType, value] = [varint() % 8, varint()];
-    if (wireType === LENGTH_DELIMITED) at += value;
-    else if (wireType !== VARINT) return bytes.length;
-  }
-  return Math.min(at, bytes.length);
 }
