@@ -484,3 +484,8 @@ it('refuses a request with too many values', async () => {
     message: expect.stringContaining('more than 32768 values'),
   });
 });
+
+it('counts the refusal of a request to a replica', async () => {
+  await expect(call('ListClients', { group: 'g'.repeat(300_000) })).rejects.toThrow('send at most');
+  expect([...services.probe.method('Admin.ListClients').byCode]).toEqual([[40000, 1]]);
+});

@@ -173,7 +173,7 @@ function leaderMethod<Request extends object>(
       const startedMs = clock.monotonicMs();
       const call = apiCall(context, clock, settings.maxRequestTimeoutMs);
       const isSliced = isLargeRequest(bytes);
-      let request = (isSliced ? null : decodeRequest(method, bytes, valuesMax)) as Request;
+      let request = (isSliced ? null : decodeCounted(services, method, bytes)) as Request;
       let result = OK;
       let response: Buffer;
       try {
@@ -213,17 +213,19 @@ function replicaMethod(
     kind: 'unary',
     path: method.path,
     handler: async (bytes, context) => {
-      const request = decodeRequest(method, bytes);
+      const request = decodeCounted(services, method, bytes);
+      let code = OK.code;
       let fields: object;
       try {
         fields = responseOf(method, OK, await handle(services, request, callerOf(context)));
       } catch (error) {
+        code = statusOf(error, 'RAFTMQ').code;
         if (!hasField(method, 'result') && !hasField(method, 'code')) throw error;
         fields = responseOf(method, failureOf(services, method, error));
+      } finally {
+        countCall(probe, code, 0);
       }
-      const response = await writeLongResponse(method.response, fields, services.clock);
-      countCall(probe, statusCode.OK, 0);
-      return response;
+      return writeLongResponse(method.response, fields, services.clock);
     },
   };
 }
@@ -237,7 +239,7 @@ function streamMethod(
     kind: 'server-stream',
     path: method.path,
     handler: async (bytes, writer, context) => {
-      const request = decodeRequest(method, bytes);
+      const request = decodeCounted(services, method, bytes);
       try {
         const replies = handle(services, request, callerOf(context)) as AsyncIterable<object>;
         for await (const reply of replies) {
@@ -250,6 +252,16 @@ function streamMethod(
       }
     },
   };
+}
+
+/** Counts a request that is malformed or exceeds a limit as a failed call. */
+function decodeCounted({ probe }: ApiServices, method: ProtoMethod, bytes: Buffer): object {
+  try {
+    return decodeRequest(method, bytes);
+  } catch (error) {
+    countCall(probe.method(`Admin.${method.name}`), statusCode.BAD_REQUEST, 0);
+    throw error;
+  }
 }
 
 /** A response has an `AdminResult` in its field `result`, or is one, or has none. */

@@ -15,15 +15,15 @@ export function isLargeRequest(bytes: Buffer): boolean {
   return bytes.length > SMALL_BYTES;
 }
 
-/**
- * @param valuesMax the limit on fields and list elements at all levels; Infinity lifts all limits
- * @throws MqError BAD_REQUEST if the request is malformed or exceeds a limit
- */
-export function decodeRequest(method: ProtoMethod, bytes: Buffer, valuesMax = VALUES_MAX): object {
-  return atOnce(decoding(method, bytes, valuesMax));
+/** @throws MqError BAD_REQUEST if the request is malformed or exceeds a limit */
+export function decodeRequest(method: ProtoMethod, bytes: Buffer): object {
+  return atOnce(decoding(method, bytes, VALUES_MAX));
 }
 
-/** Like {@link decodeRequest}, but yields to the event loop. */
+/**
+ * Like {@link decodeRequest}, but yields to the event loop.
+ * @param valuesMax the limit on fields and list elements at all levels; Infinity also allows any size
+ */
 export async function decodeLargeRequest(
   method: ProtoMethod,
   bytes: Buffer,
