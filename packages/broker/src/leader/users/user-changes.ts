@@ -196,7 +196,9 @@ export class UserChanges {
     this.#waiting++;
     const committed = this.#last.then(() => this.#commit(plan)).finally(() => this.#waiting--);
     this.#last = committed.catch(() => undefined);
-    return this.#options.propagate(await committed);
+    const warnings = await this.#options.propagate(await committed);
+    await this.#options.store.decoded();
+    return warnings;
   }
 
   async #commit(plan: Plan): Promise<readonly MetadataRecord[]> {

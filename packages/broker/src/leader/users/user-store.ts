@@ -76,6 +76,7 @@ export class UserStore implements UserDirectory {
   readonly #listeners = new Set<() => void>();
   #isNotifying = false;
   #isDecoding = false;
+  #decoding = Promise.resolve();
 
   constructor(table: MetadataTable, cipher: PasswordCipher | null) {
     this.#table = table;
@@ -109,6 +110,11 @@ export class UserStore implements UserDirectory {
   get(name: string): StoredUser | null {
     if (this.#stale.size > 0) this.#refresh(name);
     return this.#users.get(name) ?? null;
+  }
+
+  /** Resolves when the changed users are decoded. Until then, reading a large one takes long. */
+  decoded(): Promise<void> {
+    return this.#decoding;
   }
 
   get count(): number {
@@ -212,7 +218,8 @@ export class UserStore implements UserDirectory {
     this.#isNotifying = true;
     queueMicrotask(() => {
       this.#isNotifying = false;
-      if (!this.#isDecoding) void runYielding(this.#decodeAhead(), () => setImmediate());
+      if (!this.#isDecoding)
+        this.#decoding = runYielding(this.#decodeAhead(), () => setImmediate());
       for (const listener of this.#listeners) listener();
     });
   }

@@ -23,6 +23,7 @@ export async function sweepUsers(
 ): Promise<void> {
   const { table } = metadata;
   while (store.unswept.size > 0) {
+    await store.decoded();
     const names: string[] = [];
     const records: MetadataRecord[] = [];
     for (const name of store.unswept) {

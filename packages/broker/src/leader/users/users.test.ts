@@ -313,7 +313,29 @@ describe('a large ACL', () => {
   test('is complete for a reader that comes before it was decoded', async () => {
     const leader = new Leader('a');
     await leader.create('app', 'first', entries(600));
-    expect(leader.store.find('app')!.acl.Custom).toHaveLength(600);
+    const other = new Leader('b');
+    await other.merge(leader.records());
+    expect(other.store.find('app')!.acl.Custom).toHaveLength(600);
+  });
+
+  test('is not decoded in one turn by the sweep', async () => {
+    const [leader, other] = [new Leader('a'), new Leader('b')];
+    await leader.create('app', 'first', entries(600));
+    await other.merge(leader.records());
+    const sweep = sweepUsers(other.store, other);
+    expect(await Promise.race([sweep, setImmediate('paused')])).toBe('paused');
+    await sweep;
+  });
+
+  test('changes in at most 4,000 entries per request', async () => {
+    const leader = new Leader('a');
+    const [old, ...others] = entries(4_001);
+    await leader.create('app', 'first', [old!]);
+    const edits = [revoking(old!, ['All'], null), ...others.map(granting)];
+    await expect(leader.changes.changeAcl('app', () => edits, SUPER)).rejects.toThrow(
+      'changes 4001 ACL entries',
+    );
+    expect(leader.store.entryCount).toBe(1);
   });
 
   test('is not written if its user changes during a pause', async () => {
