@@ -841,3 +841,15 @@ test('a new leader checks many waiting transactions once each, in several turns'
   expect(producers.checksSent).toHaveLength(1_500);
   expect(inFirstTurn).toBeLessThan(500);
 });
+
+test('a search among many transactions pauses, and fails if leadership ends meanwhile', async () => {
+  const messages = Array.from({ length: 2_100 }, (_, i) => half(`m-${i}`));
+  await transactions.send(topic, messages, 'client-1');
+  const found = transactions.find('m-2099');
+  await clock.advance(10);
+  expect(await found).toHaveLength(1);
+  const codes = [codeOf(transactions.find('m-2099')), codeOf(transactions.resume(null, 'm-2099'))];
+  follow();
+  await clock.advance(10);
+  expect(await Promise.all(codes)).toEqual(['HA_NOT_AVAILABLE', 'HA_NOT_AVAILABLE']);
+});

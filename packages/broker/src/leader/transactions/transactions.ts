@@ -155,6 +155,16 @@ export class Transactions implements TransactionMessaging {
     return runYielding(eachInSteps(tables.halves.rows(), 128, visit), pauseOn(clock));
   }
 
+  /** A row may have changed or ended since it was selected. */
+  async #rowsWhere(isWanted: (row: HalfRow) => boolean): Promise<HalfRow[]> {
+    const rows: HalfRow[] = [];
+    await this.#eachRow((row) => {
+      if (isWanted(row)) rows.push(row);
+    });
+    this.#requireLeader();
+    return rows;
+  }
+
   stop(): void {
     this.#checker.stop();
     this.#outcomes.stop();
@@ -241,10 +251,10 @@ export class Transactions implements TransactionMessaging {
 
   async find(id: string): Promise<readonly TransactionStatus[]> {
     this.#requireLeader();
-    const { cold, halves } = this.#options.tables;
+    const { cold } = this.#options.tables;
     const prefix = outcomeKeyPrefix(id);
     // List the open transactions first, so that none is missed if it ends during the search.
-    const open = [...halves.rows()].filter((row) => matchesId(id, row));
+    const open = await this.#rowsWhere((row) => matchesId(id, row));
     const over = await cold.range(prefix, `${prefix}~`, OUTCOMES_PER_ID_MAX);
     const found = over
       .map(({ value }) => decodeOutcome(value))
@@ -283,12 +293,15 @@ export class Transactions implements TransactionMessaging {
   async resume(topic: string | null, transactionId: string | null): Promise<number> {
     this.#requireLeader();
     const { tables, proposer, settings } = this.#options;
-    const numbers: number[] = [];
-    for (const row of tables.halves.rows()) {
-      if (!row.parked) continue;
-      if (topic !== null && row.topic !== topic) continue;
-      if (transactionId === null || matchesId(transactionId, row)) numbers.push(row.number);
-    }
+    const isWanted = (row: HalfRow): boolean =>
+      row.parked &&
+      row.topic === (topic ?? row.topic) &&
+      (transactionId === null || matchesId(transactionId, row));
+    const rows =
+      tables.halves.openCount <= RESUME_MAX
+        ? [...tables.halves.rows()].filter(isWanted)
+        : await this.#rowsWhere(isWanted);
+    const numbers = rows.map(({ number }) => number);
     const capacity = settings.maxPendingTransactions - tables.halves.pendingCount - this.#arriving;
     if (numbers.length > 0 && capacity <= 0) throw this.#tooMany();
     let resumed = 0;
