@@ -205,9 +205,9 @@ function newUser({ name: username, undo }: Context): Request {
   ];
 }
 
-/** The most entries, in almost 1 MiB. */
+/** The most entries and source addresses, in almost 1 MiB. */
 function largestAcl(decision: string): object {
-  const sourceIps = times(11, (i) => `10.0.${i}.0/24`);
+  const sourceIps = times(4, (i) => `2001:db8:1111:2222:3333:4444:5555:${i}/128`);
   const entries = times(ACL_ENTRIES, (i) => ({
     resource: `Topic:t-${i}`,
     actions: ['Pub', 'Sub'],
