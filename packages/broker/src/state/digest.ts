@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { crc32 } from 'node:zlib';
 import { type Steps } from '@raftmq/base';
 import { encodeNow } from './deliveries/group-deliveries.js';
 import { type Tables } from './tables/tables.js';
@@ -17,6 +18,8 @@ export interface StateDigest {
 const ROWS = 64;
 const HASHES = 4_096;
 const HASH_SIZE_BYTES = 32;
+/** A map rehashes all its keys at once when it grows, so the hashes are kept in many maps. */
+const SHARDS = 64;
 
 /**
  * Computes the state digest. Hashes every row with SHA-256 and adds the hashes bytewise, so the
@@ -25,11 +28,12 @@ const HASH_SIZE_BYTES = 32;
  */
 export function* digestSteps(tables: Tables, appliedIndex: () => number): Steps<StateDigest> {
   const changes = tables.watch();
-  const hashes = new Map<string, string>();
+  const shards = Array.from({ length: SHARDS }, () => new Map<string, string>());
+  const shardOf = (key: string): Map<string, string> => shards[crc32(key) % SHARDS]!;
   let rows = 0;
   try {
     for (const row of tables.rows()) {
-      hashes.set(row.key, yield* hashOf(row.key, encodeNow(row)));
+      shardOf(row.key).set(row.key, yield* hashOf(row.key, encodeNow(row)));
       if (++rows % ROWS === 0) yield;
     }
   } finally {
@@ -38,23 +42,25 @@ export function* digestSteps(tables: Tables, appliedIndex: () => number): Steps<
   const index = appliedIndex();
   const again = [...changes].map(([key, row]) => [key, row && encodeNow(row)] as const);
   for (const [key, steps] of again) {
-    if (steps === null) hashes.delete(key);
-    else hashes.set(key, yield* hashOf(key, steps));
+    if (steps === null) shardOf(key).delete(key);
+    else shardOf(key).set(key, yield* hashOf(key, steps));
     if (++rows % ROWS === 0) yield;
   }
-  return { appliedIndex: index, hex: yield* sumOf(hashes.values()) };
+  return { appliedIndex: index, hex: yield* sumOf(shards) };
 }
 
 function* hashOf(key: string, steps: Steps<Buffer>): Steps<string> {
   return hash('sha256', Buffer.concat([Buffer.from(`${key}\0`), yield* steps]), 'binary');
 }
 
-function* sumOf(hashes: Iterable<string>): Steps<string> {
+function* sumOf(shards: readonly ReadonlyMap<string, string>[]): Steps<string> {
   const sum = Buffer.alloc(HASH_SIZE_BYTES);
   let added = 0;
-  for (const each of hashes) {
-    for (let i = 0; i < HASH_SIZE_BYTES; i++) sum[i] = sum[i]! + each.charCodeAt(i);
-    if (++added % HASHES === 0) yield;
+  for (const shard of shards) {
+    for (const each of shard.values()) {
+      for (let i = 0; i < HASH_SIZE_BYTES; i++) sum[i] = sum[i]! + each.charCodeAt(i);
+      if (++added % HASHES === 0) yield;
+    }
   }
   return sum.toString('hex');
 }
