@@ -189,7 +189,10 @@ export class RpcServer {
       host: options.host,
       port: options.port,
       maxConnections: this.maxConnections,
-      connectionsPerAddressMax: limits.connectionsPerAddressMax,
+      // The share shrinks with the limit, or one address could take every connection.
+      connectionsPerAddressMax: Math.ceil(
+        (limits.connectionsPerAddressMax * this.maxConnections) / limits.maxConnections,
+      ),
       onShareReached: options.onShareReached,
       peekTimeoutMs: limits.peekTimeoutMs,
       trustedProxies: options.trustedProxies,
