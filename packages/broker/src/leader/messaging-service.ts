@@ -198,7 +198,13 @@ export class MessagingService implements Messaging, StateListener {
     const shares = (this.shares = new QueueShares({ ...shared, polls }));
     const { maxClients = Infinity } = options;
     const expiryMs = settings.clientExpiryMs;
-    const subscriptions = new SubscriptionWatch({ clock, logger, maxClients, expiryMs });
+    const subscriptions = new SubscriptionWatch({
+      groupExists: (group) => tables.groups.has(group),
+      clock,
+      logger,
+      maxClients,
+      expiryMs,
+    });
     this.subscriptions = subscriptions;
     const cursors = (this.#cursors = new PullCursors({
       ...shared,

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { ALL_MESSAGES, liteAction } from '@raftmq/protocol';
+import { ALL_MESSAGES, filterOfKey, liteAction } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
 
@@ -149,3 +149,21 @@ test("a receive waits while its user's write budget does not cover the record of
   await f.clock.advance(1_000);
   expect(await received).toHaveLength(1);
 });
+
+test.each(['poll', 'declaration'])(
+  'others do not skip the messages of a member whose %s is beyond the share',
+  async (how) => {
+    const held = lowered('group_members');
+    const { subscriptions } = f.service;
+    const [x, y] = [filterOfKey('TAG x'), filterOfKey('TAG y')];
+    for (const clientId of numbers(30)) await f.receive({ clientId, user: 'a', filter: x });
+    const late = { clientId: 'late', user: 'a', filter: y };
+    if (how === 'poll') await expect(f.receive(late)).rejects.toThrow(SHARE);
+    else subscriptions.declared('late', 'g', new Map([['T', y.key]]), 'settings', 'a');
+    await f.sendTagged(['kept', 'y']);
+    expect(await f.receive({ clientId: '0', user: 'a', filter: x })).toEqual([]);
+    expect([held(), subscriptions.size]).toEqual([30, 30]);
+    subscriptions.gone('1', 'g');
+    expect(await f.receive(late)).toHaveLength(1);
+  },
+);

@@ -18,6 +18,7 @@ import {
   type Values,
 } from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
+import { REFUSED_MEMBERS } from '../../leader/subscriptions/subscription-watch.js';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type QueueClaim } from '../../cluster/peers/orderly-lock-table.js';
 import { openGroupTopic, type Call, type Methods, type RemotingServices } from './call.js';
@@ -145,6 +146,19 @@ function* declare(
     services.subscriptions.declared(clientId, group, filters, source, user);
 }
 
+/** A consumer keeps running when its heartbeat is refused, so its filters must count. */
+async function declareRefused(
+  services: RemotingServices,
+  consumers: readonly Membership[],
+  user: ShareUser,
+): Promise<void> {
+  const slicer = new Slicer(services.clock);
+  for (const consumer of consumers) {
+    await slicer.run(declare(services, REFUSED_MEMBERS, consumer, 'heartbeat', user));
+    void services.filterReports.report(REFUSED_MEMBERS, consumer.group, 'heartbeat', user);
+  }
+}
+
 function memberList(group: string, consumerIdList: readonly string[]): FrameContent {
   if (consumerIdList.length > 0) return jsonResponse({ consumerIdList });
   throw new MqError('PRECONDITION_FAILED', `no member of group ${group} has sent a heartbeat yet`);
@@ -168,13 +182,19 @@ async function heartbeat(
   };
   const consumers = body.objects('consumerDataSet').map(membershipOf);
   const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
-  services.registry.remoting.heartbeat(
-    connection,
-    identity,
-    { consumers, producers, sizeBytes },
-    caller,
-  );
   const user = shareUserOf(caller);
+  try {
+    services.registry.remoting.heartbeat(
+      connection,
+      identity,
+      { consumers, producers, sizeBytes },
+      caller,
+    );
+  } catch (error) {
+    if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS')
+      await declareRefused(services, consumers, user);
+    throw error;
+  }
   for (const consumer of consumers) {
     // During a pause, the client may leave the group or send another heartbeat.
     const isCurrent = (): boolean =>

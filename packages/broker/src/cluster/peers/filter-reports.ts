@@ -1,6 +1,7 @@
 import { type Clock, type ShareUser } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { type MessagingService } from '../../leader/messaging-service.js';
+import { REFUSED_MEMBERS } from '../../leader/subscriptions/subscription-watch.js';
 import { type PeerCalls } from './peer-calls.js';
 
 interface FilterReportsOptions {
@@ -37,7 +38,10 @@ export class FilterReports {
   ): Promise<unknown> | null {
     const { messaging, peers, isAddressShared } = this.#options;
     const { role, leaderId } = messaging.role;
-    const own = messaging.subscriptions.ofMember(clientId, group);
+    const { subscriptions } = messaging;
+    if (!subscriptions.isDeclared(clientId, group) && subscriptions.hasRefused(group))
+      clientId = REFUSED_MEMBERS;
+    const own = subscriptions.ofMember(clientId, group);
     if (own.size === 0) return null;
     if (role === 'leader') return this.#recorded(group);
     // A remoting consumer sends its heartbeat to every address in its route.

@@ -138,7 +138,7 @@ test('members beyond the limit are refused until others leave', async () => {
   for (let i = 0; i < 5; i++) watch.used(`c${i}`, 'g', 't', '*');
   expect(() => watch.used('one more', 'g', 't', 'TAG x')).toThrow('maxClients');
   expect(watch.refusal('c0', 'g')).toBeNull();
-  expect([watch.size, watch.mismatches]).toEqual([5, 0]);
+  expect([watch.size, watch.mismatches]).toEqual([5, 1]);
   await clock.advance(1_001);
   watch.used('c0', 'h', 't', '*');
   expect(watch.size).toBe(1);

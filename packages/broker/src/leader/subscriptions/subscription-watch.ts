@@ -41,11 +41,14 @@ export interface SubscriptionWatchOptions {
   readonly maxClients: number;
   /** A member that is not registered here is forgotten when it is silent for this long. */
   readonly expiryMs: number;
+  readonly groupExists?: (group: string) => boolean;
 }
 
 interface Member {
   readonly clientId: string;
   readonly user: ShareUser;
+  /** See {@link REFUSED_MEMBERS}. */
+  readonly isPlaceholder: boolean;
   /** Key of the filter by topic. */
   readonly topics: Map<string, string>;
   /** `topics` is complete, because the client declared it in its Settings or a heartbeat. */
@@ -66,10 +69,17 @@ interface Group {
   sweptAtMs: number;
 }
 
+/**
+ * The ID of a placeholder that has the filters of a group's refused members, so that the others do
+ * not skip their messages. It does not count toward the limit on members.
+ */
+export const REFUSED_MEMBERS = '(refused members)';
 /** The limit on tracked topics per member. */
 const TOPICS_MAX = 1_024;
 /** Groups without members whose filters are remembered. */
 const GROUPS_LEFT_MAX = 1_024;
+/** A client can name any group. Beyond this number, only existing groups get a placeholder. */
+const PLACEHOLDERS_MAX = 1_024;
 const CLIENT_IDS_SHOWN_MAX = 5;
 const FILTER_LOGGED_MAX = 500;
 const WARNING_INTERVAL_MS = 60_000;
@@ -107,6 +117,7 @@ export class SubscriptionWatch {
   /** When members left, by `group/clientId`. */
   readonly #goneAtMs = new Map<string, number>();
   #size = 0;
+  #placeholders = 0;
   /** Infinity while that expiry runs. */
   #sharesExpiredAtMs = -Infinity;
   #changed: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
@@ -212,8 +223,8 @@ export class SubscriptionWatch {
   ): void {
     const goneAtMs = this.#goneAtMs.get(`${group}/${clientId}`) ?? -Infinity;
     if (source === 'report' && this.#options.clock.monotonicMs() < goneAtMs + GONE_MS) return;
-    const member = this.#member(clientId, group, user);
-    if (member === null) return;
+    const member = clientId === REFUSED_MEMBERS ? null : this.#member(clientId, group, user);
+    if (member === null) return this.#refused(group, topics, user);
     const isKnown = member.declared && sameTopics(member.topics, topics);
     member.declared = true;
     if (source !== 'report') member.isRegistered = source === 'settings';
@@ -226,7 +237,14 @@ export class SubscriptionWatch {
     this.#changed(group, this.#compare(group, member, [...topics.keys()]), user);
   }
 
-  /** The error for a member whose filters cannot be tracked, so that others would skip its messages. */
+  /** Whether a member of the group was refused within the expiry time. */
+  hasRefused(group: string): boolean {
+    const { clock, expiryMs } = this.#options;
+    const placeholder = this.#groups.get(group)?.members.get(REFUSED_MEMBERS);
+    return placeholder !== undefined && clock.monotonicMs() <= placeholder.lastSeenMs + expiryMs;
+  }
+
+  /** The error for a member that cannot be tracked. */
   refusal(clientId: string, group: string, user: ShareUser = null): MqError | null {
     const { maxClients } = this.#options;
     if (this.#size < maxClients && this.userShares.allows(user)) return null;
@@ -250,7 +268,11 @@ export class SubscriptionWatch {
     user: ShareUser = null,
   ): void {
     const member = this.#member(clientId, group, user);
-    if (member === null) throw this.refusal(clientId, group, user)!;
+    if (member === null) {
+      const refusal = this.refusal(clientId, group, user)!;
+      this.#refused(group, new Map([[topic, filter]]), user);
+      throw refusal;
+    }
     if (member.topics.get(topic) === filter) return;
     if (!member.topics.has(topic) && member.topics.size >= TOPICS_MAX)
       throw new MqError(
@@ -287,7 +309,10 @@ export class SubscriptionWatch {
   /** Keeps a member that sends heartbeats, but may be too busy to poll. */
   seen(clientId: string, group: string): void {
     if (this.#groups.get(group)?.members.has(clientId) === true) this.#member(clientId, group);
-    else this.#unknownSeen(group);
+    else {
+      if (this.hasRefused(group)) this.#member(REFUSED_MEMBERS, group);
+      this.#unknownSeen(group);
+    }
   }
 
   /** The client registry has expired a client, which may still poll through another replica. */
@@ -356,39 +381,63 @@ export class SubscriptionWatch {
 
   /** Finds or adds a member; null at the limit, or at the user's share. */
   #member(clientId: string, groupName: string, user: ShareUser = null): Member | null {
-    const nowMs = this.#options.clock.monotonicMs();
-    let group = this.#groups.get(groupName);
-    let member = group?.members.get(clientId);
-    if (member === undefined) {
-      if (this.#size >= this.#options.maxClients) this.expire();
-      if (this.#size >= this.#options.maxClients) return null;
-      if (!this.userShares.allows(user)) this.#expireForShares();
-      if (!this.userShares.allows(user)) return null;
-      // Making space may have removed the group.
-      group = this.#groups.get(groupName);
-      if (group === undefined) {
-        group = {
-          members: new Map(),
-          counts: new Map(),
-          logLimiter: new LogRateLimiter(WARNING_INTERVAL_MS),
-          sweptAtMs: -Infinity,
-        };
-        this.#groups.set(groupName, group);
-      }
-      member = {
-        clientId,
-        user,
-        topics: new Map(),
-        declared: false,
-        isRegistered: false,
-        lastSeenMs: nowMs,
-      };
-      group.members.set(clientId, member);
-      this.#size++;
-      this.userShares.add(user, 1);
+    const member = this.#groups.get(groupName)?.members.get(clientId);
+    if (member !== undefined) {
+      member.lastSeenMs = this.#options.clock.monotonicMs();
+      return member;
     }
-    member.lastSeenMs = nowMs;
+    if (this.#size >= this.#options.maxClients) this.expire();
+    if (this.#size >= this.#options.maxClients) return null;
+    if (!this.userShares.allows(user)) this.#expireForShares();
+    return this.userShares.allows(user) ? this.#add(clientId, groupName, user, false) : null;
+  }
+
+  #add(clientId: string, group: string, user: ShareUser, isPlaceholder: boolean): Member {
+    if (!this.#groups.has(group))
+      this.#groups.set(group, {
+        members: new Map(),
+        counts: new Map(),
+        logLimiter: new LogRateLimiter(WARNING_INTERVAL_MS),
+        sweptAtMs: -Infinity,
+      });
+    const member: Member = {
+      clientId,
+      user,
+      isPlaceholder,
+      topics: new Map(),
+      declared: false,
+      isRegistered: false,
+      lastSeenMs: this.#options.clock.monotonicMs(),
+    };
+    this.#groups.get(group)!.members.set(clientId, member);
+    if (isPlaceholder) this.#placeholders++;
+    else this.#size++;
+    this.userShares.add(user, 1);
     return member;
+  }
+
+  /** Adds filters to the group's placeholder. Different filters for one topic count as `*`. */
+  #refused(group: string, topics: ReadonlyMap<string, string>, user: ShareUser): void {
+    const { clock, groupExists } = this.#options;
+    if (!this.hasRefused(group)) this.#forget(REFUSED_MEMBERS, group);
+    const known = this.#groups.get(group)?.members.get(REFUSED_MEMBERS);
+    if (
+      known === undefined &&
+      this.#placeholders >= PLACEHOLDERS_MAX &&
+      groupExists?.(group) !== true
+    )
+      return;
+    const member = known ?? this.#add(REFUSED_MEMBERS, group, null, true);
+    member.lastSeenMs = clock.monotonicMs();
+    const changed: string[] = [];
+    for (const [topic, filter] of topics) {
+      const before = member.topics.get(topic);
+      if (before === filter || before === ALL_MESSAGES.key) continue;
+      if (before === undefined && member.topics.size >= TOPICS_MAX) continue;
+      this.#setFilter(group, member, topic, before === undefined ? filter : ALL_MESSAGES.key);
+      changed.push(topic);
+    }
+    if (changed.length > 0) this.#changed(group, this.#compare(group, member, changed), user);
   }
 
   /** @param filter null removes the topic */
@@ -464,7 +513,8 @@ export class SubscriptionWatch {
     const member = group?.members.get(clientId);
     if (group === undefined || member === undefined) return;
     group.members.delete(clientId);
-    this.#size--;
+    if (member.isPlaceholder) this.#placeholders--;
+    else this.#size--;
     this.userShares.add(member.user, -1);
     this.#keepFilters(groupName, member);
     for (const topic of member.topics.keys()) this.#setFilter(groupName, member, topic, null);
