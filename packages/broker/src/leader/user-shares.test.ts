@@ -2,6 +2,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { ALL_MESSAGES, filterOfKey, liteAction } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
+import { Overlap } from './subscriptions/overlap.js';
 
 const SHARE = 'share exceeded: user a';
 let f: ServiceFixture;
@@ -145,6 +146,9 @@ test("a receive waits while its user's write budget does not cover the record of
   f.service.overlaps.admitsRecord = (user) => user !== 'a';
   const received = f.receive({ user: 'a' });
   expect(await Promise.race([received, f.clock.advance(1_000).then(settle)])).toBeUndefined();
+  const record = f.state.tables.metadata.value('subscriptions/g/broker-a');
+  const elsewhere = new Map(['T', 'U'].map((topic) => [topic, new Map([['TAG x', 1]])]));
+  expect(Overlap.liveIn(record, elsewhere).map(({ key }) => key)).toEqual(['*', '*']);
   f.service.overlaps.admitsRecord = () => true;
   await f.clock.advance(1_000);
   expect(await received).toHaveLength(1);

@@ -444,8 +444,8 @@ export class Broker {
       draining: () => this.#isStopped,
     });
     this.#authorizer.observe(services.quotas);
-    this.#messaging.overlaps.admitsRecord = (user, sizeBytes) =>
-      services.quotas.writes.admitsRecord(user, sizeBytes);
+    this.#messaging.overlaps.admitsRecord = (...charge) =>
+      services.quotas.writes.admitsRecord(...charge);
     this.#messaging.transactions.connect(services.producers);
     return services;
   }

@@ -32,6 +32,8 @@ export class WriteBudget {
   readonly #table: QuotaTable;
   readonly #clock: Clock;
   readonly #accounts = new WeakMap<Tenant, Account>();
+  /** Separate, so that other writes cannot delay the record of a filter. */
+  readonly #recordAccounts = new WeakMap<Tenant, Account>();
   #refused = 0;
 
   constructor(table: QuotaTable, clock: Clock, maxInFlight: () => number) {
@@ -57,9 +59,14 @@ export class WriteBudget {
     );
   }
 
-  /** Charges a metadata record by its size. @returns false if it must be written later */
-  admitsRecord(user: ShareUser, sizeBytes: number): boolean {
-    return this.#charge(user, 1 + Math.floor(sizeBytes / BYTES_PER_WRITE));
+  /**
+   * Charges a metadata record by its size.
+   * @param isForced charges it even if nothing is left
+   * @returns false if it must be written later
+   */
+  admitsRecord(user: ShareUser, sizeBytes: number, isForced = false): boolean {
+    const count = 1 + Math.floor(sizeBytes / BYTES_PER_WRITE);
+    return this.#charge(user, count, this.#recordAccounts, isForced);
   }
 
   delivered(user: ShareUser, messages: number): void {
@@ -76,22 +83,22 @@ export class WriteBudget {
     );
   }
 
-  #charge(user: ShareUser, count: number): boolean {
-    const account = this.#accountOf(user);
+  #charge(user: ShareUser, count: number, accounts = this.#accounts, isForced = false): boolean {
+    const account = this.#accountOf(user, accounts);
     if (account === null) return true;
-    const isAdmitted = account.balance >= 1;
+    const isAdmitted = isForced || account.balance >= 1;
     if (isAdmitted) account.balance -= count;
     else this.#refused++;
     return isAdmitted;
   }
 
-  #accountOf(user: ShareUser): Account | null {
+  #accountOf(user: ShareUser, accounts = this.#accounts): Account | null {
     const tenant = user === null ? null : this.#table.user.find(user);
     if (tenant === null || !hasRate(tenant)) return null;
     const nowMs = this.#clock.monotonicMs();
-    let account = this.#accounts.get(tenant);
+    let account = accounts.get(tenant);
     if (account === undefined)
-      this.#accounts.set(tenant, (account = { balance: BURST, filledAtMs: nowMs }));
+      accounts.set(tenant, (account = { balance: BURST, filledAtMs: nowMs }));
     const refill = ((nowMs - account.filledAtMs) * WRITES_PER_SECOND) / 1_000;
     if (account.balance < BURST) account.balance = Math.min(BURST, account.balance + refill);
     account.filledAtMs = nowMs;

@@ -163,27 +163,39 @@ export class Overlap {
 
   /** See `docs/internals/formats/commands.md`. */
   encode(): Buffer {
-    let state: number = this.isActive ? recordState.ACTIVE : recordState.AGREED;
+    const state = this.isActive ? recordState.ACTIVE : recordState.AGREED;
     // Otherwise two broker groups would keep a filter live for each other.
-    let parts = this.subscriptions()
+    const parts = this.subscriptions()
       .filter((one) => one.isRemote !== true)
       // Activation sets the start, so a member that leaves and returns need not change the record.
       .map((one) =>
         encodeEntry({ ...one, key: one.filter.key, sinceMs: this.isActive ? one.sinceMs : 0 }),
       );
-    if (parts.reduce((sum, part) => sum + part.length, 1) > VALUE_BYTES_MAX) {
-      state = recordState.TRUNCATED;
-      let freeBytes = VALUE_BYTES_MAX - 1;
-      parts = [...this.topics.keys()]
-        .map((topic) => {
-          const all = this.subscriptions(topic);
-          const own = all.filter((one) => isLive(one) && one.isRemote !== true);
-          const key = digestOf(own.map(({ filter }) => filter.key));
-          return encodeEntry({ ...all[0]!, key, endedAtMs: Infinity, isBlocking: false });
-        })
-        .filter((part) => (freeBytes -= part.length) >= 0);
-    }
+    if (parts.reduce((sum, part) => sum + part.length, 1) > VALUE_BYTES_MAX)
+      return this.#encodeTruncated(digestOf);
     return Buffer.concat([Buffer.of(state), ...parts]);
+  }
+
+  /**
+   * A record by which every topic counts as read with `*`, so that it covers later changes too.
+   * @returns null if `saved` is such a record, or if there are no subscriptions
+   */
+  encodeProvisional(saved: Buffer | null): Buffer | null {
+    if (this.topics.size === 0 || isProvisional(saved)) return null;
+    return this.#encodeTruncated(() => '');
+  }
+
+  #encodeTruncated(digest: (keys: string[]) => string): Buffer {
+    let freeBytes = VALUE_BYTES_MAX - 1;
+    const parts = [...this.topics.keys()]
+      .map((topic) => {
+        const all = this.subscriptions(topic);
+        const own = all.filter((one) => isLive(one) && one.isRemote !== true);
+        const key = digest(own.map(({ filter }) => filter.key));
+        return encodeEntry({ ...all[0]!, key, endedAtMs: Infinity, isBlocking: false });
+      })
+      .filter((part) => (freeBytes -= part.length) >= 0);
+    return Buffer.concat([Buffer.of(recordState.TRUNCATED), ...parts]);
   }
 
   #add(topic: string, wanted: string, sinceMs: number): Subscription {
@@ -249,7 +261,14 @@ function isRecord(value: Buffer | null): value is Buffer {
   return value !== null && Object.values<number>(recordState).includes(value[0]!);
 }
 
+function isProvisional(value: Buffer | null): boolean {
+  if (value?.[0] !== recordState.TRUNCATED) return false;
+  const [first] = entriesOf(value);
+  return first?.key === '';
+}
+
 function mayLackTopics(value: Buffer): boolean {
+  if (isProvisional(value)) return true;
   return (
     value[0] === recordState.TRUNCATED && value.length > VALUE_BYTES_MAX - DIGEST_ENTRY_BYTES_MAX
   );

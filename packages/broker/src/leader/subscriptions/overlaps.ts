@@ -50,8 +50,8 @@ const BUDGET_RETRY_MS = 500;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
-  /** Charges a record to a user. While this is false, the record and the group's polls wait. */
-  admitsRecord: (user: ShareUser, sizeBytes: number) => boolean = () => true;
+  /** Charges a record to a user. While this is false, the group's polls wait. */
+  admitsRecord: (user: ShareUser, sizeBytes: number, isForced?: boolean) => boolean = () => true;
   readonly #options: OverlapsOptions;
   /** Only on the leader. */
   readonly #groups = new Map<string, Overlap>();
@@ -409,6 +409,12 @@ export class Overlaps {
           return;
         }
         if (!this.admitsRecord(overlap.changedBy, value?.length ?? 0)) {
+          // Other broker groups and the next leader must not skip messages in the meantime.
+          const provisional = overlap.encodeProvisional(saved);
+          if (provisional !== null) {
+            this.admitsRecord(overlap.changedBy, provisional.length, true);
+            await cluster.publish([newRecord(tables.metadata, key, provisional)]);
+          }
           await new Promise<void>((resolve) =>
             this.#options.clock.setTimer(BUDGET_RETRY_MS, resolve),
           );
