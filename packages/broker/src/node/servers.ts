@@ -463,6 +463,7 @@ export class Servers {
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
         ...shareFindings(this.#userShares()),
+        ...this.#parts.services.quotas.writes.findings(),
         ...userFindings(users.store, settings),
       ],
       facts: () => nodeFacts({ ...parts, log }, settings.groups),

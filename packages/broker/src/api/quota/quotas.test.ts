@@ -162,6 +162,10 @@ test('time and deliveries pay for the writes of a user that has a rate', async (
   exhaust(8);
   await fixture.clock.advance(10);
   exhaust(10);
+  expect(quotas.writes.admitsRecord('app', 64)).toBe(true);
+  expect([...quotas.writes.findings()]).toMatchObject([{ parameters: { user: 'app' } }]);
+  await fixture.clock.advance(60_000);
+  expect([...quotas.writes.findings()]).toEqual([]);
   set('user', 'app', { topics: 1 });
   quotas.writes.admit('app');
 });

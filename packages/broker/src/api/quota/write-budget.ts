@@ -6,6 +6,7 @@ import {
   type ProbedMetric,
   type ShareUser,
 } from '@raftmq/base';
+import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type QuotaTable, type Tenant } from './tenants.js';
 
 const WRITES_PER_SECOND = 1_000;
@@ -16,6 +17,7 @@ const WRITES_PER_DELIVERY = 4;
 const BALANCE_MAX = 10_000_000;
 /** About the size of an acknowledgment in the log. */
 const BYTES_PER_WRITE = 64;
+const REPORTED_MS = 60_000;
 
 interface Account {
   balance: number;
@@ -35,6 +37,7 @@ export class WriteBudget {
   /** Separate, so that other writes cannot delay the record of a filter. */
   readonly #recordAccounts = new WeakMap<Tenant, Account>();
   #refused = 0;
+  #lastRefusal = { user: '', atMs: -Infinity };
 
   constructor(table: QuotaTable, clock: Clock, maxInFlight: () => number) {
     this.#table = table;
@@ -75,6 +78,18 @@ export class WriteBudget {
     account.balance = Math.min(BALANCE_MAX, account.balance + messages * WRITES_PER_DELIVERY);
   }
 
+  /** Names the last user that exceeded its budget, for a minute. */
+  *findings(): Iterable<HealthFinding> {
+    const { user, atMs } = this.#lastRefusal;
+    if (this.#clock.monotonicMs() >= atMs + REPORTED_MS) return;
+    yield finding(
+      'share-reached',
+      { user, table: 'write_budget', held: BURST, limit: BURST },
+      `user ${user} has used up its write budget`,
+      'repeat acknowledgments, commits and changes of subscriptions less often',
+    );
+  }
+
   metric(): ProbedMetric {
     return counter(
       'raftmq_quota_limited_writes_total',
@@ -88,7 +103,10 @@ export class WriteBudget {
     if (account === null) return true;
     const isAdmitted = isForced || account.balance >= 1;
     if (isAdmitted) account.balance -= count;
-    else this.#refused++;
+    else {
+      this.#refused++;
+      this.#lastRefusal = { user: user!, atMs: account.filledAtMs };
+    }
     return isAdmitted;
   }
 
