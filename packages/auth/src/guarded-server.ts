@@ -38,7 +38,7 @@ import { type RequiredPermissions } from './permission.js';
 import { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 import { auditedHandler, auditedMethod, type GrpcAudit } from './audited-requests.js';
 import { type ApiName, type Caller } from './caller.js';
-import { holdFailedSendBack } from './send-back-failures.js';
+import { holdMisreadFailure } from './misread-failures.js';
 
 /** Describes a gRPC service to the authorizer. */
 export interface GrpcApi {
@@ -116,7 +116,7 @@ export class GuardedServer {
           held === null
             ? this.#serveRemoting(request, connection, caller)
             : held.then(() => this.#serveRemoting(request, connection, caller));
-        return holdFailedSendBack(systemClock, request, connection.signal, response);
+        return holdMisreadFailure(systemClock, request, connection.signal, response);
       },
     });
   }

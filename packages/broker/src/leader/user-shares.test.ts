@@ -5,6 +5,15 @@ import { settle } from '../testing/single-node.js';
 import { Overlap } from './subscriptions/overlap.js';
 
 const SHARE = 'share exceeded: user a';
+const QUEUE = { group: 'g', topic: 'T', queueId: 0 };
+const CLIENT = {
+  user: 'a',
+  clientId: 'late',
+  connectionId: 'host:1',
+  model: '',
+  isPush: false,
+  commitsPeriodically: false,
+};
 let f: ServiceFixture;
 
 const putTopic = (name: string, user: string | null = null) =>
@@ -26,14 +35,14 @@ function changeTerm(): void {
   f.state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
 }
 
-const pull = (clientId: string, user: string) =>
+const pull = (clientId: string, user: string, offset = 0) =>
   f.service.keptOffsets.pullAs(
     {
       user,
       group: 'g',
       topic: 'T',
       queueId: 0,
-      offset: 0,
+      offset,
       batchSize: 1,
       pollingMs: 0,
       filter: ALL_MESSAGES,
@@ -171,3 +180,15 @@ test.each(['poll', 'declaration'])(
     expect(await f.receive(late)).toHaveLength(1);
   },
 );
+
+test('a consumer beyond the share gets its offset, and follows a later reset', async () => {
+  lowered('pull_cursors');
+  const { keptOffsets, consumers, userShares } = f.service;
+  await f.send('x', 'y');
+  for (const clientId of numbers(30)) await pull(clientId, 'a');
+  await keptOffsets.commit(QUEUE, 1);
+  expect(await keptOffsets.start(QUEUE, CLIENT)).toBe(1);
+  await consumers.resetOffset('g', 'T', null, { kind: 'beginning' }, false);
+  for (const { table } of userShares) Object.assign(table, { limit: () => Infinity });
+  expect(await pull('late', 'a', 1)).toMatchObject({ records: [], nextOffset: 0 });
+});

@@ -108,12 +108,16 @@ export class ClientManagedOffsets {
     while (entry.resetting !== null) await entry.resetting;
     // A reset may have changed the offset in the meantime.
     offset = groupOffsets.committed(queue);
-    const cursor = this.#find(entry, queueId, client) ?? this.#add(entry, queueId, client, false);
-    cursor.hasStartedHere = true;
+    let cursor = this.#find(entry, queueId, client);
+    // Clients take a refused query for "no offset", so only the pull is refused.
+    if (cursor === undefined && cursors.admits(entry, client.user))
+      cursor = this.#add(entry, queueId, client, false);
+    if (cursor !== undefined) cursor.hasStartedHere = true;
     // gRPC members read a shared queue from its start, so the client must not skip to its end.
     const readsAll = entry.startsAtFirst || topic === retryTopic(group) || shares.isShared(queue);
     if (hasStart || readsAll) offset ??= consumeQueues.minOffset(topic, queueId);
-    if (isStale(cursor)) offset = cursor.queriedOffset = this.#target(entry, queue, cursor);
+    if (cursor?.phase === 'stale')
+      offset = cursor.queriedOffset = this.#target(entry, queue, cursor);
     return offset;
   }
 

@@ -124,8 +124,10 @@ export class TopicCursors {
   readonly verified = new Map<string, Map<number, number>>();
   /** The topic was deleted while the group read it, so the group reads all of its successor. */
   startsAtFirst = false;
-  /** An earlier leader had more stale consumers than fit into the record. */
+  /** Some stale consumers have no cursor: they were refused, or did not fit into the record. */
   hasOmittedConsumers = false;
+  /** Until this monotonic time, a consumer that got no cursor may hold an offset. */
+  untrackedUntilMs = -Infinity;
   /** The wall-clock time of the last reset, purge, deletion, divergence or first broadcast. */
   changedAtMs = -Infinity;
   /** Until this monotonic time, consumers of the previous leader may return with any offset. */
@@ -234,6 +236,13 @@ export class PullCursors {
     }
   }
 
+  /** Whether {@link add} would succeed. If not, the entry notes that it lacks a consumer. */
+  admits(entry: TopicCursors, user: ShareUser = null): boolean {
+    if (this.#count < CURSORS_MAX && this.userShares.allows(user)) return true;
+    entry.untrackedUntilMs = this.#options.clock.monotonicMs() + RETURN_MS;
+    return false;
+  }
+
   /** @throws MqError TOO_MANY_REQUESTS at the limit on cursors, or at the user's share */
   add(
     entry: TopicCursors,
@@ -242,14 +251,19 @@ export class PullCursors {
     cursor: Cursor,
     user: ShareUser = null,
   ): void {
+    if (!this.admits(entry, user)) throw this.#refuse(user);
     // An entry that was dropped while the caller waited would never release its cursors.
     if (user !== null && this.find(entry.group, entry.topic) === entry) {
-      this.userShares.take(user);
+      this.userShares.add(user, 1);
       cursor.user = user;
     }
-    if (this.#count < CURSORS_MAX) return this.#insert(entry, queueId, name, cursor);
+    this.#insert(entry, queueId, name, cursor);
+  }
+
+  #refuse(user: ShareUser): MqError {
+    if (user !== null) return this.userShares.refuse(user);
     this.#options.probe.cursorsRefused++;
-    throw new MqError(
+    return new MqError(
       'TOO_MANY_REQUESTS',
       `this broker group tracks its limit of ${CURSORS_MAX} positions, one for each pulling consumer and queue; delete unused consumer groups, or use fewer consumers or queues`,
     );
@@ -272,6 +286,7 @@ export class PullCursors {
     for (const cursor of positions.flat()) cursor.invalidate();
     for (const { queueId, offset } of places) entry.resetOffsets.set(queueId, offset);
     entry.changedAtMs = clock.wallMs();
+    entry.hasOmittedConsumers ||= clock.monotonicMs() < entry.untrackedUntilMs;
     // Broadcasting consumers never commit, so a consumer offset would show a growing lag forever.
     const all = [...entry.all()];
     const hasNoOffsets =
@@ -320,7 +335,11 @@ export class PullCursors {
       if (entry.topic !== topic) continue;
       const cursors = [...entry.all()];
       for (const [cursor] of cursors) cursor.invalidate();
-      entry.startsAtFirst ||= cursors.length > 0 || polls.groupsOf(topic).includes(entry.group);
+      entry.hasOmittedConsumers ||= this.#options.clock.monotonicMs() < entry.untrackedUntilMs;
+      entry.startsAtFirst ||=
+        entry.hasOmittedConsumers ||
+        cursors.length > 0 ||
+        polls.groupsOf(topic).includes(entry.group);
       entry.resetOffsets.clear();
       this.changed(entry);
     }
@@ -569,7 +588,7 @@ export class PullCursors {
     }
     const { size } = entry;
     this.#recount += size;
-    if (isRecent || nowMs < entry.awaitedUntilMs) return;
+    if (isRecent || nowMs < Math.max(entry.awaitedUntilMs, entry.untrackedUntilMs)) return;
     // A request that opened the entry during this sweep may be about to add a cursor.
     if (size === 0 && entry.usedAtSweep < this.#sweeps) this.#drop(entry);
     else if (entry.changedAtMs !== -Infinity) this.#expire(entry);
