@@ -192,3 +192,11 @@ test('a consumer beyond the share gets its offset, and follows a later reset', a
   for (const { table } of userShares) Object.assign(table, { limit: () => Infinity });
   expect(await pull('late', 'a', 1)).toMatchObject({ records: [], nextOffset: 0 });
 });
+
+test('a commit that a commit in flight covers writes nothing', async () => {
+  await f.send('x', 'y', 'z');
+  await pull('c', 'a');
+  await Promise.all([2, 2, 1, 3, 3].map((at) => f.service.keptOffsets.commit(QUEUE, at, CLIENT)));
+  expect(f.service.probe.offsetUpdates).toBe(2);
+  expect(await f.service.consumers.committedOffset(QUEUE)).toBe(3);
+});

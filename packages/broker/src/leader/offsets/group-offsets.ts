@@ -40,6 +40,8 @@ export interface GroupOffsetsOptions {
 /** Queries, commits and resets consumer offsets. */
 export class GroupOffsets {
   readonly #options: GroupOffsetsOptions;
+  /** The highest commit in flight for each queue. One that it covers may join it, and writes nothing. */
+  readonly #commits = new Map<string, { offset: number; result: Promise<unknown> }>();
 
   constructor(options: GroupOffsetsOptions) {
     this.#options = options;
@@ -49,7 +51,7 @@ export class GroupOffsets {
    * Commits a consumer offset. The group must exist.
    * @returns the committed offset, which is at least `offset`
    */
-  async update(queue: GroupQueue, offset: number): Promise<number> {
+  async update(queue: GroupQueue, offset: number, mayJoin = false): Promise<number> {
     const { proposer, probe } = this.#options;
     const { group, topic, queueId } = queue;
     const row = this.queueRow(topic, queueId);
@@ -60,16 +62,26 @@ export class GroupOffsets {
         `offset ${offset} is not in queue ${queueId} of topic ${topic}, which ends at ${end}; commit the next_offset of a pull`,
       );
     }
-    const committed = await proposer.command({
+    const epoch = this.#epoch(group, row);
+    const key = mayJoin ? `${group}/${topic}/${queueId}/${epoch}` : '';
+    const open = this.#commits.get(key);
+    if (open !== undefined && open.offset >= offset) return (await open.result) as number;
+    const result = proposer.command({
       kind: 'commit-offset',
       group,
       topic,
       queueId,
-      epoch: this.#epoch(group, row),
+      epoch,
       offset,
     });
-    probe.offsetUpdates++;
-    return committed as number;
+    if (mayJoin) this.#commits.set(key, { offset, result });
+    try {
+      const committed = await result;
+      probe.offsetUpdates++;
+      return committed as number;
+    } finally {
+      if (this.#commits.get(key)?.result === result) this.#commits.delete(key);
+    }
   }
 
   /**

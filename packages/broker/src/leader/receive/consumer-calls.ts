@@ -183,7 +183,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     leadership.requireLeader();
     groupOffsets.queueRow(queue.topic, queue.queueId);
     if (names.group(queue.group) === null) await names.createGroup(queue.group, user);
-    return groupOffsets.update(queue, offset);
+    return groupOffsets.update(queue, offset, user !== null);
   }
 
   async committedOffset(queue: GroupQueue): Promise<number | null> {
