@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
+import { Slicer } from '@raftmq/base';
 import { ALL_MESSAGES, filterOfKey, liteAction } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
@@ -139,6 +140,9 @@ test('lite topics and subscriptions count until they end', async () => {
   await send('last');
   await expect(send('more')).rejects.toThrow('user a has 30 lite topics');
   await send('0');
+  const batch = ['0', 'x', 'x', 'y'].map((liteTopic, i) => testMessage(`${i}`, { liteTopic }));
+  const sliced = f.service.sends.send('L', batch, 'c', new Slicer(f.clock), 'a');
+  await expect(sliced).rejects.toThrow('needs 2 more');
   await send('more', 'b');
   await subscribe(['0']);
   expect(subscriptions()).toBe(2);

@@ -1,4 +1,4 @@
-import { type ShareUser, type UserShares } from '@raftmq/base';
+import { type ShareUser, type Slicer, type UserShares } from '@raftmq/base';
 import { type LiteTable } from '../../state/lite/lite-table.js';
 import { BucketShares, whileCharged } from '../common/bucket-shares.js';
 
@@ -45,19 +45,23 @@ export class LiteShares {
 
   /**
    * Counts what `propose` adds to a parent topic.
-   * @param names the lite topics that it uses, of which only the missing ones count
+   * @param names the lite topics that it uses, of which only the missing ones count; or the result
+   *   of {@link countMissing}
    * @param subscriptions by how much it raises `LiteTable.subscriptionCount`
    * @throws MqError TOO_MANY_REQUESTS at the user's share, without calling `propose`
    */
   admit<T>(
     user: ShareUser,
     topic: string,
-    names: readonly string[],
+    names: readonly string[] | number,
     subscriptions: number,
     propose: () => Promise<T>,
   ): Promise<T> {
     if (user === null) return propose();
-    const missing = new Set(names.filter((name) => !this.#lite.byName(topic, name))).size;
+    const missing =
+      typeof names === 'number'
+        ? names
+        : new Set(names.filter((name) => !this.#lite.byName(topic, name))).size;
     this.#topics.userShares.check(user, missing);
     this.#subscriptions.userShares.check(user, subscriptions);
     return whileCharged(
@@ -67,6 +71,13 @@ export class LiteShares {
       ],
       propose,
     );
+  }
+
+  /** The number of lite topics that a large send would create. */
+  async countMissing(topic: string, names: readonly string[], slicer: Slicer): Promise<number> {
+    const missing = new Set<string>();
+    await slicer.each(names, (name) => this.#lite.byName(topic, name) ?? missing.add(name));
+    return missing.size;
   }
 
   clear(): void {

@@ -118,7 +118,9 @@ export class Sends implements SendMessaging {
     if (user !== null && topic?.config.type === 'LITE' && !messages.some(mayWait)) {
       const names = messages.map(({ liteTopic }) => liteTopic ?? '');
       const store = (): Promise<SendResult> => this.send(name, messages, clientId, slicer);
-      return this.#options.liteShares.admit(user, name, names, 0, store);
+      const { liteShares } = this.#options;
+      const missing = slicer && (await liteShares.countMissing(name, names, slicer));
+      return liteShares.admit(user, name, missing ?? names, 0, store);
     }
     const sender = nameSalt(clientId) >>> 0;
     const path = sendPathOf(name, topic?.config, messages);
