@@ -131,7 +131,8 @@ test('checks rarely when idle, and checks again before the first send', async ()
 });
 
 test("one user's sends leave memory for others, but a single send may exceed its share", () => {
-  memory.enter(60 * MIB, 'a');
+  memory.enter(300, 'a');
+  memory.enter(60 * MIB - 300, 'a');
   expect(() => memory.enter(MIB, 'a')).toThrow('share exceeded');
   memory.enter(MIB, 'b');
   memory.enter(3 * MIB);

@@ -13,6 +13,8 @@ import {
 } from '@raftmq/base';
 
 const CHECK_INTERVAL_MS = 100;
+/** What the requests of send-backs hold before they reserve memory for their copies. */
+const NEGLIGIBLE_BYTES = 32 * 1024;
 /** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
 const IDLE_INTERVAL_MS = 2_000;
 /**
@@ -149,7 +151,7 @@ export class MemoryWatermark {
     if (this.#full || isLate || requestBytes > this.shareBytes) throw this.#refuse();
     const { userShares } = this;
     // The largest valid send can exceed a share.
-    if (userShares.heldBy(user) > 0 && !userShares.allows(user, sizeBytes)) {
+    if (userShares.heldBy(user) > NEGLIGIBLE_BYTES && !userShares.allows(user, sizeBytes)) {
       this.#userRefusedAtMs = this.#options.clock.monotonicMs();
       throw userShares.refuse(user, sizeBytes);
     }

@@ -33,7 +33,7 @@ import {
 } from '../../leader/dead-letters/failed-copies.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type SentMessage } from '../../messaging.js';
-import { checkDiskSpace } from '../common/send-admission.js';
+import { checkDiskSpace, releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { groupBehavior } from '../common/services.js';
 import {
   requireOwnQueue,
@@ -108,13 +108,15 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
         copies.retry(failed, group, origin, retries),
         waitMs(services, group, level, retries),
       );
-  const { outcomes } = await messaging.sends.send(
-    topic,
-    [copy],
-    senderOf(call),
-    undefined,
-    shareUserOf(call.caller),
-  );
+  // The request is small, but its copy takes as much of the proposal queue as a send.
+  const user = shareUserOf(call.caller);
+  reserveMemory(services, failed.length, user);
+  let outcomes;
+  try {
+    ({ outcomes } = await messaging.sends.send(topic, [copy], senderOf(call), undefined, user));
+  } finally {
+    releaseMemory(services, failed.length, user);
+  }
   if (outcomes !== null && outcomes[0]!.error !== null) throw outcomes[0]!.error as Error;
   if (isDead) messaging.probe.deadLetters++;
   services.probe.traffic.countSentBack(origin.topic, group);
