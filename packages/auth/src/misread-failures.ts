@@ -1,5 +1,5 @@
 import { type CancelSignal, type Clock } from '@raftmq/base';
-import { remotingSdk, requestCode, responseCode } from '@raftmq/protocol';
+import { hasUnknownOutcome, remotingSdk, requestCode, responseCode } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 
 /** The Go client waits 3 s for the response to a send-back. */
@@ -7,11 +7,7 @@ const SEND_BACK_HOLD_MS = 4_000;
 /** The Java client waits 5 s for a consumer offset. */
 const OFFSET_HOLD_MS = 6_000;
 /** The codes of limits and of a missing leader. */
-const TEMPORARY: readonly number[] = [
-  responseCode.SYSTEM_BUSY,
-  responseCode.SERVICE_NOT_AVAILABLE,
-  responseCode.SYSTEM_ERROR,
-];
+const TEMPORARY: readonly number[] = [responseCode.SYSTEM_BUSY, responseCode.SERVICE_NOT_AVAILABLE];
 /** These requests have no body. A larger request is not kept in memory. */
 const REQUEST_BYTES_MAX = 4_096;
 
@@ -33,7 +29,8 @@ export function holdMisreadFailure(
   if (!mayMisread || request.sizeBytes > REQUEST_BYTES_MAX) return pending;
   return pending.then((response) => {
     if (response.code === responseCode.SUCCESS || signal.aborted) return response;
-    if (isQuery && !TEMPORARY.includes(response.code)) return response;
+    if (isQuery && !TEMPORARY.includes(response.code) && !hasUnknownOutcome(response))
+      return response;
     return new Promise((resolve) => {
       const end = (): void => {
         cancel();
