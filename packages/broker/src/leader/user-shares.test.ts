@@ -1,8 +1,15 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { Slicer } from '@raftmq/base';
-import { ALL_MESSAGES, filterOfKey, liteAction } from '@raftmq/protocol';
+import {
+  ALL_MESSAGES,
+  encodeStoredMessage,
+  prepareStoredMessage,
+  filterOfKey,
+  liteAction,
+} from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
+import { generationOf } from './copies/record-reader.js';
 import { Overlap } from './subscriptions/overlap.js';
 
 const SHARE = 'share exceeded: user a';
@@ -203,4 +210,42 @@ test('a commit that a commit in flight covers writes nothing', async () => {
   await Promise.all([2, 2, 1, 3, 3].map((at) => f.service.keptOffsets.commit(QUEUE, at, CLIENT)));
   expect(f.service.probe.offsetUpdates).toBe(2);
   expect(await f.service.consumers.committedOffset(QUEUE)).toBe(3);
+});
+
+test.each([
+  ['delayed_messages', 'T'],
+  ['lite_topics', 'L'],
+])('copies count for the share of %s, and a refusal leaves their cursor', async (table, topic) => {
+  const held = lowered(table);
+  await putTopic('L');
+  await f.receive({});
+  const { tables } = f.state;
+  const copies = numbers(31).map((name, sourceOffset) => {
+    const message = testMessage(name, topic === 'L' ? { liteTopic: name } : {});
+    const record = encodeStoredMessage(prepareStoredMessage(message, topic));
+    return {
+      record,
+      queueId: 0,
+      sourceOffset,
+      dueMs: topic === 'L' ? 0 : f.clock.wallMs() + 1_000,
+    };
+  });
+  const generation = generationOf(tables, tables.topics.get(topic)!);
+  const append = (version: number, count: number) =>
+    f.service.records.appender.append({
+      user: 'a',
+      topic,
+      generation,
+      queues: 1,
+      name: 'copy',
+      key: 'k',
+      version,
+      nextOffset: count,
+      note: '',
+      copies: copies.slice(0, count),
+      messageGroups: [],
+    });
+  await expect(append(0, 31)).rejects.toThrow(SHARE);
+  await append(1, 30);
+  expect(held()).toBe(30);
 });

@@ -1,4 +1,5 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { INTERNAL_CALLER } from '@raftmq/auth';
 import { MqError, type ProcessUse, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
 import { loadService, type RpcError } from '@raftmq/rpc';
@@ -488,4 +489,20 @@ it('refuses a request with too many values', async () => {
 it('counts the refusal of a request to a replica', async () => {
   await expect(call('ListClients', { group: 'g'.repeat(300_000) })).rejects.toThrow('send at most');
   expect([...services.probe.method('Admin.ListClients').byCode]).toEqual([[40000, 1]]);
+});
+
+it.each([
+  ['DeleteTopic', [['a']]],
+  ['ListTopics', []],
+  ['DeleteQuota', []],
+])('charges %s to the write budgets of %j', async (name, charges) => {
+  const { writes } = services.quotas;
+  const admit = jest.spyOn(writes, 'admit');
+  const { path, request } = service.get(name)!;
+  const method = adminMethods(services).find((one) => one.path === path);
+  if (method?.kind !== 'unary') throw new Error(`${name} is not unary`);
+  const context = callContext(path, {});
+  context.caller = { ...INTERNAL_CALLER, method: name, userName: 'a', isChecked: true };
+  await Promise.allSettled([method.handler(request.encode({}), context)]);
+  expect([admit.mock.calls, writes.inFlight.heldBy('a')]).toEqual([charges, 0]);
 });
