@@ -66,6 +66,7 @@ export interface RemotingHost {
 
 const SYSTEM_ERROR = 1;
 const SYSTEM_BUSY = 2;
+const QUERY_CONSUMER_OFFSET = 14;
 const CONSUMER_SEND_MSG_BACK = 36;
 /** Responses without a body may exceed the limits by up to this many bytes. */
 const SPARE_BYTES = 1024 * 1024;
@@ -219,6 +220,8 @@ export class RemotingConnection {
     if (this.#inFlight >= this.#host.limits.callsPerConnectionMax) {
       // The Go client takes any response to a send-back for success, so it must time out.
       if (frame.code === CONSUMER_SEND_MSG_BACK && frame.language === 'GO') return;
+      // The 4.x Java client takes a refusal for "no offset", and starts at the end of the queue.
+      if (frame.code === QUERY_CONSUMER_OFFSET) return;
       return this.#respond(
         frame,
         this.#busy(`${this.#inFlight} requests of this connection are in flight`),
