@@ -373,11 +373,11 @@ export const sourceMutations = {
     'a member skips the messages that only another member selects',
     [OVERLAPS, '&& others.length === 0', ''],
   ),
-  'overlap-forgotten': inSubscriptions('a new leader knows only the members that have called it', [
-    OVERLAPS,
-    'value === null || key !==',
-    'true || key !==',
-  ]),
+  'overlap-forgotten': inSubscriptions(
+    'a new leader knows only the members that have called it',
+    [OVERLAPS, 'value === null || key !==', 'true || key !=='],
+    [OVERLAPS, 'this.#groups.set(group, this.#saved(...);', ''],
+  ),
   'lost-offsets-trusted': inWorkload('deployments')(
     'a promoted slave accepts offsets from the lost history',
     [
