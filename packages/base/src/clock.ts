@@ -1,4 +1,5 @@
 import { uptime } from 'node:os';
+import { nextSlice } from './next-slice.js';
 
 /** Cancels a timer; calling it again, or after the timer fired, does nothing. */
 export type CancelTimer = () => void;
@@ -19,6 +20,8 @@ export interface Clock {
   sleptMs?(): number;
   /** Calls `fire` once after at least `delayMs`. Does not keep a process alive by itself. */
   setTimer(delayMs: number, fire: () => void): CancelTimer;
+  /** Yields between slices of long work. Default: a timer of 0 ms. See `pauseOn`. */
+  readonly pause?: () => Promise<void>;
 }
 
 /** The clock of this machine. */
@@ -26,6 +29,7 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   ...(process.platform === 'linux' ? { sleptMs: () => uptime() * 1_000 - performance.now() } : {}),
+  pause: () => new Promise((resolve) => setTimeout(resolve, 0).unref()).then(nextSlice),
   setTimer(delayMs, fire) {
     // Node.js polls no sockets while a timer is due, so work that yields through very short timers
     // would starve I/O.

@@ -1,4 +1,5 @@
 import { type Clock } from './clock.js';
+import { nextSlice } from './next-slice.js';
 
 /** Long-running work split into steps of about 0.1 ms, so that it can yield to the event loop. */
 export type Steps<T> = Generator<undefined, T>;
@@ -32,9 +33,9 @@ export function atOnce<T>(steps: Steps<T>): T {
 
 /**
  * Runs the steps in batches.
- * @param pause yields to the event loop between batches
+ * @param pause yields to the event loop between batches. Code that is simulated passes {@link pauseOn}.
  */
-export async function runYielding<T>(steps: Steps<T>, pause: () => Promise<void>): Promise<T> {
+export async function runYielding<T>(steps: Steps<T>, pause = nextSlice): Promise<T> {
   for (let taken = 1; ; taken++) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -46,8 +47,8 @@ export async function runYielding<T>(steps: Steps<T>, pause: () => Promise<void>
  * A pause for {@link runYielding} that also works with a simulated clock. It does not keep a
  * process alive.
  */
-export function pauseOn(clock: Pick<Clock, 'setTimer'>): () => Promise<void> {
-  return () => new Promise((resolve) => clock.setTimer(0, resolve));
+export function pauseOn(clock: Pick<Clock, 'setTimer' | 'pause'>): () => Promise<void> {
+  return clock.pause ?? (() => new Promise((resolve) => clock.setTimer(0, resolve)));
 }
 
 const SLICE_MS = 4;

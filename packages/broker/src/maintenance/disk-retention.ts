@@ -8,7 +8,6 @@
  * Callers: the retention loop, which deletes; the findings and metrics, which report.
  */
 
-import { setImmediate } from 'node:timers/promises';
 import {
   runYielding,
   type Clock,
@@ -240,7 +239,7 @@ export class DiskRetention {
       appliedIndex === this.#scan.appliedIndex &&
       (this.#retained.unconsumed[0]?.position ?? Infinity) >= firstPosition &&
       firstPosition === this.#scan.firstPosition;
-    if (!isCurrent) this.#retained = await runYielding(steps, () => setImmediate());
+    if (!isCurrent) this.#retained = await runYielding(steps);
     const nowMs = clock.monotonicMs();
     this.#scan = { endedAtMs: nowMs, tookMs: nowMs - startedAtMs, appliedIndex, firstPosition };
     const consumedEnd = this.#retained.unconsumed[0]?.position ?? endPosition;

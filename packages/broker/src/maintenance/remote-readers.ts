@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import { eachInSteps, runYielding, type Clock, type Steps } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
@@ -81,7 +80,7 @@ export class RemoteReaders {
     const steps = eachInSteps(cursors.uncommitted(), POSITIONS_PER_STEP, (one) =>
       one === undefined ? POSITIONS_PER_STEP : void positions.push(one),
     );
-    await runYielding(steps, () => setImmediate());
+    await runYielding(steps);
     // The end of the term has cleared the cursors, so the list would be incomplete.
     return leads() ? { term, positions } : { term: 0, positions: [] };
   }
@@ -91,7 +90,7 @@ export class RemoteReaders {
     const { tables, role } = this.#options;
     if (!role().writable) return { readers: [], isLeader: false };
     return {
-      readers: await runYielding(listReaders(tables), () => setImmediate()),
+      readers: await runYielding(listReaders(tables)),
       isLeader: true,
     };
   }

@@ -247,7 +247,7 @@ export class RetentionLoop {
     const { log, findWaiting } = this.#options;
     const { retentionMs, waitingMessagesBytes } = this.#options.settings;
     const steps = findWaiting(endPosition, livedMs - Math.max(retentionMs, WAITING_MIN_MS));
-    const message = await runYielding(steps, () => new Promise((resolve) => setImmediate(resolve)));
+    const message = await runYielding(steps);
     if (message === null) return false;
     const isKept = log.endPosition - log.firstPosition <= waitingMessagesBytes;
     this.#logWaiting(message, isKept);

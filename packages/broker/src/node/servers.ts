@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import {
   createMetricsRegistry,
   debugInfo,
@@ -477,7 +476,7 @@ export class Servers {
     return {
       inconsistentGroup:
         messaging.overlaps.waitingGroup() ??
-        (await runYielding(services.subscriptions.findInconsistentGroup(), () => setImmediate())),
+        (await runYielding(services.subscriptions.findInconsistentGroup())),
       unready: this.readiness.reasons(),
       pairObstacle: this.#parts.pairObstacle(),
       supersededDirectory: await supersededDirectory(nodeDisk, settings.dataDir),

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { setImmediate } from 'node:timers/promises';
 import { onGroup, onTopic, onCluster } from '@raftmq/auth';
 import { MqError, runYielding, Slicer } from '@raftmq/base';
 import {
@@ -58,7 +57,7 @@ export const CLIENT_OPERATIONS = operations({
     ) => {
       const deliveries = messaging.role.writable ? state.tables.deliveries() : [];
       const clients = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
-      const list = await runYielding(listClients(clients, query), () => setImmediate());
+      const list = await runYielding(listClients(clients, query));
       const isShown = ({ group, clientType: type }: (typeof list.clients)[number]): boolean =>
         group === '' || type === clientType.PRODUCER || caller.may(onGroup(group, 'Get', 'List'));
       const isTopicShown = ({ topic }: { readonly topic: string }): boolean =>

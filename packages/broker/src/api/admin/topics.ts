@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import { onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { MqError, runYielding } from '@raftmq/base';
 import { brokerDefaults, checkTopicName, noTopic } from '@raftmq/protocol';
@@ -121,7 +120,7 @@ export const TOPIC_OPERATIONS = operations({
     handle: ({ stored, state }, request, caller) => {
       checkTopicName(request.topic);
       return stored.guarded(shareUserOf(caller), () =>
-        runYielding(listLiteTopics(state.tables, request), () => setImmediate()),
+        runYielding(listLiteTopics(state.tables, request)),
       );
     },
   },

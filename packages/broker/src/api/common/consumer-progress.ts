@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import {
   runYielding,
   type Steps,
@@ -230,12 +229,12 @@ export class ConsumerProgress {
 
   /** See {@link groupProgress}. */
   of(group: string): Promise<readonly GroupProgress[]> {
-    return runYielding(groupProgress(this.source, group), () => setImmediate());
+    return runYielding(groupProgress(this.source, group));
   }
 
   /** See {@link consumerLag}. */
   lag(): Promise<readonly ConsumerLag[]> {
-    return runYielding(consumerLag(this.source), () => setImmediate());
+    return runYielding(consumerLag(this.source));
   }
 
   metrics({ cluster, nodeId }: ReplicaName): ProbedMetric[] {
