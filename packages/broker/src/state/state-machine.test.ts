@@ -344,6 +344,15 @@ describe('the state machine', () => {
     ]);
   });
 
+  test('concurrent requests share one digest, and a later request gets a new one', async () => {
+    const load = await Load.start(1);
+    const { state } = load.leader;
+    const [first, second] = await Promise.all([state.sharedDigest(), state.sharedDigest()]);
+    expect(second).toBe(first);
+    for (let i = 0; i < 10; i++) load.step();
+    expect((await state.sharedDigest()).hex).toBe(state.digest());
+  });
+
   test.each([1, 2, 3])(
     'a digest taken while entries are applied is that of one entry, seed %i',
     async (seed) => {

@@ -16,7 +16,15 @@
  * Callers: the Raft driver applies entries; ../leader reads the tables and listens for changes.
  */
 
-import { assert, atOnce, MqError, readInt32, readUInt32, type Steps } from '@raftmq/base';
+import {
+  assert,
+  atOnce,
+  runYielding,
+  MqError,
+  readInt32,
+  readUInt32,
+  type Steps,
+} from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
@@ -101,6 +109,7 @@ export class BrokerStateMachine implements StateMachine {
   #deletedTopics = new Set<string>();
   #unsavedMax = Infinity;
   #onUnsaved: () => void = () => undefined;
+  #digesting: Promise<StateDigest> | null = null;
   #digest: StateDigest | null = null;
 
   /**
@@ -247,6 +256,13 @@ export class BrokerStateMachine implements StateMachine {
   /** Computes the state digest in steps, between which entries may be applied. */
   digestSteps(): Steps<StateDigest> {
     return digestSteps(this.tables, () => this.tablesIndex);
+  }
+
+  /** Computes the state digest over several turns. Concurrent callers share one computation. */
+  sharedDigest(): Promise<StateDigest> {
+    return (this.#digesting ??= runYielding(this.digestSteps()).finally(() => {
+      this.#digesting = null;
+    }));
   }
 
   /** Takes the changes since the last capture. The caller must save them or stop the process. */

@@ -97,10 +97,7 @@ beforeEach(() => {
     state: {
       appliedIndex: 7,
       tables: { shared: { formatVersion: FORMAT_VERSION_MAX } },
-      *digestSteps() {
-        yield;
-        return { appliedIndex: 7, hex: 'abc' };
-      },
+      sharedDigest: () => Promise.resolve({ appliedIndex: 7, hex: 'abc' }),
     },
     progress: {
       queueStats: () => [{ queueId: 0, minOffset: 1, maxOffset: 5 }],

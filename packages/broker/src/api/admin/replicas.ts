@@ -1,6 +1,5 @@
-import { setImmediate } from 'node:timers/promises';
 import { SUPER_USER, onCluster } from '@raftmq/auth';
-import { MqError, FORMAT_VERSION_MAX, formatHostPort, VERSION, runYielding } from '@raftmq/base';
+import { MqError, FORMAT_VERSION_MAX, formatHostPort, VERSION } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { operations, type AdminServices } from './operation.js';
 
@@ -81,7 +80,7 @@ async function raftStatus(
   const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
   const { appliedIndex, hex: digest } = withoutDigest
     ? { appliedIndex: state.appliedIndex, hex: '' }
-    : await runYielding(state.digestSteps(), () => setImmediate());
+    : await state.sharedDigest();
   const status = driver.status();
   const { installedBytes } = status;
   return {
