@@ -165,10 +165,16 @@ export class SendHistory {
     }
   }
 
-  /** @returns the message's topic; undefined if it was deleted, so that no send looks for it */
+  /** @returns the message's topic; undefined if it was deleted, or if no consumer gets the message */
   #readMessage(bytes: Buffer, at: number, sizeBytes: number): TopicRow | undefined {
-    this.#message.read(bytes, at, sizeBytes);
-    return this.#tables.topics.get(this.#message.topic());
+    const message = this.#message;
+    message.read(bytes, at, sizeBytes);
+    const topic = this.#tables.topics.get(message.topic());
+    const liteName = topic?.config.type === 'LITE' ? message.liteTopic() : null;
+    if (liteName === null) return topic;
+    // Apply drops a message that is not in the queue of its lite topic.
+    const row = this.#tables.lite.byName(message.topic(), liteName);
+    return row?.queueId === message.queueId ? topic : undefined;
   }
 }
 

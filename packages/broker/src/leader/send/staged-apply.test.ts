@@ -6,6 +6,7 @@ import { READ_WRITE } from '../../messaging.js';
 import { Checkpoints } from '../../state/checkpoints.js';
 import { RecentSends } from '../../state/recent-sends.js';
 import { openBrokerState } from '../../state/recovery.js';
+import { SendHistory } from '../../state/rebuild-dedup-window.js';
 import { nameSalt } from '../../state/tables/id-table.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import {
@@ -138,5 +139,7 @@ test('staged messages that miss the queue of their lite topic are no originals f
   for (const name of ['l1', 'l2']) state.tables.lite.open('LITE', 1_024, name, 0);
   atOnce(state.stage(entry));
   state.apply(entry, null);
+  // A restart reads the entry again.
+  new SendHistory(state.recentSends!, state.tables).take(entry);
   expect([...placesOf('LITE', 'id-1-1-0'), ...placesOf('LITE', 'id-1-2-0')]).toEqual([]);
 });
