@@ -293,6 +293,15 @@ test('at the limit on cursors, a new consumer is refused and known consumers con
   const late = { ...BROADCASTING, clientId: 'late', connectionId: 'late:1' };
   expect(await codeOf(pull(late, 0))).toBe('TOO_MANY_REQUESTS');
   expect(await pull(PUSH, 0)).toBe('a');
+
+  // Absent consumers give up their cursors, and still follow a reset.
+  await a.clock.advance(11 * 60_000);
+  await codeOf(pull(late, 0));
+  await a.clock.advance(1_000);
+  expect(await pull(late, 0)).toBe('a');
+  await a.clock.advance(5 * 60_000);
+  await reset('beginning');
+  expect(await pull({ ...late, clientId: 'c1', connectionId: 'c1:1' }, 1)).toBe('moved to 0');
 });
 
 test('the next leader corrects stale consumers that did not fit into the record', async () => {

@@ -176,6 +176,7 @@ export class PullCursors {
   /** An upper bound, which each sweep corrects. */
   #count = 0;
   #sweptAtMs = -Infinity;
+  #refusedAtMs = -Infinity;
   #lastCounter = 0;
   #sweeps = 0;
   #sweeping: Steps<void> | null = null;
@@ -239,7 +240,8 @@ export class PullCursors {
   /** Whether {@link add} would succeed. If not, the entry notes that it lacks a consumer. */
   admits(entry: TopicCursors, user: ShareUser = null): boolean {
     if (this.#count < CURSORS_MAX && this.userShares.allows(user)) return true;
-    entry.untrackedUntilMs = this.#options.clock.monotonicMs() + RETURN_MS;
+    const nowMs = (this.#refusedAtMs = this.#options.clock.monotonicMs());
+    entry.untrackedUntilMs = Math.max(entry.untrackedUntilMs, nowMs + RETURN_MS);
     return false;
   }
 
@@ -576,12 +578,19 @@ export class PullCursors {
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;
+    const isFull = this.#count >= CURSORS_MAX || nowMs < this.#refusedAtMs + RETURN_MS;
     let isBroadcast = false;
     for (const cursors of entry.queues.values()) {
       for (const [name, cursor] of cursors) {
         isBroadcast ||= cursor.isBroadcasting && nowMs < cursor.pulledAtMs + IDLE_MS;
         const isKept = cursor.isBroadcasting || (isRecent && cursor.phase === 'stale');
-        if (nowMs < cursor.seenAtMs + (isKept ? ABSENT_MS : IDLE_MS)) continue;
+        if (nowMs < cursor.seenAtMs + IDLE_MS) continue;
+        if (isKept && nowMs < cursor.seenAtMs + ABSENT_MS) {
+          // Each restart of a broadcasting consumer leaves cursors, which must not lock others out.
+          if (!isFull) continue;
+          entry.untrackedUntilMs = Math.max(entry.untrackedUntilMs, cursor.seenAtMs + ABSENT_MS);
+          entry.hasOmittedConsumers ||= cursor.phase === 'stale';
+        }
         cursors.delete(name);
         this.release(cursor);
       }
