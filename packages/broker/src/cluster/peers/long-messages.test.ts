@@ -26,7 +26,7 @@ test.each([
   assert(method?.kind === 'unary', 'the method is unary');
   let turns = 0;
   setImmediate(() => turns++);
-  const bytes = (await method.handler(Buffer.alloc(0), {} as never)) as Buffer;
+  const bytes = await method.handler(Buffer.alloc(0), {} as never);
   const turnsOfEncoding = turns;
   setImmediate(() => turns++);
   const decoded = await decodeLong(codec, bytes);
