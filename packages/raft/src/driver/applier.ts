@@ -26,6 +26,8 @@ export class Applier {
   readonly #options: ApplierOptions;
   #appliedIndex: number;
   #appliedEndPosition = 0;
+  /** The time of all runs since the last yield. One socket read can commit a thousand times. */
+  #spentMs = 0;
   #waitsForRepair = false;
   #isAtLostEntry = false;
   /** A large entry that is not applied yet. The log's cache may be too small for it. */
@@ -72,14 +74,15 @@ export class Applier {
   /**
    * Applies entries up to `throughIndex`, or fewer if the slice is full. Stops before a damaged
    * entry, until {@link repaired} is called.
-   * @returns whether no further slice is needed
+   * @returns false if the caller must yield, and then call again
    * @throws any error of the state machine, and LOG_CORRUPTED that no repair covers; both are fatal
    */
   run(throughIndex: number): boolean {
     if (this.#appliedIndex >= throughIndex || this.stateMissing || this.#waitsForRepair)
       return true;
     const { stateMachine, clock, applySliceBytes, applySliceMs } = this.#options;
-    const endsAtMs = clock.monotonicMs() + applySliceMs;
+    const startMs = clock.monotonicMs();
+    const endsAtMs = startMs + applySliceMs;
     const largeBytes = Math.min(READ_BYTES_MAX, applySliceBytes);
     let leftBytes = applySliceBytes;
     while (this.#appliedIndex < throughIndex && leftBytes > 0 && !this.#isAtLostEntry) {
@@ -103,7 +106,10 @@ export class Applier {
     }
     stateMachine.applied();
     if (this.#isAtLostEntry) this.#options.reachedLostEntry();
-    return this.#appliedIndex >= throughIndex;
+    this.#spentMs += clock.monotonicMs() - startMs;
+    if (this.#appliedIndex >= throughIndex && this.#spentMs < applySliceMs) return true;
+    this.#spentMs = 0;
+    return false;
   }
 
   /** The damaged entry that {@link run} stopped at may be readable now. */
