@@ -271,12 +271,10 @@ export class RemotingClients {
         : this.#byConnection.values();
     for (const { connection, identity, caller, consumers, producers } of clients) {
       if (publishing !== null && !caller.may(publishing)) continue;
-      const member = (group: string): RemotingClientInfo => ({
-        ...identity,
-        ...(kind === 'consumer' ? consumers.get(group)! : NO_MEMBERSHIP),
-        group,
-        connectionId: connection.id,
-      });
+      const member = (group: string): RemotingClientInfo => {
+        const membership = kind === 'consumer' ? consumers.get(group)! : NO_MEMBERSHIP;
+        return Object.assign({}, identity, membership, { group, connectionId: connection.id });
+      };
 
       const groups = kind === 'consumer' ? consumers : producers;
       if (kind === 'client') {

@@ -296,7 +296,7 @@ test('at the limit on cursors, a new consumer is refused and known consumers con
 
   // Absent consumers give up their cursors, and still follow a reset.
   await a.clock.advance(11 * 60_000);
-  await codeOf(pull(late, 0));
+  await pull(PUSH, 0);
   await a.clock.advance(1_000);
   expect(await pull(late, 0)).toBe('a');
   await a.clock.advance(5 * 60_000);
