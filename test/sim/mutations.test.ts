@@ -37,7 +37,7 @@ describe('injected bugs in the broker workload', () => {
 
 describe('injected bugs in the groups workload', () => {
   const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
-    ['names-taken-again', 600],
+    ['names-taken-again', 20],
     ['deletions-unheard', 10],
     ['placement-on-live-leaders', 20],
     ['new-owner-too-early', 60],
