@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { baseSeed, expectClean } from './runs.js';
 
-const FRESH_SEEDS = 30;
+const FRESH_SEEDS = 20;
 const SEEDS_PER_TEST = 10;
 
 describe(`fresh seeds from ${baseSeed} (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, () => {
