@@ -323,8 +323,8 @@ export const sourceMutations = {
   ]),
   'offsets-off-log': inBroker('the leader does not replicate committed consumer offsets', [
     'broker/src/leader/offsets/group-offsets.ts',
-    'const committed = await proposer.command(',
-    'const { tables } = this.#options; const committed = ((command) => applyCommand({ tables, nowMs: tables.appliedAtMs }, command, null))(',
+    'const result = proposer.command(',
+    'const { tables } = this.#options; const result = ((command) => applyCommand({ tables, nowMs: tables.appliedAtMs }, command, null))(',
   ]),
   'timer-clocks-mixed': inBroker('delivery times are compared with the monotonic clock', [
     'broker/src/leader/timers/timer-service.ts',
