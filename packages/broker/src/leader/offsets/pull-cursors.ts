@@ -592,6 +592,7 @@ export class PullCursors {
           entry.hasOmittedConsumers ||= cursor.phase === 'stale';
         }
         cursors.delete(name);
+        this.#count--;
         this.release(cursor);
       }
     }
