@@ -6,6 +6,7 @@ import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { WAIT_MS_MAX } from './overlap.js';
+import { REFUSED_MEMBERS } from './subscription-watch.js';
 
 const RETRY = '%RETRY%g';
 const RECORD = 'subscriptions/g/broker-a';
@@ -119,6 +120,17 @@ describe.each(FILTERS)('members with %s and %s', (...filters) => {
     expect(f.service.probe.messagesDeferred).toBe(2);
     expect(await pull('new', RETRY)).toBe('b1 b2');
   });
+});
+
+test('refused members with too many topics to track still get their messages', async () => {
+  await start({ filters: ['TAG a', 'TAG a'] });
+  const topics = new Map(Array.from({ length: 1_024 }, (_, i) => [`t${i}`, 'TAG b']));
+  f.service.subscriptions.declared(REFUSED_MEMBERS, 'g', topics);
+  join(REFUSED_MEMBERS, 'TAG b');
+  await send('b1 a1');
+  expect(await consume('old')).toBe('a1');
+  join('admitted', 'TAG b');
+  expect(await consume('admitted')).toBe('b1');
 });
 
 test('a restart with another filter defers nothing', async () => {

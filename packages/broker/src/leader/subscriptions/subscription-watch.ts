@@ -182,6 +182,18 @@ export class SubscriptionWatch {
     return this.#groups.get(group)?.counts ?? NONE;
   }
 
+  /**
+   * {@link filterCounts}, with `*` for every topic while the placeholder is full: this replica, or
+   * one that reports to it, may have left out the filter of a refused member.
+   */
+  possibleFilters(group: string): FilterCounts {
+    const counts = this.filterCounts(group);
+    if (this.ofMember(REFUSED_MEMBERS, group).size < TOPICS_MAX) return counts;
+    return new Map(
+      Array.from(counts, ([topic, keys]) => [topic, new Map([[ALL_MESSAGES.key, 1], ...keys])]),
+    );
+  }
+
   /** One group whose members disagree now; null = there is none. */
   *findInconsistentGroup(): Steps<string | null> {
     const oldestMs = this.#options.clock.monotonicMs() - this.#options.expiryMs;
