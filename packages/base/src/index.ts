@@ -82,3 +82,4 @@ export {
   refuseOlderFormat,
   VERSION,
 } from './version.js';
+export { nextSlice } from './next-slice.js';

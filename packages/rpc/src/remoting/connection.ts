@@ -317,7 +317,7 @@ export class RemotingConnection {
     this.#reader.release();
     this.#socket.destroy();
     for (const settle of this.#pendingRequests.values()) settle(null);
-    void runYielding(this.#ended.abortInSteps(), () => new Promise((next) => setImmediate(next)));
+    void runYielding(this.#ended.abortInSteps());
     this.#host.left(this, reason, error);
   }
 }

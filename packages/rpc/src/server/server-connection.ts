@@ -195,7 +195,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
     if (this.streams.size <= ABORTS.atOnceMax) return super.lost(reason);
     const signals = [...this.streams.values()].map((call) => (call as ServerCall).takeSignal());
     super.lost(reason);
-    void runYielding(abortEach(signals), () => new Promise((next) => setImmediate(next)));
+    void runYielding(abortEach(signals));
   }
 
   protected get mayPing(): boolean {

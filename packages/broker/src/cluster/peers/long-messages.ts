@@ -2,7 +2,6 @@
  * Encodes and decodes the peer messages with long lists in parts. Protobuf reads concatenated
  * messages as one, with their lists joined, so the bytes are those that every version reads.
  */
-import { setImmediate } from 'node:timers/promises';
 import { eachInSteps, errorText, runYielding, type Steps } from '@raftmq/base';
 import {
   decodeInParts,
@@ -28,12 +27,10 @@ export const LONG_METHODS: ReadonlySet<string> = new Set([
 const ITEMS_PER_STEP = 64;
 const BYTES_PER_STEP = 4 * 1024;
 
-const run = <T>(steps: Steps<T>): Promise<T> => runYielding(steps, () => setImmediate());
-
 /** Copies a live view, and yields to the event loop if it is long. */
 export async function collect<T>(items: Iterable<T>): Promise<T[]> {
   const all: T[] = [];
-  await run(eachInSteps(items, ITEMS_PER_STEP, (item) => void all.push(item)));
+  await runYielding(eachInSteps(items, ITEMS_PER_STEP, (item) => void all.push(item)));
   return all;
 }
 
@@ -50,7 +47,7 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
         const message = await decodeLong(request, bytes).catch((error: unknown) => {
           throw new RpcError('INVALID_ARGUMENT', `cannot decode the message: ${errorText(error)}`);
         });
-        return run(encodeSteps(response, await handler.unary(message as never, context)));
+        return runYielding(encodeSteps(response, await handler.unary(message as never, context)));
       },
     };
   });
@@ -58,7 +55,7 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
 
 /** Decodes a message of {@link LONG_METHODS}. Rejects with the codec's error if it is malformed. */
 export function decodeLong(codec: MessageCodec<object>, bytes: Buffer): Promise<object> {
-  return run(decodeInParts(codec, bytes));
+  return runYielding(decodeInParts(codec, bytes));
 }
 
 function* encodeSteps(codec: MessageCodec<object>, message: object): Steps<Buffer> {

@@ -1,5 +1,4 @@
 import { hash, timingSafeEqual } from 'node:crypto';
-import { setImmediate } from 'node:timers/promises';
 import { MqError, type Clock, runYielding, type Steps } from '@raftmq/base';
 import {
   checkPassword,
@@ -256,7 +255,7 @@ export class UserChanges {
     entries: readonly PolicyEntry[],
     edits: Iterable<AclEdit>,
   ): Promise<Write[]> {
-    return runYielding(this.#aclWrites(id, entries, edits), () => setImmediate());
+    return runYielding(this.#aclWrites(id, entries, edits));
   }
 
   *#aclWrites(

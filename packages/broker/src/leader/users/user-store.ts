@@ -10,7 +10,6 @@
  * Callers: the authorizer, the admin and remoting APIs, and cluster/metadata/user-sync.ts.
  */
 
-import { setImmediate } from 'node:timers/promises';
 import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
 import { gauge, type ProbedMetric, runYielding, type Steps } from '@raftmq/base';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
@@ -218,8 +217,7 @@ export class UserStore implements UserDirectory {
     this.#isNotifying = true;
     queueMicrotask(() => {
       this.#isNotifying = false;
-      if (!this.#isDecoding)
-        this.#decoding = runYielding(this.#decodeAhead(), () => setImmediate());
+      if (!this.#isDecoding) this.#decoding = runYielding(this.#decodeAhead());
       for (const listener of this.#listeners) listener();
     });
   }

@@ -1,5 +1,4 @@
-import { eachInSteps, runYielding } from '@raftmq/base';
-import { setImmediate } from 'node:timers/promises';
+import { eachInSteps, nextSlice, runYielding } from '@raftmq/base';
 import { keyIdOf } from '@raftmq/auth';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
@@ -35,7 +34,7 @@ export async function sweepUsers(
     try {
       do await metadata.publish(records.splice(0, RECORDS_PER_ENTRY));
       while (records.length > 0);
-      if (store.unswept.size > 0) await setImmediate();
+      if (store.unswept.size > 0) await nextSlice();
     } catch (error) {
       for (const name of names) store.unswept.add(name);
       throw error;
@@ -51,7 +50,7 @@ export async function sweepUsers(
   const steps = eachInSteps(store.markers, MARKERS_PER_STEP, (key) => {
     if (oldest.push(table.row(key)!.record) === 2 * RECORDS_PER_ENTRY) prune();
   });
-  await runYielding(steps, () => setImmediate());
+  await runYielding(steps);
   prune();
   await metadata.publish(oldest.map((record) => revised(record, null)));
 }
