@@ -59,3 +59,4 @@ export { auditSettings, type AuditLog, type Change } from './audit-log.js';
 export { type RefusalRow } from './refusal-table.js';
 export { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 export { REMOTING_AUDIT } from './remoting-audit.js';
+export { isOffsetQuery } from './misread-failures.js';

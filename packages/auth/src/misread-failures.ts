@@ -11,6 +11,11 @@ const TEMPORARY: readonly number[] = [responseCode.SYSTEM_BUSY, responseCode.SER
 /** These requests have no body. A larger request is not kept in memory. */
 const REQUEST_BYTES_MAX = 4_096;
 
+/** Whether no share may refuse a request. Old Go clients may take even a timeout for "no offset". */
+export function isOffsetQuery({ method }: { readonly method: string }): boolean {
+  return method === 'QUERY_CONSUMER_OFFSET';
+}
+
 /**
  * Holds a failure or refusal until its client has timed out, if the response would make it skip
  * messages. The Go client takes a failed send-back for success. The 4.x Java client takes a failed

@@ -26,3 +26,10 @@ test('a connection counts until it closes, even if all its requests are denied',
   for (const { connection } of own) connection.signal.abort();
   expect(shares.userShares.heldBy('a')).toBe(0);
 });
+
+test('a connection beyond the share gets the result of an offset query before it closes', () => {
+  const shares = new ConnectionShares(() => 0);
+  const caller = { ...callerOf('a'), method: 'QUERY_CONSUMER_OFFSET' };
+  expect(shares.admit(caller)).toBeNull();
+  expect(caller.connection.drain).toHaveBeenCalled();
+});

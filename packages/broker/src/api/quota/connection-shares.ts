@@ -1,4 +1,4 @@
-import { shareUserOf, type AccessObserver, type Caller } from '@raftmq/auth';
+import { isOffsetQuery, shareUserOf, type AccessObserver, type Caller } from '@raftmq/auth';
 import { UserShares, type MqError } from '@raftmq/base';
 import { type ClientConnection } from '@raftmq/rpc';
 
@@ -28,7 +28,7 @@ export class ConnectionShares implements AccessObserver {
     const user = isBroker ? null : shareUserOf(caller);
     if (!this.userShares.allows(user)) {
       connection.drain();
-      return this.userShares.refuse(user);
+      return isOffsetQuery(caller) ? null : this.userShares.refuse(user);
     }
     this.#counted.add(connection);
     this.userShares.add(user, 1);

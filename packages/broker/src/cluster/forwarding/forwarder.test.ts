@@ -86,6 +86,22 @@ describe('a unary call', () => {
     expect(api.forwarder.userShares.heldBy('a')).toBe(0);
   });
 
+  it('beyond the share waits for its turn if it is an offset query', async () => {
+    make({ inFlightMax: 32 });
+    api.follow(1);
+    const responders: ((response: Buffer) => void)[] = [];
+    peers.responses.set('10.0.0.1:8081', () => new Promise((resolve) => responders.push(resolve)));
+    const method = 'QUERY_CONSUMER_OFFSET';
+    const caller = { ...call().caller, userName: 'a', isChecked: true, method };
+    const all = Array.from({ length: 40 }, () => unary({ ...call(), caller }).catch(String));
+    await settle();
+    expect(api.forwarder.inFlight).toBe(31);
+    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
+    for (const respond of responders) respond(ok);
+    expect(new Set(await Promise.all(all))).toEqual(new Set([ok]));
+    expect(api.forwarder.userShares.heldBy('a')).toBe(0);
+  });
+
   it('is handled locally by a writable leader', async () => {
     make();
     expect(await unary(call(), () => Promise.resolve(ok))).toBe(ok);

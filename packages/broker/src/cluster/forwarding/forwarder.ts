@@ -12,6 +12,7 @@ import {
   errorTable,
   isMqError,
   MqError,
+  nextSlice,
   type CancelTimer,
   type Clock,
   counter,
@@ -20,7 +21,7 @@ import {
   UserShares,
   type ShareUser,
 } from '@raftmq/base';
-import { FORWARDED_AGE_HEADER, shareUserOf } from '@raftmq/auth';
+import { FORWARDED_AGE_HEADER, isOffsetQuery, shareUserOf } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
@@ -99,6 +100,8 @@ export class Forwarder {
   readonly #inFlight = new Set<InFlight>();
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
+  /** The end of each user's last offset query beyond its share. */
+  readonly #queuedQueries = new Map<ShareUser, Promise<void>>();
   /** The bundles of this turn of the event loop, in the order of their calls. */
   readonly #unsent: { readonly bundle: Bundle; readonly entry: InFlight }[] = [];
   /** The bundles that have not ended, each of which is in `#inFlight`, and their open calls. */
@@ -259,12 +262,27 @@ export class Forwarder {
   ): Promise<T> {
     const { userShares } = this;
     const user = shareUserOf(call.caller);
+    const run = (): Promise<T> => {
+      userShares.add(user, 1);
+      const result = this.#retry(call, group, local, remote, hasMoved, failed);
+      return user === null ? result : result.finally(() => userShares.add(user, -1));
+    };
     // A refusal means "not executed", so it cannot follow an attempt.
-    if (failed === undefined && !userShares.allows(user))
-      return Promise.reject(userShares.refuse(user));
-    userShares.add(user, 1);
-    const result = this.#retry(call, group, local, remote, hasMoved, failed);
-    return user === null ? result : result.finally(() => userShares.add(user, -1));
+    if (failed !== undefined || userShares.allows(user)) return run();
+    if (isOffsetQuery(call.caller)) return this.#queueQuery(user, run);
+    return Promise.reject(userShares.refuse(user));
+  }
+
+  /** Runs one query of a user at a time. The limit on requests per connection bounds the queue. */
+  #queueQuery<T>(user: ShareUser, run: () => Promise<T>): Promise<T> {
+    const result = this.#queuedQueries.get(user)?.then(run) ?? run();
+    const ended: Promise<void> = Promise.allSettled([result]).then(() => {
+      if (this.#queuedQueries.get(user) === ended) this.#queuedQueries.delete(user);
+      // Otherwise a queue of queries that fail at once would run in one turn.
+      return nextSlice();
+    });
+    this.#queuedQueries.set(user, ended);
+    return result;
   }
 
   async #retry<T>(
