@@ -91,6 +91,14 @@ test('a retry is read only with a permission on its original topic', async () =>
     ['CONSUMER_SEND_MSG_BACK', { group: 'other', offset, delayLevel: -1 }],
   ] as const)
     expect(`${name} ${(await member.call(name, fields)).remark}`).toContain('Topic:closed');
+  // A lease and a release would be two entries for each POP.
+  const lastIndex = () => cluster.node().metric('raftmq_raft_last_index');
+  const [indexBefore, pops] = [await lastIndex(), 10];
+  for (let i = 0; i < pops; i++) {
+    const fields = { ...pop, consumerGroup: group, topic, queueId: -1 };
+    expect((await member.call('POP_MESSAGE', fields)).remark).toContain('Topic:closed');
+  }
+  expect((await lastIndex()) - indexBefore).toBeLessThan(pops);
   for (const [method, query] of [
     ['GetMessage', { topic, messageId: 'id' }],
     ['QueryMessages', { topic, key: 'key' }],

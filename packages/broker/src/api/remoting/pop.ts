@@ -29,7 +29,7 @@ import {
 import { memberIds } from './clients.js';
 import { remotingFilter, deliver, identify, pollingMs, RECENT_LOG_BYTES } from './pull.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
-import { permittedDeliveries } from '../common/retry-permissions.js';
+import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
 
 /** Clients parse the first 8 fields of POP_CK. The receipt handle is appended after them. */
 const HANDLE_AT = 8;
@@ -157,6 +157,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       fields.integer('initMode', 0) === INIT_AT_END
         ? (id: number) => !services.stored.startsWithin(topic, id, RECENT_LOG_BYTES)
         : undefined,
+    retryAccess: call.caller.isChecked ? retryAccessOf(services, call.caller, group) : undefined,
     isRemoting: true as const,
   };
   const { quotas, messaging } = services;
