@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { ALL_MESSAGES, retryTopic } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
-import { Cursor } from './offsets/pull-cursors.js';
+import { Cursor, TopicCursors } from './offsets/pull-cursors.js';
 import { Overlap } from './subscriptions/overlap.js';
 
 const GROUPS = Array.from({ length: 600 }, (_, i) => `g-${i}`);
@@ -45,6 +45,7 @@ test('stale cursors count before the new leader has loaded them', async () => {
     await a.service.consumers.resetOffset(group, 'T', null, { kind: 'beginning' }, false);
   });
   const loaded = jest.spyOn(Cursor.prototype, 'invalidate');
+  const kept = jest.spyOn(TopicCursors.prototype, 'insert');
   a = await a.successor();
   expect(loaded.mock.calls.length).toBeLessThan(500);
   expect(await pull(LAST, 1)).toMatchObject({ isMoved: true, nextOffset: 0 });
@@ -53,7 +54,8 @@ test('stale cursors count before the new leader has loaded them', async () => {
   expect(a.state.tables.metadata.value('cursors/T/g-598/broker-a')).toBeNull();
   expect([...a.service.keptOffsets.uncommitted()].filter(Boolean)).toHaveLength(599);
   await a.clock.advance(1);
-  expect(loaded).toHaveBeenCalledTimes(599);
+  expect(kept).toHaveBeenCalledTimes(1);
+  expect(await pull('g-597', 1)).toMatchObject({ isMoved: true, nextOffset: 0 });
 });
 
 test('recorded filters count before the new leader has loaded them', async () => {

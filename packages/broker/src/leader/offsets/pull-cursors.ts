@@ -112,12 +112,51 @@ export class Cursor {
   }
 }
 
+type PlacedCursor = readonly [cursor: Cursor, queueId: number, name: string];
+
+/** The stale cursors in a record of an earlier leader. Each iteration decodes new objects. */
+class StoredCursors {
+  readonly #consumers: Buffer;
+  readonly #key: string;
+  readonly seenAtMs: number;
+  readonly size: number = 0;
+  hasOmission = false;
+
+  /** @param consumers the end of the record with this key, from its first stale consumer */
+  constructor(consumers: Buffer, key: string, seenAtMs: number) {
+    this.#consumers = consumers;
+    this.#key = key;
+    this.seenAtMs = seenAtMs;
+    for (const cursors = this.all(); cursors.next().done !== true;) this.size++;
+  }
+
+  *all(): Generator<PlacedCursor> {
+    const reader = new BinaryReader(this.#consumers, 0, this.#consumers.length, this.#key);
+    while (reader.remainingBytes > 0) {
+      const [name, hasClientId, isBroadcasting] = [reader.text(), reader.flag(), reader.flag()];
+      this.hasOmission = name === '';
+      for (let left = reader.count(2); left > 0; left--) {
+        const cursor = new Cursor(hasClientId, this.seenAtMs);
+        cursor.invalidate();
+        cursor.isBroadcasting = isBroadcasting;
+        const queueId = reader.varint();
+        cursor.nextOffset = reader.varint() - 1;
+        yield [cursor, queueId, name];
+      }
+    }
+  }
+}
+
 /** The cursors of one consumer group in one topic. */
 export class TopicCursors {
   readonly group: string;
   readonly topic: string;
-  /** By queue id, then by client id or connection id. */
-  readonly queues = new Map<number, Map<string, Cursor>>();
+  readonly #queues = new Map<number, Map<string, Cursor>>();
+  /**
+   * All cursors, until the first use of {@link queues}. A new leader that kept an object for every
+   * cursor would pause for garbage collection.
+   */
+  stored: StoredCursors | null = null;
   /** The offset of the last reset, by queue id. */
   readonly resetOffsets = new Map<number, number>();
   /** By client id and queue id: the time of the last divergence that the consumer has followed. */
@@ -144,10 +183,24 @@ export class TopicCursors {
     this.topic = topic;
   }
 
+  /** By queue id, then by client id or connection id. */
+  get queues(): ReadonlyMap<number, Map<string, Cursor>> {
+    const { stored } = this;
+    if (stored === null) return this.#queues;
+    this.stored = null;
+    for (const [cursor, queueId, name] of stored.all()) this.insert(queueId, name, cursor);
+    return this.#queues;
+  }
+
+  insert(queueId: number, name: string, cursor: Cursor): void {
+    const cursors = this.queues.get(queueId) ?? new Map<string, Cursor>();
+    this.#queues.set(queueId, cursors.set(name, cursor));
+  }
+
   /** The number of cursors. */
   get size(): number {
-    let size = 0;
-    for (const cursors of this.queues.values()) size += cursors.size;
+    let size = this.stored?.size ?? 0;
+    for (const cursors of this.#queues.values()) size += cursors.size;
     return size;
   }
 
@@ -156,8 +209,10 @@ export class TopicCursors {
     while (this.resetting !== null) await this.resetting;
   }
 
-  *all(): Iterable<readonly [cursor: Cursor, queueId: number, name: string]> {
-    for (const [queueId, cursors] of this.queues)
+  /** Yields copies of {@link stored} cursors, which are already stale and have no user. */
+  *all(): Iterable<PlacedCursor> {
+    if (this.stored !== null) yield* this.stored.all();
+    for (const [queueId, cursors] of this.#queues)
       for (const [name, cursor] of cursors) yield [cursor, queueId, name];
   }
 }
@@ -224,6 +279,8 @@ export class PullCursors {
           yield { group, topic, queueId, offset: 0 };
         continue;
       }
+      // No consumer has pulled from this leader.
+      if (entry.stored !== null) continue;
       for (const [queueId, cursors] of entry.queues) {
         let offset = Infinity;
         for (const { isBroadcasting, isPush, pulledAtMs, nextOffset } of cursors.values())
@@ -259,7 +316,9 @@ export class PullCursors {
       this.userShares.add(user, 1);
       cursor.user = user;
     }
-    this.#insert(entry, queueId, name, cursor);
+    this.#count++;
+    this.#recount++;
+    entry.insert(queueId, name, cursor);
   }
 
   #refuse(user: ShareUser): MqError {
@@ -435,15 +494,8 @@ export class PullCursors {
     if (value?.[0] !== RECORD_VERSION && value?.[0] !== VERIFIED_VERSION) return 0;
     const entry = new TopicCursors(group, topic);
     this.#entries.set(`${topic}/${group}`, entry);
-    if (groups.has(group)) this.#decode(entry, new BinaryReader(value, 0, value.length, key));
+    if (groups.has(group)) this.#decode(entry, value, key);
     return entry.size;
-  }
-
-  #insert(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
-    this.#count++;
-    this.#recount++;
-    const cursors = entry.queues.get(queueId) ?? new Map<string, Cursor>();
-    entry.queues.set(queueId, cursors.set(name, cursor));
   }
 
   async #flush(entry: TopicCursors): Promise<void> {
@@ -524,7 +576,8 @@ export class PullCursors {
     return Buffer.concat(parts.reverse());
   }
 
-  #decode(entry: TopicCursors, reader: BinaryReader): void {
+  #decode(entry: TopicCursors, value: Buffer, key: string): void {
+    const reader = new BinaryReader(value, 0, value.length, key);
     const { tables, clock } = this.#options;
     const hasVerified = reader.byte() === VERIFIED_VERSION;
     entry.changedAtMs = reader.varint();
@@ -540,17 +593,11 @@ export class PullCursors {
         queues.set(reader.varint(), reader.varint());
       entry.verified.set(name, queues);
     }
-    while (reader.remainingBytes > 0) {
-      const [name, hasClientId, isBroadcasting] = [reader.text(), reader.flag(), reader.flag()];
-      entry.hasOmittedConsumers = name === '';
-      for (let left = reader.count(2); left > 0; left--) {
-        const cursor = new Cursor(hasClientId, clock.monotonicMs() - IDLE_MS);
-        cursor.invalidate();
-        cursor.isBroadcasting = isBroadcasting;
-        this.#insert(entry, reader.varint(), name, cursor);
-        cursor.nextOffset = reader.varint() - 1;
-      }
-    }
+    const consumers = value.subarray(value.length - reader.remainingBytes);
+    entry.stored = new StoredCursors(consumers, key, clock.monotonicMs() - IDLE_MS);
+    entry.hasOmittedConsumers = entry.stored.hasOmission;
+    this.#count += entry.size;
+    this.#recount += entry.size;
   }
 
   #startSweep(): void {
@@ -579,6 +626,8 @@ export class PullCursors {
     const nowMs = clock.monotonicMs();
     const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;
     const isFull = this.#count >= CURSORS_MAX || nowMs < this.#refusedAtMs + RETURN_MS;
+    if (entry.stored !== null && isRecent && !isFull && nowMs < entry.stored.seenAtMs + ABSENT_MS)
+      return void (this.#recount += entry.size);
     let isBroadcast = false;
     for (const cursors of entry.queues.values()) {
       for (const [name, cursor] of cursors) {
