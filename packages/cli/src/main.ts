@@ -96,7 +96,7 @@ function withDiagnosis(
 ): Promise<number> {
   const status = async (): ReturnType<AdminClient['cluster']['raftStatus']> => {
     const { withAdmin } = await import('./connection.js');
-    return withAdmin(options, (admin) => admin.cluster.raftStatus());
+    return withAdmin(options, (admin) => admin.cluster.raftStatus({ digest: false }));
   };
   return explainLostQuorum(ended, { output, status });
 }

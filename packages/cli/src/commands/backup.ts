@@ -132,7 +132,9 @@ async function backUp(
       'BAD_REQUEST',
       `the server reported the invalid broker group name ${JSON.stringify(group)}; check that --endpoints or --namesrv is the address of your cluster`,
     );
-  const status = (await admin.cluster.raftStatus()).find((one) => one.group === group);
+  const status = (await admin.cluster.raftStatus({ digest: false })).find(
+    (one) => one.group === group,
+  );
   const up = status?.replicas.filter((replica) => replica.up) ?? [];
   // A replica that is recovering or installing a snapshot may lack committed entries.
   const whole = up.filter(

@@ -1,6 +1,7 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { type ProtoHandlers, RpcError, RpcServer } from '@raftmq/rpc';
+import { AdminCalls } from './admin-calls.js';
 import { AdminClient } from './admin-client.js';
 
 /** One broker group whose replicas are `servers`; node 2 is configured and not running. */
@@ -241,6 +242,14 @@ describe('AdminClient', () => {
         longestPauseMs: nodeId,
       })),
     );
+  });
+
+  test('waits longer for a digest, but only at replicas that respond', async () => {
+    const unaryAt = jest.spyOn(AdminCalls.prototype, 'unaryAt');
+    await admin.cluster.raftStatus();
+    const long = unaryAt.mock.calls.filter(([, , , timeoutMs]) => timeoutMs === 60_000);
+    unaryAt.mockRestore();
+    expect(long.map(([at]) => at).sort()).toEqual([cluster.address(0), cluster.address(1)].sort());
   });
 
   test('shows the newest term, and replicas that are down', async () => {

@@ -12,6 +12,9 @@ import { mostUpToDate, summarize } from './replica-view.js';
 import { type ClusterStats, type FreshnessOptions, type TrafficStats } from './summary-model.js';
 import { upgradeStatusOf, type UpgradeStatus } from './upgrade.js';
 
+/** The digest of 100,000 rows takes seconds on a busy replica. */
+const DIGEST_TIMEOUT_MS = 60_000;
+
 /** Options of {@link ClusterApi.raftStatus}. */
 export interface RaftStatusOptions {
   /**
@@ -154,7 +157,10 @@ export class ClusterApi {
     const responses = new Map<number, adminProto.RaftStatusResponse>();
     const fetchStatus = async (id: number, address: string): Promise<void> => {
       try {
-        const response = await this.#calls.unaryAt(address, 'GetRaftStatus', { withoutDigest });
+        // The first call detects an unreachable replica within the usual timeout.
+        let response = await this.#calls.unaryAt(address, 'GetRaftStatus', { withoutDigest: true });
+        if (!withoutDigest)
+          response = await this.#calls.unaryAt(address, 'GetRaftStatus', {}, DIGEST_TIMEOUT_MS);
         if (response.nodeId === id) responses.set(id, response);
       } catch (error) {
         if (!isTransportFailure(error)) throw callFailure(error);
