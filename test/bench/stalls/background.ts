@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientType, messageType } from '@raftmq/protocol';
-import { type ClusterNode } from '../../harness/index.js';
+import { type Cluster, type ClusterNode } from '../../harness/index.js';
 import { inParallel } from '../../large-cluster.js';
 import { addCursors, changeLeader, listOf, QUEUES_MAX, sendMany } from './leader-load.js';
 import { grpcCall, type RowContext, type Rows } from './row.js';
@@ -53,6 +53,19 @@ async function addLeases(context: RowContext, batchSize: number) {
 async function whilePaused(node: ClusterNode, work: () => Promise<unknown>): Promise<void> {
   node.signal('SIGSTOP');
   await work().finally(() => node.signal('SIGCONT'));
+}
+
+/**
+ * Waits until all replicas have applied what one has applied now. `Cluster.converged` needs equal
+ * indexes, which the other client's sends prevent during a measurement.
+ */
+async function caughtUp(cluster: Cluster): Promise<void> {
+  const indexes = async () =>
+    (await cluster.raftStatus(undefined, false)).replicas.map((one) => one.appliedIndex ?? 0);
+  const target = Math.max(...(await indexes()));
+  await cluster.eventually(`all replicas apply entry ${target}`, async () =>
+    (await indexes()).every((index) => index >= target),
+  );
 }
 
 export const BACKGROUND_ROWS: Rows = {
@@ -149,9 +162,10 @@ export const BACKGROUND_ROWS: Rows = {
         client.ok('UPDATE_AND_CREATE_TOPIC', { topic: `t-${i}`, ...queues });
       return async () => {
         await whilePaused(follower, () => inParallel(5_000, 64, create));
-        await cluster.converged();
+        await caughtUp(cluster);
       };
     },
+    cleanUp: ({ cluster }) => cluster.converged(),
   },
 
   // Also checkpoints and retention, with 20,480 queues and 100,000 lite topics.
@@ -181,9 +195,10 @@ export const BACKGROUND_ROWS: Rows = {
           follower.output.includes('snapshot installed'),
         );
         await follower.ready();
-        await cluster.converged();
+        await caughtUp(cluster);
       };
     },
+    cleanUp: ({ cluster }) => cluster.converged(),
   },
 
   'background/scrub': {
