@@ -34,6 +34,9 @@ const tables = values.tables === 'none' ? [] : selected('--tables', values.table
 const maxTurnMs = numberOf('--max-turn-ms', values['max-turn-ms'], 1);
 const rounds = numberOf('--rounds', values.rounds, 1);
 
+/** The default segment size. With the small segments of tests, every large send starts a new file. */
+const SHARED_CLUSTER = { settings: { segmentSizeBytes: undefined } };
+
 interface Build {
   readonly name: string;
   readonly launcher: string;
@@ -60,7 +63,7 @@ function verdictOf(name: string, { turnsMs, elections, failure }: Result): strin
 
 async function run(name: string, build: Build): Promise<Result> {
   const row = ROWS[name]!;
-  const options = { ...row.cluster, launcher: build.launcher };
+  const options = { ...(row.cluster ?? SHARED_CLUSTER), launcher: build.launcher };
   const start = () => MeasuredCluster.start(options, values.profile !== undefined);
   const cluster = row.cluster === undefined ? (build.shared ??= await start()) : await start();
   try {
