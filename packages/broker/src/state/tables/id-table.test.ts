@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { IdTable } from './id-table.js';
 
@@ -83,4 +83,12 @@ describe('IdTable', () => {
     expect(table.newest(999 - 63, 7)).not.toBe(0);
     expect(table.newest(999 - 64, 7)).toBe(0);
   });
+});
+
+test('a table without lookups links its entries in batches', () => {
+  const table = new IdTable(2 ** 18);
+  const link = jest.spyOn(table, 'link');
+  for (let i = 0; i < 150_000; i++) table.add(i, i, Math.floor(i / 7), i % 1000, i);
+  expect(link).toHaveBeenCalledTimes(2);
+  for (const i of [0, 65_535, 65_536, 149_999]) expect(found(table, i, i)).toEqual([i]);
 });

@@ -13,6 +13,8 @@ const VALUE_HIGH = 6;
 
 /** The search limit per chain. Chains rarely exceed five entries unless hashes are crafted. */
 const CHAIN_MAX = 64;
+/** Bounds the work of a new leader's first lookup to a few milliseconds. */
+const UNLINKED_MAX = 65_536;
 
 /**
  * A hash table of the most recent entries, in typed arrays: a ring buffer of numbered slots, with
@@ -27,7 +29,7 @@ const CHAIN_MAX = 64;
  * chain reaches an overwritten slot. An insertion therefore costs three writes.
  *
  * The next lookup links new entries into their chains in one batch, so that the cache misses
- * overlap. A follower performs no lookups and avoids that cost.
+ * overlap. A follower performs no lookups, and links {@link UNLINKED_MAX} entries at a time.
  *
  * Source: the hash chains of LZ77 compressors, such as zlib's deflate.
  */
@@ -102,6 +104,7 @@ export class IdTable {
     this.#next = (number + 1) >>> 0;
     if (this.#size <= this.#slotMask) this.#size++;
     if (this.#unlinked < this.#size) this.#unlinked++;
+    if (this.#unlinked === UNLINKED_MAX) this.link();
     // When the number wraps around, 0 is skipped: its slot holds an unreachable entry.
     if (this.#next !== 0) return;
     this.link();
