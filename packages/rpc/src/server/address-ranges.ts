@@ -3,7 +3,8 @@ import { isIP } from 'node:net';
 /** The eight 16-bit groups of an IPv6 address. An IPv4 address has its IPv4-mapped form. */
 type Groups = readonly number[];
 
-const MAPPED = [0, 0, 0, 0, 0, 0xffff];
+const COLON = 0x3a;
+const DOT = 0x2e;
 
 /** An evaluation of an ACL looks for one address in many sets. */
 let last: { readonly address: string; readonly groups: Groups | null } | null = null;
@@ -21,7 +22,9 @@ export class AddressRanges {
    */
   constructor(ranges: readonly string[]) {
     this.#ranges = ranges.map((range) => {
-      const [, address = '', prefix] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(range) ?? [];
+      const match = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(range);
+      const address = match?.[1] ?? '';
+      const prefix = match?.[2];
       const family = isIP(address);
       const bits = prefix === undefined ? 128 : Number(prefix) + (family === 4 ? 96 : 0);
       if (family === 0 || bits > 128)
@@ -50,18 +53,26 @@ function sharePrefix(a: Groups, b: Groups, bits: number): boolean {
 
 /** @param address a valid IP address; its zone is ignored */
 function groupsOf(address: string): Groups {
-  const groups = address.includes(':') ? [] : [...MAPPED];
-  let gapAt = 0;
-  for (const part of address.replace(/%.*/, '').split(':')) {
-    if (part === '') gapAt = groups.length;
-    else if (!part.includes('.')) groups.push(parseInt(part, 16));
-    else {
-      const value = part.split('.').reduce((high, byte) => high * 256 + Number(byte), 0);
-      groups.push(value >>> 16, value & 0xffff);
+  const groups = [0, 0, 0, 0, 0, address.includes(':') ? 0 : 0xffff, 0, 0];
+  const end = address.includes('%') ? address.indexOf('%') : address.length;
+  let count = groups[5] === 0 ? 0 : 6;
+  let gapAt = 8;
+  for (let at = 0, start = 0, group = 0; at <= end; at++) {
+    const code = at < end ? address.charCodeAt(at) : COLON;
+    if (code === DOT) {
+      const bytes = address.slice(start, end).split('.');
+      groups[count++] = Number(bytes[0]) * 256 + Number(bytes[1]);
+      groups[count++] = Number(bytes[2]) * 256 + Number(bytes[3]);
+      break;
     }
+    if (code === COLON) {
+      if (at === start) gapAt = count;
+      else groups[count++] = group;
+      group = 0;
+      start = at + 1;
+    } else group = group * 16 + (code & 15) + (code > COLON ? 9 : 0); // A digit, A-F or a-f.
   }
-  const gap = 8 - groups.length;
-  while (groups.length < 8) groups.push(0);
+  const gap = 8 - count;
   for (let i = 7; i >= gapAt; i--) groups[i] = i - gap >= gapAt ? groups[i - gap]! : 0;
   return groups;
 }
