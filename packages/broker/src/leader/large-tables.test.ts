@@ -119,3 +119,19 @@ test('one scan expires as many lite topics with many readers as with few', async
   await a.clock.advance(31_000);
   expect(a.state.tables.lite.count('L')).toBe(0);
 });
+
+test('the cursors of a deleted topic are stale at once, and are saved in several turns', async () => {
+  await inAllGroups((group) => pull(group, 0));
+  await a.clock.advance(1);
+  const recordOf = (group: string) => a.state.tables.metadata.value(`cursors/T/${group}/broker-a`);
+  const before = GROUPS.map(recordOf);
+  const saved = () => GROUPS.filter((group, i) => recordOf(group) !== before[i]).length;
+  const invalidated = jest.spyOn(Cursor.prototype, 'invalidate');
+  await a.service.metadata.deleteTopic('T');
+  await settle();
+  expect(invalidated).toHaveBeenCalledTimes(600);
+  expect(saved()).toBeLessThan(500);
+  await a.clock.advance(1);
+  await settle();
+  expect(saved()).toBe(600);
+});

@@ -59,6 +59,7 @@ const RETURN_MS = 120_000;
 const SWEEP_INTERVAL_MS = 60_000;
 /** In units of visiting one cursor: loading one, and loading or dropping an entry. */
 const [LOAD_COST, ENTRY_COST, COST_PER_STEP] = [8, 32, 512];
+const SAVES_PER_STEP = 16;
 const SAVE_RETRY_MS = 1_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
@@ -389,8 +390,10 @@ export class PullCursors {
   /** Call while the topic's long polls still wait: their groups are reading the topic too. */
   topicDeleted(topic: string): void {
     this.#loadNamed(topic);
-    const { tables, polls } = this.#options;
-    for (const group of polls.groupsOf(topic))
+    const { tables, polls, clock } = this.#options;
+    const polling = new Set(polls.groupsOf(topic));
+    const changed: TopicCursors[] = [];
+    for (const group of polling)
       if (tables.groups.get(group)?.config.consumeFrom !== undefined) this.open(group, topic);
     for (const entry of this.#entries.values()) {
       if (entry.topic !== topic) continue;
@@ -398,12 +401,15 @@ export class PullCursors {
       for (const [cursor] of cursors) cursor.invalidate();
       entry.hasOmittedConsumers ||= this.#options.clock.monotonicMs() < entry.untrackedUntilMs;
       entry.startsAtFirst ||=
-        entry.hasOmittedConsumers ||
-        cursors.length > 0 ||
-        polls.groupsOf(topic).includes(entry.group);
+        entry.hasOmittedConsumers || cursors.length > 0 || polling.has(entry.group);
       entry.resetOffsets.clear();
-      this.changed(entry);
+      entry.changedAtMs = clock.wallMs();
+      changed.push(entry);
     }
+    const saves = eachInSteps(changed, SAVES_PER_STEP, (entry) => {
+      if (this.#entries.get(`${topic}/${entry.group}`) === entry) this.save(entry);
+    });
+    void runYielding(saves, pauseOn(clock));
   }
 
   groupDeleted(group: string): void {
