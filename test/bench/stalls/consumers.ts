@@ -106,18 +106,18 @@ const acks = (topic: 'backlog' | 'lite'): Row =>
     { tables: [topic] },
   );
 
-/** A poll over 20,000 lite topics that all wait for an acknowledgment. */
+/** A poll over 100,000 lite topics that all wait for an acknowledgment. */
 async function waitingLiteTopics(context: ConsumerContext) {
   const { grpc, names, name } = context;
   await createGroup(context, '--lite-wildcard true');
-  for (let batch = 0; batch < 10; batch++) {
+  for (let batch = 0; batch < 50; batch++) {
     const messages = times(2_000, (i) => {
       const systemProperties = { messageId: `${batch}-${i}`, liteTopic: `${batch}-${i}` };
       return { topic: { name }, systemProperties, body: Buffer.from('body') };
     });
     await grpcCall(grpc, 'SendMessage', { messages })();
   }
-  await lease(context, 20_000);
+  await lease(context, 100_000);
   return () => streamed(grpc, 'ReceiveMessage', { ...names(), ...RECEIVE });
 }
 

@@ -138,6 +138,9 @@ export class Planner {
         { queues, first: 0 },
         scanBudget,
       );
+      // Lite topics that a full batch did not reach must not move behind those that are blocked.
+      const isPartial = typeof found !== 'number' && queues.length < ready.size;
+      rotate(ready, queues, isPartial ? found.at(-1)!.lock : null);
       if (typeof found !== 'number') return found;
       budget.left -= SCAN_BUDGET - scanBudget.left;
       pass.recheckAtMs = Math.min(pass.recheckAtMs, found);
@@ -392,12 +395,16 @@ export class Planner {
       budget.left -= LITE_TOPIC_COST.ready;
       if (ready.length >= LITE_TOPICS_MAX) break;
     }
-    // Rotate the list, so that the next call starts with other lite topics.
-    for (const { queueId } of ready) {
-      ids.delete(queueId);
-      ids.add(queueId);
-    }
     return ready;
+  }
+}
+
+/** Moves `queues`, up to and including `last`, to the end, so that the next scan starts with others. */
+function rotate(ids: Set<number>, queues: readonly QueueLock[], last: QueueLock | null): void {
+  for (const lock of queues) {
+    ids.delete(lock.queueId);
+    ids.add(lock.queueId);
+    if (lock === last) return;
   }
 }
 
