@@ -148,6 +148,11 @@ export const errorTable = {
     retryable: true,
     summary: 'the broker failed unexpectedly',
   },
+  ARCHIVE_UNAVAILABLE: {
+    status: 50001,
+    retryable: true,
+    summary: 'an archive file cannot be read now; its messages are not deleted',
+  },
   RECALL_FAILED: {
     status: 50001,
     retryable: false,

@@ -22,7 +22,7 @@ export const FORMAT_VERSION_MIN = 3;
  * The newest format version that this build reads and writes. A format version covers everything
  * that a broker group stores and replicates; `docs/internals/formats/index.md` lists the versions.
  */
-export const FORMAT_VERSION_MAX = 4;
+export const FORMAT_VERSION_MAX = 5;
 
 /** The first format version with each feature that {@link FORMAT_VERSION_MIN} lacks. */
 export const formatVersionOf = {
@@ -32,6 +32,7 @@ export const formatVersionOf = {
   lowerBoundSettings: 4,
   sortedTransactionIds: 4,
   subscriptionRecords: 4,
+  archive: 5,
 } as const;
 
 /**

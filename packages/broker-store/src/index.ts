@@ -2,6 +2,7 @@
  * @raftmq/broker-store: the storage engine for the data directory of one broker.
  *
  *   commitlog/         the CommitLog, which is also the Raft log; crash recovery; retention
+ *   archive/           compressed, immutable files with the older messages
  *   consumequeue/      the ConsumeQueue, which maps queue offsets to log positions
  *   messageindex/      lookup by message ID and key (RocketMQ's IndexFile)
  *   state-store/, kv/  checkpoints of the state machine, in RocksDB
@@ -14,6 +15,22 @@
  * The broker opens these stores at startup; the CLI uses backup and restore.
  */
 
+export {
+  type ArchiveCatalog,
+  type ArchivedQueue,
+  type ArchivedRecord,
+  type ArchiveExtent,
+  type ArchiveFileInfo,
+  type ArchiveFiles,
+  type ArchiveJob,
+  type ArchivePart,
+  type ArchiveReader,
+  type ArchiveSink,
+  type LiveTopic,
+  type PositionRange,
+  type RunArchiveJob,
+  type SelectRecords,
+} from './archive/ports.js';
 export { diskBackupStore, type BackupFile, type BackupStore } from './backup/backup-store.js';
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';

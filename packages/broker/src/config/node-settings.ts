@@ -287,6 +287,13 @@ export const nodeSettings = {
       live: true,
       doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
     }),
+    archiveAfterMs: ms({
+      default: 3_600_000,
+      min: 1_000,
+      max: 3650 * 86_400_000,
+      live: true,
+      doc: 'Age at which messages move from the commit log into compressed archive files. They move earlier when the disk fills.',
+    }),
     retentionHours: text({
       default: '',
       pattern: /^(([01]?\d|2[0-3])(;([01]?\d|2[0-3]))*)?$/,

@@ -139,6 +139,7 @@ export class BrokerStateMachine implements StateMachine {
     this.#context = {
       tables,
       index: appliedIndex,
+      term: 0,
       nowMs: 0,
       position: 0,
       followsStored: false,
@@ -213,6 +214,7 @@ export class BrokerStateMachine implements StateMachine {
   apply(entry: Entry, results: unknown[] | null): void {
     assert(entry.index === this.#appliedIndex + 1, 'entries are applied in log order');
     this.#context.index = entry.index;
+    this.#context.term = entry.term;
     this.#context.nowMs = entry.storeTimestampMs;
     this.tables.appliedAtMs = entry.storeTimestampMs;
     if (this.#fill !== null) this.#fillFrom(entry, this.#fill);

@@ -6,6 +6,7 @@ import { type Tables } from '../tables/tables.js';
 export interface ApplyContext {
   readonly tables: Tables;
   readonly index: number;
+  readonly term: number;
   /** The log position of the command. */
   readonly position: number;
   /** The entry's store timestamp, which is the only clock that a command may use. */

@@ -78,6 +78,7 @@ import {
   type PutHalf,
   type ResumeHalves,
 } from './transactions.js';
+import { replaceFilesKind, type ReplaceFiles } from './archive.js';
 import { trimTopicKind, type TrimTopic } from './trim.js';
 import { countUnreadKind, type CountUnread } from './unread.js';
 
@@ -98,6 +99,7 @@ export type Command =
   | PutTopic
   | DeleteTopic
   | TrimTopic
+  | ReplaceFiles
   | CountUnread
   | PutGroup
   | DeleteGroup
@@ -139,6 +141,7 @@ const kinds: Kinds = {
   'put-topic': putTopicKind,
   'delete-topic': deleteTopicKind,
   'trim-topic': trimTopicKind,
+  'replace-files': replaceFilesKind,
   'count-unread': countUnreadKind,
   'put-group': putGroupKind,
   'delete-group': deleteGroupKind,

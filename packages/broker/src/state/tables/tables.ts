@@ -20,6 +20,7 @@ import {
 import { type RowChanges } from '@raftmq/broker-store';
 import { readDeliveryRow } from '../deliveries/rows.js';
 import { LiteTable } from '../lite/lite-table.js';
+import { ArchiveTable } from './archive-table.js';
 import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
@@ -100,6 +101,7 @@ export class Tables {
   /** Transactional messages that wait for a decision. */
   readonly halves: HalfTable;
   readonly deletedUnread: UnreadTable;
+  readonly archive: ArchiveTable;
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
   appliedAtMs = 0;
   readonly unsaved = new UnsavedRows();
@@ -125,6 +127,7 @@ export class Tables {
     };
     this.metadata = new MetadataTable(tracker);
     this.deletedUnread = new UnreadTable(tracker);
+    this.archive = new ArchiveTable(tracker);
     this.lite = new LiteTable({ ...tracker, touched: (row) => this.touched(row) });
     this.halves = new HalfTable({
       cold: this.cold,
@@ -351,6 +354,7 @@ export class Tables {
     }
     yield* this.retainedOffsets.values();
     yield* this.deletedUnread.rows();
+    yield* this.archive.rows();
     yield* this.metadata.rows();
     yield* this.lite.rows();
     yield this.halves.numbers;
@@ -424,7 +428,7 @@ export class Tables {
     else if (key === this.timers.key) this.timers.decode(row);
     else if (key === this.divergences.key) this.divergences.decode(row);
     else if (this.metadata.load(key, row)) return;
-    else if (this.lite.load(key, row)) return;
+    else if (this.lite.load(key, row) || this.archive.load(key, row)) return;
     else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);
     else if (table === 'half') this.halves.load(key, Number(name), row);
     else if (table === 'unread' || table === 'counted') this.deletedUnread.load(table, name, row);

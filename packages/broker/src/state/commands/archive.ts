@@ -1,0 +1,58 @@
+import { formatVersionOf, MqError } from '@raftmq/base';
+import { type ArchiveFileInfo } from '@raftmq/broker-store';
+import { readFileInfo, writeFileInfo } from '../tables/archive-table.js';
+import { type ApplyContext, type CommandKind } from './command-kind.js';
+
+/** Changes the catalog of archive files. Applying it touches no file. */
+export interface ReplaceFiles {
+  readonly kind: 'replace-files';
+  /** The Raft term in which the leader planned the change. */
+  readonly term: number;
+  readonly remove: readonly string[];
+  /** With the name of a removed file, it changes the location of that file. */
+  readonly add: ArchiveFileInfo | null;
+  /** The new start of the catalog, if it is higher. All files before it must be in `remove`. */
+  readonly dropBefore: number;
+}
+
+export const replaceFilesKind: CommandKind<ReplaceFiles> = {
+  number: 86,
+  write: (writer, { term, remove, add, dropBefore }) => {
+    writer.varint(term);
+    writer.varint(remove.length);
+    for (const name of remove) writer.text(name);
+    writer.flag(add !== null);
+    if (add !== null) writeFileInfo(writer, add);
+    writer.varint(dropBefore);
+  },
+  needs: () => ({ version: formatVersionOf.archive, action: 'archive messages' }),
+  read: (reader) => ({
+    kind: 'replace-files',
+    term: reader.varint(),
+    remove: Array.from({ length: reader.count(1) }, () => reader.text()),
+    add: reader.flag() ? readFileInfo(reader) : null,
+    dropBefore: reader.varint(),
+  }),
+  apply: (context, command) => {
+    if (!isCurrent(context, command))
+      return new MqError('PRECONDITION_FAILED', 'the archive changed while a file was written');
+    context.tables.archive.replace(command.remove, command.add, command.dropBefore);
+    return null;
+  },
+};
+
+/** Whether all inputs are listed, and the resulting files cover at least as much without a gap. */
+function isCurrent({ tables, term }: ApplyContext, command: ReplaceFiles): boolean {
+  const { remove, add, dropBefore } = command;
+  const { files, startPosition, endPosition } = tables.archive.catalog;
+  const removed = new Set(remove);
+  const kept = files.filter(({ name }) => !removed.has(name));
+  if (term !== command.term || kept.length !== files.length - remove.length) return false;
+  if (add !== null) kept.push(add);
+  let position = Math.max(startPosition, dropBefore);
+  for (const file of kept.sort((a, b) => a.fromPosition - b.fromPosition)) {
+    if (file.fromPosition !== position || file.endPosition <= position) return false;
+    position = file.endPosition;
+  }
+  return position >= endPosition;
+}

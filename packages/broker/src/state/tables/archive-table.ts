@@ -1,0 +1,131 @@
+import { type ArchiveCatalog, type ArchiveFileInfo } from '@raftmq/broker-store';
+import { BinaryWriter, type BinaryReader } from '../common/binary.js';
+import { openRow, rowVersion } from '../common/row-format.js';
+import { type RowTracker } from './metadata-table.js';
+import { type Row } from './table-rows.js';
+
+export function writeFileInfo(writer: BinaryWriter, file: ArchiveFileInfo): void {
+  const { fromPosition, endPosition, fromMs, throughMs, data, index } = file;
+  writer.text(file.name);
+  for (const value of [fromPosition, endPosition, fromMs, throughMs]) writer.varint(value);
+  for (const { sizeBytes, checksum } of [data, index]) {
+    writer.varint(sizeBytes);
+    writer.varint(checksum);
+  }
+  writer.flag(file.hasLoss);
+  writer.text(file.location);
+}
+
+export function readFileInfo(reader: BinaryReader): ArchiveFileInfo {
+  return {
+    name: reader.text(),
+    fromPosition: reader.varint(),
+    endPosition: reader.varint(),
+    fromMs: reader.varint(),
+    throughMs: reader.varint(),
+    data: { sizeBytes: reader.varint(), checksum: reader.varint() },
+    index: { sizeBytes: reader.varint(), checksum: reader.varint() },
+    hasLoss: reader.flag(),
+    location: reader.text(),
+  };
+}
+
+class FileRow implements Row {
+  readonly key: string;
+  changed = false;
+  file: ArchiveFileInfo;
+
+  constructor(file: ArchiveFileInfo) {
+    this.key = `archive-file/${file.name}`;
+    this.file = file;
+  }
+
+  encode(): Buffer {
+    const writer = new BinaryWriter();
+    writer.byte(rowVersion);
+    writeFileInfo(writer, this.file);
+    return writer.finish();
+  }
+}
+
+/** Exists only once the position is above 0, so that older builds can load the state until then. */
+class StartRow implements Row {
+  readonly key = 'archive/start';
+  changed = false;
+  position = 0;
+
+  encode(): Buffer {
+    const writer = new BinaryWriter();
+    writer.byte(rowVersion);
+    writer.varint(this.position);
+    return writer.finish();
+  }
+}
+
+/** The catalog of archive files. */
+export class ArchiveTable {
+  /** Called during apply, after each change. They must only schedule work. */
+  readonly watchers = new Set<() => void>();
+  readonly #tracker: RowTracker;
+  readonly #start = new StartRow();
+  readonly #files = new Map<string, FileRow>();
+  #catalog: ArchiveCatalog | null = null;
+
+  constructor(tracker: RowTracker) {
+    this.#tracker = tracker;
+  }
+
+  /** The same immutable object until the next change. */
+  get catalog(): ArchiveCatalog {
+    if (this.#catalog !== null) return this.#catalog;
+    const files = Array.from(this.#files.values(), ({ file }) => file);
+    files.sort((a, b) => a.fromPosition - b.fromPosition);
+    const startPosition = this.#start.position;
+    const endPosition = files.at(-1)?.endPosition ?? startPosition;
+    return (this.#catalog = { startPosition, endPosition, files });
+  }
+
+  file(name: string): ArchiveFileInfo | undefined {
+    return this.#files.get(name)?.file;
+  }
+
+  /** The caller has checked that the resulting files have no gaps. */
+  replace(remove: readonly string[], add: ArchiveFileInfo | null, startPosition: number): void {
+    for (const name of remove) {
+      if (name === add?.name) continue;
+      this.#tracker.dropped(this.#files.get(name)!);
+      this.#files.delete(name);
+    }
+    if (add !== null) {
+      const row = this.#files.get(add.name) ?? new FileRow(add);
+      row.file = add;
+      this.#files.set(add.name, row);
+      this.#tracker.changed(row);
+    }
+    if (startPosition > this.#start.position) {
+      this.#start.position = startPosition;
+      this.#tracker.changed(this.#start);
+    }
+    this.#catalog = null;
+    for (const watcher of this.watchers) watcher();
+  }
+
+  *rows(): Iterable<Row> {
+    if (this.#start.position > 0) yield this.#start;
+    yield* this.#files.values();
+  }
+
+  /** @returns false if the row belongs to another table */
+  load(key: string, bytes: Buffer): boolean {
+    if (key !== this.#start.key && !key.startsWith('archive-file/')) return false;
+    const reader = openRow(bytes, key);
+    if (key === this.#start.key) this.#start.position = reader.varint();
+    else {
+      const file = readFileInfo(reader);
+      this.#files.set(file.name, new FileRow(file));
+    }
+    reader.finish();
+    this.#catalog = null;
+    return true;
+  }
+}
