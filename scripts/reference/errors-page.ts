@@ -59,6 +59,8 @@ const CLIENT_REMEDIES = {
   MESSAGE_PROPERTIES_TOO_LARGE:
     'Move data from the properties into the body. See [limits](limitations.md#limits).',
   INTERNAL_ERROR: 'Retry. Find the cause in the log of the broker, and report it as a bug.',
+  ARCHIVE_UNAVAILABLE:
+    'Retry. If it persists, `raftmq doctor` names the archive file or the S3 bucket, and the remedy.',
   RECALL_FAILED:
     'Expect the message to be delivered, unless it was recalled before. A recall works only before the delivery time.',
   HA_NOT_AVAILABLE:
