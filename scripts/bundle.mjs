@@ -20,8 +20,8 @@ const PROGRAMS = {
   'packages/cli/bundle/console': 'packages/console/src/index.ts',
   // mqnamesrv, mqbroker, mqproxy, mqshutdown and `raftmq config convert`.
   'packages/cli/bundle/start-scripts': 'packages/start-scripts/src/main.ts',
-  // What backups in S3 load.
-  'packages/cli/bundle/aws-client': 'packages/cli/src/aws-client.ts',
+  // What backups in S3 and the S3 tier load.
+  'packages/cli/bundle/aws-client': 'packages/broker-store/src/s3/aws-client.ts',
   'packages/cli/bundle/sim': 'packages/simulator/src/sim/run/main.ts',
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.
@@ -52,8 +52,8 @@ export async function bundle(entryPoints) {
     // Our packages are taken from their sources: between modules of one scope a call is a call, and not a look-up
     // among the hundreds of accessors that CommonJS makes of an index.ts.
     conditions: ['source'],
-    // They find their native libraries beside themselves.
-    external: ['rocksdb-native', '@node-rs/crc32', 'lz4-napi'],
+    // The packages find their native libraries beside themselves. The AWS client is a bundle of its own.
+    external: ['rocksdb-native', '@node-rs/crc32', 'lz4-napi', './aws-client.js'],
     // As globals these are getters, which cost 25 ns at each use.
     banner: { js: '"use strict";\nconst { Buffer, performance, process } = globalThis;' },
     loader: { '.c': 'copy', '.java': 'copy' },

@@ -32,6 +32,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'state-store',
     'install',
     'backup',
+    's3',
   ],
   namesrv: ['.'],
   broker: ['.', 'state', 'leader', 'config', 'cluster', 'maintenance', 'api', 'node'],

@@ -84,6 +84,7 @@ describe('dependencies between packages', () => {
       const dependencies = {
         ...manifest['dependencies'],
         ...manifest['optionalDependencies'],
+        ...manifest['peerDependencies'],
         ...bundled,
       };
       const ours = Object.keys(dependencies).filter((one) => one.startsWith('@raftmq/'));

@@ -8,6 +8,7 @@
  *   state-store/, kv/  checkpoints of the state machine, in RocksDB
  *   install/           the files of a snapshot install (InstallSnapshot)
  *   backup/            backup and restore
+ *   s3/                the S3 client of backups and of the archive, loaded on demand
  *
  * Invariant: the CommitLog is the source of truth. The indexes and the checkpoint are derived from
  * it, and a snapshot replaces the part that retention has deleted.
@@ -16,6 +17,7 @@
  */
 
 export {
+  type ArchiveBucket,
   type ArchiveCatalog,
   type ArchivedQueue,
   type ArchivedRecord,
@@ -87,6 +89,9 @@ export {
   type VerifiedSlice,
 } from './ports.js';
 export { RetentionFile, type ReplicaRetention } from './retention-file.js';
+export { isS3Endpoint } from './s3/config.js';
+export { S3Bucket } from './s3/s3-bucket.js';
+export { S3Store } from './s3/s3-store.js';
 export { ScrubFile, type ScrubPass, type ScrubProgress } from './scrub-file.js';
 export { KvStateStore } from './state-store/kv-state-store.js';
 export { MessageIndex } from './messageindex/message-index.js';

@@ -4,10 +4,11 @@ import {
   type BackupStore,
   diskBackupStore,
   type Generation,
+  isS3Endpoint,
   listGenerations,
+  S3Store,
 } from '@raftmq/broker-store';
 import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
-import { S3Store } from './s3-store.js';
 
 const S3_HEADING = 'S3 options:';
 
@@ -62,7 +63,7 @@ export async function locationOf(options: ParsedOptions, flag: string): Promise<
   if (!/^s3:\/\/[\w.-]+(\/[^/]+)*$/.test(folder))
     throw new UsageError(`--${flag} must be a directory or s3://BUCKET/PREFIX`);
   const endpoint = options.text('s3-endpoint');
-  if (endpoint !== '' && !(/^https?:\/\//.test(endpoint) && URL.canParse(endpoint)))
+  if (!isS3Endpoint(endpoint))
     throw new UsageError('--s3-endpoint must be a URL, such as https://s3.example.com:9000');
   const [region, pathStyle] = [options.text('s3-region'), options.flag('s3-path-style')];
   return { store: await S3Store.create({ endpoint, region, pathStyle }), folder };

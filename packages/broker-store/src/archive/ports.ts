@@ -165,3 +165,18 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
     | null;
   close(): Promise<void>;
 }
+
+/**
+ * The object store of the S3 tier. Paths are `s3://BUCKET/KEY`. A call that fails, or that `signal`
+ * aborts, may still take effect.
+ */
+export interface ArchiveBucket {
+  /** The object appears only when it is complete. */
+  write(path: string, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void>;
+  /** Exactly this range; null if the object does not exist, or ends before `at`. */
+  read(path: string, at: number, sizeBytes: number, signal: AbortSignal): Promise<Buffer | null>;
+  /** Also frees an interrupted write. The object need not exist. */
+  remove(path: string, signal: AbortSignal): Promise<void>;
+  /** Rejects unless a temporary object at `path` can be written, read and deleted. */
+  checkAccess(path: string, signal: AbortSignal): Promise<void>;
+}

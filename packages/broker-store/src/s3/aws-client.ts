@@ -1,4 +1,4 @@
-/* The entry point of the bundle `aws-client.js`, which only commands with an s3:// location load. */
+/* The entry point of the bundle `aws-client.js`, which is loaded only for an s3:// location. */
 export {
   AbortMultipartUploadCommand,
   CompleteMultipartUploadCommand,

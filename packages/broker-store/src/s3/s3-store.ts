@@ -1,0 +1,297 @@
+/*
+ * S3-compatible storage, for backups and for the archive
+ * (`docs/internals/adr/0052-backup-generations-and-s3.md`).
+ *
+ * Invariant: only `S3Store.create` loads the AWS client.
+ */
+import { createHash } from 'node:crypto';
+import { errorText, MqError } from '@raftmq/base';
+import { type BackupFile, type BackupStore } from '../backup/backup-store.js';
+import type * as Aws from './aws-client.js';
+import { type S3Options } from './config.js';
+
+const CONNECT_TIMEOUT_MS = 10_000;
+const IDLE_TIMEOUT_MS = 60_000;
+const FALLBACK_REGION = 'us-east-1';
+
+/** What differs between a command and a broker. */
+export interface S3Profile {
+  /** S3 takes at most 10,000 parts for an object. Two parts are in memory. */
+  readonly partSizeBytes: number;
+  readonly attempts: number;
+  /** What to do about an error without a known cause. */
+  readonly addressRemedy: string;
+}
+
+const COMMAND_PROFILE: S3Profile = {
+  partSizeBytes: 16 * 1024 ** 2,
+  attempts: 5,
+  addressRemedy:
+    'Check --s3-endpoint and --s3-region. Most self-hosted servers need --s3-path-style.',
+};
+
+type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>;
+
+interface ObjectName {
+  readonly Bucket: string;
+  readonly Key: string;
+}
+
+/** The fields of the AWS client's errors. */
+interface AwsError extends NodeJS.ErrnoException {
+  readonly $metadata?: { readonly httpStatusCode?: number };
+}
+
+/** Paths are `s3://BUCKET/KEY`. Methods reject with MqError BACKUP_STORAGE_FAILED. */
+export class S3Store implements BackupStore {
+  readonly #aws: typeof Aws;
+  readonly #client: Aws.S3Client;
+  readonly #profile: S3Profile;
+
+  private constructor(aws: typeof Aws, client: Aws.S3Client, profile: S3Profile) {
+    this.#profile = profile;
+    this.#aws = aws;
+    this.#client = client;
+  }
+
+  /** Credentials come from the AWS client's standard chain. */
+  static async create(
+    { endpoint, region, pathStyle }: S3Options,
+    profile = COMMAND_PROFILE,
+  ): Promise<S3Store> {
+    const aws = loadAwsClient();
+    const client = new aws.S3Client({
+      ...(endpoint === '' ? {} : { endpoint }),
+      region: region || (await new aws.S3Client().config.region().catch(() => FALLBACK_REGION)),
+      forcePathStyle: pathStyle,
+      followRegionRedirects: true,
+      maxAttempts: profile.attempts,
+      // Many compatible servers lack the newer checksums, so uploads carry Content-MD5.
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+      responseChecksumValidation: 'WHEN_REQUIRED',
+      requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: IDLE_TIMEOUT_MS },
+    });
+    return new S3Store(aws, client, profile);
+  }
+
+  list(directory: string): Promise<readonly string[]> {
+    const { Bucket, Key: Prefix } = nameOf(`${directory}/`);
+    return this.#explained('list', directory, async () => {
+      const keys = [];
+      for await (const { Contents = [], CommonPrefixes = [] } of this.#aws.paginateListObjectsV2(
+        { client: this.#client },
+        { Bucket, Prefix, Delimiter: '/' },
+      ))
+        keys.push(...Contents.map(({ Key }) => Key!), ...CommonPrefixes.map((one) => one.Prefix!));
+      const names = keys.map((key) => key.slice(Prefix.length).replace(/\/$/, ''));
+      return [...new Set(names)].filter((name) => name !== '').sort();
+    });
+  }
+
+  async open(path: string): Promise<BackupFile | null> {
+    const head = await this.#explained('read', path, () =>
+      this.#client.send(new this.#aws.HeadObjectCommand(nameOf(path))).catch((error: AwsError) => {
+        if (error.$metadata?.httpStatusCode === 404) return null;
+        throw error;
+      }),
+    );
+    if (head === null) return null;
+    const sizeBytes = head.ContentLength!;
+    return {
+      path,
+      sizeBytes: () => sizeBytes,
+      read: (position, lengthBytes) =>
+        this.#explained('read', path, () =>
+          this.#read(nameOf(path), position, Math.min(sizeBytes, position + lengthBytes)),
+        ),
+      close: () => Promise.resolve(),
+    };
+  }
+
+  /** Exactly this range; null if the object does not exist, or ends before `at`. */
+  read(path: string, at: number, sizeBytes: number, signal?: AbortSignal): Promise<Buffer | null> {
+    return this.#explained('read', path, () =>
+      this.#read(nameOf(path), at, at + sizeBytes, signal).catch((error: AwsError) => {
+        if (error.name === 'NoSuchKey' || error.$metadata?.httpStatusCode === 416) return null;
+        throw error;
+      }),
+    );
+  }
+
+  async write(path: string, chunks: Chunks, signal?: AbortSignal): Promise<void> {
+    const { partSizeBytes } = this.#profile;
+    const options = abortedBy(signal);
+    const [aws, client, name] = [this.#aws, this.#client, nameOf(path)];
+    const writing = <T>(request: Promise<T>): Promise<T> =>
+      this.#explained('write', path, () => request);
+    const Parts: { PartNumber: number; ETag: string | undefined }[] = [];
+    let UploadId: string | undefined;
+    let uploaded = Promise.resolve();
+    try {
+      for await (const { Body, ContentMD5 } of inParts(chunks, partSizeBytes)) {
+        const body = { ...name, Body, ContentMD5 };
+        if (UploadId === undefined && Body.length < partSizeBytes) {
+          await writing(client.send(new aws.PutObjectCommand(body), options));
+          return;
+        }
+        UploadId ??= (
+          await writing(client.send(new aws.CreateMultipartUploadCommand(name), options))
+        ).UploadId;
+        await uploaded;
+        if (Body.length === 0) break;
+        const PartNumber = Parts.length + 1;
+        // The next part is read while this part is uploaded.
+        uploaded = writing(
+          client.send(new aws.UploadPartCommand({ ...body, UploadId, PartNumber }), options),
+        ).then(({ ETag }) => void Parts.push({ PartNumber, ETag }));
+        uploaded.catch(() => undefined);
+      }
+      await uploaded;
+      const complete = { ...name, UploadId, MultipartUpload: { Parts } };
+      await writing(client.send(new aws.CompleteMultipartUploadCommand(complete), options));
+    } catch (error) {
+      await Promise.allSettled([uploaded]);
+      // If this fails too, `discardUploads` frees the parts later.
+      if (UploadId !== undefined) await this.#abort(name, UploadId, signal).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async remove(path: string, signal?: AbortSignal): Promise<void> {
+    await this.#explained('delete', path, () =>
+      this.#client
+        .send(new this.#aws.DeleteObjectCommand(nameOf(path)), abortedBy(signal))
+        .catch(unless('NoSuchKey')),
+    );
+  }
+
+  /** Looks at up to 1,000 uploads; later runs find the rest. */
+  discardUploads(directory: string, isAbandoned: (path: string) => boolean): Promise<void> {
+    const { Bucket, Key: Prefix } = nameOf(`${directory}/`);
+    return this.#explained('abort the interrupted uploads in', directory, async () => {
+      const uploads = await this.#uploads({ Bucket, Key: Prefix });
+      for (const { Key = '', UploadId } of uploads)
+        if (Key.startsWith(Prefix) && isAbandoned(Key))
+          await this.#abort({ Bucket, Key }, UploadId);
+    });
+  }
+
+  /** Frees the parts of the interrupted writes of one object. */
+  discardUploadsOf(path: string, signal?: AbortSignal): Promise<void> {
+    const name = nameOf(path);
+    return this.#explained('abort the interrupted uploads of', path, async () => {
+      for (const { Key, UploadId } of await this.#uploads(name, signal))
+        if (Key === name.Key) await this.#abort(name, UploadId, signal);
+    });
+  }
+
+  close(): void {
+    this.#client.destroy();
+  }
+
+  async #uploads({ Bucket, Key: Prefix }: ObjectName, signal?: AbortSignal) {
+    const list = new this.#aws.ListMultipartUploadsCommand({ Bucket, Prefix });
+    const listed = await this.#client.send(list, abortedBy(signal));
+    return listed?.Uploads ?? [];
+  }
+
+  async #abort(
+    name: ObjectName,
+    UploadId: string | undefined,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const abort = new this.#aws.AbortMultipartUploadCommand({ ...name, UploadId });
+    await this.#client.send(abort, abortedBy(signal)).catch(unless('NoSuchUpload'));
+  }
+
+  async #explained<T>(action: string, path: string, work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (caught) {
+      const error = caught as AwsError;
+      const status = error.$metadata?.httpStatusCode;
+      const cause =
+        status === undefined
+          ? errorText(error) || error.code
+          : `${error.name} (HTTP ${status}): ${error.message}`;
+      throw new MqError(
+        'BACKUP_STORAGE_FAILED',
+        `cannot ${action} ${path}: ${cause?.replace(/\.$/, '').split('\n')[0]}. ${remedyFor(error) ?? this.#profile.addressRemedy}`,
+      );
+    }
+  }
+
+  /** The AWS client repeats a failed request, but not a download that breaks off. */
+  async #read(name: ObjectName, from: number, to: number, signal?: AbortSignal): Promise<Buffer> {
+    if (from >= to) return Buffer.alloc(0);
+    for (let attempt = 1; ; attempt++) {
+      const get = new this.#aws.GetObjectCommand({ ...name, Range: `bytes=${from}-${to - 1}` });
+      const { Body } = await this.#client.send(get, abortedBy(signal));
+      try {
+        const { buffer, byteOffset, length } = await Body!.transformToByteArray();
+        if (length === to - from) return Buffer.from(buffer, byteOffset, length);
+        throw new Error(`the server sent ${length} bytes instead of ${to - from}`);
+      } catch (error) {
+        if (attempt === this.#profile.attempts) throw error;
+      }
+    }
+  }
+}
+
+function loadAwsClient(): typeof Aws {
+  try {
+    // eslint-disable-next-line @typescript-eslint/no-require-imports -- loaded on demand
+    return require('./aws-client.js') as typeof Aws;
+  } catch (error) {
+    if ((error as AwsError).code !== 'MODULE_NOT_FOUND') throw error;
+    throw new MqError(
+      'CONFIG_INVALID',
+      'an embedded broker needs a package for S3: run "npm install @aws-sdk/client-s3"',
+    );
+  }
+}
+
+function abortedBy(abortSignal: AbortSignal | undefined): { abortSignal?: AbortSignal } {
+  return abortSignal === undefined ? {} : { abortSignal };
+}
+
+/** Returns a handler that throws its error again, unless the error has this name. */
+function unless(name: string): (error: AwsError) => undefined {
+  return (error) => {
+    if (error.name !== name) throw error;
+  };
+}
+
+function nameOf(path: string): ObjectName {
+  const [Bucket = '', ...key] = path.slice('s3://'.length).split('/');
+  return { Bucket, Key: key.join('/') };
+}
+
+/** Yields parts of equal size, as some servers require, and then the rest, which may be empty. */
+async function* inParts(
+  chunks: Chunks,
+  sizeBytes: number,
+): AsyncGenerator<{ Body: Buffer; ContentMD5: string }> {
+  let [part, filled, md5] = [Buffer.allocUnsafe(sizeBytes), 0, createHash('md5')];
+  for await (const chunk of chunks)
+    for (let at = 0; at < chunk.length;) {
+      const copied = chunk.copy(part, filled, at);
+      md5.update(chunk.subarray(at, at + copied));
+      at += copied;
+      filled += copied;
+      if (filled < sizeBytes) continue;
+      yield { Body: part, ContentMD5: md5.digest('base64') };
+      [part, filled, md5] = [Buffer.allocUnsafe(sizeBytes), 0, createHash('md5')];
+    }
+  yield { Body: part.subarray(0, filled), ContentMD5: md5.digest('base64') };
+}
+
+function remedyFor({ name, code = '', $metadata }: AwsError): string | null {
+  if (name === 'CredentialsProviderError')
+    return 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or use an IAM role.';
+  if (name === 'NoSuchBucket') return 'Create the bucket first, or correct its name.';
+  if ($metadata?.httpStatusCode === 403)
+    return 'Check the AWS credentials and their permissions for this bucket.';
+  if (/CERT|SIGNATURE/.test(code)) return 'To trust a private CA, set NODE_EXTRA_CA_CERTS.';
+  return null;
+}
