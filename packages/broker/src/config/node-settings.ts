@@ -300,6 +300,18 @@ export const nodeSettings = {
       live: true,
       doc: 'Hours of the day, in local time, in which files older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
     }),
+    archiveBucket: text({
+      default: '',
+      pattern: /^(s3:\/\/[\w.-]+(\/[\w=-][\w.=-]*)*\/?)?$/,
+      doc: 'Where older archive files are stored, as s3://BUCKET/PREFIX; empty = on the disks of the replicas. The endpoint and the credentials come from the same environment variables as for backups.',
+    }),
+    localRetentionMs: ms({
+      default: 86_400_000,
+      min: 0,
+      max: 3650 * 86_400_000,
+      live: true,
+      doc: 'With archiveBucket, the age at which archived messages move from the disks to the bucket. They move earlier when a disk fills, and later from a small file.',
+    }),
     diskRetention: choice({
       default: 'consumed',
       of: ['off', 'consumed', 'all'],

@@ -222,7 +222,10 @@ export class BrokerStateMachine implements StateMachine {
       const { tables } = this;
       noteSkipped(tables, entry);
       if (entry.type === entryType.records) this.#applyRecords(entry, results);
-      else if (tables.divergences.apply(entry, tables.shared)) tables.changed(tables.divergences);
+      else {
+        tables.archive.bucket.apply(entry);
+        if (tables.divergences.apply(entry, tables.shared)) tables.changed(tables.divergences);
+      }
     }
     this.#appliedIndex = entry.index;
     this.#appliedBytes += entry.frame.length;

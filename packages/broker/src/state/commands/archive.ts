@@ -9,7 +9,7 @@ export interface ReplaceFiles {
   /** The Raft term in which the leader planned the change. */
   readonly term: number;
   readonly remove: readonly string[];
-  /** With the name of a removed file, it changes the location of that file. */
+  /** With the name of a removed file, it changes the location of that file to the current upload. */
   readonly add: ArchiveFileInfo | null;
   /** The new start of the catalog, if it is higher. All files before it must be in `remove`. */
   readonly dropBefore: number;
@@ -36,7 +36,50 @@ export const replaceFilesKind: CommandKind<ReplaceFiles> = {
   apply: (context, command) => {
     if (!isCurrent(context, command))
       return new MqError('PRECONDITION_FAILED', 'the archive changed while a file was written');
-    context.tables.archive.replace(command.remove, command.add, command.dropBefore);
+    const { archive } = context.tables;
+    for (const name of command.remove)
+      archive.bucket.release(archive.file(name)!.location, context.nowMs);
+    if (command.add?.location) archive.bucket.completeUpload();
+    archive.replace(command.remove, command.add, command.dropBefore);
+    return null;
+  },
+};
+
+/** Records the objects in the bucket that the catalog does not list. It abandons the current upload. */
+export interface TrackObjects {
+  readonly kind: 'track-objects';
+  /** Becomes `BucketTable.owner`, if there is none. */
+  readonly owner: string;
+  /** The location that the leader is about to write, or ''. */
+  readonly upload: string;
+  /** Obsolete locations whose objects the leader has deleted. */
+  readonly deleted: readonly string[];
+}
+
+export const trackObjectsKind: CommandKind<TrackObjects> = {
+  number: 87,
+  write: (writer, { owner, upload, deleted }) => {
+    writer.text(owner);
+    writer.text(upload);
+    writer.varint(deleted.length);
+    for (const location of deleted) writer.text(location);
+  },
+  needs: () => ({ version: formatVersionOf.archive, action: 'store messages in S3' }),
+  read: (reader) => ({
+    kind: 'track-objects',
+    owner: reader.text(),
+    upload: reader.text(),
+    deleted: Array.from({ length: reader.count(1) }, () => reader.text()),
+  }),
+  apply: ({ tables, nowMs }, { owner, upload, deleted }) => {
+    const { bucket } = tables.archive;
+    if (bucket.owner !== '' && bucket.owner !== owner)
+      return new MqError(
+        'PRECONDITION_FAILED',
+        'the broker group has another prefix in the bucket',
+      );
+    bucket.forget(deleted);
+    bucket.startUpload(owner, upload, nowMs);
     return null;
   },
 };
@@ -48,6 +91,7 @@ function isCurrent({ tables, term }: ApplyContext, command: ReplaceFiles): boole
   const removed = new Set(remove);
   const kept = files.filter(({ name }) => !removed.has(name));
   if (term !== command.term || kept.length !== files.length - remove.length) return false;
+  if (add?.location && add.location !== tables.archive.bucket.upload) return false;
   if (add !== null) kept.push(add);
   let position = Math.max(startPosition, dropBefore);
   for (const file of kept.sort((a, b) => a.fromPosition - b.fromPosition)) {

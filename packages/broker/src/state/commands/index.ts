@@ -78,7 +78,12 @@ import {
   type PutHalf,
   type ResumeHalves,
 } from './transactions.js';
-import { replaceFilesKind, type ReplaceFiles } from './archive.js';
+import {
+  replaceFilesKind,
+  trackObjectsKind,
+  type ReplaceFiles,
+  type TrackObjects,
+} from './archive.js';
 import { trimTopicKind, type TrimTopic } from './trim.js';
 import { countUnreadKind, type CountUnread } from './unread.js';
 
@@ -100,6 +105,7 @@ export type Command =
   | DeleteTopic
   | TrimTopic
   | ReplaceFiles
+  | TrackObjects
   | CountUnread
   | PutGroup
   | DeleteGroup
@@ -142,6 +148,7 @@ const kinds: Kinds = {
   'delete-topic': deleteTopicKind,
   'trim-topic': trimTopicKind,
   'replace-files': replaceFilesKind,
+  'track-objects': trackObjectsKind,
   'count-unread': countUnreadKind,
   'put-group': putGroupKind,
   'delete-group': deleteGroupKind,

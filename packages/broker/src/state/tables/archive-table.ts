@@ -1,6 +1,7 @@
 import { type ArchiveCatalog, type ArchiveFileInfo } from '@raftmq/broker-store';
 import { BinaryWriter, type BinaryReader } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
+import { BucketTable } from './bucket-table.js';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
 
@@ -66,6 +67,7 @@ class StartRow implements Row {
 export class ArchiveTable {
   /** Called during apply, after each change. They must only schedule work. */
   readonly watchers = new Set<() => void>();
+  readonly bucket: BucketTable;
   readonly #tracker: RowTracker;
   readonly #start = new StartRow();
   readonly #files = new Map<string, FileRow>();
@@ -73,6 +75,7 @@ export class ArchiveTable {
 
   constructor(tracker: RowTracker) {
     this.#tracker = tracker;
+    this.bucket = new BucketTable(tracker);
   }
 
   /** The same immutable object until the next change. */
@@ -113,11 +116,13 @@ export class ArchiveTable {
   *rows(): Iterable<Row> {
     if (this.#start.position > 0) yield this.#start;
     yield* this.#files.values();
+    yield* this.bucket.rows();
   }
 
   /** @returns false if the row belongs to another table */
   load(key: string, bytes: Buffer): boolean {
-    if (key !== this.#start.key && !key.startsWith('archive-file/')) return false;
+    if (key !== this.#start.key && !key.startsWith('archive-file/'))
+      return this.bucket.load(key, bytes);
     const reader = openRow(bytes, key);
     if (key === this.#start.key) this.#start.position = reader.varint();
     else {

@@ -1,0 +1,134 @@
+import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
+import { BinaryWriter } from '../common/binary.js';
+import { openRow, rowVersion } from '../common/row-format.js';
+import { type RowTracker } from './metadata-table.js';
+import { type Row } from './table-rows.js';
+
+const OBSOLETE_PREFIX = 'archive-obsolete/';
+
+/** Exists only while there is an owner. */
+class OwnerRow implements Row {
+  readonly key = 'archive/bucket';
+  changed = false;
+  owner = '';
+  upload = '';
+
+  encode(): Buffer {
+    const writer = new BinaryWriter();
+    writer.byte(rowVersion);
+    writer.text(this.owner);
+    writer.text(this.upload);
+    return writer.finish();
+  }
+}
+
+class ObsoleteRow implements Row {
+  readonly key: string;
+  readonly sinceMs: number;
+  changed = false;
+
+  constructor(location: string, sinceMs: number) {
+    this.key = OBSOLETE_PREFIX + location;
+    this.sinceMs = sinceMs;
+  }
+
+  encode(): Buffer {
+    const writer = new BinaryWriter();
+    writer.byte(rowVersion);
+    writer.varint(this.sinceMs);
+    return writer.finish();
+  }
+}
+
+/**
+ * The locations in the bucket that the catalog does not list. A location is first the upload, then
+ * possibly listed, and then obsolete. It never goes back, so even a deposed leader may delete an
+ * obsolete location.
+ */
+export class BucketTable {
+  readonly #tracker: RowTracker;
+  readonly #obsolete = new Map<string, ObsoleteRow>();
+  #row = new OwnerRow();
+
+  constructor(tracker: RowTracker) {
+    this.#tracker = tracker;
+  }
+
+  /** The folder of every location that this broker group has written; '' before the first upload. */
+  get owner(): string {
+    return this.#row.owner;
+  }
+
+  /** The only location that the catalog accepts next, or ''. */
+  get upload(): string {
+    return this.#row.upload;
+  }
+
+  /** The locations to delete. */
+  get obsolete(): ReadonlyMap<string, { readonly sinceMs: number }> {
+    return this.#obsolete;
+  }
+
+  owns(location: string): boolean {
+    return location.split('/').at(-2) === this.owner;
+  }
+
+  /** Abandons the previous upload. `location` may be ''. */
+  startUpload(owner: string, location: string, nowMs: number): void {
+    this.release(this.upload, nowMs);
+    this.#row.owner = owner;
+    this.#row.upload = location;
+    this.#tracker.changed(this.#row);
+  }
+
+  completeUpload(): void {
+    this.#row.upload = '';
+    this.#tracker.changed(this.#row);
+  }
+
+  /** Makes a location obsolete, if this broker group has written it. */
+  release(location: string, nowMs: number): void {
+    if (!this.owns(location)) return;
+    const row = new ObsoleteRow(location, nowMs);
+    this.#obsolete.set(location, row);
+    this.#tracker.changed(row);
+  }
+
+  forget(locations: Iterable<string>): void {
+    for (const location of locations) {
+      const row = this.#obsolete.get(location);
+      if (row !== undefined) this.#tracker.dropped(row);
+      this.#obsolete.delete(location);
+    }
+  }
+
+  /**
+   * Applies an entry that has no records. A restore appends a membership without members. After it,
+   * all objects belong to the original, which may still be running.
+   */
+  apply(entry: Entry): void {
+    const isRestore = isAfterLoss(entry) && membershipAfter(null, entry)?.members.length === 0;
+    if (!isRestore || this.owner === '') return;
+    this.forget(this.#obsolete.keys());
+    this.#tracker.dropped(this.#row);
+    this.#row = new OwnerRow();
+  }
+
+  *rows(): Iterable<Row> {
+    if (this.owner !== '') yield this.#row;
+    yield* this.#obsolete.values();
+  }
+
+  /** @returns false if the row belongs to another table */
+  load(key: string, bytes: Buffer): boolean {
+    if (key !== this.#row.key && !key.startsWith(OBSOLETE_PREFIX)) return false;
+    const reader = openRow(bytes, key);
+    if (key === this.#row.key) [this.#row.owner, this.#row.upload] = [reader.text(), reader.text()];
+    else {
+      const location = key.slice(OBSOLETE_PREFIX.length);
+      this.#obsolete.set(location, new ObsoleteRow(location, reader.varint()));
+    }
+    reader.finish();
+    return true;
+  }
+}
