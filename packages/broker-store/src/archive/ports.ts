@@ -50,6 +50,8 @@ export interface LiveTopic {
   readonly startOffsets: readonly number[];
   /** The commands about the topic that precede this position may be dropped. */
   readonly commandsFromPosition: number;
+  /** The positions of messages that the state machine dropped although the topic existed. */
+  readonly dropped?: ReadonlySet<number>;
 }
 
 /** Describes a file to write. It is plain data, so that it can be sent to a worker thread. */

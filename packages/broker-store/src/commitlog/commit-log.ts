@@ -65,7 +65,7 @@ import { Segment } from './segment.js';
 import { SegmentCopy, unlinkIfPresent } from './segment-copy.js';
 import { type PeerRecovery } from './segment-files.js';
 import { isHeadIntact, SEGMENT_HEAD_SIZE_BYTES, segmentFileName } from './segment-head.js';
-import { SegmentList } from './segment-list.js';
+import { SegmentList, type SegmentExtent } from './segment-list.js';
 import { type CommitLogConfig } from './settings.js';
 import { sidecarPath } from './sidecar.js';
 import { type TermRanges } from './term-ranges.js';
@@ -404,6 +404,11 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
 
   positionOf(index: number): number {
     return this.#segments.ofIndex(index).positionOf(index);
+  }
+
+  /** The segments with a part of this range, oldest first. */
+  segmentsIn(fromPosition: number, endPosition: number): SegmentExtent[] {
+    return this.#segments.within(fromPosition, endPosition);
   }
 
   async entryAt(position: number): Promise<Entry | null> {

@@ -1,5 +1,7 @@
 import { type Segment } from './segment.js';
 
+export type SegmentExtent = Pick<Segment, 'path' | 'start' | 'end'> & { isActive: boolean };
+
 /** The segments of a log, oldest first, never empty. The last one is the one that grows. */
 export class SegmentList {
   readonly #segments: Segment[];
@@ -33,6 +35,12 @@ export class SegmentList {
   /** The segment that holds `position`, which must be in the log. */
   ofPosition(position: number): Segment {
     return this.#segments[this.#lastWhere((segment) => segment.start <= position)]!;
+  }
+
+  within(fromPosition: number, endPosition: number): SegmentExtent[] {
+    return this.#segments
+      .filter(({ start, end }) => Math.max(start, fromPosition) < Math.min(end, endPosition))
+      .map(({ path, start, end }) => ({ path, start, end, isActive: start === this.newest.start }));
   }
 
   push(segment: Segment): void {

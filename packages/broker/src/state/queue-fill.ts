@@ -2,11 +2,12 @@ import { assert, atOnce, MqError, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore, type TermSink } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, isTombstone, type Entry } from '@raftmq/raft';
-import { decodeCommand, isCommandOfKind, isRunHead } from './commands/index.js';
+import { isCommandOfKind, isRunHead } from './commands/index.js';
 import { appendLost } from './lost-entries.js';
 import { type RecentSends } from './recent-sends.js';
 import { SendHistory } from './rebuild-dedup-window.js';
 import { type Tables } from './tables/tables.js';
+import { isOfEpoch } from './topic-epoch.js';
 import { collectTerms } from './index-terms.js';
 
 const RECORDS_PER_STEP = 256;
@@ -98,7 +99,7 @@ function* partsOf(entry: Entry): Steps<Entry[]> {
       recordCount < RECORDS_PER_STEP && at < frame.length && !isRunHead(frame, at);
       recordCount++
     ) {
-      // `createdAt` needs the whole entry.
+      // `isOfEpoch` needs the whole entry.
       if (isCommandOfKind(frame, at, 'put-topic')) return [entry];
       at += frame.readUInt32BE(at);
     }
@@ -141,7 +142,7 @@ export class QueueRebuild {
   take(entry: Entry): void {
     if (isTombstone(entry)) this.#tombstonePosition = entry.position;
     if (entry.type !== entryType.records) return;
-    const { frame, index, position } = entry;
+    const { frame, position } = entry;
     const message = new StoredView();
     let at = ENTRY_HEADER_SIZE_BYTES;
     for (let left = entry.recordCount; left > 0; left--) {
@@ -150,10 +151,7 @@ export class QueueRebuild {
         message.read(frame, at, sizeBytes);
         const name = message.topic();
         const topic = this.#only?.has(name) === false ? undefined : this.#tables.topics.get(name);
-        const isOfTopic =
-          topic !== undefined &&
-          (topic.epoch < index || (topic.epoch === index && at > createdAt(entry, name)));
-        if (isOfTopic) {
+        if (topic !== undefined && isOfEpoch(entry, at, name, topic.epoch)) {
           const liteName = topic.config.type === 'LITE' ? message.liteTopic() : null;
           const hash = message.indexHash(liteName);
           const { queueId, queueOffset } = message;
@@ -194,21 +192,4 @@ export function* resumeEmptyQueues(tables: Tables, consumeQueues: ConsumeQueueSt
     }
     yield;
   }
-}
-
-/** The byte offset of the record that last created the topic within this entry. */
-function createdAt({ frame, recordCount }: Entry, topic: string): number {
-  let created = Infinity;
-  let at = ENTRY_HEADER_SIZE_BYTES;
-  for (let left = recordCount; left > 0; left--) {
-    const sizeBytes = frame.readUInt32BE(at);
-    if (isCommandOfKind(frame, at, 'put-topic', 'delete-topic')) {
-      const command = decodeCommand(frame, at, sizeBytes);
-      if (command.kind === 'delete-topic' && command.name === topic) created = Infinity;
-      if (command.kind === 'put-topic' && command.topic.name === topic)
-        created = Math.min(created, at);
-    }
-    at += sizeBytes;
-  }
-  return created;
 }

@@ -11,6 +11,7 @@ import {
 } from './commands/index.js';
 import { rowSizeBytes, rowTerms, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
 import { type RecentSends, type SendHash } from './recent-sends.js';
+import { firstWhere } from './search.js';
 import { type Tables, type TopicRow } from './tables/tables.js';
 
 export interface RebuildOptions {
@@ -207,14 +208,4 @@ function lastIntact(log: LogTail, throughIndex: number): Entry | undefined {
     if (entry !== undefined) return entry;
   }
   return undefined;
-}
-
-/** Binary search: the first index in [from, end) where the monotonic `holds` is true, or `end`. */
-function firstWhere(from: number, end: number, holds: (index: number) => boolean): number {
-  while (from < end) {
-    const middle = Math.floor((from + end) / 2);
-    if (holds(middle)) end = middle;
-    else from = middle + 1;
-  }
-  return from;
 }

@@ -1,0 +1,405 @@
+/*
+ * The leader's part of the archive: it moves the log into archive files, and frees the space of dead
+ * messages (docs/internals/archiver.md).
+ *
+ *   liveness.ts        which records are live, and how much of each file
+ *   log-planner.ts     when to archive the log
+ *   planner.ts         which files to drop, rewrite and merge
+ *   repairs.ts         the inputs for a file that is missing or damaged
+ *   jobs.ts            checkpoint, write, check (output-check.ts), propose
+ *   select-records.ts  the records of an entry that a job keeps
+ *   job-thread.ts      the worker thread that writes the files
+ *
+ * Invariants: one job runs at a time. The archiver changes only the catalog: each replica decides on
+ * its own when an input is redundant. No failure here stops the process.
+ */
+
+import { posix } from 'node:path';
+import {
+  counter,
+  errorText,
+  formatVersionOf,
+  gauge,
+  LogRateLimiter,
+  MqError,
+  Slicer,
+  withLabels,
+  type CancelTimer,
+  type ProbedMetric,
+} from '@raftmq/base';
+import { type ArchiveFileInfo } from '@raftmq/broker-store';
+import { notLeading } from '../common/leadership.js';
+import { Downloads } from './downloads.js';
+import { Failures, type ArchiverFailure } from './failures.js';
+import { Jobs, type JobPlan } from './jobs.js';
+import { Liveness } from './liveness.js';
+import { endOfEntry, LogPlanner } from './log-planner.js';
+import { archiverLimits, type ArchiverLimits, type ArchiverOptions } from './options.js';
+import { fits, planFiles, type Conditions, type FileFacts } from './planner.js';
+import { isHeld, planRegeneration, planSalvage } from './repairs.js';
+
+export interface ArchiverStatus {
+  /** Empty at a follower. */
+  readonly failures: readonly ArchiverFailure[];
+  /** Whether a job is running, or another may follow at once. */
+  readonly isBusy: boolean;
+  /** The compressed size of the dead records in local files, as far as they are measured. */
+  readonly deadBytes: number;
+}
+
+/** What the archiver remembers while it leads. */
+interface Term {
+  readonly number: number;
+  readonly liveness: Liveness;
+  readonly logPlanner: LogPlanner;
+  readonly failures: Failures;
+  readonly missingSinceMs: WeakMap<ArchiveFileInfo, number>;
+  /** `liveness` is valid for the log through this entry. */
+  updated: { readonly index: number; readonly atMs: number };
+  deadBytes: number;
+}
+
+/** The key of failures that concern no listed file. */
+const LOG = '';
+/** Without new entries, the topics are read again after this many intervals. */
+const IDLE_INTERVALS = 10;
+
+/** Plans, runs, checks and proposes archive jobs while this replica leads. */
+export class Archiver {
+  readonly #options: ArchiverOptions;
+  readonly #limits: ArchiverLimits;
+  readonly #jobs: Jobs;
+  readonly #downloads: Downloads;
+  readonly #logLimiter = new LogRateLimiter(60_000);
+  readonly #completed = { archive: 0, rewrite: 0, merge: 0, regenerate: 0, salvage: 0 };
+  readonly #totals = { failures: 0, writtenBytes: 0, jobMs: 0 };
+  #term: Term | null = null;
+  #queue: Promise<unknown> = Promise.resolve();
+  #cancel: CancelTimer | null = null;
+  #isBusy = false;
+  #isClosed = false;
+
+  constructor(options: ArchiverOptions) {
+    this.#options = options;
+    this.#limits = { ...archiverLimits, ...options.limits };
+    this.#jobs = new Jobs(options, (term) => this.#leads(term));
+    this.#downloads = new Downloads(options.archive);
+  }
+
+  start(): void {
+    this.#schedule(this.#limits.intervalMs);
+  }
+
+  /** Resolves when no job is running. Close the job runner meanwhile to end a job early. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancel?.();
+    this.#downloads.close();
+    await this.#queue;
+  }
+
+  /** Whether a job needs the local parts of this file, as an input or as its undecided output. */
+  isInUse(name: string): boolean {
+    return this.#jobs.isInUse(name) || this.#downloads.has(name);
+  }
+
+  status(): ArchiverStatus {
+    const term = this.#term;
+    return {
+      failures: term?.failures.all ?? [],
+      isBusy: this.#isBusy,
+      deadBytes: term?.deadBytes ?? 0,
+    };
+  }
+
+  /**
+   * Runs one pass after the current one. It never rejects: see {@link status}.
+   * @returns whether the catalog has changed, so that more work may be due
+   */
+  runNow(): Promise<boolean> {
+    return this.#enqueue(async () => {
+      const term = this.#currentTerm();
+      if (term === null) this.#downloads.release();
+      const mayRun = term !== null && !this.#jobs.isUndecided;
+      return (this.#isBusy = mayRun && (await this.#attempt(term, [LOG], () => this.#pass(term))));
+    });
+  }
+
+  /**
+   * Replaces a listed file with what this replica can still read of it. The other messages are lost.
+   * @throws MqError HA_NOT_AVAILABLE at a follower, PRECONDITION_FAILED if the file is not listed; the
+   *   error of the job
+   */
+  salvage(name: string): Promise<void> {
+    return this.#enqueue(async () => {
+      const term = this.#currentTerm();
+      if (term === null || this.#jobs.isUndecided) throw notLeading();
+      const file = this.#options.state.tables.archive.file(name);
+      if (file === undefined)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `archive file ${name} was replaced; run the command again`,
+        );
+      if (file.location !== '' && this.#downloads.canStart)
+        await this.#downloads.fetch([file]).catch(() => undefined);
+      await this.#survey(term);
+      await this.#run(
+        term,
+        planRegeneration(this.#options, file) ?? planSalvage(this.#options, file),
+      );
+    });
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    const totals = this.#totals;
+    return withLabels({ broker_group: brokerGroup }, [
+      counter(
+        'raftmq_archive_jobs_total',
+        'Archive files that this replica wrote as the leader, by kind: archive, rewrite, merge, regenerate or salvage.',
+        () => Object.entries(this.#completed).map(([kind, value]) => ({ labels: { kind }, value })),
+        ['kind'],
+      ),
+      counter(
+        'raftmq_archive_job_failures_total',
+        'Archive jobs that failed. Each is retried.',
+        () => totals.failures,
+      ),
+      counter(
+        'raftmq_archive_job_seconds_total',
+        'Time spent in completed archive jobs. A rate near 1 means that archiving cannot keep up.',
+        () => totals.jobMs / 1000,
+      ),
+      counter(
+        'raftmq_archive_written_bytes_total',
+        'Bytes of the files that archive jobs wrote.',
+        () => totals.writtenBytes,
+      ),
+      gauge(
+        'raftmq_archive_dead_bytes',
+        'Compressed bytes of deleted records that are still in local archive files; 0 at a follower.',
+        () => this.#term?.deadBytes ?? 0,
+      ),
+    ]);
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#isClosed) return;
+    this.#cancel = this.#options.clock.setTimer(delayMs, () => {
+      void this.runNow().then((hasChanged) =>
+        this.#schedule(hasChanged ? 0 : this.#limits.intervalMs),
+      );
+    });
+  }
+
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(work);
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+
+  #leads(term: number): boolean {
+    const { role, filling } = this.#options.state;
+    return !this.#isClosed && role.writable && role.term === term && !filling;
+  }
+
+  #currentTerm(): Term | null {
+    const { state, clock } = this.#options;
+    const number = state.role.term;
+    if (!this.#leads(number) || state.tables.shared.formatVersion < formatVersionOf.archive)
+      return (this.#term = null);
+    if (this.#term?.number === number) return this.#term;
+    const liveness = new Liveness(this.#options);
+    return (this.#term = {
+      number,
+      liveness,
+      logPlanner: new LogPlanner(this.#options, liveness),
+      failures: new Failures(clock, this.#limits),
+      missingSinceMs: new WeakMap(),
+      updated: { index: -1, atMs: 0 },
+      deadBytes: 0,
+    });
+  }
+
+  /** Runs at most one job of each sort, so that none starves the others. */
+  async #pass(term: Term): Promise<boolean> {
+    const { state, log } = this.#options;
+    term.failures.expire();
+    if (log.firstPosition > state.tables.archive.catalog.endPosition) {
+      if (!term.failures.mayTry(LOG)) return false;
+      await this.#jobs.begin(term.number);
+      return true;
+    }
+    let hasChanged = false;
+    let conditions = await this.#survey(term);
+    for (const step of [
+      () => this.#changeFiles(term, conditions),
+      () => this.#regenerate(term, conditions),
+      () => this.#attempt(term, [LOG], () => this.#archiveLog(term, conditions)),
+    ]) {
+      if (!this.#leads(term.number) || this.#jobs.isUndecided || !(await step())) continue;
+      hasChanged = true;
+      conditions = await this.#survey(term);
+    }
+    return hasChanged;
+  }
+
+  async #survey(term: Term): Promise<Conditions> {
+    const { state, archive, disk, clock, isDiskShort } = this.#options;
+    const limits = this.#limits;
+    // The directory of the archive may not exist yet.
+    const usage = await disk
+      .usage(archive.directory)
+      .catch(() => disk.usage(posix.dirname(archive.directory)));
+    const conditions = { ...usage, nowMs: clock.wallMs(), isDiskShort: isDiskShort(), limits };
+    const slicer = new Slicer(clock);
+    const [index, atMs] = [state.appliedIndex, clock.monotonicMs()];
+    if (
+      index !== term.updated.index ||
+      atMs - term.updated.atMs >= IDLE_INTERVALS * limits.intervalMs
+    ) {
+      await slicer.run(term.liveness.update(conditions));
+      term.updated = { index, atMs };
+    }
+    await slicer.run(term.liveness.measure());
+    return conditions;
+  }
+
+  async #archiveLog(term: Term, conditions: Conditions): Promise<boolean> {
+    const { state, log } = this.#options;
+    if (!term.failures.mayTry(LOG)) return false;
+    const fromPosition = state.tables.archive.catalog.endPosition;
+    const range = { fromPosition, endPosition: endOfEntry(log, term.updated.index) };
+    const endPosition = await term.logPlanner.plan(range, conditions);
+    const isDue = endPosition > fromPosition;
+    if (isDue) {
+      requireSpace(endPosition - fromPosition, conditions);
+      await this.#run(term, {
+        kind: 'archive',
+        fromPosition,
+        endPosition,
+        files: [],
+        replaces: [],
+      });
+    }
+    term.failures.delete(LOG);
+    return isDue;
+  }
+
+  async #changeFiles(term: Term, conditions: Conditions): Promise<boolean> {
+    const { state, archive, clock } = this.#options;
+    const facts = await new Slicer(clock).map(state.tables.archive.catalog.files, (file) =>
+      this.#factsOf(term, file),
+    );
+    term.deadBytes = facts.reduce(
+      (total, { file, usage }) => total + (file.location === '' ? (usage?.deadBytes ?? 0) : 0),
+      0,
+    );
+    const plan = planFiles(facts, conditions);
+    if (plan === null) {
+      this.#downloads.release();
+      return false;
+    }
+    const { kind, files } = plan;
+    const names = files.map(({ name }) => name);
+    const range = { fromPosition: files[0]!.fromPosition, endPosition: files.at(-1)!.endPosition };
+    const remote = files.filter(
+      (file) => file.location !== '' && term.liveness.usageOf(file)!.liveBytes > 0,
+    );
+    if (remote.some(({ name }) => !archive.holds(name, 'data'))) {
+      if (this.#downloads.canStart)
+        void this.#attempt(term, names, () => this.#downloads.fetch(remote));
+      return false;
+    }
+    return this.#attempt(term, names, async () => {
+      if (kind !== 'drop') return this.#run(term, { kind, ...range, files, replaces: files });
+      await this.#jobs.drop(term.number, files, range.endPosition);
+      for (const name of names) term.failures.delete(name);
+    });
+  }
+
+  #factsOf({ liveness, failures }: Term, file: ArchiveFileInfo): FileFacts {
+    const { archive } = this.#options;
+    const { name, location } = file;
+    const usage = liveness.usageOf(file);
+    const hasData =
+      usage?.liveBytes === 0 ||
+      archive.holds(name, 'data') ||
+      (location !== '' && this.#downloads.canStart);
+    return {
+      file,
+      usage,
+      isUsable: hasData && archive.holds(name, 'index') && failures.mayTry(name),
+    };
+  }
+
+  async #regenerate(term: Term, conditions: Conditions): Promise<boolean> {
+    const { state, archive, clock } = this.#options;
+    const { missingSinceMs, failures } = term;
+    const nowMs = clock.monotonicMs();
+    const plans = await new Slicer(clock).map(state.tables.archive.catalog.files, (file) => {
+      if (isHeld(archive, file)) missingSinceMs.delete(file);
+      else if (!missingSinceMs.has(file)) missingSinceMs.set(file, nowMs);
+      const isDue =
+        nowMs - (missingSinceMs.get(file) ?? Infinity) >= this.#limits.regenerateAfterMs;
+      return isDue && failures.mayTry(file.name) ? planRegeneration(this.#options, file) : null;
+    });
+    const plan = plans.find((one) => one !== null);
+    if (plan === undefined) return false;
+    const { name, data, index } = plan.replaces[0]!;
+    return this.#attempt(term, [name], () => {
+      requireSpace(data.sizeBytes + index.sizeBytes, conditions);
+      return this.#run(term, plan);
+    });
+  }
+
+  async #run({ number, liveness, failures }: Term, plan: JobPlan): Promise<void> {
+    const { state, clock, logger } = this.#options;
+    const { kind, fromPosition, endPosition } = plan;
+    const startMs = clock.monotonicMs();
+    this.#isBusy = true;
+    const { name, data, index } = await this.#jobs.run(number, plan, liveness.topics);
+    const tookMs = Math.round(clock.monotonicMs() - startMs);
+    const sizeBytes = data.sizeBytes + index.sizeBytes;
+    this.#completed[kind]++;
+    this.#totals.writtenBytes += sizeBytes;
+    this.#totals.jobMs += tookMs;
+    for (const replaced of plan.replaces) failures.delete(replaced.name);
+    logger.info(
+      { file: name, kind, fromPosition, endPosition, sizeBytes, tookMs },
+      'archive file written',
+    );
+    const listed = state.tables.archive.file(name);
+    if (listed !== undefined) await new Slicer(clock).run(liveness.written(listed));
+  }
+
+  /** @returns false if `work` returns false or fails. A failure delays further work on `files`. */
+  async #attempt(
+    term: Term,
+    files: readonly string[],
+    work: () => Promise<boolean | void>,
+  ): Promise<boolean> {
+    const { clock, logger } = this.#options;
+    try {
+      return (await work()) !== false;
+    } catch (error) {
+      if (!this.#leads(term.number)) return false;
+      this.#totals.failures++;
+      for (const file of files) term.failures.add(file, error);
+      const suppressed = this.#logLimiter.pass(clock.monotonicMs());
+      if (suppressed !== null)
+        logger.warn(
+          { file: files[0], error: errorText(error), suppressed },
+          'archive job failed; will retry',
+        );
+      return false;
+    }
+  }
+}
+
+function requireSpace(sizeBytes: number, conditions: Conditions): void {
+  if (fits(sizeBytes, conditions)) return;
+  throw new MqError(
+    'DISK_FULL',
+    `an archive file of up to ${sizeBytes} bytes needs twice that space, and ${conditions.freeBytes} bytes are free; enlarge the disk, or delete other files from it`,
+  );
+}

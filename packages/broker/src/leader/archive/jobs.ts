@@ -1,0 +1,195 @@
+import { isMqError, MqError, Slicer } from '@raftmq/base';
+import { type ArchiveFileInfo, type ArchiveJob } from '@raftmq/broker-store';
+import { type Command } from '../../state/commands/index.js';
+import { offsetAtPosition } from '../../state/search.js';
+import { type TopicRow } from '../../state/tables/tables.js';
+import { notLeading } from '../common/leadership.js';
+import { NextOffsets, RecordsProposer } from '../common/proposals.js';
+import { type ArchiverOptions } from './options.js';
+import { checkOutput, logRangeOf, withDroppedMessages } from './output-check.js';
+
+/** A file to write, and the listed files that it replaces. */
+export interface JobPlan extends Pick<ArchiveJob, 'fromPosition' | 'endPosition' | 'files'> {
+  readonly kind: 'archive' | 'rewrite' | 'merge' | 'regenerate' | 'salvage';
+  readonly replaces: readonly ArchiveFileInfo[];
+}
+
+const VERIFY_BYTES = 256 * 1024;
+const TRIMS_IN_FLIGHT_MAX = 32;
+
+/** Carries out the changes of the catalog, one at a time. Each belongs to one Raft term. */
+export class Jobs {
+  readonly #options: ArchiverOptions;
+  readonly #leads: (term: number) => boolean;
+  readonly #proposer: RecordsProposer;
+  readonly #inUse = new Set<string>();
+  /** A failed proposal, which may be in the log at or before `index`. */
+  #undecided: {
+    readonly name: string | undefined;
+    readonly term: number;
+    readonly index: number;
+  } | null = null;
+  #sequence = 0;
+
+  constructor(options: ArchiverOptions, leads: (term: number) => boolean) {
+    const { tables } = options.state;
+    this.#options = options;
+    this.#leads = leads;
+    this.#proposer = new RecordsProposer(options.proposer, new NextOffsets(tables), tables);
+  }
+
+  /** Whether a proposal that has failed may still take effect. */
+  get isUndecided(): boolean {
+    if (this.#undecided === null) return false;
+    const { state, log } = this.#options;
+    const { index, term } = this.#undecided;
+    return state.appliedIndex < index && log.termAt(state.appliedIndex) <= term;
+  }
+
+  isInUse(name: string): boolean {
+    return this.#inUse.has(name) || (this.#undecided?.name === name && this.isUndecided);
+  }
+
+  /** Starts the catalog where the log starts, after trimming the messages that the log has deleted. */
+  async begin(term: number): Promise<void> {
+    const { state, log, clock } = this.#options;
+    const { firstPosition } = log;
+    const topics = [...state.tables.topics.values()];
+    const slicer = new Slicer(clock);
+    while (topics.length > 0) {
+      const trims: Command[][] = [];
+      for (const topic of topics.splice(0, TRIMS_IN_FLIGHT_MAX))
+        trims.push(await this.#trimBefore(topic, firstPosition, slicer));
+      await Promise.all(trims.map((commands) => this.#propose(term, commands)));
+    }
+    await this.drop(term, state.tables.archive.catalog.files, firstPosition);
+  }
+
+  drop(term: number, files: readonly ArchiveFileInfo[], dropBefore: number): Promise<void> {
+    return this.#replace(term, files, null, dropBefore);
+  }
+
+  /**
+   * Writes, checks and proposes a file.
+   * @param topics read after the last entry of the range was applied
+   */
+  async run(term: number, plan: JobPlan, topics: ArchiveJob['topics']): Promise<ArchiveFileInfo> {
+    for (const { name } of plan.files) this.#inUse.add(name);
+    try {
+      await this.#saveCheckpoint(term);
+      const job = this.#jobOf(term, plan, topics);
+      const output = await this.#write(job).catch(async (error: unknown) => {
+        const corrected = await this.#inspectLog(term, job, error);
+        if (corrected === null) throw error;
+        return this.#write(this.#jobOf(term, plan, corrected));
+      });
+      await this.#replace(term, plan.replaces, output, 0);
+      return output;
+    } finally {
+      this.#inUse.clear();
+    }
+  }
+
+  async #trimBefore(row: TopicRow, position: number, slicer: Slicer): Promise<Command[]> {
+    const { consumeQueues, countUnread } = this.#options;
+    const topic = row.config.name;
+    const startOffsets = await slicer.map(row.queues, (_, id) =>
+      offsetAtPosition(consumeQueues, topic, id, position),
+    );
+    if (startOffsets.every((offset, id) => offset <= (row.queues[id]?.startOffset ?? 0))) return [];
+    return [
+      ...(await countUnread(row, startOffsets)),
+      { kind: 'trim-topic', topic, topicEpoch: row.epoch, startOffsets },
+    ];
+  }
+
+  /** A job may depend only on entries that a power loss cannot take back. */
+  async #saveCheckpoint(term: number): Promise<void> {
+    const { checkpoints, state } = this.#options;
+    const { appliedIndex } = state;
+    // A checkpoint in progress can use up the request for a sync.
+    for (let attempts = 0; checkpoints.savedIndex < appliedIndex; attempts++) {
+      if (!this.#leads(term)) throw notLeading();
+      if (attempts === 3)
+        throw new MqError('PRECONDITION_FAILED', 'this replica writes no checkpoints');
+      await checkpoints.saveDurably();
+    }
+  }
+
+  #jobOf(term: number, plan: JobPlan, topics: ArchiveJob['topics']): ArchiveJob {
+    const { log, archive, clock } = this.#options;
+    if (!this.#leads(term)) throw notLeading();
+    const { fromPosition, endPosition, files } = plan;
+    // The time separates the files of a restored cluster, which repeats terms.
+    const unique = [term, Math.floor(clock.wallMs()).toString(36), ++this.#sequence].join('-');
+    const name = `${String(fromPosition).padStart(16, '0')}-${unique}`;
+    const segments = log.segmentsIn(logRangeOf(plan).fromPosition, endPosition);
+    const salvage = plan.kind === 'salvage';
+    return {
+      name,
+      directory: archive.directory,
+      fromPosition,
+      endPosition,
+      files,
+      segments,
+      topics,
+      salvage,
+    };
+  }
+
+  async #write(job: ArchiveJob): Promise<ArchiveFileInfo> {
+    const { archive, runJob, clock } = this.#options;
+    this.#inUse.add(job.name);
+    const output = await runJob(job);
+    try {
+      await archive.add(output);
+      await new Slicer(clock).run(checkOutput(this.#options, job, output));
+      return output;
+    } catch (error) {
+      await archive.remove(job.name).catch(() => undefined);
+      throw error;
+    }
+  }
+
+  /**
+   * Looks for the cause of a failure in the log, which then repairs its damage.
+   * @returns the topics for another attempt, if one can succeed at once
+   */
+  async #inspectLog(
+    term: number,
+    job: ArchiveJob,
+    error: unknown,
+  ): Promise<ArchiveJob['topics'] | null> {
+    const { log } = this.#options;
+    const { code } = error as { code?: string };
+    if (code === 'ENOSPC' || !this.#leads(term)) return null;
+    for (const { start } of job.segments) await log.restoreFiles(start);
+    for (let at = logRangeOf(job).fromPosition; at < job.endPosition && this.#leads(term);)
+      at = await log.verify(at, VERIFY_BYTES);
+    return this.#leads(term) ? withDroppedMessages(this.#options, job) : null;
+  }
+
+  async #replace(
+    term: number,
+    files: readonly ArchiveFileInfo[],
+    add: ArchiveFileInfo | null,
+    dropBefore: number,
+  ): Promise<void> {
+    const remove = files.map(({ name }) => name);
+    try {
+      await this.#propose(term, [{ kind: 'replace-files', term, remove, add, dropBefore }]);
+    } catch (error) {
+      this.#undecided = { name: add?.name, term, index: this.#options.log.lastIndex };
+      throw error;
+    }
+  }
+
+  async #propose(term: number, commands: readonly Command[]): Promise<void> {
+    if (!this.#leads(term)) throw notLeading();
+    if (commands.length === 0) return;
+    const error = (await this.#proposer.propose(commands.map((command) => ({ command })))).find(
+      isMqError,
+    );
+    if (error !== undefined) throw error;
+  }
+}

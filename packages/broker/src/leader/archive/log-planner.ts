@@ -1,0 +1,163 @@
+import { MqError, Slicer } from '@raftmq/base';
+import { type PositionRange } from '@raftmq/broker-store';
+import { entryEnd, type Entry } from '@raftmq/raft';
+import { type Liveness } from './liveness.js';
+import { type ArchiverOptions } from './options.js';
+import { jobBytesMax, type Conditions } from './planner.js';
+import { isArchivable, recordStarts, selectRecord } from './select-records.js';
+
+const SAMPLES = 16;
+/** The log is archived early as far as this share of it is dead. */
+const DEAD_SHARE = 1 / 4;
+/** A message that is due waits for others for this share of `archiveAfterMs`. */
+const BATCH_WAIT_SHARE = 3 / 4;
+/** The rest of a closed segment is archived early if it is at most this share of the segment. */
+const SEGMENT_REST_SHARE = 1 / 4;
+
+/** Decides how much of the log to archive. */
+export class LogPlanner {
+  readonly #options: ArchiverOptions;
+  readonly #liveness: Liveness;
+  /** The log before this position was found to be due. It can take several jobs. */
+  #duePosition = 0;
+  /** The first entry that is worth a file; `atMs` is null while the log before `position` has none. */
+  #oldest: { position: number; atMs: number | null } = { position: 0, atMs: null };
+  /** The entry that completes a full job. */
+  #full = { position: 0, atMs: 0 };
+  #sampled = { version: -1, atMs: -Infinity };
+
+  constructor(options: ArchiverOptions, liveness: Liveness) {
+    this.#options = options;
+    this.#liveness = liveness;
+  }
+
+  /**
+   * @param range the entries that are applied and not archived
+   * @returns the end of the next job; the start of the range if none is due
+   * @throws MqError LOG_CORRUPTED, after the log has begun the repair
+   */
+  async plan(range: PositionRange, conditions: Conditions): Promise<number> {
+    const { fromPosition, endPosition } = range;
+    const { log } = this.#options;
+    if (fromPosition >= endPosition) return fromPosition;
+    if (this.#duePosition <= fromPosition)
+      this.#duePosition =
+        dueBySize(range, conditions) ??
+        (await this.#dueAsDead(range, conditions)) ??
+        (await this.#dueByAge(range, conditions)) ??
+        this.#dueAsRest(range, conditions) ??
+        fromPosition;
+    if (this.#duePosition <= fromPosition) return fromPosition;
+    const limit = Math.min(
+      this.#duePosition,
+      endPosition,
+      fromPosition + Math.max(1, jobBytesMax(conditions)),
+    );
+    return endOfEntry(log, log.indexAt(limit - 1));
+  }
+
+  async #dueByAge(range: PositionRange, conditions: Conditions): Promise<number | null> {
+    const { log, settings } = this.#options;
+    const { nowMs, limits } = conditions;
+    const dueMs = nowMs - settings.archiveAfterMs;
+    const oldestMs = await this.#oldestMs(range, limits.minJobBytes);
+    if (oldestMs === null || oldestMs > dueMs) return null;
+    const position = range.fromPosition + jobBytesMax(conditions);
+    if (position < range.endPosition) {
+      if (this.#full.position !== position)
+        this.#full = { position, atMs: (await this.#entryAt(position)).storeTimestampMs };
+      if (this.#full.atMs <= dueMs) return position;
+    }
+    const waitMs = Math.min(settings.archiveAfterMs * BATCH_WAIT_SHARE, limits.maxBatchWaitMs);
+    if (oldestMs > dueMs - waitMs) return null;
+    let [low, high] = [
+      log.indexAt(range.fromPosition),
+      log.indexAt(Math.min(position, range.endPosition - 1)),
+    ];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if ((await this.#entryAt(log.positionOf(middle))).storeTimestampMs <= dueMs) low = middle;
+      else high = middle - 1;
+    }
+    return endOfEntry(log, low);
+  }
+
+  /** Ignores a few entries without archivable records: each job adds one, and would cause the next. */
+  async #oldestMs(
+    { fromPosition, endPosition }: PositionRange,
+    ignoredBytesMax: number,
+  ): Promise<number | null> {
+    if (this.#oldest.position < fromPosition) this.#oldest = { position: fromPosition, atMs: null };
+    const oldest = this.#oldest;
+    const slicer = new Slicer(this.#options.clock);
+    while (oldest.atMs === null && oldest.position < endPosition) {
+      if (slicer.isDue) await slicer.pause();
+      const entry = await this.#entryAt(oldest.position);
+      const counts =
+        entry.position - fromPosition >= ignoredBytesMax ||
+        recordStarts(entry).some((at) => isArchivable(entry, at));
+      if (counts) oldest.atMs = entry.storeTimestampMs;
+      else oldest.position = entryEnd(entry);
+    }
+    return oldest.atMs;
+  }
+
+  /** Samples the log itself, because a deleted topic has no ConsumeQueues. */
+  async #dueAsDead(range: PositionRange, { limits }: Conditions): Promise<number | null> {
+    const { fromPosition, endPosition } = range;
+    const { log, clock } = this.#options;
+    const { logVersion: version, topics } = this.#liveness;
+    const atMs = clock.monotonicMs();
+    if (endPosition - fromPosition < limits.minJobBytes || version === this.#sampled.version)
+      return null;
+    if (atMs - this.#sampled.atMs < limits.sampleIntervalMs) return null;
+    const strideBytes = (endPosition - fromPosition) / SAMPLES;
+    let [dead, deadEnd] = [0, 0];
+    for (let taken = 1; taken <= SAMPLES; taken++) {
+      const position = fromPosition + Math.floor((taken - 0.5) * strideBytes);
+      const entry = await this.#entryAt(position);
+      const at = recordStarts(entry).findLast((start) => entry.position + start <= position);
+      if (at === undefined || !isArchivable(entry, at) || selectRecord(entry, at, topics)) continue;
+      if (++dead >= taken * DEAD_SHARE && dead * strideBytes >= limits.minJobBytes)
+        deadEnd = fromPosition + Math.floor(taken * strideBytes);
+    }
+    // What follows a dead part is sampled again, more densely.
+    this.#sampled = { version: deadEnd === 0 ? version : -1, atMs };
+    if (deadEnd === 0) return null;
+    // Only the deletion of a whole segment frees space.
+    const end = Math.min(endPosition, log.segmentsIn(deadEnd - 1, deadEnd)[0]!.end);
+    return dead * strideBytes >= (end - fromPosition) * DEAD_SHARE ? end : deadEnd;
+  }
+
+  /** A few entries must not keep a large segment whose other entries are archived. */
+  #dueAsRest({ fromPosition, endPosition }: PositionRange, { limits }: Conditions): number | null {
+    const { log } = this.#options;
+    const { start, end, isActive } = log.segmentsIn(fromPosition, fromPosition + 1)[0]!;
+    if (isActive || end > endPosition || fromPosition - start < limits.minJobBytes) return null;
+    return end - fromPosition <= (end - start) * SEGMENT_REST_SHARE ? end : null;
+  }
+
+  async #entryAt(position: number): Promise<Entry> {
+    const entry = await this.#options.log.entryAt(position);
+    if (entry !== null) return entry;
+    throw new MqError('PRECONDITION_FAILED', `the log no longer has position ${position}`);
+  }
+}
+
+/** The position after an entry that is in the log, or directly precedes it. */
+export function endOfEntry(log: ArchiverOptions['log'], index: number): number {
+  return index >= log.lastIndex ? log.endPosition : log.positionOf(index + 1);
+}
+
+function dueBySize(
+  { fromPosition, endPosition }: PositionRange,
+  conditions: Conditions,
+): number | null {
+  const { isDiskShort, limits } = conditions;
+  const sizeBytes = endPosition - fromPosition;
+  const jobBytes = jobBytesMax(conditions);
+  // A disk can stay short for months, so these files must not be tiny either.
+  const isDue =
+    sizeBytes >= (isDiskShort ? Math.max(limits.minJobBytes, jobBytes / 2) : limits.maxLogBytes);
+  return isDue ? Math.min(endPosition, fromPosition + Math.max(1, jobBytes)) : null;
+}

@@ -1,0 +1,168 @@
+/* Decides which archive files to drop, rewrite and merge. It is pure: time and space are inputs. */
+
+import { type ArchiveFileInfo } from '@raftmq/broker-store';
+import { type ArchiverLimits } from './options.js';
+
+/** The compressed sizes of the records in a file. */
+export interface FileUsage {
+  /** 0 only if no record is live. */
+  readonly liveBytes: number;
+  readonly deadBytes: number;
+  /** The part of `liveBytes` that is commands. */
+  readonly commandBytes: number;
+  /** The age at which most of the live messages expire; Infinity if they never do. */
+  readonly retentionMs: number;
+}
+
+export interface FileFacts {
+  readonly file: ArchiveFileInfo;
+  /** null if it is not known. */
+  readonly usage: FileUsage | null;
+  /** Whether a job may read the file now, if necessary after a download. */
+  readonly isUsable: boolean;
+}
+
+export interface Conditions {
+  readonly nowMs: number;
+  readonly isDiskShort: boolean;
+  /** Of the leader's disk. */
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly limits: ArchiverLimits;
+}
+
+/** Adjacent files to delete, or to replace with one file. */
+export interface FilePlan {
+  readonly kind: 'drop' | 'rewrite' | 'merge';
+  readonly files: readonly ArchiveFileInfo[];
+}
+
+const DROPPED_FILES_MAX = 256;
+const INPUT_FILES_MAX = 32;
+/** The dead share from which a file is rewritten. */
+const DEAD_SHARE = { local: 1 / 4, diskShort: 1 / 16, remote: 3 / 4 };
+/** Disk pressure causes rewrites only if together they free this share of the disk. */
+const WORTHWHILE_DISK_SHARE = 1 / 200;
+/** A file is about to expire in the last eighth of its retention, and until trims have caught up. */
+const [EXPIRY_SHARE, TRIM_DELAY_MS] = [1 / 8, 60_000];
+/** As shares of a full job: below the first, sizes count as equal; above the second, S3 files stay. */
+const [TINY_SHARE, REMOTE_MERGE_SHARE] = [1 / 2048, 1 / 64];
+
+/** The most bytes that a job of freely chosen size writes. It shrinks with the free space. */
+export function jobBytesMax({ freeBytes, totalBytes, limits }: Conditions): number {
+  return Math.floor(Math.min(limits.maxJobBytes, totalBytes / 32, freeBytes / 4));
+}
+
+/** Whether an output of this size leaves enough space for the log, which must never fail to grow. */
+export function fits(sizeBytes: number, { freeBytes }: Conditions): boolean {
+  return sizeBytes <= freeBytes / 2;
+}
+
+/** @param files the whole catalog, in order */
+export function planFiles(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
+  const dropped = runFrom(files, 0, DROPPED_FILES_MAX, isDead);
+  if (dropped.length > 0) return planOf('drop', dropped);
+  return planEmptying(files) ?? planRewrite(files, conditions) ?? planMerge(files, conditions);
+}
+
+/** Replaces dead neighbors with one empty file, which reads nothing. */
+function planEmptying(files: readonly FileFacts[]): FilePlan | null {
+  for (let i = 0; i < files.length; i++) {
+    const run = runFrom(files, i, INPUT_FILES_MAX, (one) => one.isUsable && isDead(one));
+    if (run.length > 1 || run.some(({ usage }) => usage!.deadBytes > 0))
+      return planOf('rewrite', run);
+  }
+  return null;
+}
+
+function planRewrite(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
+  const candidates = files.filter(
+    (one) => one.isUsable && (one.usage?.deadBytes ?? 0) > 0 && fits(spaceFor(one), conditions),
+  );
+  const local = candidates.filter(
+    (one) => !isRemote(one) && deadShare(one) >= DEAD_SHARE.diskShort,
+  );
+  const deadBytes = local.reduce((total, { usage }) => total + usage!.deadBytes, 0);
+  const isUrgent =
+    conditions.isDiskShort && deadBytes >= conditions.totalBytes * WORTHWHILE_DISK_SHARE;
+  const due = isUrgent
+    ? local
+    : candidates.filter(
+        (one) =>
+          deadShare(one) >= DEAD_SHARE[isRemote(one) ? 'remote' : 'local'] &&
+          !isAboutToExpire(one, conditions),
+      );
+  if (due.length === 0) return null;
+  return planOf('rewrite', [
+    due.reduce((a, b) => (b.usage!.deadBytes > a.usage!.deadBytes ? b : a)),
+  ]);
+}
+
+/**
+ * A merge multiplies the size of the file that a byte is in by at least `minMergeFiles / 2`, so each
+ * byte is copied a logarithmic number of times.
+ */
+function planMerge(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
+  const { minMergeFiles } = conditions.limits;
+  const bytesMax = jobBytesMax(conditions);
+  const sizes = files.map((one) =>
+    isMergeable(one, conditions) ? Math.max(spaceFor(one), bytesMax * TINY_SHARE) : Infinity,
+  );
+  for (let from = 0; from < files.length; from++) {
+    let [totalBytes, largestBytes, count] = [0, 0, 0];
+    for (let taken = 1; taken <= INPUT_FILES_MAX; taken++) {
+      const sizeBytes = sizes[from + taken - 1] ?? Infinity;
+      if ((totalBytes += sizeBytes) > bytesMax) break;
+      largestBytes = Math.max(largestBytes, sizeBytes);
+      if (largestBytes * minMergeFiles <= totalBytes * 2) count = taken;
+    }
+    if (count >= minMergeFiles) return planOf('merge', files.slice(from, from + count));
+  }
+  return null;
+}
+
+function isMergeable(one: FileFacts, conditions: Conditions): boolean {
+  if (!one.isUsable || one.usage === null || isAboutToExpire(one, conditions)) return false;
+  if (conditions.nowMs - one.file.throughMs < conditions.limits.mergeAfterMs) return false;
+  return !isRemote(one) || one.file.data.sizeBytes <= jobBytesMax(conditions) * REMOTE_MERGE_SHARE;
+}
+
+function isAboutToExpire({ file, usage }: FileFacts, { nowMs }: Conditions): boolean {
+  const leftMs = file.throughMs + usage!.retentionMs - nowMs;
+  return leftMs > -TRIM_DELAY_MS && leftMs < usage!.retentionMs * EXPIRY_SHARE;
+}
+
+/** The local space that a job needs for one input: its live part, and its download. */
+function spaceFor(one: FileFacts): number {
+  const { data, index } = one.file;
+  return (
+    (data.sizeBytes + index.sizeBytes) * (1 - deadShare(one)) + (isRemote(one) ? data.sizeBytes : 0)
+  );
+}
+
+function deadShare({ usage }: FileFacts): number {
+  return usage!.deadBytes / (usage!.deadBytes + usage!.liveBytes || 1);
+}
+
+function isDead({ usage }: FileFacts): boolean {
+  return usage?.liveBytes === 0;
+}
+
+function isRemote({ file }: FileFacts): boolean {
+  return file.location !== '';
+}
+
+function runFrom(
+  files: readonly FileFacts[],
+  from: number,
+  countMax: number,
+  holds: (one: FileFacts) => boolean,
+): readonly FileFacts[] {
+  let end = from;
+  while (end < Math.min(files.length, from + countMax) && holds(files[end]!)) end++;
+  return files.slice(from, end);
+}
+
+function planOf(kind: FilePlan['kind'], inputs: readonly FileFacts[]): FilePlan {
+  return { kind, files: inputs.map(({ file }) => file) };
+}

@@ -1,0 +1,53 @@
+import { type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
+import { type JobPlan } from './jobs.js';
+import { type ArchiverOptions } from './options.js';
+
+type Sources = Pick<ArchiverOptions, 'archive' | 'log'>;
+
+/** Whether this replica has the parts of a file that every replica must have. */
+export function isHeld(archive: ArchiveFiles, { name, location }: ArchiveFileInfo): boolean {
+  return archive.holds(name, 'index') && (location !== '' || archive.holds(name, 'data'));
+}
+
+/** Writes a file again from the older files and the log; null if they do not cover its range. */
+export function planRegeneration(sources: Sources, file: ArchiveFileInfo): JobPlan | null {
+  const { fromPosition, endPosition } = file;
+  const { files, gap } = olderSources(sources, file);
+  return gap === null
+    ? { kind: 'regenerate', fromPosition, endPosition, files, replaces: [file] }
+    : null;
+}
+
+/** Writes a file again from whatever is left of it. */
+export function planSalvage(sources: Sources, file: ArchiveFileInfo): JobPlan {
+  const { name, fromPosition, endPosition } = file;
+  const { archive } = sources;
+  const older = olderSources(sources, file);
+  const hasBlocks = archive.isDamaged(name) || archive.holds(name, 'data');
+  const usesFile =
+    older.gap === null || (hasBlocks && archive.holds(name, 'index')) || isWhole(older.gap, file);
+  const files = usesFile ? [file] : [...older.files, older.gap!];
+  return { kind: 'salvage', fromPosition, endPosition, files, replaces: [file] };
+}
+
+function isWhole(part: ArchiveFileInfo, { fromPosition, endPosition }: ArchiveFileInfo): boolean {
+  return part.fromPosition === fromPosition && part.endPosition === endPosition;
+}
+
+/** The intact older files from the start of `file`, and a missing file for what the log lacks after them. */
+function olderSources(
+  { archive, log }: Sources,
+  file: ArchiveFileInfo,
+): { files: ArchiveFileInfo[]; gap: ArchiveFileInfo | null } {
+  const files: ArchiveFileInfo[] = [];
+  const endPosition = Math.min(file.endPosition, log.firstPosition);
+  let { fromPosition } = file;
+  for (const source of archive.sourcesOf(file)) {
+    const isIntact = archive.holds(source.name, 'index') && archive.holds(source.name, 'data');
+    if (fromPosition >= endPosition || !isIntact) break;
+    files.push(source);
+    fromPosition = source.endPosition;
+  }
+  if (fromPosition >= endPosition) return { files, gap: null };
+  return { files, gap: { ...file, name: `${file.name}-lost`, fromPosition, endPosition } };
+}
