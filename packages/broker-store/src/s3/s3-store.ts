@@ -169,7 +169,9 @@ export class S3Store implements BackupStore {
   discardUploads(directory: string, isAbandoned: (path: string) => boolean): Promise<void> {
     const { Bucket, Key: Prefix } = nameOf(`${directory}/`);
     return this.#explained('abort the interrupted uploads in', directory, async () => {
-      const uploads = await this.#uploads({ Bucket, Key: Prefix });
+      let uploads = await this.#uploads({ Bucket, Key: Prefix });
+      // MinIO takes a prefix for an exact key. Elsewhere, a policy may deny the whole bucket.
+      if (uploads.length === 0) uploads = await this.#uploads({ Bucket, Key: '' }).catch(() => []);
       for (const { Key = '', UploadId } of uploads)
         if (Key.startsWith(Prefix) && isAbandoned(Key))
           await this.#abort({ Bucket, Key }, UploadId);
@@ -191,7 +193,8 @@ export class S3Store implements BackupStore {
 
   async #uploads({ Bucket, Key: Prefix }: ObjectName, signal?: AbortSignal) {
     const list = new this.#aws.ListMultipartUploadsCommand({ Bucket, Prefix });
-    const listed = await this.#client.send(list, abortedBy(signal));
+    // rclone responds with this error until the bucket has had an upload.
+    const listed = await this.#client.send(list, abortedBy(signal)).catch(unless('NoSuchUpload'));
     return listed?.Uploads ?? [];
   }
 
