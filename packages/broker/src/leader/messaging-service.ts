@@ -25,9 +25,10 @@
 
 import { randomBytes } from 'node:crypto';
 import { defaultsOf, MqError, type Clock, type Logger, type UserShares } from '@raftmq/base';
-import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
+import { type ArchiveReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
+import { CombinedLog, type LocalLog } from '../state/combined-log.js';
 import { DeliveryQueues } from '../state/lite/delivery-queues.js';
 import { LiteService } from './lite/lite-service.js';
 import { PollRegistry } from './receive/poll-registry.js';
@@ -83,10 +84,9 @@ export interface MessagingServiceOptions {
   readonly state: BrokerStateMachine;
   readonly proposer: Proposer;
   readonly consumeQueues: ConsumeQueueStore;
-  readonly log: Pick<
-    CommitLogReader,
-    'cachedRecord' | 'readRecord' | 'firstPosition' | 'endPosition'
-  >;
+  readonly log: LocalLog;
+  /** Without it, only the log is read. */
+  readonly archive?: ArchiveReader;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: MessagingServiceSettings;
@@ -117,7 +117,9 @@ export class MessagingService implements Messaging, StateListener {
   readonly metadata: TopicsAndGroups;
   readonly sends: Sends;
   readonly userShares: readonly UserShares[];
+  /** The queues and the records of the log and the archive together. */
   readonly queues: TrimmedQueues;
+  readonly log: CombinedLog;
   readonly retention: TopicRetention;
   readonly timers: TimerService;
   /** The metadata shared with the other broker groups. */
@@ -165,9 +167,10 @@ export class MessagingService implements Messaging, StateListener {
 
   /** Registers the service as the state machine's listener. */
   constructor(options: MessagingServiceOptions) {
-    const { state, log, clock, logger, settings, brokerGroup } = options;
+    const { state, clock, logger, settings, brokerGroup } = options;
     const { tables } = state;
-    const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables));
+    const log = (this.log = new CombinedLog(options.log, options.archive));
+    const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables, log));
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
     const offsets = new NextOffsets(tables);

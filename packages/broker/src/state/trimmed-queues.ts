@@ -1,4 +1,6 @@
-import { type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
+import { assert } from '@raftmq/base';
+import { type ArchivedQueue, type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
+import { type CombinedLog } from './combined-log.js';
 import { type Tables } from './tables/tables.js';
 
 /** The read-only part of the ConsumeQueue store. */
@@ -7,26 +9,55 @@ export type ReadableQueues = Pick<
   'minOffset' | 'maxOffset' | 'read' | 'countTags'
 >;
 
-/** A view of the ConsumeQueues that hides messages trimmed by purge or per-topic retention. */
+const COUNT_CHUNK = 4_096;
+
+/**
+ * The queues as readers see them: the archived messages, then those of the ConsumeQueue, without
+ * the messages that a purge or retention has trimmed.
+ *
+ * All methods except `minOffset` and `maxOffset` can throw MqError ARCHIVE_UNAVAILABLE. None reads S3.
+ */
 export class TrimmedQueues implements ReadableQueues {
   readonly #index: ReadableQueues;
   readonly #tables: Tables;
+  readonly #log: CombinedLog | undefined;
 
-  constructor(index: ReadableQueues, tables: Tables) {
+  /** @param log without it, the view omits the archive */
+  constructor(index: ReadableQueues, tables: Tables, log?: CombinedLog) {
     this.#index = index;
     this.#tables = tables;
+    this.#log = log;
   }
 
   minOffset(topic: string, queueId: number): number {
-    return this.#kept(topic, queueId, this.#index.minOffset(topic, queueId));
+    const first = this.#log?.archive ? 0 : this.#index.minOffset(topic, queueId);
+    return this.#kept(topic, queueId, first);
   }
 
   maxOffset(topic: string, queueId: number): number {
     return this.#index.maxOffset(topic, queueId);
   }
 
+  /** Returns fewer than `countMax` entries only at the end of the queue. */
   read(topic: string, queueId: number, fromOffset: number, countMax: number): QueueSlice {
-    return this.#index.read(topic, queueId, this.#kept(topic, queueId, fromOffset), countMax);
+    const from = this.#kept(topic, queueId, fromOffset);
+    const local = this.#index.read(topic, queueId, from, countMax);
+    if (startsAt(local, from) || !this.#log?.archive) return local;
+    const { archive } = this.#log;
+    const queue = this.#archived(topic, queueId);
+    const end = Math.min(from + countMax, local.fromOffset + local.count);
+    const archivedEnd = Math.min(end, local.fromOffset + local.sizesBytes.lastIndexOf(0) + 1);
+    const parts: QueueSlice[] = [];
+    for (let at = from; at < end;) {
+      const part =
+        at < archivedEnd
+          ? archive.readQueue(queue, at, archivedEnd - at)
+          : this.#index.read(topic, queueId, at, end - at);
+      assert(part.fromOffset === at && part.count > 0, 'the offsets of a queue are dense');
+      parts.push(part);
+      at += part.count;
+    }
+    return parts.length === 1 ? parts[0]! : joined(from, parts);
   }
 
   countTags(
@@ -36,16 +67,58 @@ export class TrimmedQueues implements ReadableQueues {
     endOffset: number,
     tagHashes: ReadonlySet<number>,
   ): number {
-    return this.#index.countTags(
-      topic,
-      queueId,
-      this.#kept(topic, queueId, fromOffset),
-      endOffset,
-      tagHashes,
-    );
+    let at = this.#kept(topic, queueId, fromOffset);
+    let found = 0;
+    while (this.#log?.archive && at < endOffset) {
+      if (startsAt(this.#index.read(topic, queueId, at, 1), at)) break;
+      const slice = this.read(topic, queueId, at, Math.min(COUNT_CHUNK, endOffset - at));
+      for (const hash of slice.tagHashes) if (tagHashes.has(hash)) found++;
+      at += slice.count;
+    }
+    return found + this.#index.countTags(topic, queueId, at, endOffset, tagHashes);
+  }
+
+  /**
+   * Narrows a search for the first message stored at or after `timeMs`, so that it reads no archived
+   * record. The result of the search is from `low` through `high`.
+   */
+  rangeAt(topic: string, queueId: number, timeMs: number): { low: number; high: number } {
+    const log = this.#log;
+    const all = { low: this.minOffset(topic, queueId), high: this.maxOffset(topic, queueId) };
+    if (!log?.archive) return all;
+    let low = Math.max(all.low, this.#index.minOffset(topic, queueId));
+    for (let high = all.high, probe = low; low < high; probe = Math.floor((low + high) / 2)) {
+      if (this.#index.read(topic, queueId, probe, 1).positions[0]! < log.logPosition)
+        low = probe + 1;
+      else high = probe;
+    }
+    if (low === all.low || timeMs > log.fileOf(log.logPosition - 1)!.throughMs)
+      return { ...all, low };
+    const offset = Math.max(all.low, log.archive.offsetAt(this.#archived(topic, queueId), timeMs));
+    return { low: offset, high: offset };
+  }
+
+  #archived(topic: string, queueId: number): ArchivedQueue {
+    return { topic, topicEpoch: this.#tables.topics.get(topic)!.epoch, queueId };
   }
 
   #kept(topic: string, queueId: number, offset: number): number {
     return Math.max(offset, this.#tables.topics.get(topic)?.queues[queueId]?.startOffset ?? 0);
   }
+}
+
+/**
+ * Whether a slice of the ConsumeQueue lacks nothing from `offset` on. A rebuilt queue can begin with
+ * placeholders, which have size 0. The entries of a deleted segment are still correct.
+ */
+function startsAt({ fromOffset, count, sizesBytes }: QueueSlice, offset: number): boolean {
+  return fromOffset <= offset && (count === 0 || sizesBytes[0] !== 0);
+}
+
+function joined(fromOffset: number, parts: readonly QueueSlice[]): QueueSlice {
+  const column = (name: 'positions' | 'sizesBytes' | 'tagHashes'): number[] =>
+    ([] as number[]).concat(...parts.map((part) => part[name]));
+  const positions = column('positions');
+  const [sizesBytes, tagHashes] = [column('sizesBytes'), column('tagHashes')];
+  return { fromOffset, count: positions.length, positions, sizesBytes, tagHashes };
 }

@@ -1,9 +1,11 @@
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { storedStoreTimestampMs } from '@raftmq/protocol';
+import { type TrimmedQueues } from '../../state/trimmed-queues.js';
 
 /** The sources of {@link offsetByTimestamp}: the ConsumeQueue and the records it points to. */
 export interface OffsetByTimeSource {
-  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'> &
+    Partial<Pick<TrimmedQueues, 'rangeAt'>>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
 }
 
@@ -14,6 +16,7 @@ export interface OffsetByTimeSource {
  * Store timestamps never decrease in the log, so this is a binary search, which reads about twenty
  * records in a queue of a million. Messages that retention deletes during the search count as
  * stored earlier. A lost message (R41) counts as stored together with the next readable one.
+ * @throws MqError ARCHIVE_UNAVAILABLE if this replica lacks the index of an archive file
  */
 export async function offsetByTimestamp(
   { consumeQueues, log }: OffsetByTimeSource,
@@ -21,8 +24,10 @@ export async function offsetByTimestamp(
   queueId: number,
   timestampMs: number,
 ): Promise<number> {
-  let low = consumeQueues.minOffset(topic, queueId);
-  let high = consumeQueues.maxOffset(topic, queueId);
+  let { low, high } = consumeQueues.rangeAt?.(topic, queueId, timestampMs) ?? {
+    low: consumeQueues.minOffset(topic, queueId),
+    high: consumeQueues.maxOffset(topic, queueId),
+  };
   // `lostCount` messages from `middle` on are known to be lost.
   for (let lostCount = 0; low < high;) {
     const middle = low + Math.floor((high - low) / 2);

@@ -1,0 +1,130 @@
+/*
+ * The CommitLog and the archive as one range of positions. trimmed-queues.ts does the same for queues.
+ *
+ * Invariants:
+ * - null means deleted or lost. What cannot be read now is the error ARCHIVE_UNAVAILABLE.
+ * - The log is read whenever it has the position.
+ * - The state machine never uses these views, so that apply does not depend on archive files.
+ */
+
+import { isMqError, type MqError } from '@raftmq/base';
+import {
+  type ArchiveFileInfo,
+  type ArchiveReader,
+  type CommitLogReader,
+  type LogByPosition,
+  type MessageIndex,
+  type Term,
+} from '@raftmq/broker-store';
+import { type Entry } from '@raftmq/raft';
+
+type FindRange = Parameters<MessageIndex['find']>[1];
+
+export type LocalLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'> &
+  Pick<LogByPosition, 'firstPosition' | 'endPosition' | 'entryAt'>;
+
+export function isArchiveUnavailable(
+  error: unknown,
+): error is MqError & { readonly code: 'ARCHIVE_UNAVAILABLE' } {
+  return isMqError(error) && error.code === 'ARCHIVE_UNAVAILABLE';
+}
+
+/** Reads records by position, from the CommitLog or else from the archive. */
+export class CombinedLog {
+  readonly #log: LocalLog;
+  readonly #archive: ArchiveReader | null;
+
+  constructor(log: LocalLog, archive: ArchiveReader | null = null) {
+    this.#log = log;
+    this.#archive = archive;
+  }
+
+  /** null unless the archive has the positions directly before the log. */
+  get archive(): ArchiveReader | null {
+    if (this.#archive === null) return null;
+    const { startPosition, endPosition } = this.#archive.catalog;
+    const { firstPosition } = this.#log;
+    return startPosition < firstPosition && firstPosition <= endPosition ? this.#archive : null;
+  }
+
+  /** Everything before this position is deleted. */
+  get firstPosition(): number {
+    return this.archive?.catalog.startPosition ?? this.#log.firstPosition;
+  }
+
+  /** The first position of the CommitLog. */
+  get logPosition(): number {
+    return this.#log.firstPosition;
+  }
+
+  get endPosition(): number {
+    return this.#log.endPosition;
+  }
+
+  /** The archive, if `position` is read from it. */
+  archiveOf(position: number): ArchiveReader | null {
+    return position < this.logPosition && position >= this.firstPosition ? this.#archive : null;
+  }
+
+  /** The listed file that covers `position`, if that is read from the archive. */
+  fileOf(position: number): ArchiveFileInfo | null {
+    const files = this.archiveOf(position)?.catalog.files;
+    if (files === undefined) return null;
+    let low = 0;
+    for (let high = files.length - 1; low < high;) {
+      const middle = (low + high) >> 1;
+      if (files[middle]!.endPosition <= position) low = middle + 1;
+      else high = middle;
+    }
+    return files[low]!;
+  }
+
+  cachedRecord(position: number, sizeBytes: number): Buffer | null {
+    return (
+      this.#log.cachedRecord(position, sizeBytes) ??
+      this.archiveOf(position)?.cachedRecord(position, sizeBytes) ??
+      null
+    );
+  }
+
+  /** @throws MqError ARCHIVE_UNAVAILABLE */
+  readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
+    const archived = (): Promise<Buffer | null> | undefined =>
+      this.archiveOf(position)?.readRecord(position, sizeBytes);
+    // The segment can be deleted during the read.
+    return (
+      archived() ??
+      this.#log.readRecord(position, sizeBytes).then((record) => record ?? archived() ?? null)
+    );
+  }
+
+  /** The archive has no entries: after null, try {@link archiveOf}. */
+  entryAt(position: number): Promise<Entry | null> {
+    return this.#log.entryAt(position);
+  }
+
+  /** Searches the terms of the archive, and `index` for those of the log. */
+  async find(
+    index: Pick<MessageIndex, 'find'>,
+    term: Term,
+    range: FindRange,
+  ): ReturnType<MessageIndex['find']> {
+    const { archive, logPosition } = this;
+    const parts = [
+      { source: archive, ...range, endPosition: Math.min(range.endPosition, logPosition) },
+      { source: index, ...range, fromPosition: Math.max(range.fromPosition, logPosition) },
+    ];
+    const positions: number[] = [];
+    let missingBytes = 0;
+    for (const { source, ...part } of range.ascending ? parts : parts.toReversed()) {
+      const countMax = range.countMax - positions.length;
+      if (source === null || countMax === 0 || part.fromPosition >= part.endPosition) continue;
+      const found = await source.find(term, { ...part, countMax });
+      positions.push(...found.positions);
+      missingBytes += found.missingBytes;
+    }
+    // The index drops the terms of a deleted segment.
+    if (logPosition !== this.logPosition) return this.find(index, term, range);
+    return { positions, missingBytes };
+  }
+}
