@@ -285,6 +285,7 @@ export {
   isSystemTopic,
   mirrorGroup,
   TRACE_TOPIC,
+  UNLIMITED_RETENTION_MS,
 } from './model/names.js';
 export {
   namesBrokerGroup,

@@ -257,7 +257,8 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
   }
 
   /** The next candidate for retention. It may be the active segment. */
-  get oldestSegment(): SegmentRange {
+  get oldestSegment(): SegmentRange &
+    Pick<Segment, 'firstStoreTimestampMs' | 'lastStoreTimestampMs'> {
     return this.#segments.oldest;
   }
 

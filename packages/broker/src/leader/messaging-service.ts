@@ -476,7 +476,6 @@ export class MessagingService implements Messaging, StateListener {
     if (timers !== null) this.timers.applied(timers);
     if (halves.length > 0) this.transactions.applied(halves);
     this.#polls.applied(effects);
-    this.retention.arrived(effects.arrivals);
     this.fences.applied(effects);
   }
 

@@ -1,17 +1,43 @@
 import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type DiskLatency } from './disk-latency.js';
-import { type DiskOutlook, type Holder } from './disk-retention.js';
 
 /** The alert rules in `deploy/prometheus` have the same limits. */
 const SLOW_SYNC_MS = 200;
 export const HANGING_MS = 5_000;
+
+/** A topic whose messages retention may not delete to free disk space. */
+export interface Holder {
+  readonly topic: string;
+  /** The consumer groups that are behind; empty if no group reads the topic. */
+  readonly groups: readonly string[];
+  /** Whether the cause is the topic's history in the bucket, and not a backlog. */
+  readonly isHistory: boolean;
+}
+
+/** What retention reports. */
+export interface DiskOutlook {
+  /** The topics that keep retention from freeing space now, worst first. */
+  readonly holders: readonly Holder[];
+  /** The broker groups that keep retention from freeing space, because no leader responds. */
+  readonly unreachable: readonly string[];
+  /** The time until sends are refused or unconsumed messages are deleted; null = not in sight. */
+  readonly fullInMs: number | null;
+  /** The topic that holds the most space. */
+  readonly largest: Holder | null;
+  /** The topics whose unconsumed messages were deleted in the last hour. */
+  readonly lostTopics: readonly string[];
+  /** Whether the disk would be full even without the log and the archive. */
+  readonly isFilledByOthers: boolean;
+}
 
 /** What the findings about disk space are based on. */
 export interface DiskVitals extends DiskOutlook {
   readonly diskRetention: string;
   /** The other replicas for which this leader refuses sends. */
   readonly fullReplicas: readonly number[];
+  /** The topics to which this leader refuses sends. */
+  readonly refused: readonly Holder[];
   /** Whether this slave copies nothing for lack of space. */
   readonly isSlavePaused: boolean;
 }
@@ -19,7 +45,7 @@ export interface DiskVitals extends DiskOutlook {
 /** The remedy for a disk that is full or nearly full. */
 export function diskRemedy(disk: DiskVitals | undefined): string {
   if (disk?.isFilledByOthers === true)
-    return 'enlarge the disk, or delete other files on it: the commit log is too small to free enough space';
+    return 'enlarge the disk, or delete other files on it: the stored messages are too small to free enough space';
   if (disk?.diskRetention === 'off')
     return 'enlarge the disk, or let retention delete consumed messages with "raftmq config set diskRetention consumed"';
   if (disk?.diskRetention === 'all')
@@ -29,7 +55,7 @@ export function diskRemedy(disk: DiskVitals | undefined): string {
 
 /** Why the disk fills, when it will be full, and what was lost. */
 export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<HealthFinding> {
-  const { holders, fullInMs, oldest, lostTopics, fullReplicas, diskRetention } = disk;
+  const { fullInMs, largest, lostTopics, fullReplicas, diskRetention } = disk;
   if (fullReplicas.length > 0 && !isFull) {
     const nodeIds = fullReplicas.join(', ');
     yield finding(
@@ -54,19 +80,13 @@ export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<Healt
       unreachableText(disk.unreachable),
       'start those brokers, finish their upgrade, or repair the network. If another broker group is permanently lost, remove it with "raftmq cluster forget"',
     );
-  for (const holder of disk.isFilledByOthers ? [] : holders)
-    yield finding(
-      'disk-held',
-      { topic: holder.topic, groups: holder.groups.join(', ') },
-      `retention cannot free disk space, because ${backlogText(holder)}`,
-      backlogRemedy(holder),
-    );
+  yield* holderFindings(disk);
   if (fullInMs !== null && !isFull) {
     // Rounded, so that the findings of similar replicas merge.
     const time = formatDuration(roundTime(fullInMs));
     const outcome =
       diskRetention === 'all' ? 'unconsumed messages are deleted' : 'sends are refused';
-    const cause = diskRetention === 'off' ? null : oldest;
+    const cause = diskRetention === 'off' ? null : largest;
     yield finding(
       'disk-full-soon',
       { time },
@@ -83,6 +103,26 @@ export function* diskFindings(disk: DiskVitals, isFull: boolean): Iterable<Healt
       'speed up the consumers, or enlarge the disk. To refuse sends instead, run "raftmq config set diskRetention consumed"',
     );
   }
+}
+
+function* holderFindings(disk: DiskVitals): Iterable<HealthFinding> {
+  const parameters = ({ topic, groups }: Holder) => ({ topic, groups: groups.join(', ') });
+  for (const one of disk.refused)
+    yield finding(
+      'topic-refused',
+      parameters(one),
+      refusedText(one),
+      `enlarge the disk, or ${backlogRemedy(one)}`,
+      true,
+    );
+  for (const one of disk.isFilledByOthers ? [] : disk.holders)
+    if (!disk.refused.some(({ topic }) => topic === one.topic))
+      yield finding(
+        'disk-held',
+        parameters(one),
+        `retention cannot free disk space, because ${backlogText(one)}`,
+        backlogRemedy(one),
+      );
 }
 
 /** Whether the disk hangs or is slow. */
@@ -116,13 +156,22 @@ export function unreachableText(brokerGroups: readonly string[]): string {
   return `retention cannot free disk space, because it cannot ask the leader of ${brokerGroups.join(', ')} for its consumers`;
 }
 
-function backlogText({ topic, groups }: Holder): string {
+/** Why sends to a topic are refused. */
+export function refusedText(holder: Holder): string {
+  return `sends to topic ${holder.topic} are refused, because it fills the disk: ${backlogText(holder)}`;
+}
+
+function backlogText({ topic, groups, isHistory }: Holder): string {
+  if (isHistory) return `topic ${topic} has its own retention, and would lose its history in S3`;
   return groups.length === 0
     ? `no consumer group has read topic ${topic}`
     : `consumer group ${groups.join(', ')} has not consumed the oldest messages of topic ${topic}`;
 }
 
-function backlogRemedy({ topic, groups: [group] }: Holder): string {
+/** How to free the space that a topic holds. */
+export function backlogRemedy({ topic, groups: [group], isHistory }: Holder): string {
+  if (isHistory)
+    return `check that uploads to S3 succeed, or lower the limits with "raftmq topic retention ${topic}"`;
   const purge = `delete all messages of the topic with "raftmq topic purge ${topic}"`;
   return group === undefined
     ? `start a consumer, give the topic its own retention, or ${purge}`

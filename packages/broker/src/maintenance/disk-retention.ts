@@ -1,314 +1,490 @@
 /*
- * Retention by disk usage (ADR 0050): decides which segments are deleted before they expire, and
- * predicts when the disk will be full.
+ * Retention by the broker's settings. The leader trims topics for `retentionBytes` and for the fullest
+ * disk of its broker group, and names the topics whose backlog fills that disk. Every replica predicts
+ * when its own disk will be full.
  *
- * Invariants: a segment with an unconsumed message is deleted only with `diskRetention=all`, and
- * only after a warning. A plan is based on a scan that began after the previous pass.
+ * Invariants: disk usage trims an unconsumed message only with `diskRetention=all`. Trimmed messages
+ * count as freed, although the archive frees their space later.
  *
- * Callers: the retention loop, which deletes; the findings and metrics, which report.
+ * Callers: the node, which runs the loop; the findings and metrics, which report.
  */
 
 import {
-  runYielding,
+  counter,
+  errorText,
+  formatVersionOf,
+  gauge,
+  LogRateLimiter,
+  Slicer,
+  type CancelTimer,
   type Clock,
   type Logger,
-  type Steps,
-  counter,
-  gauge,
   type ProbedMetric,
+  type Steps,
 } from '@raftmq/base';
-import { type CommitLog, type RetentionRequest } from '@raftmq/broker-store';
+import { type ArchiveReader, type CommitLog } from '@raftmq/broker-store';
 import { type BrokerSettings } from '../config/settings.js';
+import { type MessagingService } from '../leader/messaging-service.js';
+import { limitsOf } from '../leader/metadata/retention-limits.js';
+import { type AgePolicy, type Trim } from '../leader/retention/topic-retention.js';
+import { findWaiting } from '../leader/retention/waiting-messages.js';
+import { type BrokerStateMachine } from '../state/state-machine.js';
+import { type ReadableQueues } from '../state/trimmed-queues.js';
+import { type DiskOutlook, type Holder } from './disk-findings.js';
 import { DiskForecast } from './disk-forecast.js';
-import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
-import { type GroupRetention, type RetentionLimits } from './group-retention.js';
+import {
+  BACKLOG_MARGIN_PERCENT,
+  backlogPercent,
+  capacityBytes,
+  isAbove,
+  isFilledByOthers,
+  isShort,
+  smallStoreBytes,
+  type DiskSpace,
+} from './disk-levels.js';
+import {
+  consumedTrims,
+  heldBytes,
+  isRefusable,
+  keepsHistory,
+  largestHolders,
+  oldestTrims,
+  totalOf,
+} from './disk-trims.js';
+import { type GroupDisks } from './group-disks.js';
+import { type GroupRetention } from './group-retention.js';
 import { type RemoteReaders } from './remote-readers.js';
-import { type RetainedMessages, type UnconsumedTopic } from './retained-messages.js';
-
-type Thresholds = Pick<BrokerSettings, 'retentionDiskPercent' | 'diskRefusePercent'>;
+import { findRetained, type RetainedTopic } from './retained-messages.js';
+import { RetentionGuard } from './retention-guard.js';
+import { findPinned, hasWaiting } from './segment-retention.js';
+import { UsageMeter, type TopicUsage } from './topic-usage.js';
 
 interface DiskRetentionOptions {
-  readonly log: Pick<CommitLog, 'firstPosition' | 'endPosition' | 'oldestSegment'>;
-  readonly disk: Pick<DiskWatermark, 'usedPercent' | 'totalBytes' | 'freeBytes' | 'check'>;
-  /** See `findRetained`; null while the ConsumeQueues are incomplete. */
-  readonly scan: (withRemoteReaders: boolean) => Steps<RetainedMessages> | null;
-  readonly remoteReaders: Pick<RemoteReaders, 'refresh' | 'unreachable'>;
-  readonly group: GroupRetention;
-  readonly appliedIndex: () => number;
+  readonly state: Pick<BrokerStateMachine, 'tables' | 'appliedIndex' | 'filling'>;
+  readonly messaging: Pick<MessagingService, 'retention' | 'queues' | 'role'>;
+  readonly log: Pick<
+    CommitLog,
+    'firstPosition' | 'endPosition' | 'oldestSegment' | 'lastStoreTimestampMs'
+  >;
+  /** The ConsumeQueues, without the archive. */
+  readonly logQueues: ReadableQueues;
+  readonly archive: Pick<ArchiveReader, 'extents'>;
+  readonly hasBucket: () => boolean;
+  readonly disks: Pick<GroupDisks, 'own' | 'all' | 'blame'>;
+  readonly remoteReaders: Pick<RemoteReaders, 'refresh' | 'unreachable' | 'positions'>;
+  readonly group: Pick<GroupRetention, 'refresh' | 'limits' | 'diskRetention'>;
   /** May change at any time. */
-  readonly settings: Thresholds &
-    Pick<BrokerSettings, 'diskRetention' | 'retentionMs' | 'retentionBytes'>;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly settings: Pick<BrokerSettings, 'retentionHours'>;
+  readonly clock: Clock;
+  readonly groupClock: Pick<Clock, 'wallMs'>;
   readonly logger: Logger;
 }
 
-/** What one pass of retention deletes because of the disk. */
-export interface DiskPlan {
-  readonly reasonFor: NonNullable<RetentionRequest['earlyReason']>;
-  /** Whether some part of the oldest segment may be deleted, so that it is worth closing. */
-  readonly wantsOldest: boolean;
-  /** Segments that start before this position are deleted even if they are unconsumed. */
-  readonly forcedEnd: number;
-}
-
-/** A topic whose unconsumed messages keep old segments. */
-export interface Holder {
-  readonly topic: string;
-  /** The consumer groups that are behind; empty if no group reads the topic. */
-  readonly groups: readonly string[];
-}
-
-/** What `raftmq doctor` and the metrics report. */
-export interface DiskOutlook {
-  /** The topics that keep retention from freeing space now, oldest first. */
-  readonly holders: readonly Holder[];
-  /** The broker groups that keep retention from freeing space, because no leader responds. */
-  readonly unreachable: readonly string[];
-  /** The time until sends are refused or unconsumed messages are deleted; null = not in sight. */
-  readonly fullInMs: number | null;
-  /** The topic of the oldest unconsumed message. */
-  readonly oldest: Holder | null;
-  /** The topics whose unconsumed messages were deleted in the last hour. */
-  readonly lostTopics: readonly string[];
-  /** Whether the disk would be full even without the commit log. */
-  readonly isFilledByOthers: boolean;
-}
-
-const GIB = 1024 ** 3;
-/** With `diskRetention=all`, unconsumed messages are deleted this far below the refusal. */
-const FORCED_MARGIN_PERCENT = 5;
-/**
- * A log below this share of the disk, and below 1 GiB, is not deleted early. That would free almost
- * nothing, and would end replay on a workstation whose disk is full of other files.
- */
-const SMALL_LOG_SHARE = 1 / 128;
-const SCAN_INTERVAL_MS = 5_000;
-/** A scan waits this many times the duration of the last scan: while space is short, otherwise. */
-const [URGENT_SCAN_PAUSE, SCAN_PAUSE] = [4, 100];
+const INTERVAL_MS = 2_000;
+/** A short disk that has grown by this share since the last scan is scanned without delay. */
+const URGENT_GROWTH_SHARE = 1 / 100;
+const FORECAST_INTERVAL_MS = 5_000;
+/** A scan waits this many times the duration of the last scan: if it may trim, and otherwise. */
+const [TRIM_SCAN_PAUSE, SCAN_PAUSE] = [10, 100];
+/** A trim frees this share of the disk more than is needed, so that trims are rare. */
+const TRIM_STEP_SHARE = 1 / 50;
+/** The minimum time that a message is kept after its redelivery is due. */
+const WAITING_MIN_MS = 3_600_000;
 const LOSS_REPORT_MS = 3_600_000;
 const NAMES_MAX = 5;
 
-/** The disk usage in percent from which retention frees space. */
-export function cleanupPercent({ retentionDiskPercent, diskRefusePercent }: Thresholds): number {
-  return Math.min(retentionDiskPercent, diskRefusePercent - HYSTERESIS_PERCENT);
-}
-
-/** Plans the deletions that keep the disk from filling, and reports what prevents them. */
+/** Keeps the disks from filling, and reports what prevents that. */
 export class DiskRetention {
-  /** Segments that were deleted with unconsumed messages. */
-  unconsumedDeleted = 0;
-  /** See {@link DiskOutlook.unreachable}. Read-only for other classes. */
-  unreachable: readonly string[] = [];
   readonly #options: DiskRetentionOptions;
+  readonly #guard: RetentionGuard;
+  readonly #meter: UsageMeter;
   readonly #forecast = new DiskForecast();
+  readonly #logLimiter = new LogRateLimiter(60_000);
   /** When unconsumed messages of a topic were last deleted. */
   readonly #lostAtMs = new Map<string, number>();
-  #retained: RetainedMessages = { unconsumed: [], purgedEnd: 0 };
+  #lossCount = 0;
   #holders: readonly Holder[] = [];
-  /** Whether the last scan included the readers that only other brokers know. */
-  #hasAllReaders = false;
-  #scan = { endedAtMs: -Infinity, tookMs: 0, appliedIndex: -1, firstPosition: -1 };
+  #largest: Holder | null = null;
+  #unreachable: readonly string[] = [];
+  #scan = { endedAtMs: -Infinity, tookMs: 0, appliedIndex: -1, keptBytes: 0 };
+  /** The lowest usage of the fullest disk since the last scan, from 0 to 1. */
+  #lowestShare = 0;
+  #knowsLimits = false;
+  #cancel: CancelTimer | null = null;
+  #running: Promise<void> = Promise.resolve();
+  #isClosed = false;
 
   constructor(options: DiskRetentionOptions) {
+    const { state, log, logQueues, archive, messaging, clock } = options;
     this.#options = options;
+    this.#guard = new RetentionGuard(log.lastStoreTimestampMs, clock);
+    this.#meter = new UsageMeter(state.tables, logQueues, archive);
+    messaging.retention.policy = (): AgePolicy | null => {
+      const policy = this.#policy();
+      return this.#knowsLimits ? { ...policy, isDue: policy.isDue && this.#hasArchive } : null;
+    };
   }
 
-  /** Whether the disk is above the cleanup threshold, and the log is large enough to matter. */
+  start(): void {
+    this.#cancel?.();
+    if (this.#isClosed) return;
+    this.#cancel = this.#options.clock.setTimer(INTERVAL_MS, () => void this.#run(false));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel?.();
+  }
+
+  /** Enforces all limits now, also outside `retentionHours`. Never rejects. */
+  async runNow(): Promise<void> {
+    await this.#run(true);
+    await this.#options.messaging.retention.enforce(true);
+  }
+
+  /** Call it after each check of this disk, and each report of another. */
+  diskChecked(): void {
+    const share = this.#fullestShare;
+    this.#lowestShare = Math.min(this.#lowestShare, share);
+    const hasGrown = share - this.#lowestShare >= URGENT_GROWTH_SHARE;
+    if (hasGrown && this.#cancel !== null && this.#isPressed) void this.#run(true);
+  }
+
+  /** Whether the disk of any replica is so full that the log should be archived early. */
+  isDiskShort(): boolean {
+    return this.#options.disks.all.some(isShort);
+  }
+
+  /** Whether this replica's disk is above the cleanup threshold. */
   get isShort(): boolean {
-    return !this.#isLogSmall && this.#bytesAbove(cleanupPercent(this.#options.settings)) > 0;
-  }
-
-  /** Whether unconsumed messages or unknown readers keep retention from freeing space. */
-  get isHeld(): boolean {
-    return this.#holders.length + this.unreachable.length > 0;
-  }
-
-  /** This replica's own limits if the oldest segment is known to be consumed; else the group's. */
-  get oldestLimits(): RetentionLimits {
-    const { end, lastIndex } = this.#options.log.oldestSegment;
-    const consumedEnd = this.#retained.unconsumed[0]?.position ?? Infinity;
-    const isConsumed = lastIndex <= this.#scan.appliedIndex && end <= consumedEnd;
-    return isConsumed && this.#hasAllReaders ? this.#options.settings : this.#options.group.limits;
-  }
-
-  /** The size of the disk and its free space, as of the last check. */
-  get disk(): DiskRetentionOptions['disk'] {
-    return this.#options.disk;
+    const { own } = this.#options.disks;
+    return isAbove(own, own.cleanupPercent);
   }
 
   get outlook(): DiskOutlook {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [topic, atMs] of this.#lostAtMs)
       if (nowMs - atMs > LOSS_REPORT_MS) this.#lostAtMs.delete(topic);
-    const [oldest] = this.#retained.unconsumed;
     return {
       holders: this.#holders,
-      unreachable: this.unreachable,
+      unreachable: this.#unreachable,
       fullInMs: this.#fullInMs(),
-      oldest: oldest === undefined ? null : holderOf(oldest, oldest.position + 1),
+      largest: this.#largest,
       lostTopics: [...this.#lostAtMs.keys()].sort().slice(0, NAMES_MAX),
-      isFilledByOthers: this.#isFilledByOthers,
+      isFilledByOthers: isFilledByOthers(this.#options.disks.own),
     };
   }
 
-  /** Scans the queues if that is due. @returns null if nothing is to be deleted early */
-  async plan(): Promise<DiskPlan | null> {
-    const { log, settings, remoteReaders, group, logger } = this.#options;
-    const wasShort = this.isShort;
-    await group.refresh();
-    const withRemoteReaders = wasShort || group.isRaised;
-    await remoteReaders.refresh(withRemoteReaders);
-    if (!(await this.#scanIfDue(wasShort, withRemoteReaders))) return null;
-    this.#hasAllReaders = withRemoteReaders && remoteReaders.unreachable.length === 0;
-    const { appliedIndex } = this.#scan;
-    const { unconsumed, purgedEnd } = this.#retained;
-    const frees = wasShort && this.isShort && settings.diskRetention !== 'off';
-    const endAt = (percent: number): number =>
-      frees ? log.firstPosition + this.#bytesAbove(percent) : 0;
-    const wantedEnd = endAt(cleanupPercent(settings));
-    const forces = group.diskRetention === 'all' && !this.#isFilledByOthers;
-    const forcedEnd = forces ? endAt(this.#limitPercent) : 0;
-    const consumedEnd = unconsumed[0]?.position ?? Infinity;
-    const unreachable = frees ? remoteReaders.unreachable : [];
-    if (unreachable.length > this.unreachable.length)
-      logger.warn({ unreachable }, 'retention frees no disk space until broker groups respond');
-    this.unreachable = unreachable;
-    const freedEnd = unreachable.length > 0 ? 0 : Math.min(wantedEnd, consumedEnd);
-    this.#updateHolders(frees && consumedEnd < log.oldestSegment.end ? wantedEnd : 0);
-    if (this.#isLogSmall) return null;
-    return {
-      forcedEnd,
-      wantsOldest: Math.max(freedEnd, forcedEnd, purgedEnd) > log.firstPosition,
-      reasonFor: ({ start, end, lastIndex }) => {
-        // The scan may have missed the messages of later entries.
-        if (lastIndex > appliedIndex) return null;
-        if (end <= purgedEnd) return 'purged';
-        if (end <= consumedEnd) return start < Math.max(freedEnd, forcedEnd) ? 'consumed' : null;
-        return start < forcedEnd ? 'unconsumed' : null;
-      },
-    };
-  }
-
-  /** Records that a segment with unconsumed messages was deleted. */
-  noteLoss(): void {
-    const { log, clock, logger } = this.#options;
-    const lost = this.#retained.unconsumed.filter(({ position }) => position < log.firstPosition);
-    for (const { topic } of lost) this.#lostAtMs.set(topic, clock.monotonicMs());
-    this.unconsumedDeleted++;
-    logger.error(
-      { topics: lost.slice(0, NAMES_MAX).map(({ topic }) => topic), count: lost.length },
-      'unconsumed messages deleted to free disk space, because diskRetention is "all"',
-    );
+  /**
+   * Below format version 5: whether this replica is to delete its oldest segment, which is closed and
+   * applied. Check the disk after each deletion.
+   */
+  async mayDeleteUnarchived(segment: {
+    end: number;
+    lastStoreTimestampMs: number;
+  }): Promise<boolean> {
+    const { state, log, logQueues, group, messaging } = this.#options;
+    if (this.#hasArchive || !this.#knowsLimits || state.filling) return false;
+    const policy = this.#policy();
+    const isOverLimit =
+      log.endPosition - log.firstPosition > (group.limits.retentionBytes || Infinity) ||
+      (policy.isDue && segment.lastStoreTimestampMs < policy.cutoffMs(policy.defaultMs));
+    const isExpired =
+      isOverLimit &&
+      !(await this.#sliced(hasWaiting(state.tables, logQueues, segment.end, policy)));
+    const lost = isExpired ? [] : await this.#lostForSpace(segment.end);
+    if (lost === null || !(await messaging.retention.unread.beforeDeletion(segment.end)))
+      return false;
+    this.#noteLoss(lost);
+    return !this.#hasArchive;
   }
 
   metrics(): ProbedMetric[] {
     return [
       gauge(
         'raftmq_disk_held',
-        '1 while the disk is above retentionDiskPercent and unconsumed messages or an unreachable broker group keep the oldest segment.',
-        () => (this.isHeld ? 1 : 0),
+        '1 while unconsumed messages or an unreachable broker group keep a disk above retentionDiskPercent.',
+        () => (this.#holders.length + this.#unreachable.length > 0 ? 1 : 0),
       ),
       gauge(
         'raftmq_disk_full_in_seconds',
         'Predicted time until sends are refused or unconsumed messages are deleted. +Inf beyond 24 hours.',
-        () => (this.outlook.fullInMs ?? Infinity) / 1_000,
+        () => (this.#fullInMs() ?? Infinity) / 1_000,
       ),
       counter(
-        'raftmq_disk_unconsumed_segments_deleted_total',
-        'Segments that were deleted with unconsumed messages to free disk space (diskRetention=all).',
-        () => this.unconsumedDeleted,
+        'raftmq_disk_unconsumed_deletions_total',
+        'Times that unconsumed messages were deleted to free disk space (diskRetention=all).',
+        () => this.#lossCount,
       ),
     ];
   }
 
-  async #scanIfDue(isShort: boolean, withRemoteReaders: boolean): Promise<boolean> {
-    const { log, clock, settings } = this.#options;
+  #policy(): AgePolicy {
+    const { state, log, group, disks, settings, clock, groupClock } = this.#options;
+    const { activeTimeMs, cutoffMs } = this.#guard.read(groupClock.wallMs());
+    const { retentionMs } = group.limits;
+    const hours = settings.retentionHours;
+    return {
+      defaultMs: Math.min(retentionMs, Number.MAX_SAFE_INTEGER),
+      isDue:
+        hours === '' ||
+        hours.split(';').map(Number).includes(new Date(clock.wallMs()).getHours()) ||
+        disks.all.some((one) => one.storeBytes >= capacityBytes(one, one.cleanupPercent)),
+      oldestMs:
+        state.tables.archive.catalog.files[0]?.fromMs ?? log.oldestSegment.firstStoreTimestampMs,
+      waitingSinceMs: activeTimeMs - Math.max(retentionMs, WAITING_MIN_MS),
+      cutoffMs,
+    };
+  }
+
+  #run(isUrgent: boolean): Promise<void> {
+    const { clock, logger } = this.#options;
+    this.#cancel?.();
+    this.#cancel = null;
+    return (this.#running = this.#running.then(async () => {
+      try {
+        if (!this.#isClosed) await this.#pass(isUrgent);
+      } catch (error) {
+        if (!this.#isClosed && this.#logLimiter.pass(clock.monotonicMs()) !== null)
+          logger.warn({ error: errorText(error) }, 'failed to enforce retention; will retry');
+      }
+      this.start();
+    }));
+  }
+
+  async #pass(isUrgent: boolean): Promise<void> {
+    const { state, group, remoteReaders, messaging, clock, groupClock } = this.#options;
+    this.#guard.read(groupClock.wallMs());
+    this.#lowestShare = this.#fullestShare;
+    const isPressed = this.#isPressed;
+    await group.refresh();
+    this.#knowsLimits = true;
+    await remoteReaders.refresh(isPressed);
+    await messaging.retention.unread.scan();
+    const { appliedIndex } = state;
+    messaging.retention.rewinds.forgetThrough(appliedIndex);
+    if (!isPressed) this.#report([], [], false);
+    const mayTrim = isPressed || this.#mayExceedSize;
     const { endedAtMs, tookMs } = this.#scan;
+    const pauseMs = mayTrim
+      ? tookMs * TRIM_SCAN_PAUSE
+      : Math.max(FORECAST_INTERVAL_MS, tookMs * SCAN_PAUSE);
     const startedAtMs = clock.monotonicMs();
-    const pauseMs = isShort
-      ? tookMs * URGENT_SCAN_PAUSE
-      : Math.max(SCAN_INTERVAL_MS, tookMs * SCAN_PAUSE);
-    const steps = startedAtMs - endedAtMs < pauseMs ? null : this.#options.scan(withRemoteReaders);
-    if (steps === null) return false;
-    const appliedIndex = this.#options.appliedIndex();
-    const { firstPosition, endPosition } = log;
-    const isCurrent =
-      // Remote readers appear without a log entry.
-      !withRemoteReaders &&
-      this.#retained.isVolatile !== true &&
-      appliedIndex === this.#scan.appliedIndex &&
-      (this.#retained.unconsumed[0]?.position ?? Infinity) >= firstPosition &&
-      firstPosition === this.#scan.firstPosition;
-    if (!isCurrent) this.#retained = await runYielding(steps);
+    if (state.filling || (!isUrgent && startedAtMs - endedAtMs < pauseMs)) return;
+    const { term } = messaging.role;
+    let usages: TopicUsage[] = [];
+    // Remote readers move without a log entry.
+    if (mayTrim || appliedIndex !== this.#scan.appliedIndex) {
+      if (this.#hasArchive) usages = await this.#scanTopics(mayTrim);
+      else await this.#scanSegments(isPressed);
+    }
     const nowMs = clock.monotonicMs();
-    this.#scan = { endedAtMs: nowMs, tookMs: nowMs - startedAtMs, appliedIndex, firstPosition };
-    const consumedEnd = this.#retained.unconsumed[0]?.position ?? endPosition;
-    const keptFrom = settings.diskRetention === 'off' ? firstPosition : consumedEnd;
-    this.#forecast.add(startedAtMs, endPosition - Math.max(keptFrom, firstPosition));
+    Object.assign(this.#scan, { endedAtMs: nowMs, tookMs: nowMs - startedAtMs, appliedIndex });
+    this.#forecast.add(startedAtMs, this.#scan.keptBytes);
+    if (!mayTrim || !this.#hasArchive) return;
+    const isTrimmed = isPressed && (await this.#freeSpace(usages, term));
+    if (!isTrimmed) await this.#limitSize(usages, term);
+  }
+
+  /** @param isComplete false measures only the topics with a backlog */
+  async #scanTopics(isComplete: boolean): Promise<TopicUsage[]> {
+    const { disks, group } = this.#options;
+    const topics = (await this.#retained()).filter((one) => isComplete || one.hasBacklog);
+    const usages = await this.#sliced(this.#meter.measure(topics));
+    const [largest] = largestHolders(usages, disks.own);
+    this.#largest = largest === undefined ? null : holderOf(largest);
+    this.#scan.keptBytes =
+      group.diskRetention === 'off'
+        ? disks.own.storeBytes
+        : totalOf(usages, (one) => one.backlogBytes);
+    return usages;
+  }
+
+  /** @returns whether it has trimmed, so that `usages` are outdated */
+  async #freeSpace(usages: readonly TopicUsage[], term: number): Promise<boolean> {
+    const { group, hasBucket, messaging } = this.#options;
+    const { diskRetention } = group;
+    const totalHeldBytes = totalOf(usages, heldBytes);
+    const held = this.#excess(totalHeldBytes, (one) => one.cleanupPercent);
+    const holders = held === null ? [] : largestHolders(usages, held.space);
+    const refused = holders.filter(
+      (one) => diskRetention !== 'all' && isRefusable(one, held!.space),
+    );
+    this.#report(holders, refused, true);
+    if (diskRetention === 'off') return false;
+    const localBytes = totalOf(usages, (one) => one.localBytes);
+    const forced = diskRetention === 'all' ? this.#excess(localBytes, backlogPercent) : null;
+    // With a bucket, uploads get the time to free the space.
+    const excess = this.#excess(localBytes, (one) =>
+      Math.max(one.cleanupPercent, hasBucket() ? backlogPercent(one) - BACKLOG_MARGIN_PERCENT : 0),
+    );
+    const wanted = this.#unreachable.length > 0 ? forced : excess;
+    if (wanted === null) return false;
+    const steps = consumedTrims(usages, wanted.sizeBytes, smallStoreBytes(wanted.space));
+    const trimmed = await this.#trim(steps, term);
+    const lost = forced && this.#excess(totalHeldBytes, backlogPercent);
+    if (lost === null) return trimmed.length > 0;
+    this.#noteLoss(
+      await this.#trim(oldestTrims(messaging.queues, holders, lost.sizeBytes, null), term),
+    );
     return true;
   }
 
-  /** @param wantedEnd the position up to which the log should be deleted; 0 = nothing holds it */
-  #updateHolders(wantedEnd: number): void {
-    const { log, disk, group, logger } = this.#options;
-    const wasHeld = this.#holders.length > 0;
-    const end = wantedEnd === 0 ? 0 : Math.max(wantedEnd, log.oldestSegment.end);
-    this.#holders = this.#retained.unconsumed
-      .filter(({ position }) => position < end)
-      .slice(0, NAMES_MAX)
-      .map((one) => holderOf(one, end));
-    if (this.#holders.length === 0 || wasHeld) return;
-    logger.warn(
-      {
-        holders: this.#holders,
-        percent: Math.floor(disk.usedPercent),
-        limitPercent: this.#limitPercent,
-        atLimit: group.diskRetention === 'all' ? 'delete them' : 'refuse sends',
-      },
-      'unconsumed messages keep retention from freeing disk space',
+  /** Topics whose own age limit is above the default are exempt from `retentionBytes`. */
+  async #limitSize(usages: readonly TopicUsage[], term: number): Promise<void> {
+    const { state, group, messaging } = this.#options;
+    const { retentionMs, retentionBytes } = group.limits;
+    if (retentionBytes === 0) return;
+    const waiting = await this.#sliced(findWaiting(state.tables, this.#policy().waitingSinceMs));
+    const limited = usages.filter((one) => one.retentionMs <= retentionMs);
+    // What a waiting message holds must not push the newer messages of other topics out.
+    const freeBytes = ({ topic, sizeBytes }: TopicUsage): number => {
+      const offsets = waiting.get(topic.config.name) ?? [];
+      const counts = Array.from(topic.queues, (one) => (one ? one.endOffset - one.startOffset : 0));
+      const free = counts.filter(
+        (_, id) => (offsets[id] ?? Infinity) > (topic.queues[id]?.startOffset ?? 0),
+      );
+      return (sizeBytes * totalOf(free, Number)) / (totalOf(counts, Number) || 1);
+    };
+    const sizesBytes = await new Slicer(this.#options.clock).map(limited, freeBytes);
+    const excessBytes = totalOf(sizesBytes, Number) - retentionBytes;
+    if (excessBytes > 0)
+      await this.#trim(oldestTrims(messaging.queues, limited, excessBytes, waiting), term);
+  }
+
+  /** @returns the trims that have deleted messages */
+  async #trim(steps: Steps<Trim[]>, term: number): Promise<Trim[]> {
+    const { messaging, group } = this.#options;
+    const settings = (): string => `${group.diskRetention} ${group.limits.retentionBytes}`;
+    const before = settings();
+    const isCurrent = (): boolean => messaging.role.term === term && settings() === before;
+    const trims = (await this.#sliced(steps)).map((trim) => ({ ...trim, isCurrent }));
+    const counts = await messaging.retention.trimAll(trims);
+    return trims.filter((_, i) => counts[i]! > 0);
+  }
+
+  /** The disk on which `sizeBytes` exceed a usage the most, and what to trim; null if they fit. */
+  #excess(
+    sizeBytes: number,
+    percentOf: (space: DiskSpace) => number,
+  ): { space: DiskSpace; sizeBytes: number } | null {
+    const capacity = (space: DiskSpace): number => capacityBytes(space, percentOf(space));
+    const [space] = this.#options.disks.all
+      .filter((one) => isAbove(one, percentOf(one)) && !isFilledByOthers(one))
+      .sort((a, b) => capacity(a) - capacity(b));
+    if (space === undefined || sizeBytes <= capacity(space)) return null;
+    return { space, sizeBytes: sizeBytes - capacity(space) + space.totalBytes * TRIM_STEP_SHARE };
+  }
+
+  /** Without the archive, the oldest unconsumed message keeps the rest of the log. */
+  async #scanSegments(isPressed: boolean): Promise<void> {
+    const { log, logQueues, group } = this.#options;
+    const pinned = await this.#sliced(findPinned(logQueues, await this.#retained(), 'unconsumed'));
+    const [oldest] = pinned;
+    const keptFrom = group.diskRetention === 'off' ? 0 : (oldest?.position ?? log.endPosition);
+    this.#largest = oldest === undefined ? null : holderOf(oldest);
+    this.#scan.keptBytes = log.endPosition - Math.max(keptFrom, log.firstPosition);
+    const holders = pinned.filter(({ position }) => position < log.oldestSegment.end);
+    if (isPressed) this.#report(holders, [], true);
+  }
+
+  /** The topics that lose unconsumed messages with a segment; null if disk usage does not delete it. */
+  async #lostForSpace(endPosition: number): Promise<readonly RetainedTopic[] | null> {
+    const { logQueues, group, disks, remoteReaders } = this.#options;
+    const { own } = disks;
+    const isForced =
+      group.diskRetention === 'all' && isAbove(own, backlogPercent(own)) && !isFilledByOthers(own);
+    if (!this.isShort || (this.#holders.length > 0 && !isForced)) return null;
+    await remoteReaders.refresh(true);
+    const keepsAll = group.diskRetention === 'off' || remoteReaders.unreachable.length > 0;
+    const needs = keepsAll && !isForced ? 'all' : 'unconsumed';
+    const pinned = await this.#sliced(findPinned(logQueues, await this.#retained(), needs));
+    const lost = pinned.filter(({ position }) => position < endPosition);
+    return isForced || lost.length === 0 ? lost : null;
+  }
+
+  #report(
+    holders: readonly RetainedTopic[],
+    refused: readonly TopicUsage[],
+    isPressed: boolean,
+  ): void {
+    const { disks, group, remoteReaders, logger } = this.#options;
+    const unreachable = isPressed && group.diskRetention !== 'off' ? remoteReaders.unreachable : [];
+    if (unreachable.length > this.#unreachable.length)
+      logger.warn({ unreachable }, 'retention frees no disk space until broker groups respond');
+    const named = holders.slice(0, NAMES_MAX).map(holderOf);
+    if (named.length > 0 && this.#holders.length === 0)
+      logger.warn(
+        { holders: named, atLimit: group.diskRetention === 'all' ? 'delete them' : 'refuse sends' },
+        'unconsumed messages keep retention from freeing disk space',
+      );
+    this.#unreachable = unreachable;
+    this.#holders = named;
+    disks.blame(refused.map(holderOf), unreachable);
+  }
+
+  #noteLoss(lost: readonly Pick<Trim, 'topic'>[]): void {
+    if (lost.length === 0) return;
+    const { clock, logger } = this.#options;
+    const topics = lost.slice(0, NAMES_MAX).map(({ topic }) => topic.config.name);
+    for (const topic of topics) this.#lostAtMs.set(topic, clock.monotonicMs());
+    this.#lossCount++;
+    logger.error(
+      { topics, count: lost.length },
+      'unconsumed messages deleted to free disk space, because diskRetention is "all"',
     );
   }
 
-  /** Only the part of the log that retention may not delete fills the disk. */
+  /** Only what retention may not delete fills the disk. */
   #fullInMs(): number | null {
-    const { retentionMs, retentionBytes } = this.#options.group.limits;
-    const capacityBytes = this.#logBytes - this.#bytesAbove(this.#limitPercent);
+    const { state, group, disks } = this.#options;
+    const { retentionMs, retentionBytes } = group.limits;
+    const ownMs = limitsOf(state.tables.metadata, this.#largest?.topic ?? '').retentionMs;
+    const fullBytes = capacityBytes(disks.own, backlogPercent(disks.own));
     const limitBytes = Math.min(
-      this.#forecast.bytesPerMs * retentionMs,
-      retentionBytes || Infinity,
+      this.#forecast.bytesPerMs * Math.max(ownMs, retentionMs),
+      ownMs > retentionMs ? Infinity : retentionBytes || Infinity,
     );
-    return limitBytes < capacityBytes ? null : this.#forecast.reachesInMs(capacityBytes);
+    return limitBytes < fullBytes ? null : this.#forecast.reachesInMs(fullBytes);
   }
 
-  /** The disk usage at which sends are refused, or unconsumed messages are deleted. */
-  get #limitPercent(): number {
-    const { settings, group } = this.#options;
-    if (group.diskRetention !== 'all') return settings.diskRefusePercent;
-    return Math.max(cleanupPercent(settings), settings.diskRefusePercent - FORCED_MARGIN_PERCENT);
+  #retained(): Promise<RetainedTopic[]> {
+    const { state, messaging, remoteReaders } = this.#options;
+    return this.#sliced(findRetained(state.tables, messaging.queues, remoteReaders.positions()));
   }
 
-  get #isFilledByOthers(): boolean {
-    const percent = this.#options.settings.diskRefusePercent - HYSTERESIS_PERCENT;
-    return this.#bytesAbove(percent) >= this.#logBytes;
+  #sliced<T>(steps: Steps<T>): Promise<T> {
+    return new Slicer(this.#options.clock).run(steps);
   }
 
-  get #isLogSmall(): boolean {
-    return this.#logBytes <= Math.min(GIB, this.#options.disk.totalBytes * SMALL_LOG_SHARE);
+  get #hasArchive(): boolean {
+    return this.#options.state.tables.shared.formatVersion >= formatVersionOf.archive;
   }
 
-  get #logBytes(): number {
-    return this.#options.log.endPosition - this.#options.log.firstPosition;
+  /** Whether this replica has to free disk space. */
+  get #isPressed(): boolean {
+    const { messaging, disks } = this.#options;
+    if (!this.#hasArchive) return this.isShort;
+    return messaging.role.writable && disks.all.some((one) => isAbove(one, one.cleanupPercent));
   }
 
-  /** Negative below that usage. */
-  #bytesAbove(percent: number): number {
-    const { usedPercent, totalBytes } = this.#options.disk;
-    return ((usedPercent - percent) / 100) * totalBytes;
+  get #mayExceedSize(): boolean {
+    const { state, log, messaging, group } = this.#options;
+    const rangeBytes = log.endPosition - state.tables.archive.catalog.startPosition;
+    return messaging.role.writable && rangeBytes > (group.limits.retentionBytes || Infinity);
+  }
+
+  get #fullestShare(): number {
+    return Math.max(...this.#options.disks.all.map((one) => one.usedBytes / (one.totalBytes || 1)));
   }
 }
 
-/** The topic with the groups that have an unconsumed message before `end`. */
-function holderOf({ topic, groups }: UnconsumedTopic, end: number): Holder {
-  const behind = [...groups].filter(([, position]) => position < end).map(([group]) => group);
-  return { topic, groups: behind.sort().slice(0, NAMES_MAX) };
+/** Names the consumer groups that are at least half as far behind as the slowest. */
+function holderOf(one: RetainedTopic | TopicUsage): Holder {
+  const lags = [...one.lags].sort(([, a], [, b]) => b - a).slice(0, NAMES_MAX);
+  return {
+    topic: one.topic.config.name,
+    groups: lags.flatMap(([group, lag]) => (lag * 2 >= lags[0]![1] ? group : [])).sort(),
+    isHistory: 'localBytes' in one && keepsHistory(one) && one.backlogBytes * 2 < one.localBytes,
+  };
 }

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { MqError } from '@raftmq/base';
+import { MqError, silentLogger } from '@raftmq/base';
 import { DiskForecast } from './disk-forecast.js';
 import { GroupDisks } from './group-disks.js';
 
@@ -25,14 +25,15 @@ test('full followers stop sends if the log filled them, or if they are a majorit
   const disks = new GroupDisks({
     nodeId: 0,
     disk,
-    logBytes: () => 80,
-    unreachable: () => [],
+    storeBytes: () => 0,
+    settings: { retentionDiskPercent: 70, diskRefusePercent: 90 },
+    logger: silentLogger,
     members: { voters: [0, 1, 2], serves: (id) => id < 3 },
     send: ({ isFull }) => void sent.push(isFull),
     clock: { monotonicMs: () => nowMs },
   });
   const after = (nodeId: number, isFull: boolean, isLog: boolean): readonly number[] => {
-    disks.take({ nodeId, isFull, isLog, unreachable: ['b'] });
+    disks.take({ nodeId, isFull, isLog, unreachable: ['b'], space: null });
     return disks.fullReplicas;
   };
   expect([after(3, true, true), after(1, true, false)]).toEqual([[], []]);

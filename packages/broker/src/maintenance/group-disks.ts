@@ -1,20 +1,31 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { gauge, MqError, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
-import { unreachableText } from './disk-findings.js';
-import { type DiskWatermark } from './disk-watermark.js';
+import { type BrokerSettings } from '../config/settings.js';
+import { backlogRemedy, refusedText, unreachableText, type Holder } from './disk-findings.js';
+import {
+  backlogPercent,
+  cleanupPercent,
+  isAbove,
+  isFilledByStore,
+  isShort,
+  type DiskSpace,
+} from './disk-levels.js';
+import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
 
 type Report = peerProto.ReportDiskRequest;
 
 interface GroupDisksOptions {
   readonly nodeId: number;
   readonly disk: Pick<DiskWatermark, 'refusal' | 'totalBytes' | 'freeBytes' | 'usedPercent'>;
-  readonly logBytes: () => number;
-  /** See `DiskOutlook.unreachable`. */
-  readonly unreachable: () => readonly string[];
+  /** The size of the log and of the local archive files. */
+  readonly storeBytes: () => number;
+  /** May change at any time. */
+  readonly settings: Pick<BrokerSettings, 'retentionDiskPercent' | 'diskRefusePercent'>;
   readonly members: { readonly voters: readonly number[]; serves(nodeId: number): boolean };
   /** Sends the report to the other replicas. */
   readonly send: (report: Report) => void;
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
 }
 
 const REPORT_INTERVAL_MS = 1_000;
@@ -25,19 +36,32 @@ const REPORT_LIFETIME_MS = 5_000;
  * Backpressure from the disks of all replicas. A follower must store what the leader accepts, so it
  * reports a full disk, and the leader refuses sends if the log has filled that disk, or if no
  * majority has space. Other files that fill a minority's disks do not stop the broker group.
+ * Before that, the leader refuses only the topics whose backlog fills a disk.
  */
 export class GroupDisks {
   /** The other replicas for which sends are refused. */
   fullReplicas: readonly number[] = [];
+  /** The topics to which sends are refused, each with its error. */
+  refusedTopics: ReadonlyMap<string, Holder & { readonly error: MqError }> = new Map();
+  /** This replica's disk, as of its last check. */
+  own: DiskSpace;
   readonly #options: GroupDisksOptions;
   readonly #reports = new Map<number, Report & { readonly atMs: number }>();
   #refusal: MqError | null = null;
   #ownRefusal: MqError | null = null;
-  /** When this replica last reported a full disk; null if its disk has space. */
-  #reportedAtMs: number | null = null;
+  #holders: readonly Holder[] = [];
+  #unreachable: readonly string[] = [];
+  /** The last report; its level is null if the disk had enough space. */
+  #reported = { atMs: 0, level: null as string | null };
 
   constructor(options: GroupDisksOptions) {
     this.#options = options;
+    this.own = this.#measure();
+  }
+
+  /** This replica's disk, and those of the others that are short of space. */
+  get all(): DiskSpace[] {
+    return [this.own, ...[...this.#reports.values()].flatMap(({ space }) => space ?? [])];
   }
 
   /** The error for sends; null if they are accepted. */
@@ -60,28 +84,86 @@ export class GroupDisks {
 
   /** Called after each check of this replica's disk. */
   checked(): void {
-    const { nodeId, disk, logBytes, send, clock } = this.#options;
-    const nowMs = clock.monotonicMs();
+    const { nodeId, disk, send, clock } = this.#options;
+    const atMs = clock.monotonicMs();
     const isFull = disk.refusal !== null;
-    const unreachable = [...this.#options.unreachable()];
+    const unreachable = [...this.#unreachable];
+    this.own = this.#measure();
     this.#ownRefusal = disk.refusal && diskFull(disk.refusal.message, unreachable);
-    const isDue = isFull
-      ? nowMs - (this.#reportedAtMs ?? -Infinity) >= REPORT_INTERVAL_MS
-      : this.#reportedAtMs !== null;
-    if (isDue) {
-      this.#reportedAtMs = isFull ? nowMs : null;
-      const isLog = logBytes() * 2 >= disk.totalBytes - disk.freeBytes;
-      send({ nodeId, isFull, isLog, unreachable });
+    const space = isFull || isShort(this.own) ? this.own : null;
+    const level = space && `${isFull} ${Math.floor(disk.usedPercent)}`;
+    const isRepeated = level !== null && atMs - this.#reported.atMs >= REPORT_INTERVAL_MS;
+    if (isRepeated || level !== this.#reported.level) {
+      this.#reported = { atMs, level };
+      send({ nodeId, isFull, isLog: isFilledByStore(this.own), unreachable, space });
     }
     if (this.#reports.size > 0) this.#decide();
+    this.#refuseTopics(false);
   }
 
   /** Called with the report of another replica. */
   take(report: Report): void {
-    const { nodeId, isFull } = report;
-    if (isFull) this.#reports.set(nodeId, { ...report, atMs: this.#options.clock.monotonicMs() });
-    else this.#reports.delete(nodeId);
+    this.#reports.set(report.nodeId, { ...report, atMs: this.#options.clock.monotonicMs() });
     this.#decide();
+    this.#refuseTopics(false);
+  }
+
+  /**
+   * Notes why retention cannot free enough space.
+   * @param holders the topics to refuse when a disk is nearly full
+   * @param unreachable see `DiskOutlook.unreachable`
+   */
+  blame(holders: readonly Holder[], unreachable: readonly string[]): void {
+    this.#holders = holders;
+    this.#unreachable = unreachable;
+    this.#refuseTopics(true);
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_disk_refused_topics',
+        'Topics to which this leader refuses sends, because their backlog fills a disk.',
+        () => this.refusedTopics.size,
+      ),
+    ];
+  }
+
+  #measure(): DiskSpace {
+    const { disk, storeBytes, settings } = this.#options;
+    return {
+      totalBytes: disk.totalBytes,
+      usedBytes: Math.round((disk.totalBytes * disk.usedPercent) / 100),
+      storeBytes: storeBytes(),
+      cleanupPercent: cleanupPercent(settings),
+      refusePercent: settings.diskRefusePercent,
+    };
+  }
+
+  #refuseTopics(hasNewHolders: boolean): void {
+    const before = this.refusedTopics;
+    if (before.size + this.#holders.length === 0) return;
+    const marginPercent = before.size > 0 ? HYSTERESIS_PERCENT : 0;
+    const refuses = this.all.some(
+      (one) =>
+        (one === this.own || isFilledByStore(one)) &&
+        isAbove(one, backlogPercent(one) - marginPercent),
+    );
+    if (!hasNewHolders && refuses === before.size > 0) return;
+    const holders = refuses ? this.#holders : [];
+    this.refusedTopics = new Map(
+      holders.map((holder) => {
+        const text = `${refusedText(holder)}; enlarge the disk, or ${backlogRemedy(holder)}. Sends resume automatically`;
+        return [holder.topic, { ...holder, error: new MqError('DISK_FULL', text) }];
+      }),
+    );
+    const { logger } = this.#options;
+    for (const { topic, groups } of holders)
+      if (!before.has(topic))
+        logger.error({ topic, groups }, 'a topic fills the disk; rejecting sends to it');
+    for (const topic of before.keys())
+      if (!this.refusedTopics.has(topic))
+        logger.info({ topic }, 'accepting sends to a topic again');
   }
 
   #decide(): void {
@@ -89,16 +171,18 @@ export class GroupDisks {
     for (const [id, { atMs }] of this.#reports)
       if (!members.serves(id) || clock.monotonicMs() - atMs > REPORT_LIFETIME_MS)
         this.#reports.delete(id);
-    const withSpace = members.voters.filter((id) => !this.#reports.has(id));
+    const withSpace = members.voters.filter((id) => this.#reports.get(id)?.isFull !== true);
     const hasMajority = withSpace.length * 2 > members.voters.length;
-    const full = [...this.#reports].filter(([, { isLog }]) => isLog || !hasMajority);
+    const full = [...this.#reports].filter(
+      ([, { isFull, isLog }]) => isFull && (isLog || !hasMajority),
+    );
     this.fullReplicas = full.map(([id]) => id).sort((a, b) => a - b);
     this.#refusal =
       full.length === 0
         ? null
         : diskFull(
             `the disk of replica ${this.fullReplicas.join(', ')} is full, and sends are refused: run "raftmq doctor" to see how to free space; sends resume automatically`,
-            [...new Set(full.flatMap(([, { unreachable }]) => unreachable))],
+            [...new Set([...this.#unreachable, ...full.flatMap(([, one]) => one.unreachable)])],
           );
   }
 }

@@ -4,7 +4,7 @@ import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { type BrokerSettings } from '../config/settings.js';
 
-export type RetentionLimits = Pick<BrokerSettings, 'retentionMs' | 'retentionBytes'>;
+type RetentionLimits = Pick<BrokerSettings, 'retentionMs' | 'retentionBytes'>;
 
 interface GroupRetentionOptions {
   readonly live: Pick<LiveSettings, 'current' | 'started' | 'isClusterWide'>;
@@ -17,10 +17,10 @@ interface GroupRetentionOptions {
 
 const CALL_INTERVAL_MS = 5_000;
 const CALL_TIMEOUT_MS = 1_000;
-const UNLIMITED = { retentionMs: Infinity, retentionBytes: 0, diskRetention: 'off' };
+const UNLIMITED = { retentionMs: Infinity, retentionBytes: 0, diskRetention: 'consumed' };
 
 /**
- * The limits for unconsumed messages: the highest of all replicas, so that a failover takes no
+ * The limits of the broker group: the highest of all replicas, so that a failover takes no
  * backlog away (ADR 0068). A replica that is down counts until it is removed.
  */
 export class GroupRetention {
@@ -41,18 +41,11 @@ export class GroupRetention {
     };
   }
 
-  /** Whether the limits are above this replica's own. */
-  get isRaised(): boolean {
-    const { current } = this.#options.live;
-    const { retentionMs, retentionBytes } = this.limits;
-    return retentionMs !== current.retentionMs || retentionBytes !== current.retentionBytes;
-  }
-
-  /** This replica's setting, but `all` only if every replica has it. */
+  /** The setting that deletes the least. */
   get diskRetention(): BrokerSettings['diskRetention'] {
-    const own = this.#options.live.current.diskRetention;
-    const differs = this.#values('diskRetention').some((one) => one !== own);
-    return own === 'all' && differs ? 'consumed' : own;
+    const values = this.#values('diskRetention');
+    if (values.includes('off')) return 'off';
+    return values.every((one) => one === 'all') ? 'all' : 'consumed';
   }
 
   /** The response to `GetRetention`. */

@@ -12,17 +12,16 @@ beforeEach(async () => {
 });
 afterEach(() => fixture.service.stop());
 
-/** For each topic that holds the log: the offset of its oldest unconsumed message, and the groups. */
+/** For each topic with a backlog: the offset of its oldest unconsumed message, and the groups. */
 function holders(): string[] {
   const { state, consumeQueues, service } = fixture;
   const pulling = service.keptOffsets.uncommitted();
-  return atOnce(findRetained(state.tables, consumeQueues, pulling)).unconsumed.map(
-    ({ topic, position, groups }) => {
-      const { fromOffset, positions } = consumeQueues.read(topic, 0, 0, 100);
-      const offset = fromOffset + [...positions].indexOf(position);
-      return [`${topic}@${offset}`, ...[...groups.keys()].sort()].join(' ');
-    },
-  );
+  return atOnce(findRetained(state.tables, consumeQueues, pulling))
+    .filter(({ hasBacklog }) => hasBacklog)
+    .map(({ topic, consumedEnds, lags }) =>
+      [`${topic.config.name}@${consumedEnds[0]}`, ...[...lags.keys()].sort()].join(' '),
+    )
+    .sort();
 }
 
 async function consume(group: string, topic: string, batchSize: number): Promise<void> {

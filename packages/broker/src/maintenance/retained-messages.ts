@@ -6,42 +6,32 @@ import { type GroupQueue } from '../messaging.js';
 import { type GroupRow, type Tables, type TopicRow } from '../state/tables/tables.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
 
-/** A topic with unconsumed messages. */
-export interface UnconsumedTopic {
-  readonly topic: string;
-  /** The log position of its oldest unconsumed message. */
-  position: number;
-  /** By consumer group, the position of its oldest unconsumed message. Empty if no group reads. */
-  readonly groups: Map<string, number>;
+/** How far the messages of a topic are consumed. */
+export interface RetainedTopic {
+  readonly topic: TopicRow;
+  /** By queue id, the offset of the first unconsumed message, or the end of the queue. */
+  readonly consumedEnds: readonly number[];
+  readonly hasBacklog: boolean;
+  /** The consumer groups that are behind, each with the most messages that it holds in a queue. */
+  readonly lags: ReadonlyMap<string, number>;
 }
 
-/** Where the messages that are still needed begin in the log. */
-export interface RetainedMessages {
-  /** Oldest first. */
-  readonly unconsumed: readonly UnconsumedTopic[];
-  /** The log before this position has purged messages and no others; 0 if it has none. */
-  readonly purgedEnd: number;
-  /** Whether the result can change without a log entry. */
-  readonly isVolatile?: boolean;
-}
-
-type Queues = Pick<ReadableQueues, 'read' | 'minOffset'>;
+type Queues = Pick<ReadableQueues, 'minOffset'>;
 /** A queue, an offset from which it is unconsumed, and the group; null if no group reads it. */
 type Backlog = readonly [queueId: number, offset: number, group: string | null];
 
 /**
- * Finds the oldest unconsumed message of each topic. A message is consumed when every consumer
+ * Finds the oldest unconsumed message of each queue. A message is consumed when every consumer
  * group that has read its topic, or subscribes to it, has committed past it. The messages of a topic
  * that no group reads are unconsumed, except traces, and dead letters that were resent.
  * A mirror alone is no such group.
- * @param queues the ConsumeQueues with their purged messages
  * @param pulling the positions of consumers that have no offsets here; see `RemoteReaders`
  */
 export function* findRetained(
   tables: Tables,
   queues: Queues,
   pulling: Iterable<(GroupQueue & { readonly offset: number }) | undefined> = [],
-): Steps<RetainedMessages> {
+): Steps<RetainedTopic[]> {
   const pulled = new Map<string, Backlog[]>();
   const pullers = new Set<string>();
   for (const one of pulling) {
@@ -61,53 +51,40 @@ export function* findRetained(
     if (!readers.has(topic)) readers.set(topic, []);
     readers.get(topic)!.push(row);
   }
-  const unconsumed: UnconsumedTopic[] = [];
-  let hasPurged = false;
+  const found: RetainedTopic[] = [];
   for (const [name, topic] of tables.topics) {
-    const found: UnconsumedTopic = { topic: name, position: Infinity, groups: new Map() };
-    for (const [queueId, offset, group] of backlogs(
-      tables,
-      queues,
-      topic,
-      readers.get(name) ?? [],
-      pulled.get(name) ?? [],
-    )) {
-      const position = positionOf(queues, topic, queueId, offset);
-      found.position = Math.min(found.position, position);
-      if (group !== null && position < (found.groups.get(group) ?? Infinity))
-        found.groups.set(group, position);
-      yield;
-    }
-    if (found.position < Infinity) unconsumed.push(found);
-    hasPurged ||= topic.queues.some(
-      (queue) => queue !== undefined && queue.startOffset > queues.minOffset(name, queue.queueId),
-    );
+    const all = backlogs(tables, queues, topic, readers.get(name) ?? [], pulled.get(name) ?? []);
+    found.push(yield* retainedIn(queues, topic, all));
     yield;
   }
-  unconsumed.sort((a, b) => a.position - b.position);
-  const purgedEnd = hasPurged ? yield* firstKeptPosition(tables, queues) : 0;
-  return { unconsumed, purgedEnd, isVolatile: pulled.size > 0 };
+  return found;
 }
 
-/** The position of the oldest message that is not purged; Infinity if there is none. */
-function* firstKeptPosition(tables: Tables, queues: Queues): Steps<number> {
-  let position = Infinity;
-  for (const topic of tables.topics.values()) {
-    for (const queueId of topic.queues.keys()) {
-      position = Math.min(position, positionOf(queues, topic, queueId, 0));
-      yield;
-    }
+function* retainedIn(
+  queues: Queues,
+  topic: TopicRow,
+  all: Iterable<Backlog>,
+): Steps<RetainedTopic> {
+  // Messages that arrive during the scan are unconsumed.
+  const ends = Array.from(topic.queues, (queue) => queue?.endOffset ?? 0);
+  const starts = ends.map((_, queueId) => firstKept(queues, topic, queueId));
+  const consumedEnds = [...ends];
+  const lags = new Map<string, number>();
+  for (const [queueId, from, group] of all) {
+    yield;
+    const offset = Math.max(from, starts[queueId] ?? 0);
+    const lag = (ends[queueId] ?? 0) - offset;
+    if (lag <= 0) continue;
+    consumedEnds[queueId] = Math.min(consumedEnds[queueId]!, offset);
+    if (group !== null && lag > (lags.get(group) ?? 0)) lags.set(group, lag);
   }
-  return position;
+  return { topic, consumedEnds, lags, hasBacklog: ends.some((end, id) => end > consumedEnds[id]!) };
 }
 
-/** The position of the first kept message from `offset` on; Infinity if there is none. */
-function positionOf(queues: Queues, topic: TopicRow, queueId: number, offset: number): number {
-  const { startOffset = 0, endOffset = 0 } = topic.queues[queueId] ?? {};
-  const fromOffset = Math.max(offset, startOffset);
-  if (fromOffset >= endOffset) return Infinity;
-  const { count, positions } = queues.read(topic.config.name, queueId, fromOffset, 1);
-  return count === 0 ? Infinity : positions[0]!;
+function firstKept(queues: Queues, topic: TopicRow, queueId: number): number {
+  const queue = topic.queues[queueId];
+  if (queue === undefined) return 0;
+  return Math.max(queue.startOffset, queues.minOffset(topic.config.name, queueId));
 }
 
 function* readersByTopic({ groups }: Tables): Steps<Map<string, GroupRow[]>> {
@@ -131,8 +108,7 @@ function* backlogs(
 ): Iterable<Backlog> {
   yield* pulled;
   const { name, type } = topic.config;
-  const keptFrom = (queueId: number): number =>
-    Math.max(topic.queues[queueId]?.startOffset ?? 0, queues.minOffset(name, queueId));
+  const keptFrom = (queueId: number): number => firstKept(queues, topic, queueId);
   if (type === 'LITE') {
     yield* liteBacklogs(tables, name, readers, keptFrom);
     readers = readers.filter(({ deliveries }) => deliveries.readsQueues(name));

@@ -1,9 +1,8 @@
-import { runYielding, type CancelTimer, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus, type RaftStatus } from '@raftmq/raft';
-import { cleanupPercent, type DiskPlan, type DiskRetention } from './disk-retention.js';
-import { type RetentionLimits } from './group-retention.js';
-import { type WaitingMessage } from './waiting-messages.js';
+import { type DiskRetention } from './disk-retention.js';
+import { type DiskWatermark } from './disk-watermark.js';
 import { type BrokerSettings } from '../config/settings.js';
 
 export interface RetentionLoopOptions {
@@ -17,7 +16,8 @@ export interface RetentionLoopOptions {
     | 'oldestSegment'
     | 'activeSegment'
   >;
-  readonly space: Pick<DiskRetention, 'disk' | 'isShort' | 'isHeld' | 'plan' | 'noteLoss'>;
+  readonly disk: DiskWatermark;
+  readonly space: Pick<DiskRetention, 'isShort' | 'mayDeleteUnarchived'>;
   readonly status: () => RaftStatus;
   /** The last index in the durable checkpoint. */
   readonly savedIndex: () => number;
@@ -25,26 +25,11 @@ export interface RetentionLoopOptions {
   readonly saveDurably: () => Promise<void>;
   /** The first index that replicas installing a snapshot still need. */
   readonly keepForInstalls: () => number;
-  /** See `findWaiting`. */
-  readonly findWaiting: (endPosition: number, sinceMs: number) => Steps<WaitingMessage | null>;
   /** May change at any time. */
   readonly settings: Pick<
     BrokerSettings,
-    | 'retentionMs'
-    | 'retentionBytes'
-    | 'segmentSizeBytes'
-    | 'absentReplicaMs'
-    | 'absentReplicaBytes'
-    | 'waitingMessagesBytes'
+    'retentionMs' | 'retentionBytes' | 'segmentSizeBytes' | 'absentReplicaMs' | 'absentReplicaBytes'
   >;
-  /** The limits for the oldest segment, once it is closed. Default: those of `settings`. */
-  readonly oldestLimits?: () => RetentionLimits;
-  /** Whether files may be deleted for their age at this time. Default: always. */
-  readonly isDue?: (wallMs: number) => boolean;
-  /** Awaited before the segment that ends at this position is deleted; false keeps it. */
-  readonly beforeDeletion?: (endPosition: number) => Promise<boolean>;
-  /** Called after each pass, whether or not it has deleted a segment. */
-  readonly afterPass?: () => void;
   /** False while the settings may be out of date. */
   readonly mayDelete: () => boolean;
   /** Tells the time of the group. */
@@ -70,22 +55,6 @@ const ROLL_FREE_MIN_BYTES = 64 * 1024;
 const UNSAVED_SHARE = 1 / 8;
 /** A replica that responded within this time counts as present, however far behind it is. */
 const PRESENT_MS = 10_000;
-/** The minimum time that a message is kept after its redelivery is due. */
-const WAITING_MIN_MS = 3_600_000;
-
-/** Whether expired files are deleted now: in one of `retentionHours`, or because the disk fills. */
-export function isRetentionDue(
-  settings: Pick<BrokerSettings, 'retentionHours' | 'retentionDiskPercent' | 'diskRefusePercent'>,
-  wallMs: number,
-  diskUsedPercent: number,
-): boolean {
-  const { retentionHours } = settings;
-  return (
-    retentionHours === '' ||
-    diskUsedPercent >= cleanupPercent(settings) ||
-    retentionHours.split(';').map(Number).includes(new Date(wallMs).getHours())
-  );
-}
 
 /**
  * Retention: closes the active segment in time, and deletes old segments. Keeps entries after the
@@ -101,8 +70,6 @@ export class RetentionLoop {
   #idleSinceMs = Infinity;
   #closed = false;
   readonly #ignoredFollowers = new Set<NodeId>();
-  /** The last logged message that awaits redelivery, to avoid repeating the line. */
-  #lastLogKey = '';
   /** The end of the log at the last forced checkpoint. */
   #savedEnd = 0;
   deletedFiles = 0;
@@ -116,14 +83,14 @@ export class RetentionLoop {
     const { clock } = this.#options;
     this.#limitSegments();
     this.#idleSinceMs = clock.monotonicMs();
-    this.#cancel = clock.setTimer(INTERVAL_MS, () => void this.#run(false));
+    this.#cancel = clock.setTimer(INTERVAL_MS, () => void this.#run());
   }
 
   /** Starts the next pass early if disk space is short. Call it after each check of the disk. */
   diskChecked(): void {
     const { space, clock } = this.#options;
     const isIntervalOver = clock.monotonicMs() - this.#idleSinceMs >= URGENT_INTERVAL_MS;
-    if (isIntervalOver && space.isShort && !space.isHeld) void this.#run(false);
+    if (isIntervalOver && space.isShort) void this.#run();
   }
 
   /**
@@ -131,7 +98,7 @@ export class RetentionLoop {
    * @returns the number of deleted segments
    */
   runNow(): Promise<number> {
-    return this.#run(true);
+    return this.#run();
   }
 
   /** Resolves when no deletion is in progress. */
@@ -141,15 +108,14 @@ export class RetentionLoop {
     await this.#running;
   }
 
-  #run(isRequested: boolean): Promise<number> {
+  #run(): Promise<number> {
     this.#idleSinceMs = Infinity;
     const run = this.#running.then(async () => {
       const before = this.deletedFiles;
       this.#cancel?.();
       this.#idleSinceMs = Infinity;
       try {
-        if (!this.#closed) await this.#pass(isRequested);
-        if (!this.#closed) this.#options.afterPass?.();
+        if (!this.#closed) await this.#pass();
         this.start();
       } catch (error) {
         this.#closed = true;
@@ -161,25 +127,22 @@ export class RetentionLoop {
     return run;
   }
 
-  async #pass(isRequested: boolean): Promise<void> {
-    const { space, mayDelete, saveDurably } = this.#options;
+  async #pass(): Promise<void> {
+    const { disk, mayDelete, saveDurably } = this.#options;
     const before = this.deletedFiles;
     await this.#saveRows();
-    // The plan also learns the limits of the other replicas, so nothing is deleted without it.
-    if (!mayDelete()) return this.#rollIfDue(null);
-    const plan = await space.plan();
-    await this.#rollIfDue(plan);
-    while (!this.#closed && (await this.#deleteOne(plan, isRequested))) this.deletedFiles++;
+    await this.#rollIfDue();
+    while (!this.#closed && mayDelete() && (await this.#deleteOne())) this.deletedFiles++;
     if (this.deletedFiles === before) return;
     // A checkpoint drops the index entries of the deleted segments.
     await saveDurably().catch(() => undefined);
-    await space.disk.check();
+    await disk.check();
   }
 
   #limitSegments(): void {
-    const { log, space, settings } = this.#options;
+    const { log, disk, settings } = this.#options;
     const shareBytes = Math.min(
-      (space.disk.totalBytes || Infinity) * DISK_SHARE,
+      (disk.totalBytes || Infinity) * DISK_SHARE,
       (settings.retentionBytes || Infinity) * BYTES_SHARE,
     );
     log.segmentLimitBytes = Math.min(
@@ -188,15 +151,14 @@ export class RetentionLoop {
     );
   }
 
-  async #rollIfDue(plan: DiskPlan | null): Promise<void> {
-    const { log, space, settings, clock } = this.#options;
-    const { start, sizeBytes, firstStoreTimestampMs } = log.activeSegment;
-    if (sizeBytes === 0 || space.disk.freeBytes < ROLL_FREE_MIN_BYTES) return;
+  async #rollIfDue(): Promise<void> {
+    const { log, disk, settings, clock } = this.#options;
+    const { sizeBytes, firstStoreTimestampMs } = log.activeSegment;
+    if (sizeBytes === 0 || disk.freeBytes < ROLL_FREE_MIN_BYTES) return;
     this.#limitSegments();
     const isDue =
       sizeBytes > log.segmentLimitBytes ||
-      clock.wallMs() - firstStoreTimestampMs > settings.retentionMs * TIME_SHARE ||
-      (plan?.wantsOldest === true && start === log.firstPosition);
+      clock.wallMs() - firstStoreTimestampMs > settings.retentionMs * TIME_SHARE;
     if (isDue) await log.roll();
   }
 
@@ -213,63 +175,21 @@ export class RetentionLoop {
     await saveDurably().catch(() => undefined);
   }
 
-  async #deleteOne(plan: DiskPlan | null, isRequested: boolean): Promise<boolean> {
-    if (!this.#options.mayDelete()) return false;
-    const { log, space, clock, machineClock, savedIndex, saveDurably } = this.#options;
-    const { settings, oldestLimits } = this.#options;
-    const isClosed = log.activeSegment.start > log.firstPosition;
-    const { retentionMs, retentionBytes } =
-      isClosed && oldestLimits !== undefined ? oldestLimits() : settings;
-    // Without this checkpoint, a segment would wait up to a minute for the regular one.
-    if (isClosed && log.oldestSegment.lastIndex > savedIndex())
-      await saveDurably().catch(() => undefined);
-    const isDue = isRequested || this.#options.isDue?.(machineClock.wallMs()) !== false;
-    const isForced = log.firstPosition < (plan?.forcedEnd ?? 0);
+  async #deleteOne(): Promise<boolean> {
+    const { log, space, disk, clock, machineClock, savedIndex, saveDurably } = this.#options;
+    if (log.activeSegment.start === log.firstPosition) return false;
+    if (log.oldestSegment.lastIndex > savedIndex()) await saveDurably().catch(() => undefined);
     const reason = await log.retain({
-      maxAgeMs: isDue ? retentionMs : Infinity,
-      maxTotalBytes: retentionBytes,
+      maxAgeMs: Infinity,
+      maxTotalBytes: 1,
       nowWallMs: clock.wallMs(),
       machineWallMs: machineClock.wallMs(),
       nowMonotonicMs: clock.monotonicMs(),
       keepFromIndex: this.#keepFromIndex(),
-      earlyReason: plan?.reasonFor,
-      isNeeded: async (endPosition, livedMs) => {
-        if (!isForced && (await this.#isWaiting(endPosition, livedMs))) return true;
-        return (await this.#options.beforeDeletion?.(endPosition)) === false;
-      },
+      isNeeded: async () => !(await space.mayDeleteUnarchived(log.oldestSegment)),
     });
-    if (reason === 'unconsumed') space.noteLoss();
+    if (reason !== null) await disk.check();
     return reason !== null;
-  }
-
-  /** The retention time of a delivered message starts at its next attempt. */
-  async #isWaiting(endPosition: number, livedMs: number): Promise<boolean> {
-    const { log, findWaiting } = this.#options;
-    const { retentionMs, waitingMessagesBytes } = this.#options.settings;
-    const steps = findWaiting(endPosition, livedMs - Math.max(retentionMs, WAITING_MIN_MS));
-    const message = await runYielding(steps);
-    if (message === null) return false;
-    const isKept = log.endPosition - log.firstPosition <= waitingMessagesBytes;
-    this.#logWaiting(message, isKept);
-    return isKept;
-  }
-
-  #logWaiting(message: WaitingMessage, isKept: boolean): void {
-    const { logger } = this.#options;
-    const { waitingMessagesBytes } = this.#options.settings;
-    const logKey = `${isKept} ${Object.values(message).join('/')}`;
-    if (logKey === this.#lastLogKey) return;
-    this.#lastLogKey = logKey;
-    if (isKept)
-      logger.info(
-        { ...message, waitingMessagesBytes },
-        'old log files are kept: a message waits for its next attempt',
-      );
-    else
-      logger.error(
-        { ...message, waitingMessagesBytes },
-        'a message that waits for its next attempt is deleted: the log is larger than waitingMessagesBytes',
-      );
   }
 
   #keepFromIndex(): number {

@@ -3,7 +3,7 @@ import { Lifecycle, loadConfig, silentLogger } from '@raftmq/base';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { SubscriptionWatch } from '../leader/subscriptions/subscription-watch.js';
 import { openApis } from './apis.js';
-import { type DiskWatermark } from '../maintenance/disk-watermark.js';
+import { type GroupDisks } from '../maintenance/group-disks.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { brokerSettings } from '../config/settings.js';
 import { FakeClock } from '../testing/api-fixture.js';
@@ -24,7 +24,7 @@ test('a client that has moved to another replica keeps its in-flight messages', 
     secret: null,
     addresses: { forPeers: () => [] } as unknown as GroupAddresses,
     messaging: Object.assign(messaging, { subscriptions, overlaps: { recording: () => null } }),
-    disk: {} as DiskWatermark,
+    disk: {} as GroupDisks,
     memory: {} as MemoryWatermark,
     clock,
     logger: silentLogger,

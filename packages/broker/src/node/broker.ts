@@ -18,7 +18,7 @@ import {
   v8Heap,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
-import { markSuperseded, RetentionFile, ScrubFile, sharedBackupIndex } from '@raftmq/broker-store';
+import { markSuperseded, ScrubFile, sharedBackupIndex } from '@raftmq/broker-store';
 import { GroupClock, isPairRole, type RoleStatus } from '@raftmq/raft';
 import { NodeTls } from '@raftmq/rpc';
 import { accessVerdict } from '../cluster/nameservers/access-verdict.js';
@@ -31,18 +31,14 @@ import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { ClientDrain } from '../maintenance/client-drain.js';
 import { DiskWatermark } from '../maintenance/disk-watermark.js';
-import { DiskRetention } from '../maintenance/disk-retention.js';
-import { GroupDisks } from '../maintenance/group-disks.js';
-import { GroupRetention } from '../maintenance/group-retention.js';
-import { RemoteReaders } from '../maintenance/remote-readers.js';
-import { findRetained } from '../maintenance/retained-messages.js';
+import { type DiskRetention } from '../maintenance/disk-retention.js';
+import { type GroupDisks } from '../maintenance/group-disks.js';
 import { LogFreshness } from '../maintenance/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { type UnreadyReason } from '../maintenance/readiness.js';
-import { isRetentionDue, RetentionLoop } from '../maintenance/retention-loop.js';
+import { RetentionLoop } from '../maintenance/retention-loop.js';
 import { Scrub } from '../maintenance/scrub.js';
 import { scrubTargets } from '../maintenance/scrub-targets.js';
-import { findWaiting } from '../maintenance/waiting-messages.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { nodeIdOf } from '../cluster/replicas/first-members.js';
@@ -50,6 +46,7 @@ import { NameGuard } from '../cluster/replicas/name-guard.js';
 import { PairChanges } from '../cluster/replicas/pair-changes.js';
 import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
 import { openMetadataSync } from './open-metadata-sync.js';
+import { openRetention } from './open-retention.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { replicaStatus } from './quorum-endpoints.js';
@@ -95,7 +92,6 @@ export interface BrokerOptions {
 }
 
 const SUCCESSOR_WAIT_MS = 250;
-const DISK_REPORT_TIMEOUT_MS = 1_000;
 
 /** A running replica of a broker group. */
 export class Broker {
@@ -297,11 +293,16 @@ export class Broker {
     this.#live.follow(this.#replica.state.tables.metadata);
     this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
-    const remoteReaders = this.#newRemoteReaders();
-    const groupRetention = this.#newGroupRetention();
-    const { retention, diskRetention } = this.#openRetention(disk, remoteReaders, groupRetention);
-    const groupDisks = this.#newGroupDisks(disk, diskRetention);
-    this.#messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
+    const { groupDisks, diskRetention, groupRetention, remoteReaders } = openRetention({
+      ...this.#common,
+      live: this.#live,
+      replica: this.#replica,
+      messaging: this.#messaging,
+      disk,
+      peers: () => this.#services.peers,
+      groupClock: this.#groupClock,
+    });
+    const retention = this.#newRetentionLoop(disk, diskRetention);
     const memory = this.#openMemoryWatermark();
     this.#services = this.#openApis(groupDisks, memory);
     const { metadataSync, users } = this.#openMetadata();
@@ -352,8 +353,10 @@ export class Broker {
       this.#replica.driver.ignoresAppends =
         disk.isExhausted && this.#addresses.pairRole === 'slave';
       groupDisks.checked();
+      diskRetention.diskChecked();
       retention.diskChecked();
     };
+    diskRetention.start();
     disk.onChecked();
     this.#isServing = true;
     this.#registerOnce();
@@ -401,20 +404,6 @@ export class Broker {
     this.#lifecycle.opened('disk watermark', () => disk.close());
     this.#messaging.timers.isDiskCritical = (): boolean => disk.isCritical;
     return disk;
-  }
-
-  #newGroupDisks(disk: DiskWatermark, retention: DiskRetention): GroupDisks {
-    const { log } = this.#replica;
-    return new GroupDisks({
-      nodeId: this.#settings.nodeId,
-      disk,
-      logBytes: () => log.endPosition - log.firstPosition,
-      unreachable: () => retention.unreachable,
-      members: this.#addresses,
-      send: (report) =>
-        void this.#services.peers.askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),
-      clock: this.#clock,
-    });
   }
 
   #openMemoryWatermark(): MemoryWatermark {
@@ -537,65 +526,17 @@ export class Broker {
     this.#lifecycle.opened('retention', () => retention.close());
   }
 
-  #newRemoteReaders(): RemoteReaders {
-    return new RemoteReaders({
-      tables: this.#replica.state.tables,
-      metadata: this.#messaging.metadata,
-      cursors: this.#messaging.keptOffsets,
-      peers: () => this.#services.peers,
-      role: () => this.#replica.driver.role,
-      clock: this.#clock,
-    });
-  }
-
-  #newGroupRetention(): GroupRetention {
-    const directory = this.#settings.dataDir;
-    return new GroupRetention({
-      live: this.#live,
-      members: this.#addresses,
-      peers: () => this.#services.peers,
-      file: new RetentionFile({ disk: nodeDisk, directory, logger: this.#logger }),
-      isLeader: () => this.#replica.driver.role.role === 'leader',
-      clock: this.#clock,
-    });
-  }
-
-  #openRetention(
-    disk: DiskWatermark,
-    remoteReaders: RemoteReaders,
-    group: GroupRetention,
-  ): { retention: RetentionLoop; diskRetention: DiskRetention } {
-    const { checkpoints, log, driver, stateSource, state, consumeQueues } = this.#replica;
-    const { keptOffsets } = this.#messaging;
-    const diskRetention = new DiskRetention({
+  #newRetentionLoop(disk: DiskWatermark, space: DiskRetention): RetentionLoop {
+    const { checkpoints, log, driver, stateSource } = this.#replica;
+    return new RetentionLoop({
       log,
       disk,
-      remoteReaders,
-      group,
-      scan: (withRemoteReaders) => {
-        const pulling = withRemoteReaders ? remoteReaders.positions() : keptOffsets.uncommitted();
-        return state.filling ? null : findRetained(state.tables, consumeQueues, pulling);
-      },
-      appliedIndex: () => state.appliedIndex,
-      settings: this.#settings,
-      clock: this.#clock,
-      logger: this.#logger,
-    });
-    const { unread } = this.#messaging.retention;
-    const retention = new RetentionLoop({
-      oldestLimits: () => diskRetention.oldestLimits,
-      log,
-      space: diskRetention,
+      space,
       status: () => driver.status(),
       savedIndex: () => checkpoints.savedIndex,
       saveDurably: () => checkpoints.saveDurably(),
       keepForInstalls: () => stateSource.keepFromIndex,
-      findWaiting: (endPosition, sinceMs) =>
-        findWaiting(state.tables, consumeQueues, endPosition, sinceMs),
       settings: this.#settings,
-      isDue: (wallMs) => isRetentionDue(this.#settings, wallMs, disk.usedPercent),
-      beforeDeletion: (endPosition) => unread.beforeDeletion(endPosition),
-      afterPass: () => void unread.scan().catch(this.#options.onFatal),
       // Retention may have been made longer while this replica was away.
       mayDelete: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
       clock: this.#groupClock,
@@ -603,7 +544,6 @@ export class Broker {
       logger: this.#logger,
       onFatal: this.#replica.faults.failed,
     });
-    return { retention, diskRetention };
   }
 
   async #openScrub(): Promise<Scrub> {

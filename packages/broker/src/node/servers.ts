@@ -253,6 +253,7 @@ export class Servers {
         ReportDisk: {
           unary: (report: peerProto.ReportDiskRequest) => {
             groupDisks.take(report);
+            this.#parts.diskRetention.diskChecked();
             return {};
           },
         },
@@ -288,7 +289,10 @@ export class Servers {
       stored,
       tables: state.tables,
       clean: {
-        log: async () => void (await retention.runNow()),
+        log: async () => {
+          await this.#parts.diskRetention.runNow();
+          await retention.runNow();
+        },
         // A checkpoint drops the entries of deleted segments, and the flush waits for their files.
         queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
       },
@@ -376,6 +380,7 @@ export class Servers {
       parts.metadataSync,
       parts.disk,
       parts.diskRetention,
+      parts.groupDisks,
       parts.replica.diskLatency,
       parts.memory,
       parts.scrub,
@@ -488,6 +493,7 @@ export class Servers {
       disk: {
         ...diskRetention.outlook,
         diskRetention: this.#parts.groupRetention.diskRetention,
+        refused: [...groupDisks.refusedTopics.values()],
         isSlavePaused: replica.driver.ignoresAppends,
         fullReplicas: messaging.role.writable ? groupDisks.fullReplicas : [],
       },

@@ -146,6 +146,7 @@ export class ApiFixture {
   readonly services: ApiServices;
   readonly expired: string[] = [];
   refusal: MqError | null = null;
+  readonly refusedTopics = new Map<string, { error: MqError }>();
   /** The bytes of in-flight sends, and their limit. */
   sendBytes = 0;
   sendBytesMax = Infinity;

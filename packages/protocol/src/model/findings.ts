@@ -15,6 +15,7 @@ export const FINDING_PARAMETERS = {
   draining: [],
   'disk-filling': ['usedPercent'],
   'disk-held': ['topic', 'groups'],
+  'topic-refused': ['topic', 'groups'],
   'disk-full-soon': ['time'],
   'disk-slow': ['syncMs'],
   'disk-hanging': ['seconds'],

@@ -10,6 +10,9 @@ const DLQ_TOPIC_PREFIX = '%DLQ%';
 export const PARKED_TRANSACTIONS_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
 /** The topic to which remoting clients send message traces. */
 export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
+
+/** The `retentionMs` of a topic whose messages never expire. */
+export const UNLIMITED_RETENTION_MS = Number.MAX_SAFE_INTEGER;
 const MIRROR_GROUP_PREFIX = 'raftmq-mirror-';
 const SYSTEM_TOPIC_PREFIX = 'rmq_sys_';
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_';

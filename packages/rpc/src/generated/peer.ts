@@ -54,6 +54,13 @@ export declare namespace peerProto {
     readonly queues: readonly DamagedOffsets[];
   }
   interface DamagedOffsets { readonly topic: string; readonly queueId: number; readonly fromOffset: number; readonly endOffset: number; }
+  interface DiskSpace {
+    readonly totalBytes: number;
+    readonly usedBytes: number;
+    /** The commit log and the local archive files. */ readonly storeBytes: number;
+    /** The replica's effective retentionDiskPercent, and its diskRefusePercent. */ readonly cleanupPercent: number;
+    readonly refusePercent: number;
+  }
   interface FindMembersRequest {
     /** Full name. */ readonly group: string;
     readonly countMax: number;
@@ -185,7 +192,7 @@ export declare namespace peerProto {
     /** The consumer groups with remoting members at the caller, if all replicas share one address. */ NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
     /** To the leader: the filters that a member has declared at the caller. Responds when they are recorded. */ NoteFilters: { kind: 'unary'; request: NoteFiltersRequest; response: NoteFiltersResponse };
     /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
-    /** The caller's disk is full (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
+    /** The caller's disk is short of space (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
     /** Compares two brokers that may use one name. If they conflict, the later one stops. */ CompareClaims: { kind: 'unary'; request: NameClaim; response: NameClaim };
     /** The retention settings that this replica was started with, and those that it knows of the others. */ GetRetention: { kind: 'unary'; request: GetRetentionRequest; response: GetRetentionResponse };
     /** To the leader: the positions of the running consumers that commit no offsets. */ ListPullPositions: { kind: 'unary'; request: ListPullPositionsRequest; response: ListPullPositionsResponse };
@@ -225,8 +232,9 @@ export declare namespace peerProto {
   interface ReportDiskRequest {
     readonly nodeId: number;
     /** Disk usage is above diskRefusePercent. */ readonly isFull: boolean;
-    /** The commit log takes at least half of the used space. */ readonly isLog: boolean;
+    /** The commit log and the archive take at least half of the used space. */ readonly isLog: boolean;
     /** The broker groups whose leaders retention waits for. */ readonly unreachable: readonly string[];
+    /** Absent if the disk has enough space, and from builds without the archive. */ readonly space: DiskSpace | null;
   }
   interface ReportDiskResponse { }
   interface RetryRepairRequest { }

@@ -55,7 +55,7 @@ export const RECORD_OPERATIONS = operations({
     permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
     audit: ({ topic }) => ({ resource: `Topic:${topic}`, repeats: 'stream' }),
     handle: async (services, request, caller) => {
-      checkDiskSpace(services);
+      checkDiskSpace(services, request.topic);
       const user = shareUserOf(caller);
       const { topic, copies } = request;
       if (user !== null && services.quotas.isActive) {

@@ -27,8 +27,13 @@ export function releaseMemory({ memory }: ApiServices, sizeBytes: number, user: 
   memory.leave(sizeBytes, user);
 }
 
-/** @throws MqError DISK_FULL while disk usage is above the watermark */
-export function checkDiskSpace({ disk }: ApiServices): void {
+/**
+ * @param topic omitted for retries, which consumers need to work off a backlog
+ * @throws MqError DISK_FULL while disk usage is above the watermark, or the topic fills the disk
+ */
+export function checkDiskSpace({ disk }: ApiServices, topic = ''): void {
+  const refused = disk.refusedTopics.size === 0 ? undefined : disk.refusedTopics.get(topic);
+  if (refused !== undefined) throw refused.error;
   if (disk.refusal !== null) throw disk.refusal;
 }
 
@@ -44,7 +49,7 @@ export function admitSend(
   type: TopicType,
   queues?: number,
 ): Promise<void> | null {
-  checkDiskSpace(services);
+  checkDiskSpace(services, topic);
   if (services.messaging.metadata.topic(topic) !== null) return null;
   return createOnDemand(services, caller, topic, type, queues);
 }

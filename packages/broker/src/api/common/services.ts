@@ -83,7 +83,10 @@ export interface ApiServices {
   /** True during shutdown: long polls end early so that clients reconnect elsewhere. */
   readonly draining: () => boolean;
   /** The error for sends while the disk is full; otherwise null. */
-  readonly disk: { readonly refusal: MqError | null };
+  readonly disk: {
+    readonly refusal: MqError | null;
+    readonly refusedTopics: ReadonlyMap<string, { readonly error: MqError }>;
+  };
   /** The memory budget of in-flight requests. */
   readonly memory: {
     /** @throws MqError TOO_MANY_REQUESTS */

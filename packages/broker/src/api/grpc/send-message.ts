@@ -135,7 +135,7 @@ export function sendMessage(services: ApiServices): RawMethod {
         },
       });
     }
-    checkDiskSpace(services);
+    checkDiskSpace(services, topic);
     const isTaken = messaging.sends.sendPlain(topic, send, call.clientId, {
       stored(result) {
         probe.sent(topic, count, bodiesSizeBytes);

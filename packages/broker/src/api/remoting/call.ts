@@ -48,7 +48,7 @@ export interface RemotingServices extends ApiServices {
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
-  readonly tables: Pick<Tables, 'topics' | 'groups' | 'lite'>;
+  readonly tables: Pick<Tables, 'topics' | 'groups' | 'lite' | 'shared'>;
   /** Does now what this replica otherwise does periodically. Resolves when the files are gone. */
   readonly clean: {
     /** Deletes the segments of the log that retention allows. */

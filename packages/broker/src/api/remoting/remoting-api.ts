@@ -343,7 +343,8 @@ export class RemotingApi {
         : serve(context.signal));
       if (
         response.code !== responseCode.SERVICE_NOT_AVAILABLE ||
-        this.#services.disk.refusal !== null
+        this.#services.disk.refusal !== null ||
+        this.#services.disk.refusedTopics.size > 0
       )
         return { frame: encodeFrame(response) };
     }

@@ -118,7 +118,9 @@ function store(services: RemotingServices, call: Call): Promise<FrameContent> {
     call.peer,
     settings.maxMessageBytes,
   );
-  if (plain === null || disk.refusal !== null || isGroupTopic(topic))
+  const isRefused =
+    disk.refusal !== null || (disk.refusedTopics.size > 0 && disk.refusedTopics.has(topic));
+  if (plain === null || isRefused || isGroupTopic(topic))
     return storeMessages(services, call, header);
   return new Promise((resolve, failed) => {
     const stored = (result: SendResult): void => {

@@ -5,6 +5,7 @@ import {
   TOPIC_ATTRIBUTES,
   TOPIC_FIELDS,
   topicTypes,
+  UNLIMITED_RETENTION_MS,
   unsupportedValue,
   Values,
   type TopicType,
@@ -148,20 +149,22 @@ function reserveHours({ retentionMs }: TopicLimits): number {
   return Math.ceil(retentionMs / HOUR_MS);
 }
 
-/** @param text in hours; -1, 0 and null select the retention of the log */
+/** @param text in hours, or `unlimited`; -1, 0 and null select the broker's `retentionMs` */
 function limitsFor(
-  { messaging, settings }: RemotingServices,
+  { messaging, settings, tables }: RemotingServices,
   name: string,
   text: string | null,
 ): TopicLimits | null {
-  const requested = new Values({ [RESERVE_TIME]: text });
+  const requested = new Values({
+    [RESERVE_TIME]: text === 'unlimited' ? `${UNLIMITED_RETENTION_MS}` : text,
+  });
   const hours = Math.max(0, requested.between(RESERVE_TIME, -1, Number.MAX_SAFE_INTEGER, -1));
   const old = limitsOf(messaging.cluster.table, name);
   // Tools write back what they read, which was rounded.
   if (hours === reserveHours(old)) return null;
-  const limits = { ...old, retentionMs: hours * HOUR_MS };
+  const limits = { ...old, retentionMs: Math.min(hours * HOUR_MS, UNLIMITED_RETENTION_MS) };
   try {
-    checkLimits(limits, settings.retentionMs);
+    checkLimits(limits, settings.retentionMs, tables.shared.formatVersion);
   } catch (error) {
     throw unsupportedValue(RESERVE_TIME, hours, `the unit is hours; ${errorText(error)}`);
   }

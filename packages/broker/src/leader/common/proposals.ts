@@ -206,6 +206,8 @@ function recordSize(record: EncodedRecord): number {
 export class RecordsProposer {
   /** Called for each command. What it proposes precedes that command in the log. */
   beforeCommand: (command: Command) => void = () => undefined;
+  /** Called for each command once it is proposed. */
+  afterCommand: (command: Command, outcome: Promise<unknown>) => void = () => undefined;
   /** The number of undecided put-topic commands, by topic. */
   readonly #puts = new Map<string, number>();
   readonly #proposer: Proposer;
@@ -236,9 +238,11 @@ export class RecordsProposer {
     const outcome = new Promise<readonly unknown[]>((resolve, reject) => {
       this.#proposer.propose(new RecordsProposal(records, this.#offsets, resolve, reject, late));
     });
-    for (const record of records)
-      if ('command' in record && record.command.kind === 'put-topic')
-        this.#notePut(record.command.topic.name, outcome);
+    for (const record of records) {
+      if (!('command' in record)) continue;
+      if (record.command.kind === 'put-topic') this.#notePut(record.command.topic.name, outcome);
+      this.afterCommand(record.command, outcome);
+    }
     return outcome;
   }
 

@@ -82,9 +82,9 @@ describe('as in RocketMQ 5.5.1, a group that is not FIFO', () => {
 
 test('as in RocketMQ 5.5.1, an ordinary consumer gets the messages of the parent topic', async () => {
   const unconsumed = (): unknown[] =>
-    atOnce(findRetained(leader.state.tables, leader.consumeQueues)).unconsumed.flatMap(
-      ({ groups }) => [...groups.keys()],
-    );
+    atOnce(findRetained(leader.state.tables, leader.consumeQueues)).flatMap(({ lags }) => [
+      ...lags.keys(),
+    ]);
   await send('a0', 'b0');
   expect(await consume('unknown type')).toEqual([]);
   expect(await consume('one', { isOrdinary: true })).toEqual(['a0', 'b0']);

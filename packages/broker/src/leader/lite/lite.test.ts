@@ -434,8 +434,7 @@ describe('a wildcard group', () => {
     await leader.subscribe('two', ['unread'], liteAction.COMPLETE_ADD, null, 'other');
     await leader.ack(await leader.receive('two', { group: 'other' }), 'other');
     const steps = findRetained(leader.state.tables, leader.consumeQueues);
-    const { unconsumed } = atOnce(steps);
-    expect(unconsumed.map(({ groups }) => [...groups.keys()])).toEqual([['g']]);
+    expect(atOnce(steps).flatMap(({ lags }) => [...lags.keys()])).toEqual(['g']);
   });
 
   test('hundreds of lite topics in flight do not hide a new message', async () => {

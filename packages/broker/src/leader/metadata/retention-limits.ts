@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { formatVersionOf, MqError } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import {
   isNewer,
@@ -6,7 +6,7 @@ import {
   type MetadataTable,
 } from '../../state/tables/metadata-table.js';
 
-/** A topic's retention limits. 0 means that only the retention of the log applies. */
+/** A topic's retention limits. 0 means that the broker's settings apply. */
 export interface TopicLimits {
   readonly retentionMs: number;
   /** The limit applies to each broker group separately. */
@@ -31,12 +31,17 @@ export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buff
   return writer.finish();
 }
 
-/** @throws MqError BAD_REQUEST if a limit exceeds the retention of the log */
-export function checkLimits({ retentionMs }: TopicLimits, logRetentionMs: number): void {
-  if (retentionMs <= logRetentionMs) return;
+/** @throws MqError PRECONDITION_FAILED if a limit above the default needs a newer format version */
+export function checkLimits(
+  { retentionMs }: TopicLimits,
+  defaultMs: number,
+  formatVersion: number,
+): void {
+  if (retentionMs <= defaultMs || formatVersion >= formatVersionOf.archive) return;
   throw new MqError(
-    'BAD_REQUEST',
-    `all topics share one log, which keeps messages for ${logRetentionMs} ms; raise that limit first with "raftmq config set retentionMs"`,
+    'PRECONDITION_FAILED',
+    `cannot keep a topic longer than retentionMs (${defaultMs} ms) before the upgrade is finalized: that needs format version ${formatVersionOf.archive}, ` +
+      `and this broker group is at ${formatVersion}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
   );
 }
 

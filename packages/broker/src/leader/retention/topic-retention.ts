@@ -1,14 +1,14 @@
 /*
- * Per-topic retention (by age and by size) and topic purge, on the leader.
+ * Retention by the age and the size of each topic, and topic purge, on the leader.
  *
- * Invariant: both only advance the start offsets of queues, through a replicated `trim-topic`
- * command. All topics share one log, so disk space is freed only by the retention of the log
- * itself.
+ * Invariants: retention only advances the start offsets of queues, through the replicated command
+ * `trim-topic`; the archive then frees the space. A failed read trims nothing.
  *
- * Callers: the admin API, and the state machine's notifications of new messages.
+ * Callers: the admin API, and `DiskRetention`, which decides the trims for disk space.
  */
 
 import {
+  type CancelTimer,
   type Clock,
   errorText,
   isMqError,
@@ -16,14 +16,12 @@ import {
   LogRateLimiter,
   type Logger,
   pauseOn,
-  type Steps,
+  Slicer,
 } from '@raftmq/base';
-import { noTopic, storedStoreTimestampMs } from '@raftmq/protocol';
+import { noTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
-import { type DueItem } from '../../state/common/due-queue.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { Alarm } from '../common/alarm.js';
 import { type Leadership } from '../common/leadership.js';
 import { type MessagingProbe } from '../common/probe.js';
 import { type RecordsProposer } from '../common/proposals.js';
@@ -35,8 +33,10 @@ import {
   limitsOf,
   type TopicLimits,
 } from '../metadata/retention-limits.js';
+import { Rewinds } from './rewinds.js';
 import { TopicSizes } from './topic-sizes.js';
 import { UnreadCounter } from './unread-counter.js';
+import { findWaiting } from './waiting-messages.js';
 
 interface TopicRetentionOptions {
   readonly tables: Tables;
@@ -51,61 +51,91 @@ interface TopicRetentionOptions {
   readonly probe: MessagingProbe;
 }
 
-/** A topic with limits. */
-interface Watched extends DueItem {
-  readonly name: string;
+/** What the broker's settings and clocks mean for the age of messages. */
+export interface AgePolicy {
+  /** The age limit of a topic without its own. */
+  readonly defaultMs: number;
+  /** Whether that limit is enforced now. */
+  readonly isDue: boolean;
+  /** No message was stored before this time. */
+  readonly oldestMs: number;
+  /** See `findWaiting`. */
+  readonly waitingSinceMs: number;
+  /** The store time before which a message is known to be older than `ageMs`. */
+  cutoffMs(ageMs: number): number;
 }
 
-/** The minimum interval between two checks of a topic. */
-const INTERVAL_MS = 5_000;
-/** The longest sleep. A retention period can exceed the range of a timer. */
-const SLEEP_MAX_MS = 86_400_000;
-const QUEUES_PER_TURN = 4;
+/** New start offsets for a topic. */
+export interface Trim {
+  readonly topic: TopicRow;
+  /** By queue id. */
+  readonly starts: readonly number[];
+  /** `unconsumed` needs start offsets from a scan of the consumers; see {@link Rewinds}. */
+  readonly keeps: 'nothing' | 'waiting' | 'unconsumed';
+  /** False once the limit that asked for the trim has changed. */
+  readonly isCurrent?: () => boolean;
+}
 
-/**
- * Enforces per-topic retention and purges topics. A topic is checked when it receives messages or
- * its oldest message expires, so idle topics cost nothing. One topic is checked at a time.
- */
+/** What the last checks of a topic found. It is dropped when the topic's limits change. */
+interface Checked extends TopicLimits {
+  /** The store time before which the topic has no message that may be trimmed. */
+  cutoffMs: number;
+  /** The sum of the end offsets at the last check of the size. */
+  sizedCount: number;
+}
+
+const INTERVAL_MS = 2_000;
+/** A topic is trimmed by age once in this share of its limit, and at least once an hour. */
+const [AGE_STEP_SHARE, AGE_STEP_MAX_MS] = [1 / 100, 3_600_000];
+const TOPICS_PER_STEP = 256;
+/** The trims that are proposed together, and so may be applied in one turn. */
+const [BATCH_TOPICS_MAX, BATCH_QUEUES_MAX] = [32, 1_024];
+
+/** Enforces the limits of every topic, and purges topics. */
 export class TopicRetention {
   readonly unread: UnreadCounter;
+  readonly rewinds: Rewinds;
+  /** The node sets it; without it, only the limits of topics apply. null = not known yet. */
+  policy: () => AgePolicy | null;
   readonly #options: TopicRetentionOptions;
   readonly #sizes: TopicSizes;
   readonly #pause: () => Promise<void>;
-  readonly #alarm: Alarm<Watched>;
-  readonly #watched = new Map<string, Watched>();
-  readonly #due = new Set<string>();
+  readonly #checked = new WeakMap<TopicRow, Checked>();
   readonly #logLimiter = new LogRateLimiter(60_000);
-  #isWorking = false;
+  #cancel: CancelTimer | null = null;
+  #running: Promise<void> = Promise.resolve();
 
   constructor(options: TopicRetentionOptions) {
+    const { tables, proposer, clock } = options;
     this.#options = options;
     this.unread = new UnreadCounter(options);
+    this.rewinds = new Rewinds(tables);
     this.#sizes = new TopicSizes(options.consumeQueues);
-    this.#pause = pauseOn(options.clock);
-    this.#alarm = new Alarm(options.clock, ({ name }) => {
-      this.#due.add(name);
-      if (!this.#isWorking) void this.#work();
+    this.#pause = pauseOn(clock);
+    this.policy = (): AgePolicy => ({
+      defaultMs: Infinity,
+      isDue: false,
+      oldestMs: 0,
+      waitingSinceMs: 0,
+      cutoffMs: (ageMs) => clock.wallMs() - ageMs,
     });
-    options.tables.metadata.watchKind('retention', (name) => this.#checkWithin(name, 0));
+    proposer.afterCommand = (command, outcome): void => this.rewinds.proposed(command, outcome);
+    tables.metadata.watchKind('retention', (name) => {
+      const topic = tables.topics.get(name);
+      if (topic !== undefined) this.#checked.delete(topic);
+      this.#schedule();
+    });
   }
 
   /** Called when leadership begins. */
   start(): void {
     this.unread.start();
-    void runYielding(this.#watchAll(), this.#pause);
+    this.#schedule();
   }
 
   stop(): void {
-    this.#alarm.stop();
-    this.#watched.clear();
-    this.#due.clear();
-  }
-
-  /** Called by the state machine with the topics that received messages. */
-  arrived(topics: readonly TopicRow[]): void {
-    if (this.#watched.size === 0) return;
-    for (const { config } of topics)
-      if (this.#watched.has(config.name)) this.#checkWithin(config.name, INTERVAL_MS);
+    this.#cancel?.();
+    this.#cancel = null;
   }
 
   /** @throws MqError TOPIC_NOT_FOUND */
@@ -118,30 +148,86 @@ export class TopicRetention {
 
   /**
    * Sets a topic's retention limits for the whole cluster.
-   * @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST if the limit exceeds the retention of the log
+   * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST, and as `checkLimits`
    */
-  async limit(name: string, limits: TopicLimits, logRetentionMs: number): Promise<void> {
+  async limit(name: string, limits: TopicLimits, defaultMs: number): Promise<void> {
     this.#topic(name);
-    checkLimits(limits, logRetentionMs);
+    checkLimits(limits, defaultMs, this.#options.tables.shared.formatVersion);
     await this.#options.cluster.put(`retention/${name}`, encodeLimits(limits));
   }
 
   /**
    * Deletes the messages stored before `beforeMs`; Infinity deletes all.
    * @returns the number of messages
-   * @throws MqError TOPIC_NOT_FOUND
+   * @throws MqError TOPIC_NOT_FOUND, ARCHIVE_UNAVAILABLE
    */
   async purge(name: string, beforeMs: number, dryRun: boolean): Promise<number> {
     const topic = this.#topic(name);
     const starts =
       beforeMs === Infinity
         ? Array.from(topic.queues, (queue) => queue?.endOffset ?? 0)
-        : (await this.#startsAt(topic, beforeMs)).starts;
+        : await this.#startsAt(topic, beforeMs, new Slicer(this.#options.clock));
     if (dryRun) return this.#countBelow(topic, starts);
     const messages = await this.#trim(topic, starts);
     this.#options.purged(name);
     this.#options.logger.info({ topic: name, messages }, 'topic purged');
     return messages;
+  }
+
+  /**
+   * Checks the limits of the topics, after the check that is running. Never rejects.
+   * @param isRequested checks every topic, also outside `retentionHours`
+   */
+  enforce(isRequested: boolean): Promise<void> {
+    return (this.#running = this.#running.then(() => this.#enforce(isRequested)));
+  }
+
+  /**
+   * Proposes trims in batches, and counts the unread messages in them. A failure is only logged.
+   * @returns the number of trimmed messages for each of `trims`
+   */
+  async trimAll(trims: readonly Trim[]): Promise<number[]> {
+    const { tables, leadership, clock } = this.#options;
+    const slicer = new Slicer(clock);
+    const { term } = leadership.role;
+    const leads = (): boolean => leadership.serves && leadership.role.term === term;
+    const counts: number[] = [];
+    for (const batch of batchesOf(trims)) {
+      const waiting = batch.some(({ keeps }) => keeps === 'waiting')
+        ? await slicer.run(findWaiting(tables, this.policy()?.waitingSinceMs ?? 0))
+        : null;
+      const proposals = batch.map(async ({ topic, starts: wanted, keeps, isCurrent }) => {
+        const { name } = topic.config;
+        const kept = keeps === 'waiting' ? waiting?.get(name) : undefined;
+        const starts =
+          keeps === 'unconsumed'
+            ? this.rewinds.limit(name, wanted)
+            : wanted.map((offset, id) => Math.min(offset, kept?.[id] ?? Infinity));
+        try {
+          // Nothing is awaited between the look at the rewinds and the proposal.
+          const first = keeps === 'unconsumed' ? [] : await this.unread.commandsFor(topic, starts);
+          if (leads() && isCurrent?.() !== false) return await this.#trim(topic, starts, first);
+          this.#checked.delete(topic);
+        } catch (error) {
+          this.#failed(topic, error);
+        }
+        return 0;
+      });
+      counts.push(...(await Promise.all(proposals)));
+      if (slicer.isDue) await slicer.pause();
+    }
+    return counts;
+  }
+
+  /** Reports that a topic could not be trimmed. The next check tries again. */
+  #failed(topic: TopicRow, error: unknown): void {
+    const { clock, logger, leadership } = this.#options;
+    this.#checked.delete(topic);
+    if (leadership.serves && this.#logLimiter.pass(clock.monotonicMs()) !== null)
+      logger.warn(
+        { topic: topic.config.name, error: errorText(error) },
+        'failed to enforce topic retention; will retry',
+      );
   }
 
   #topic(name: string): TopicRow {
@@ -150,90 +236,94 @@ export class TopicRetention {
     return topic;
   }
 
-  *#watchAll(): Steps<void> {
-    for (const { key, value } of this.#options.tables.metadata.records('retention')) {
-      if (value !== null) this.#checkWithin(key.slice('retention/'.length), 0);
-      yield;
+  #schedule(): void {
+    const { leadership, clock, tables } = this.#options;
+    if (!leadership.serves || this.#cancel !== null) return;
+    if (this.policy()?.defaultMs === Infinity) {
+      const [limited] = tables.metadata.records('retention');
+      if (limited === undefined) return;
     }
-  }
-
-  #checkWithin(name: string, delayMs: number): void {
-    const { leadership, clock } = this.#options;
-    if (!leadership.serves) return;
-    let item = this.#watched.get(name);
-    if (item === undefined) this.#watched.set(name, (item = { name, heapIndex: -1, dueMs: 0 }));
-    const dueMs = clock.monotonicMs() + delayMs;
-    if (item.heapIndex < 0 || dueMs < item.dueMs) this.#alarm.set(item, dueMs);
-  }
-
-  async #work(): Promise<void> {
-    const { clock, logger, leadership } = this.#options;
-    this.#isWorking = true;
-    for (const name of this.#due) {
-      this.#due.delete(name);
-      await this.#check(name).catch((error: unknown) => {
-        this.#checkWithin(name, INTERVAL_MS);
-        if (leadership.serves && this.#logLimiter.pass(clock.monotonicMs()) !== null)
-          logger.warn(
-            { topic: name, error: errorText(error) },
-            'failed to enforce topic retention; will retry',
-          );
+    this.#cancel = clock.setTimer(INTERVAL_MS, () => {
+      void this.enforce(false).then(() => {
+        this.stop();
+        this.#schedule();
       });
-      await this.#pause();
+    });
+  }
+
+  async #enforce(isRequested: boolean): Promise<void> {
+    const { tables, leadership, clock } = this.#options;
+    const policy = this.policy();
+    if (policy === null) return;
+    const slicer = new Slicer(clock);
+    const trims: Trim[] = [];
+    let scanned = 0;
+    for (const topic of tables.topics.values()) {
+      if (++scanned % TOPICS_PER_STEP === 0 && slicer.isDue) await slicer.pause();
+      if (!leadership.serves) break;
+      const checked = this.#checkedOf(topic);
+      const cutoffMs = dueCutoffMs(checked, policy, isRequested);
+      if (cutoffMs === null && checked.retentionBytes === 0) continue;
+      try {
+        trims.push(...(await this.#check(topic, cutoffMs, policy, slicer)));
+      } catch (error) {
+        this.#failed(topic, error);
+      }
     }
-    this.#isWorking = false;
+    await this.trimAll(trims);
   }
 
-  async #check(name: string): Promise<void> {
-    const { tables, clock } = this.#options;
-    const record = tables.metadata.row(`retention/${name}`);
-    const { retentionMs, retentionBytes } = limitsOf(tables.metadata, name);
-    if (retentionMs + retentionBytes === 0) return void this.#watched.delete(name);
-    const topic = tables.topics.get(name);
-    if (topic === undefined) return;
-    const byAge =
-      retentionMs === 0
-        ? { starts: this.#sizes.starts(topic), oldestMs: Infinity }
-        : await this.#startsAt(topic, clock.wallMs() - retentionMs);
-    const starts =
-      retentionBytes === 0
-        ? byAge.starts
-        : await runYielding(
-            this.#sizes.startsWithin(topic, byAge.starts, retentionBytes),
-            this.#pause,
-          );
-    const counting = await this.unread.commandsFor(topic, starts);
-    // The limits changed in the meantime, which has scheduled another check.
-    if (tables.metadata.row(`retention/${name}`) !== record) return;
-    await this.#trim(topic, starts, counting);
-    const leftMs = byAge.oldestMs + retentionMs - clock.wallMs();
-    if (leftMs < Infinity)
-      this.#checkWithin(name, Math.min(Math.max(leftMs + 1, INTERVAL_MS), SLEEP_MAX_MS));
+  #checkedOf(topic: TopicRow): Checked {
+    let checked = this.#checked.get(topic);
+    if (checked === undefined) {
+      const limits = limitsOf(this.#options.tables.metadata, topic.config.name);
+      this.#checked.set(topic, (checked = { ...limits, cutoffMs: 0, sizedCount: 0 }));
+    }
+    return checked;
   }
 
-  /**
-   * Each queue's first offset at or after `timeMs`, and the store time of the topic's oldest
-   * message (Infinity if it has none).
-   */
-  async #startsAt(
+  async #check(
     topic: TopicRow,
-    timeMs: number,
-  ): Promise<{ starts: readonly number[]; oldestMs: number }> {
-    const { consumeQueues, log } = this.#options;
-    const { name } = topic.config;
-    const starts = this.#sizes.starts(topic);
-    let oldestMs = Infinity;
-    for (const [queueId, start] of starts.entries()) {
-      if ((queueId + 1) % QUEUES_PER_TURN === 0) await this.#pause();
-      const { count, positions, sizesBytes } = consumeQueues.read(name, queueId, start, 1);
-      if (count === 0) continue;
-      const record = await log.readRecord(positions[0]!, sizesBytes[0]!);
-      const storedMs = record === null ? 0 : storedStoreTimestampMs(record);
-      oldestMs = Math.min(oldestMs, storedMs);
-      if (storedMs < timeMs)
-        starts[queueId] = await offsetByTimestamp(this.#options, name, queueId, timeMs);
+    cutoffMs: number | null,
+    { defaultMs }: AgePolicy,
+    slicer: Slicer,
+  ): Promise<Trim[]> {
+    const checked = this.#checkedOf(topic);
+    const { retentionMs, retentionBytes } = checked;
+    const isCurrent = (): boolean =>
+      this.#checked.get(topic) === checked && this.policy()?.defaultMs === defaultMs;
+    if (cutoffMs !== null) checked.cutoffMs = cutoffMs;
+    const byAge = cutoffMs === null ? [] : await this.#startsAt(topic, cutoffMs, slicer);
+    const keeps = retentionMs > 0 && retentionMs <= defaultMs ? 'nothing' : 'waiting';
+    const count = topic.queues.reduce((total, queue) => total + (queue?.endOffset ?? 0), 0);
+    if (retentionBytes > 0 && count !== checked.sizedCount) {
+      checked.sizedCount = count;
+      const kept = this.#sizes.starts(topic);
+      const bySize = await slicer.run(this.#sizes.startsWithin(topic, kept, retentionBytes));
+      // Both limits cut the topic at one position, so one of them includes the other.
+      const isStricter = keeps === 'waiting' || bySize.some((at, id) => at > (byAge[id] ?? 0));
+      if (isStricter && advances(topic, bySize)) {
+        if (advances(topic, byAge)) checked.cutoffMs = 0;
+        return [{ topic, starts: bySize, keeps: 'nothing', isCurrent }];
+      }
     }
-    return { starts, oldestMs };
+    return advances(topic, byAge) ? [{ topic, starts: byAge, keeps, isCurrent }] : [];
+  }
+
+  /** Each queue's first offset at or after `timeMs`. */
+  async #startsAt(topic: TopicRow, timeMs: number, slicer: Slicer): Promise<number[]> {
+    const starts = this.#sizes.starts(topic);
+    for (const [queueId, start] of starts.entries()) {
+      if (slicer.isDue) await slicer.pause();
+      if (start < (topic.queues[queueId]?.endOffset ?? 0))
+        starts[queueId] = await offsetByTimestamp(
+          this.#options,
+          topic.config.name,
+          queueId,
+          timeMs,
+        );
+    }
+    return starts;
   }
 
   #countBelow(topic: TopicRow, starts: readonly number[]): number {
@@ -249,10 +339,7 @@ export class TopicRetention {
     first: readonly Command[] = [],
   ): Promise<number> {
     const { proposer, probe } = this.#options;
-    // Also trim messages that this replica's log has already deleted: another replica may have
-    // them.
-    if (startOffsets.every((offset, id) => offset <= (topic.queues[id]?.startOffset ?? 0)))
-      return 0;
+    if (!advances(topic, startOffsets)) return 0;
     const messages = this.#countBelow(topic, startOffsets);
     const trim: Command = {
       kind: 'trim-topic',
@@ -267,4 +354,29 @@ export class TopicRetention {
     probe.messagesTrimmed += messages;
     return messages;
   }
+}
+
+/** The store time before which a topic is to be trimmed now; null if that is not due. */
+function dueCutoffMs(checked: Checked, policy: AgePolicy, isRequested: boolean): number | null {
+  if (checked.retentionMs === 0 && !policy.isDue && !isRequested) return null;
+  const ageMs = checked.retentionMs || policy.defaultMs;
+  const cutoffMs = policy.cutoffMs(ageMs);
+  const stepMs = isRequested ? 0 : Math.min(ageMs * AGE_STEP_SHARE, AGE_STEP_MAX_MS);
+  return cutoffMs > policy.oldestMs && cutoffMs >= checked.cutoffMs + stepMs ? cutoffMs : null;
+}
+
+function advances({ queues }: TopicRow, starts: readonly number[]): boolean {
+  return starts.some((offset, id) => offset > (queues[id]?.startOffset ?? 0));
+}
+
+function* batchesOf(trims: readonly Trim[]): Iterable<Trim[]> {
+  let batch: Trim[] = [];
+  let queues = 0;
+  for (const trim of trims) {
+    queues += trim.starts.length;
+    if (batch.push(trim) < BATCH_TOPICS_MAX && queues < BATCH_QUEUES_MAX) continue;
+    yield batch;
+    [batch, queues] = [[], 0];
+  }
+  if (batch.length > 0) yield batch;
 }

@@ -1,4 +1,4 @@
-import { Heap, type HeapItem, type Steps } from '@raftmq/base';
+import { Heap, type HeapItem, isMqError, type Steps } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type TopicRow } from '../../state/tables/tables.js';
@@ -6,7 +6,7 @@ import { type TopicRow } from '../../state/tables/tables.js';
 /** ConsumeQueue entries read in one step. */
 const BLOCK = 512;
 /** The maximum number of blocks sampled for a size estimate. */
-const SAMPLES_MAX = 4_096;
+const SAMPLES_MAX = 1_024;
 
 /** The oldest message of a queue that is still to be kept. */
 interface Head extends HeapItem {
@@ -21,28 +21,40 @@ class OldestFirst extends Heap<Head> {
   }
 }
 
-/** Computes topic sizes from the ConsumeQueue. The totals of full blocks are cached. */
+/** Computes topic sizes from queue entries. The totals of full blocks are cached, and outlast archiving. */
 export class TopicSizes {
   readonly #queues: ReadableQueues;
-  /** Total bytes by queue row and block number. */
+  /** Total bytes by queue row and first offset of a block. */
   readonly #totals = new WeakMap<object, Map<number, number>>();
 
   constructor(queues: ReadableQueues) {
     this.#queues = queues;
   }
 
-  /** The size of a topic's messages. Above about two million messages, it is a sampled estimate. */
+  /** The size of a topic's messages. Above about half a million messages, it is a sampled estimate. */
   *estimate(topic: TopicRow): Steps<{ sizeBytes: number; sizeEstimated: boolean }> {
     const starts = this.starts(topic);
     const messages = starts.reduce(
       (total, start, id) => total + (topic.queues[id]?.endOffset ?? start) - start,
       0,
     );
-    const stride = Math.max(1, Math.ceil(messages / BLOCK / SAMPLES_MAX));
-    let sizeBytes = 0;
-    for (const [queueId, start] of starts.entries())
-      sizeBytes += yield* this.#bytesFrom(topic, queueId, start, stride);
-    return { sizeBytes, sizeEstimated: stride > 1 };
+    const stride = strideFor(messages, SAMPLES_MAX);
+    const size = { sizeBytes: 0, sizeEstimated: stride > 1 };
+    for (const [queueId, start] of starts.entries()) {
+      try {
+        size.sizeBytes += yield* this.#bytesFrom(topic, queueId, start, stride);
+      } catch (error) {
+        if (!isMqError(error) || error.code !== 'ARCHIVE_UNAVAILABLE') throw error;
+        size.sizeEstimated = true;
+      }
+    }
+    return size;
+  }
+
+  /** The size of a queue's messages from `start` on, from at most `samplesMax` blocks. */
+  queueBytes(topic: TopicRow, queueId: number, start: number, samplesMax: number): Steps<number> {
+    const messages = (topic.queues[queueId]?.endOffset ?? 0) - start;
+    return this.#bytesFrom(topic, queueId, start, strideFor(messages, samplesMax));
   }
 
   /** The start offset of each queue. */
@@ -90,26 +102,45 @@ export class TopicSizes {
     const queue = topic.queues[queueId];
     if (queue === undefined) return 0;
     const { endOffset } = queue;
-    const before = this.#totals.get(queue);
-    const totals = new Map<number, number>();
-    let total = 0;
-    for (let block = Math.floor(start / BLOCK); block * BLOCK < endOffset; block += stride) {
-      const from = Math.max(start, block * BLOCK);
-      const count = Math.min(endOffset, (block + 1) * BLOCK) - from;
-      if (count <= 0) continue;
-      let blockBytes = count === BLOCK ? before?.get(block) : undefined;
-      if (blockBytes === undefined || block % BLOCK === 0) yield;
-      if (blockBytes === undefined) {
-        const slice = this.#queues.read(topic.config.name, queueId, from, count);
-        if (slice.fromOffset !== from) continue;
-        blockBytes = slice.sizesBytes.reduce((bytes, size) => bytes + size, 0);
-      }
-      if (count === BLOCK) totals.set(block, blockBytes);
-      total += Math.round(
-        (blockBytes / count) * (Math.min(endOffset, (block + stride) * BLOCK) - from),
-      );
+    const { name } = topic.config;
+    const totals = this.#totals.get(queue) ?? new Map<number, number>();
+    const keptFrom = this.#queues.minOffset(name, queueId);
+    let visited = 0;
+    for (const first of totals.keys()) {
+      if (first < keptFrom) totals.delete(first);
+      if (++visited % BLOCK === 0) yield;
     }
-    if (stride === 1 && totals.size > 0) this.#totals.set(queue, totals);
+    let total = 0;
+    for (let from = start, next; from < endOffset; from = next) {
+      next = Math.min(endOffset, from - (from % (stride * BLOCK)) + stride * BLOCK);
+      const count = Math.min(next - from, BLOCK);
+      const isWhole = count === BLOCK && from % BLOCK === 0;
+      let blockBytes = isWhole ? totals.get(from) : undefined;
+      if (blockBytes === undefined || ++visited % BLOCK === 0) yield;
+      blockBytes ??= this.#read(name, queueId, from, from + count);
+      if (blockBytes === undefined) continue;
+      if (isWhole) totals.set(from, blockBytes);
+      total += Math.round((blockBytes / count) * (next - from));
+    }
+    if (totals.size > 0) this.#totals.set(queue, totals);
     return total;
   }
+
+  /** The size of a range of messages; undefined if some were deleted. */
+  #read(topic: string, queueId: number, from: number, end: number): number | undefined {
+    let total = 0;
+    // A slice can end with an archive file.
+    while (from < end) {
+      const { fromOffset, count, sizesBytes } = this.#queues.read(topic, queueId, from, end - from);
+      if (fromOffset !== from || count === 0) return undefined;
+      for (let i = 0; i < count; i++) total += sizesBytes[i]!;
+      from += count;
+    }
+    return total;
+  }
+}
+
+/** A power of two, so that later estimates sample the blocks that are cached. */
+function strideFor(messages: number, samplesMax: number): number {
+  return 2 ** Math.ceil(Math.log2(Math.max(1, messages / BLOCK / samplesMax)));
 }

@@ -17,6 +17,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Leadership } from '../common/leadership.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { countLiteMessages, liteOffsets } from '../lite/lite-counts.js';
+import { offsetAtPosition } from './offset-at-position.js';
 
 /** Lite topics times readers. Every segment that retention deletes waits for all steps. */
 const OFFSETS_PER_STEP = 256;
@@ -77,7 +78,7 @@ export class UnreadCounter {
     for (const topic of tables.topics.values()) {
       if (topic.config.type !== 'LITE' || !this.#isActive) continue;
       const offsets = await slicer.map(topic.queues, (_, id) =>
-        this.#offsetAt(topic, id, endPosition),
+        offsetAtPosition(this.#options.consumeQueues, topic.config.name, id, endPosition),
       );
       const [command] = await this.commandsFor(topic, offsets);
       if (command === undefined || command.liteCounts.length === 0) continue;
@@ -205,23 +206,17 @@ export class UnreadCounter {
     const known = this.#starts.get(queue);
     if (known?.position === position) return known.offset;
     try {
-      const offset = this.#offsetAt(topic, queueId, position);
+      const offset = offsetAtPosition(
+        this.#options.consumeQueues,
+        topic.config.name,
+        queueId,
+        position,
+      );
       this.#starts.set(queue, { position, offset });
       return offset;
     } catch (error) {
       if (!(error instanceof ReadFailure)) throw error;
       return 0;
     }
-  }
-
-  /** The offset of the first message at or after a log position. Usually it is the first of all. */
-  #offsetAt({ config: { name } }: TopicRow, queueId: number, position: number): number {
-    const { consumeQueues } = this.#options;
-    let low = consumeQueues.minOffset(name, queueId);
-    let high = consumeQueues.maxOffset(name, queueId);
-    for (let middle = low; low < high; middle = Math.floor((low + high) / 2))
-      if (consumeQueues.read(name, queueId, middle, 1).positions[0]! < position) low = middle + 1;
-      else high = middle;
-    return low;
   }
 }

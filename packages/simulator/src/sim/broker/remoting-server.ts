@@ -77,7 +77,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     secret: null,
     addresses: { forRoutes: replicas, forPeers: replicas },
     messaging,
-    disk: { refusal: null, usedPercent: 0, freeBytes: 0, totalBytes: 0 },
+    disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
     memory: { enter: () => undefined, leave: () => undefined },
     clock,
     logger,

@@ -1,22 +1,14 @@
 import { describe, expect, it } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
-import { ConcurrentDelivery } from '../state/deliveries/concurrent-delivery.js';
-import { type DeliveryState } from '../state/deliveries/delivery.js';
-import { OrderedDelivery } from '../state/deliveries/ordered-delivery.js';
+import { ConcurrentDelivery } from '../../state/deliveries/concurrent-delivery.js';
+import { type DeliveryState } from '../../state/deliveries/delivery.js';
+import { OrderedDelivery } from '../../state/deliveries/ordered-delivery.js';
 import { findWaiting } from './waiting-messages.js';
 
-/** Each message takes 100 bytes; the log has lost its beginning up to offset 2. */
-const consumeQueues = {
-  read: (_topic: string, _queueId: number, offset: number) => {
-    const fromOffset = Math.max(offset, 2);
-    return { fromOffset, count: 1, positions: [fromOffset * 100] } as never;
-  },
-};
-
-function found(state: DeliveryState, endPosition: number, sinceMs: number): number | null {
+function found(state: DeliveryState, sinceMs: number): number | null {
   const row = { group: 'g', topic: 't', queueId: 0, state };
-  const tables = { deliveries: () => [row] as never };
-  return atOnce(findWaiting(tables, consumeQueues, endPosition, sinceMs))?.offset ?? null;
+  const tables = { deliveries: () => [row] } as never;
+  return atOnce(findWaiting(tables, sinceMs)).get('t')?.[0] ?? null;
 }
 
 describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
@@ -37,23 +29,14 @@ describe.each([ConcurrentDelivery, OrderedDelivery])('%p', (Delivery) => {
 
   it('finds the first message without an ack, until it is long overdue', () => {
     const state = new Delivery(4);
-    expect(found(state, 1_000, 0)).toBeNull();
+    expect(found(state, 0)).toBeNull();
     deliver(state, 4, 3, 10_000);
     state.ack(4, leaseId);
-    expect(found(state, 1_000, 11_000)).toBe(5);
-    expect(found(state, 501, 11_000)).toBe(5);
-    // The file ends before it; no consumer took it for too long.
-    expect(found(state, 500, 11_000)).toBeNull();
-    expect(found(state, 1_000, 11_001)).toBeNull();
+    expect(found(state, 11_000)).toBe(5);
+    expect(found(state, 11_001)).toBeNull();
     state.ack(5, leaseId);
     state.ack(6, leaseId);
-    expect(found(state, 1_000, 0)).toBeNull();
-  });
-
-  it('skips messages that the log no longer holds', () => {
-    const state = new Delivery(1);
-    deliver(state, 1, 1, 10_000);
-    expect(found(state, 1_000, 0)).toBeNull();
+    expect(found(state, 0)).toBeNull();
   });
 });
 
@@ -70,6 +53,6 @@ it('finds messages that wait behind an ordered batch that became smaller', () =>
   deliver(3, 10_000);
   deliver(1, 20_000);
   state.ack(4, leaseId);
-  expect(found(state, 1_000, 10_000)).toBe(5);
-  expect(found(state, 1_000, 10_001)).toBeNull();
+  expect(found(state, 10_000)).toBe(5);
+  expect(found(state, 10_001)).toBeNull();
 });

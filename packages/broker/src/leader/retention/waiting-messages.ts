@@ -1,0 +1,26 @@
+import { type Steps } from '@raftmq/base';
+import { type Tables } from '../../state/tables/tables.js';
+
+const ROWS_PER_STEP = 64;
+
+/**
+ * By topic and queue id, the first message that is in flight, or whose redelivery was due at `sinceMs`
+ * or later. Timers and half messages keep their own copies and do not count.
+ */
+export function* findWaiting(
+  tables: Pick<Tables, 'deliveries' | 'lite'>,
+  sinceMs: number,
+): Steps<Map<string, (number | undefined)[]>> {
+  const found = new Map<string, (number | undefined)[]>();
+  let scanned = 0;
+  for (const { topic, queueId, isLite, state } of tables.deliveries()) {
+    if (++scanned % ROWS_PER_STEP === 0) yield;
+    const offset = state.quiet ? null : state.firstWaiting(sinceMs);
+    const id = isLite ? tables.lite.byId(topic, queueId)?.queueId : queueId;
+    if (offset === null || id === undefined) continue;
+    const offsets = found.get(topic) ?? [];
+    offsets[id] = Math.min(offsets[id] ?? Infinity, offset);
+    found.set(topic, offsets);
+  }
+  return found;
+}

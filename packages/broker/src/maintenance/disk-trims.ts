@@ -1,0 +1,126 @@
+/* Chooses the messages that are trimmed for space, and the topics that are refused. */
+
+import { type Steps } from '@raftmq/base';
+import { offsetAtPosition, positionOf } from '../leader/retention/offset-at-position.js';
+import { type Trim } from '../leader/retention/topic-retention.js';
+import { type TopicRow } from '../state/tables/tables.js';
+import { type ReadableQueues } from '../state/trimmed-queues.js';
+import { BACKLOG_MARGIN_PERCENT, type DiskSpace } from './disk-levels.js';
+import { startOf, type TopicUsage } from './topic-usage.js';
+
+/** A backlog below this share of the disk is never blamed for filling it. */
+const BACKLOG_SHARE_MIN = 1 / 128;
+
+export function totalOf<T>(items: readonly T[], amount: (item: T) => number): number {
+  return items.reduce((total, item) => total + amount(item), 0);
+}
+
+/**
+ * Whether a topic keeps its consumed messages on a full disk. A queue is trimmed from its start, so
+ * freeing its local messages would cost all of its history in the bucket.
+ */
+export function keepsHistory({ isInBucket, retentionMs }: TopicUsage): boolean {
+  return isInBucket && retentionMs > 0;
+}
+
+/** The local bytes that trims of consumed messages cannot free. */
+export function heldBytes(usage: TopicUsage): number {
+  return keepsHistory(usage) ? usage.localBytes : usage.backlogBytes;
+}
+
+/**
+ * Frees about `wantedBytes` of consumed messages, by cutting the largest topics down to one size.
+ * Topics with messages in the bucket follow the others, and those with their own age limit are last.
+ * @param keptBytes what all topics together may keep in any case
+ */
+export function* consumedTrims(
+  usages: readonly TopicUsage[],
+  wantedBytes: number,
+  keptBytes: number,
+): Steps<Trim[]> {
+  const consumed = (usage: TopicUsage): number => usage.localBytes - heldBytes(usage);
+  const smallBytes = keptBytes / usages.length;
+  const trims: Trim[] = [];
+  for (const rank of [0, 1, 2]) {
+    const large = usages.filter((one) => rankOf(one) === rank && consumed(one) > smallBytes);
+    const levelBytes = Math.max(smallBytes / 2, levelFor(large.map(consumed), wantedBytes));
+    for (const usage of wantedBytes < 1 ? [] : large) {
+      const { topic, consumedEnds } = usage;
+      const share = 1 - levelBytes / consumed(usage);
+      if (share <= 0) continue;
+      wantedBytes -= consumed(usage) - levelBytes;
+      const starts = consumedEnds.map(
+        (end, id) => end - Math.floor(Math.max(0, end - startOf(topic, id)) * (1 - share)),
+      );
+      trims.push({ topic, starts, keeps: 'unconsumed' });
+      yield;
+    }
+  }
+  return trims;
+}
+
+function rankOf({ retentionMs, isInBucket }: TopicUsage): number {
+  return retentionMs > 0 ? 2 : Number(isInBucket);
+}
+
+/** The size to which the largest of `sizesBytes` must shrink to free `wantedBytes`. */
+function levelFor(sizesBytes: number[], wantedBytes: number): number {
+  let leftBytes = -wantedBytes;
+  for (const [i, sizeBytes] of sizesBytes.sort((a, b) => b - a).entries()) {
+    leftBytes += sizeBytes;
+    if (leftBytes / (i + 1) >= (sizesBytes[i + 1] ?? 0)) return leftBytes / (i + 1);
+  }
+  return 0;
+}
+
+/**
+ * Trims the oldest messages of these topics: those in a range of `sizeBytes` log positions. The range
+ * can contain other records, so this frees at most that much, and the next pass continues.
+ * @param waiting see `findWaiting`; null trims those messages too
+ * @throws MqError ARCHIVE_UNAVAILABLE
+ */
+export function* oldestTrims(
+  queues: ReadableQueues,
+  usages: readonly TopicUsage[],
+  sizeBytes: number,
+  waiting: ReadonlyMap<string, readonly (number | undefined)[]> | null,
+): Steps<Trim[]> {
+  const heads: { topic: TopicRow; queueId: number; position: number }[] = [];
+  let endPosition = Infinity;
+  for (const { topic } of usages) {
+    const { name } = topic.config;
+    for (const [queueId, queue] of topic.queues.entries()) {
+      const start = startOf(topic, queueId);
+      if (start >= (waiting?.get(name)?.[queueId] ?? queue?.endOffset ?? 0)) continue;
+      const position = positionOf(queues, name, queueId, start);
+      heads.push({ topic, queueId, position });
+      endPosition = Math.min(endPosition, position + sizeBytes);
+      yield;
+    }
+  }
+  const starts = new Map<TopicRow, number[]>();
+  for (const { topic, queueId, position } of heads) {
+    if (position >= endPosition) continue;
+    const offsets = starts.get(topic) ?? Array.from(topic.queues, () => 0);
+    offsets[queueId] = offsetAtPosition(queues, topic.config.name, queueId, endPosition);
+    starts.set(topic, offsets);
+    yield;
+  }
+  const keeps = waiting === null ? 'nothing' : 'waiting';
+  return Array.from(starts, ([topic, offsets]) => ({ topic, starts: offsets, keeps }));
+}
+
+/**
+ * The topics that hold the most space, largest first: those with at least half as much as the first,
+ * or with half of the margin that their refusal leaves to the others.
+ */
+export function largestHolders(usages: readonly TopicUsage[], space: DiskSpace): TopicUsage[] {
+  const sorted = usages.filter(heldBytes).sort((a, b) => heldBytes(b) - heldBytes(a));
+  const marginBytes = (space.totalBytes * BACKLOG_MARGIN_PERCENT) / 100;
+  return sorted.filter((one) => heldBytes(one) * 2 >= Math.min(marginBytes, heldBytes(sorted[0]!)));
+}
+
+/** Whether a holder is large enough for its refusal to help. */
+export function isRefusable(usage: TopicUsage, space: DiskSpace): boolean {
+  return heldBytes(usage) >= space.totalBytes * BACKLOG_SHARE_MIN;
+}
