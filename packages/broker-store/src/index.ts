@@ -111,6 +111,6 @@ export {
   supersededDirectory,
 } from './superseded.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
-export { type RetentionRequest } from './commitlog/retention.js';
+export { type RetentionRequest, type SegmentRange } from './commitlog/retention.js';
 export { TermHash } from './messageindex/term-hash.js';
 export { directoryFormatVersion } from './install/stored-format.js';

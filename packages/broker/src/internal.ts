@@ -23,6 +23,8 @@ export { MessagingService } from './leader/messaging-service.js';
 export { messagingServiceSettings, type MessagingServiceSettings } from './leader/settings.js';
 export { producerGroupOf, type ProducerLink } from './leader/transactions/producers.js';
 export { type DeliveryGrant, type DeliveryOutcome } from './state/deliveries/delivery.js';
+export { ArchiveSync } from './maintenance/archive/archive-sync.js';
+export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
 export { StorageFaults } from './maintenance/storage-faults.js';
 export { Checkpoints } from './state/checkpoints.js';
 export {

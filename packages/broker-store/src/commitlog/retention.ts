@@ -30,6 +30,8 @@ export interface SegmentRange {
   readonly start: number;
   readonly end: number;
   readonly lastIndex: number;
+  readonly firstStoreTimestampMs: number;
+  readonly lastStoreTimestampMs: number;
 }
 
 /** The next candidate for deletion. */

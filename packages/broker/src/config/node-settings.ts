@@ -287,6 +287,14 @@ export const nodeSettings = {
       live: true,
       doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
     }),
+    archiveFetchBytesPerSecond: bytes({
+      default: 64 * 1024 ** 2,
+      min: 64 * 1024,
+      max: 16 * 1024 ** 3,
+      live: true,
+      advanced: true,
+      doc: 'Maximum rate at which a new or rebuilt replica fetches the archive files that it lacks. New files and repairs have no limit.',
+    }),
     archiveAfterMs: ms({
       default: 3_600_000,
       min: 1_000,

@@ -1,0 +1,237 @@
+/*
+ * The loop that makes the disk of a replica match the catalog of archive files. It is their
+ * replication, rebuild and repair, and the only code that shortens the log.
+ *
+ *   inventory.ts  what this replica lacks
+ *   fetcher.ts    copies it from other replicas or the bucket
+ *   cleaner.ts    deletes redundant segments and files
+ *   segments.ts   closes the active segment, and tells which segments are still needed
+ *   copies.ts     what the other replicas can read; the transfer of leadership
+ */
+
+import { counter, gauge, withLabels, type CancelTimer, type ProbedMetric } from '@raftmq/base';
+import { type PositionRange } from '@raftmq/broker-store';
+import { type StorageCondition } from '../storage-faults.js';
+import { Cleaner, type HeldData } from './cleaner.js';
+import { ArchiveCopies } from './copies.js';
+import { Fetcher } from './fetcher.js';
+import { lackedFiles, type LackedFile } from './inventory.js';
+import {
+  SYNC_LIMITS,
+  type ArchiveSyncOptions,
+  type PartRequest,
+  type SyncContext,
+} from './options.js';
+import { Segments } from './segments.js';
+
+/** What a replica lacks of the listed files. */
+export interface ArchiveProgress {
+  /** The undamaged files whose messages it cannot read, and the bytes that it has yet to fetch of them. */
+  readonly missingFiles: number;
+  readonly missingBytes: number;
+  readonly damagedFiles: number;
+  /** The files that it should have fetched by now, although it still has their messages. */
+  readonly overdueFiles: number;
+  /** Why a fetch failed; '' if none did. */
+  readonly failure: string;
+}
+
+/** Combines the changes of the catalog that follow each other closely. */
+const WAKE_DELAY_MS = 20;
+const PROGRESS_INTERVAL_MS = 30_000;
+
+export class ArchiveSync {
+  readonly copies: ArchiveCopies;
+  readonly #context: SyncContext;
+  readonly #segments: Segments;
+  readonly #fetcher: Fetcher;
+  readonly #cleaner: Cleaner;
+  /** By the start of a file, which its replacements share. In monotonic time. */
+  #lackedSinceMs = new Map<number, number>();
+  /** null while no file is missing. */
+  #progressLoggedAtMs: number | null = null;
+  #progress: ArchiveProgress;
+  #cancel: CancelTimer | null = null;
+  #running: Promise<void> = Promise.resolve();
+  #passes = 0;
+  #isWoken = false;
+  #isClosed = false;
+
+  constructor(options: ArchiveSyncOptions) {
+    this.#context = {
+      ...options,
+      limits: { ...SYNC_LIMITS, ...options.limits },
+      isInUse: (name) => this.#fetcher.isFetching(name) || options.isInUse(name),
+    };
+    this.copies = new ArchiveCopies(this.#context);
+    this.#segments = new Segments(this.#context);
+    this.#fetcher = new Fetcher(this.#context, this.#wake);
+    this.#cleaner = new Cleaner(this.#context, this.#segments);
+    this.#progress = this.#summarize([]);
+  }
+
+  start(): void {
+    this.#segments.limitSize();
+    this.#context.state.tables.archive.watchers.add(this.#wake);
+    this.#wake();
+  }
+
+  /** Runs a pass after the current one. It does not wait for fetches, and never rejects. */
+  runNow(): Promise<void> {
+    this.#cancel?.();
+    this.#passes++;
+    return (this.#running = this.#running.then(async () => {
+      try {
+        if (!this.#isClosed) await this.#pass();
+      } catch (error) {
+        this.#isClosed = true;
+        this.#context.onFatal(error);
+      }
+      this.#passes--;
+      this.#schedule();
+    }));
+  }
+
+  /** Resolves when no fetch and no deletion is in progress. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancel?.();
+    this.#context.state.tables.archive.watchers.delete(this.#wake);
+    this.#cleaner.close();
+    await this.#fetcher.close();
+    await this.#running;
+  }
+
+  /**
+   * Keeps files and log entries for `durationMs`, unless the disk is almost full. Another call with
+   * the same key replaces the hold; a duration of 0 releases it.
+   */
+  hold(key: string, data: HeldData, durationMs: number): void {
+    this.#cleaner.hold(key, data, durationMs);
+  }
+
+  /** Reads for another replica; null unless the part is held intact. */
+  async serve({ name, part, at, bytesMax }: PartRequest): Promise<Buffer | null> {
+    const { archive, limits } = this.#context;
+    if (at < 0 || bytesMax <= 0 || !archive.holds(name, part)) return null;
+    return archive.readPart(name, part, at, Math.min(bytesMax, limits.chunkBytes));
+  }
+
+  /** The positions that this replica cannot read, in order. The last range follows its log. */
+  gaps(): PositionRange[] {
+    return this.copies.gaps();
+  }
+
+  progress(): ArchiveProgress {
+    return this.#summarize(lackedFiles(this.#context));
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_archive_missing_files',
+        'Archive files that this replica must fetch before it can read their messages.',
+        () => this.#progress.missingFiles,
+      ),
+      gauge(
+        'raftmq_archive_missing_bytes',
+        'Bytes of the missing archive files that remain to be fetched.',
+        () => this.#progress.missingBytes,
+      ),
+      gauge(
+        'raftmq_archive_damaged_files',
+        'Damaged archive files that are not repaired yet.',
+        () => this.#progress.damagedFiles,
+      ),
+      gauge(
+        'raftmq_archive_under_replicated_files',
+        'New archive files that this replica has lacked for over a minute. It keeps the data that they replace.',
+        () => this.#progress.overdueFiles,
+      ),
+      counter(
+        'raftmq_archive_fetched_bytes_total',
+        'Bytes of archive files fetched from other replicas or the bucket.',
+        () => this.#fetcher.fetchedBytes,
+      ),
+      counter(
+        'raftmq_archive_fetch_failures_total',
+        'Fetches of archive files that failed at every source, or for lack of disk space.',
+        () => this.#fetcher.failedFetches,
+      ),
+    ]);
+  }
+
+  readonly #wake = (): void => {
+    if (this.#isWoken) return;
+    this.#isWoken = true;
+    this.#schedule();
+  };
+
+  #schedule(): void {
+    const { clock, limits } = this.#context;
+    if (this.#isClosed || this.#passes > 0) return;
+    this.#cancel?.();
+    const delayMs = this.#isWoken ? WAKE_DELAY_MS : limits.intervalMs;
+    this.#cancel = clock.setTimer(delayMs, () => void this.runNow());
+  }
+
+  async #pass(): Promise<void> {
+    this.#isWoken = false;
+    const nowMs = this.#context.clock.monotonicMs();
+    const lacked = lackedFiles(this.#context);
+    const before = this.#lackedSinceMs;
+    this.#lackedSinceMs = new Map();
+    for (const { file, isReadable } of lacked)
+      if (isReadable)
+        this.#lackedSinceMs.set(file.fromPosition, before.get(file.fromPosition) ?? nowMs);
+    this.#progress = this.#summarize(lacked);
+    this.#logProgress(nowMs);
+    this.#fetcher.want(lacked);
+    this.copies.check(lacked.filter(({ isReadable }) => !isReadable).length);
+    await this.#segments.rollIfDue();
+    await this.#cleaner.run();
+  }
+
+  #summarize(lacked: readonly LackedFile[]): ArchiveProgress {
+    const { clock, limits } = this.#context;
+    const dueSinceMs = clock.monotonicMs() - limits.overdueMs;
+    const total = {
+      missingFiles: 0,
+      missingBytes: 0,
+      damagedFiles: 0,
+      overdueFiles: 0,
+      failure: '',
+    };
+    for (const { file, parts, isDamaged, isReadable } of lacked) {
+      total.failure ||= this.#fetcher.failureOf(file);
+      if (isDamaged) total.damagedFiles++;
+      else if (!isReadable) {
+        total.missingFiles++;
+        for (const part of parts) total.missingBytes += file[part].sizeBytes;
+      } else if ((this.#lackedSinceMs.get(file.fromPosition) ?? Infinity) <= dueSinceMs)
+        total.overdueFiles++;
+    }
+    return total;
+  }
+
+  #logProgress(nowMs: number): void {
+    const { logger } = this.#context;
+    const { missingFiles, missingBytes } = this.#progress;
+    if (missingFiles === 0) {
+      if (this.#progressLoggedAtMs !== null) logger.info({}, 'no archive file is missing any more');
+      this.#progressLoggedAtMs = null;
+    } else if (nowMs - (this.#progressLoggedAtMs ?? -Infinity) >= PROGRESS_INTERVAL_MS) {
+      this.#progressLoggedAtMs = nowMs;
+      logger.info({ missingFiles, missingBytes }, 'fetching missing archive files');
+    }
+  }
+}
+
+/** What other replicas need to know before they stop, or transfer leadership to this one. */
+export function archiveCondition({
+  damagedFiles,
+  missingFiles,
+}: ArchiveProgress): StorageCondition {
+  if (damagedFiles > 0) return 'damaged';
+  return missingFiles > 0 ? 'rebuilding' : '';
+}

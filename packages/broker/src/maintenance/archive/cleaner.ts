@@ -1,0 +1,200 @@
+/*
+ * Deletes the segments and the archive files that are redundant.
+ *
+ * Invariant: a replica never deletes its only copy of a live message. Data is redundant only if it
+ * precedes the catalog, or other intact local data covers its range, according to a catalog that is
+ * in the durable checkpoint.
+ */
+
+import { errorText, LogRateLimiter } from '@raftmq/base';
+import {
+  type ArchiveCatalog,
+  type ArchiveFileInfo,
+  type ArchivePart,
+  type PositionRange,
+  type SegmentRange,
+} from '@raftmq/broker-store';
+import { isCovered, isRemote, overlaps } from './inventory.js';
+import { usedPercent, type SyncContext } from './options.js';
+import { type Segments } from './segments.js';
+
+/** What a backup has yet to read. */
+export interface HeldData {
+  readonly files: ReadonlySet<string>;
+  /** The first log entry; Infinity for none. */
+  readonly fromIndex: number;
+}
+
+/** Holds end this many points below `diskRefusePercent`, before the first sends are refused. */
+const HOLD_MARGIN_PERCENT = 7;
+const HOLDS_MAX = 16;
+const LOG_INTERVAL_MS = 30_000;
+
+export class Cleaner {
+  readonly #context: SyncContext;
+  readonly #segments: Segments;
+  readonly #holds = new Map<string, HeldData & { readonly untilMs: number }>();
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  /** A restart loads this catalog or a later one. */
+  #durable: ArchiveCatalog | null = null;
+  #isClosed = false;
+
+  constructor(context: SyncContext, segments: Segments) {
+    this.#context = context;
+    this.#segments = segments;
+  }
+
+  /** See `ArchiveSync.hold`. */
+  hold(key: string, data: HeldData, durationMs: number): void {
+    this.#holds.delete(key);
+    this.#holds.set(key, { ...data, untilMs: this.#context.clock.monotonicMs() + durationMs });
+    if (this.#holds.size > HOLDS_MAX) this.#holds.delete([...this.#holds.keys()][0]!);
+  }
+
+  /** Ends the current pass early. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** @throws if a segment cannot be deleted */
+  async run(): Promise<void> {
+    const { state, log, archive, disk } = this.#context;
+    if (state.filling || state.appliedIndex + 1 < log.firstIndex) return;
+    const [{ firstPosition }, { sizeBytes }] = [log, archive];
+    if (this.#segments.areArchived) await this.#deleteRedundant();
+    else await this.#deleteSegments((segment) => this.#isExpired(segment));
+    // A checkpoint drops the index entries of the deleted segments.
+    if (log.firstPosition > firstPosition) await this.#save();
+    if (archive.sizeBytes < sizeBytes) await disk.check();
+  }
+
+  /** The checkpoint reports its own failure. */
+  #save(): Promise<void> {
+    return this.#context.checkpoints.saveDurably().catch(() => undefined);
+  }
+
+  async #isDurable(index: number): Promise<boolean> {
+    const { checkpoints } = this.#context;
+    if (checkpoints.savedIndex < index) await this.#save();
+    return checkpoints.savedIndex >= index;
+  }
+
+  async #deleteRedundant(): Promise<void> {
+    const { state, archive } = this.#context;
+    const { catalog } = state.tables.archive;
+    const isNew = catalog !== this.#durable;
+    if (isNew && (catalog.endPosition === 0 || (await this.#isDurable(state.appliedIndex))))
+      this.#durable = catalog;
+    if (catalog !== this.#durable) return;
+    await this.#deleteSegments(
+      (segment) =>
+        isCovered(archive, catalog, { fromPosition: segment.start, endPosition: segment.end }) &&
+        !this.#segments.isInDedupWindow(segment),
+    );
+    await this.#deleteUnlisted(catalog);
+    for (const file of catalog.files)
+      if (isRemote(archive, file) && this.#hasData(file)) await this.#remove(file.name, 'data');
+  }
+
+  #hasData({ name }: ArchiveFileInfo): boolean {
+    const { archive } = this.#context;
+    return archive.holds(name, 'index') && (archive.holds(name, 'data') || archive.isDamaged(name));
+  }
+
+  async #isExpired(segment: SegmentRange): Promise<boolean> {
+    return (
+      (await this.#isDurable(segment.lastIndex)) &&
+      (await this.#context.mayDeleteUnarchived(segment)) &&
+      !this.#segments.areArchived
+    );
+  }
+
+  async #deleteSegments(
+    mayDelete: (segment: SegmentRange) => boolean | Promise<boolean>,
+  ): Promise<void> {
+    const { log, disk, logger } = this.#context;
+    for (;;) {
+      const segment = log.oldestSegment;
+      if (this.#isKept(segment) || !(await mayDelete(segment)) || this.#isKept(segment)) return;
+      await log.compactThrough(segment.lastIndex);
+      if (log.firstPosition === segment.start) return;
+      const reason = this.#segments.areArchived ? 'archived' : 'retention';
+      logger.info({ throughIndex: segment.lastIndex, reason }, 'old commit log segment deleted');
+      await disk.check();
+    }
+  }
+
+  #isKept(segment: SegmentRange): boolean {
+    const { log, state } = this.#context;
+    return (
+      this.#isClosed ||
+      segment.start === log.activeSegment.start ||
+      segment.lastIndex > state.appliedIndex ||
+      this.#segments.isNeededByPeers(segment) ||
+      this.#currentHolds().some(({ fromIndex }) => fromIndex <= segment.lastIndex)
+    );
+  }
+
+  async #deleteUnlisted(catalog: ArchiveCatalog): Promise<void> {
+    const { archive, state } = this.#context;
+    const isUnlisted = ({ name }: { name: string }): boolean =>
+      state.tables.archive.file(name) === undefined;
+    const unlisted = [...archive.local()].filter(isUnlisted);
+    if (unlisted.length === 0) return;
+    const durableNames = new Set(catalog.files.map(({ name }) => name));
+    for (const file of unlisted) {
+      // A file without its index part may have any range.
+      const range = file.info ?? { fromPosition: 0, endPosition: catalog.endPosition + 1 };
+      if (isUnlisted(file) && !durableNames.has(file.name) && this.#isRedundant(range, catalog))
+        await this.#remove(file.name);
+    }
+  }
+
+  #isRedundant({ fromPosition, endPosition }: PositionRange, catalog: ArchiveCatalog): boolean {
+    const { archive, log } = this.#context;
+    if (endPosition <= catalog.startPosition) return true;
+    const listed = { fromPosition, endPosition: Math.min(endPosition, catalog.endPosition) };
+    const rest = { fromPosition: Math.max(fromPosition, catalog.endPosition), endPosition };
+    const isRestInLog =
+      rest.fromPosition >= log.firstPosition &&
+      endPosition <= log.endPosition &&
+      !overlaps(log.damage, rest);
+    return (
+      isCovered(archive, catalog, listed) &&
+      (endPosition <= catalog.endPosition || isRestInLog) &&
+      this.#areOldProposalsDecided()
+    );
+  }
+
+  /** A file that this replica proposed before a restart, or as a former leader, may yet be listed. */
+  #areOldProposalsDecided(): boolean {
+    const { driver, log, state } = this.#context;
+    const { leaderId, term } = driver.status();
+    const { appliedIndex } = state;
+    return leaderId !== null && appliedIndex <= log.lastIndex && log.termAt(appliedIndex) === term;
+  }
+
+  async #remove(name: string, part?: ArchivePart): Promise<void> {
+    const { archive, isInUse, clock, logger } = this.#context;
+    if (
+      this.#isClosed ||
+      isInUse(name) ||
+      this.#currentHolds().some(({ files }) => files.has(name))
+    )
+      return;
+    try {
+      await archive.remove(name, part);
+    } catch (error) {
+      if (this.#logLimiter.pass(clock.monotonicMs()) !== null)
+        logger.error({ file: name, error: errorText(error) }, 'archive file cannot be deleted');
+    }
+  }
+
+  #currentHolds(): HeldData[] {
+    const { clock, disk, settings } = this.#context;
+    for (const [key, { untilMs }] of this.#holds)
+      if (untilMs <= clock.monotonicMs()) this.#holds.delete(key);
+    const isFull = usedPercent(disk) >= settings.diskRefusePercent - HOLD_MARGIN_PERCENT;
+    return isFull ? [] : [...this.#holds.values()];
+  }
+}

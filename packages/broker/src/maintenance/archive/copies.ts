@@ -1,0 +1,102 @@
+import { errorText } from '@raftmq/base';
+import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
+import { type NodeId } from '@raftmq/raft';
+import { currentFollowers } from '../../cluster/peers/current-followers.js';
+import { lackedFiles, overlaps } from './inventory.js';
+import { type SyncContext } from './options.js';
+
+/** Finds out which replicas can read which archived messages, and moves the leadership to them. */
+export class ArchiveCopies {
+  readonly #context: SyncContext;
+  /** null while this replica follows, or can read everything. */
+  #handOverAtMs: number | null = null;
+
+  constructor(context: SyncContext) {
+    this.#context = context;
+  }
+
+  /** See `ArchiveSync.gaps`. */
+  gaps(): PositionRange[] {
+    const { state, log } = this.#context;
+    const gaps: PositionRange[] = [];
+    const add = (fromPosition: number, endPosition: number): void => {
+      if (gaps.at(-1)?.endPosition === fromPosition) ({ fromPosition } = gaps.pop()!);
+      gaps.push({ fromPosition, endPosition });
+    };
+    for (const { file, isReadable } of lackedFiles(this.#context))
+      if (!isReadable) add(file.fromPosition, file.endPosition);
+    const { endPosition } = state.tables.archive.catalog;
+    if (endPosition < log.firstPosition) add(endPosition, log.firstPosition);
+    add(Math.max(endPosition, log.endPosition), Number.MAX_SAFE_INTEGER);
+    return gaps;
+  }
+
+  /** The listed files that none of these replicas can read, apart from those that do not respond. */
+  async unreadableAt(
+    nodeIds: readonly NodeId[],
+  ): Promise<{ files: ArchiveFileInfo[]; silent: NodeId[] }> {
+    const { driver, peers, state } = this.#context;
+    const { files } = state.tables.archive.catalog;
+    if (files.length === 0) return { files: [], silent: [] };
+    const ownId = driver.status().id;
+    const all = await Promise.all(
+      nodeIds.map(async (id) => (id === ownId ? this.gaps() : peers.gaps(id))),
+    );
+    return {
+      files: files.filter((file) => all.every((gaps) => gaps === null || overlaps(gaps, file))),
+      silent: nodeIds.filter((_, i) => all[i] === null),
+    };
+  }
+
+  /** The follower that lacks the fewest files; null if they do not differ, so that Raft may choose. */
+  async successor(): Promise<NodeId | null> {
+    const ranked = await this.#rank();
+    const followers = this.#context.driver.status().peers.length;
+    const isEven = ranked.length === followers && ranked[0]?.count === ranked.at(-1)?.count;
+    return isEven ? null : (ranked[0]?.id ?? null);
+  }
+
+  /** Call it regularly. A leader that cannot read some files hands over to one that lacks fewer. */
+  check(unreadableCount: number): void {
+    const { driver, clock, limits, logger } = this.#context;
+    if (this.#handOverAtMs === Infinity) return;
+    if (unreadableCount === 0 || !driver.status().writable) {
+      this.#handOverAtMs = null;
+      return;
+    }
+    // The repair of one file usually takes less time.
+    this.#handOverAtMs ??= clock.monotonicMs() + 2 * limits.intervalMs;
+    if (clock.monotonicMs() < this.#handOverAtMs) return;
+    this.#handOverAtMs = Infinity;
+    void this.#handOver(unreadableCount)
+      .catch((error: unknown) => {
+        logger.warn({ error: errorText(error) }, 'leadership could not be handed over');
+      })
+      .then(() => (this.#handOverAtMs = clock.monotonicMs() + limits.retryMaxMs));
+  }
+
+  async #handOver(unreadableCount: number): Promise<void> {
+    const { driver, logger } = this.#context;
+    const [best] = await this.#rank();
+    if (best === undefined || best.count >= unreadableCount || !driver.status().writable) return;
+    logger.warn(
+      { to: best.id, files: unreadableCount },
+      'transferring leadership to a replica that has the missing archive files',
+    );
+    await driver.transferLeadership(best.id);
+  }
+
+  /** The voters that can take over, each with the number of files that it cannot read, best first. */
+  async #rank(): Promise<{ id: NodeId; count: number }[]> {
+    const { driver, settings, state } = this.#context;
+    if (state.tables.archive.catalog.files.length === 0) return [];
+    const status = driver.status();
+    const slow = status.peers.filter(({ isSlow }) => isSlow).map(({ id }) => id);
+    const counts = await Promise.all(
+      currentFollowers(status, settings.maxReadyLagEntries)
+        .filter(({ id, voter }) => voter && !slow.includes(id))
+        .map(async ({ id }) => ({ id, count: (await this.unreadableAt([id])).files.length })),
+    );
+    return counts.sort((a, b) => a.count - b.count);
+  }
+}

@@ -1,0 +1,94 @@
+/* Compares a catalog with the files and the log of this replica. */
+
+import {
+  type ArchiveCatalog,
+  type ArchiveFileInfo,
+  type ArchiveFiles,
+  type ArchivePart,
+  type PositionRange,
+} from '@raftmq/broker-store';
+import { type SyncContext } from './options.js';
+
+/** A listed file of which this replica lacks an intact part. */
+export interface LackedFile {
+  readonly file: ArchiveFileInfo;
+  readonly parts: readonly ArchivePart[];
+  readonly isDamaged: boolean;
+  /** Whether segments or older files wait for it before they are deleted. */
+  readonly replacesLocalData: boolean;
+  /** Whether those have all of its messages. */
+  readonly isReadable: boolean;
+}
+
+/** Whether this replica reads the data part from the bucket. */
+export function isRemote(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
+  return file.location !== '' && archive.readRemote !== null;
+}
+
+export function lacksPart(
+  archive: ArchiveFiles,
+  file: ArchiveFileInfo,
+  part: ArchivePart,
+): boolean {
+  return !archive.holds(file.name, part) && (part === 'index' || !isRemote(archive, file));
+}
+
+function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
+  return !lacksPart(archive, file, 'index') && !lacksPart(archive, file, 'data');
+}
+
+/** In log order. */
+export function lackedFiles({ archive, state, log }: SyncContext): LackedFile[] {
+  const table = state.tables.archive;
+  const { catalog } = table;
+  const lacked = catalog.files.filter((file) => !isHeld(archive, file));
+  if (lacked.length === 0) return [];
+  const withOlder = new Set<ArchiveFileInfo | undefined>();
+  for (const { name, info } of archive.local())
+    if (info !== null && info.endPosition > catalog.startPosition && table.file(name) === undefined)
+      withOlder.add(catalog.files[firstEndingAfter(catalog.files, info.fromPosition)]);
+  return lacked.map((file) => {
+    let readableEnd = file.fromPosition;
+    for (const { name, endPosition } of withOlder.has(file) ? archive.sourcesOf(file) : []) {
+      if (name === file.name || archive.isDamaged(name)) break;
+      readableEnd = endPosition;
+    }
+    return {
+      file,
+      parts: (['index', 'data'] as const).filter((part) => lacksPart(archive, file, part)),
+      isDamaged: archive.isDamaged(file.name),
+      replacesLocalData: withOlder.has(file) || file.endPosition > log.firstPosition,
+      isReadable: readableEnd >= Math.min(file.endPosition, log.firstPosition),
+    };
+  });
+}
+
+/** Whether each position of the range precedes the catalog, or is in a file that is held intact. */
+export function isCovered(
+  archive: ArchiveFiles,
+  { files, endPosition }: ArchiveCatalog,
+  range: PositionRange,
+): boolean {
+  if (range.endPosition > endPosition) return false;
+  for (let i = firstEndingAfter(files, range.fromPosition); i < files.length; i++) {
+    if (files[i]!.fromPosition >= range.endPosition) break;
+    if (!isHeld(archive, files[i]!)) return false;
+  }
+  return true;
+}
+
+/** @param ranges in log order, without overlaps */
+export function overlaps(ranges: readonly PositionRange[], range: PositionRange): boolean {
+  const next = ranges[firstEndingAfter(ranges, range.fromPosition)];
+  return next !== undefined && next.fromPosition < range.endPosition;
+}
+
+function firstEndingAfter(ranges: readonly PositionRange[], position: number): number {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (ranges[middle]!.endPosition > position) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}

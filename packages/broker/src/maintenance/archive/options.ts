@@ -1,0 +1,103 @@
+import { type Clock, type Logger } from '@raftmq/base';
+import {
+  type ArchiveFiles,
+  type ArchivePart,
+  type CommitLog,
+  type PositionRange,
+  type SegmentRange,
+} from '@raftmq/broker-store';
+import { type NodeId, type RaftStatus } from '@raftmq/raft';
+import { type BrokerSettings } from '../../config/settings.js';
+import { type Checkpoints } from '../../state/checkpoints.js';
+import { type BrokerStateMachine } from '../../state/state-machine.js';
+import { type DiskWatermark } from '../disk-watermark.js';
+
+export interface PartRequest {
+  readonly name: string;
+  readonly part: ArchivePart;
+  readonly at: number;
+  readonly bytesMax: number;
+}
+
+/** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
+export interface ArchivePeers {
+  /** Calls `ArchiveSync.serve`. */
+  read(nodeId: NodeId, request: PartRequest): Promise<Buffer | null>;
+  /** Calls `ArchiveSync.gaps`. */
+  gaps(nodeId: NodeId): Promise<readonly PositionRange[] | null>;
+}
+
+export const SYNC_LIMITS = {
+  /** The pause between passes. A change of the catalog or a fetched file ends it early. */
+  intervalMs: 500,
+  chunkBytes: 512 * 1024,
+  /** The longest pause before a failed fetch or handover is repeated. */
+  retryMaxMs: 5_000,
+  /** A replica that responded within this time counts as present, however far behind it is. */
+  presentMs: 10_000,
+  /** A file that the replica has lacked for this long is reported as under-replicated. */
+  overdueMs: 60_000,
+};
+
+export interface ArchiveSyncOptions {
+  readonly archive: ArchiveFiles;
+  readonly log: Pick<
+    CommitLog,
+    | 'firstIndex'
+    | 'lastIndex'
+    | 'firstPosition'
+    | 'endPosition'
+    | 'termAt'
+    | 'damage'
+    | 'roll'
+    | 'compactThrough'
+    | 'segmentLimitBytes'
+    | 'oldestSegment'
+    | 'activeSegment'
+  >;
+  readonly state: Pick<BrokerStateMachine, 'tables' | 'appliedIndex' | 'filling'>;
+  readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
+  readonly driver: { status(): RaftStatus; transferLeadership(target: NodeId): Promise<void> };
+  /** Has the first index that replicas installing a snapshot still need. */
+  readonly stateSource: { readonly keepFromIndex: number };
+  readonly peers: ArchivePeers;
+  readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes' | 'check'>;
+  /** Whether a job or an upload reads or writes this file, or its proposal is undecided. */
+  readonly isInUse: (name: string) => boolean;
+  /** Below format version 5: whether retention allows the deletion of the oldest segment. */
+  readonly mayDeleteUnarchived: (segment: SegmentRange) => Promise<boolean>;
+  /** Called when a damaged file was replaced. */
+  readonly onRepaired?: () => void;
+  /** May change at any time. */
+  readonly settings: Pick<
+    BrokerSettings,
+    | 'archiveAfterMs'
+    | 'archiveFetchBytesPerSecond'
+    | 'retentionMs'
+    | 'retentionBytes'
+    | 'retentionDiskPercent'
+    | 'diskRefusePercent'
+    | 'segmentSizeBytes'
+    | 'absentReplicaMs'
+    | 'absentReplicaBytes'
+    | 'sendDedupWindowMs'
+    | 'sendDedupRebuildBytes'
+    | 'maxReadyLagEntries'
+  >;
+  readonly limits?: Partial<typeof SYNC_LIMITS>;
+  /** Tells the time of the group. */
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** A segment could not be closed or deleted: the process has to stop. */
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** The options with all limits set. */
+export interface SyncContext extends ArchiveSyncOptions {
+  readonly limits: typeof SYNC_LIMITS;
+}
+
+/** The disk usage in percent; 0 if it is unknown. */
+export function usedPercent({ freeBytes, totalBytes }: SyncContext['disk']): number {
+  return totalBytes === 0 ? 0 : 100 * (1 - freeBytes / totalBytes);
+}

@@ -1,0 +1,115 @@
+import { formatVersionOf } from '@raftmq/base';
+import { type SegmentRange } from '@raftmq/broker-store';
+import { type NodeId, type PeerStatus } from '@raftmq/raft';
+import { usedPercent, type SyncContext } from './options.js';
+
+/**
+ * Only whole segments are deleted, so a segment is closed at these shares of the disk, of
+ * `retentionBytes`, of `retentionMs` and of `archiveAfterMs`.
+ */
+const [DISK_SHARE, BYTES_SHARE, RETENTION_SHARE, ARCHIVE_SHARE] = [1 / 32, 1 / 8, 1 / 20, 1 / 2];
+const SEGMENT_LIMIT_MIN_BYTES = 1024 * 1024;
+/** A new segment needs a header. Without space for it, the write would stop the process. */
+const ROLL_FREE_MIN_BYTES = 64 * 1024;
+/** Log that is kept only to save work is given up this many points below `retentionDiskPercent`. */
+const SHORT_MARGIN_PERCENT = 5;
+/** A smaller log is not the reason for a full disk. */
+const NEGLIGIBLE_SHARE = 1 / 128;
+
+/** Decides when the active segment is closed, and which segments other tasks still need. */
+export class Segments {
+  readonly #context: SyncContext;
+  readonly #ignoredFollowers = new Set<NodeId>();
+
+  constructor(context: SyncContext) {
+    this.#context = context;
+  }
+
+  /** Whether the format version has archive files. */
+  get areArchived(): boolean {
+    return this.#context.state.tables.shared.formatVersion >= formatVersionOf.archive;
+  }
+
+  /** Adapts the size of new segments to the disk and the settings. */
+  limitSize(): void {
+    const { log, settings } = this.#context;
+    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#shareBytes());
+  }
+
+  async rollIfDue(): Promise<void> {
+    const { log, state, disk, settings, clock } = this.#context;
+    const { start, sizeBytes, firstStoreTimestampMs } = log.activeSegment;
+    this.limitSize();
+    if (sizeBytes === 0 || disk.freeBytes < ROLL_FREE_MIN_BYTES) return;
+    const ageMaxMs = this.areArchived
+      ? settings.archiveAfterMs * ARCHIVE_SHARE
+      : settings.retentionMs * RETENTION_SHARE;
+    const isDue =
+      sizeBytes > log.segmentLimitBytes ||
+      clock.wallMs() - firstStoreTimestampMs > ageMaxMs ||
+      state.tables.archive.catalog.endPosition > start;
+    if (isDue) await log.roll();
+  }
+
+  /**
+   * Whether a follower or a snapshot install needs the segment (R15). An unreachable follower is
+   * waited for up to a time and size limit while the disk has space, and later installs a snapshot.
+   */
+  isNeededByPeers({ lastIndex }: SegmentRange): boolean {
+    const { driver, stateSource } = this.#context;
+    return (
+      lastIndex >= stateSource.keepFromIndex ||
+      driver.status().peers.some((peer) => this.#isWaitedFor(peer) && peer.matchIndex < lastIndex)
+    );
+  }
+
+  /** Whether a restart would read the segment to rebuild the deduplication window. */
+  isInDedupWindow({ end, lastStoreTimestampMs }: SegmentRange): boolean {
+    const { log, state, settings, clock } = this.#context;
+    const { sendDedupWindowMs, sendDedupRebuildBytes, archiveAfterMs } = settings;
+    return (
+      end > state.tables.archive.catalog.startPosition &&
+      clock.wallMs() - lastStoreTimestampMs < Math.min(sendDedupWindowMs, archiveAfterMs) &&
+      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes()) &&
+      !this.#isSpaceShort()
+    );
+  }
+
+  #shareBytes(): number {
+    const { disk, settings } = this.#context;
+    const shareBytes = Math.min(
+      (disk.totalBytes || Infinity) * DISK_SHARE,
+      (settings.retentionBytes || Infinity) * BYTES_SHARE,
+    );
+    return Math.max(SEGMENT_LIMIT_MIN_BYTES, Math.floor(shareBytes));
+  }
+
+  #isSpaceShort(): boolean {
+    const { disk, log, settings } = this.#context;
+    const { retentionDiskPercent, diskRefusePercent } = settings;
+    const percent = Math.min(retentionDiskPercent, diskRefusePercent - SHORT_MARGIN_PERCENT);
+    const isNegligible = log.endPosition - log.firstPosition < disk.totalBytes * NEGLIGIBLE_SHARE;
+    return usedPercent(disk) >= (isNegligible ? diskRefusePercent : percent) - SHORT_MARGIN_PERCENT;
+  }
+
+  #isWaitedFor({ id, state, contactMs, matchIndex }: PeerStatus): boolean {
+    const { clock, log, limits, logger } = this.#context;
+    const { absentReplicaMs, absentReplicaBytes } = this.#context.settings;
+    // This follower needs a snapshot anyway.
+    if (state === 'needs-install') return false;
+    const silentMs = clock.monotonicMs() - contactMs;
+    const logBytes = log.endPosition - log.firstPosition;
+    const isPresent = silentMs < limits.presentMs;
+    if (isPresent) this.#ignoredFollowers.delete(id);
+    const isAffordable = logBytes <= absentReplicaBytes && !this.#isSpaceShort();
+    if (isPresent || (silentMs < absentReplicaMs && isAffordable)) return true;
+    if (!this.#ignoredFollowers.has(id)) {
+      this.#ignoredFollowers.add(id);
+      logger.warn(
+        { peer: id, matchIndex, silentMs: Math.round(silentMs), logBytes },
+        'old log files are no longer kept for an unreachable replica; it will install a snapshot when it returns',
+      );
+    }
+    return false;
+  }
+}
