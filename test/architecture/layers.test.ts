@@ -28,6 +28,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'commitlog',
     'consumequeue',
     'messageindex',
+    'archive',
     'kv',
     'state-store',
     'install',

@@ -33,6 +33,9 @@ export {
   type RunArchiveJob,
   type SelectRecords,
 } from './archive/ports.js';
+export { ArchiveStore } from './archive/archive-store.js';
+export { ArchiveInputError } from './archive/input-error.js';
+export { writeArchiveFile } from './archive/write-archive-file.js';
 export { diskBackupStore, type BackupFile, type BackupStore } from './backup/backup-store.js';
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';

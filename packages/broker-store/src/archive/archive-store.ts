@@ -1,0 +1,197 @@
+/*
+ * The archive: immutable, compressed files with the messages that have left the CommitLog, sorted
+ * by queue (`docs/internals/formats/archive.md`). `writeArchiveFile` writes one; this store reads,
+ * receives, verifies and deletes them.
+ *
+ * Invariants: a part counts as held only when it is durable. No byte is decoded before its checksum
+ * is verified. A record that cannot be read is an error, and never looks like a deleted one.
+ */
+
+import {
+  counter,
+  gauge,
+  samplesBy,
+  withLabels,
+  type Disk,
+  type Logger,
+  type ProbedMetric,
+} from '@raftmq/base';
+import { type VerifiedSlice } from '../ports.js';
+import { ArchiveReads, type ArchiveReadsOptions } from './archive-reads.js';
+import { type BlockLimits } from './block-reader.js';
+import { CacheBudget } from './cache.js';
+import { isHeld, LocalFiles, type LocalFile } from './local-files.js';
+import { OpenFiles } from './open-files.js';
+import { PARTS } from './part.js';
+import { type ArchiveFileInfo, type ArchiveFiles, type ArchivePart } from './ports.js';
+import { verifySlice } from './verify-parts.js';
+
+interface ArchiveStoreLimits extends BlockLimits {
+  readonly pageCacheBytes: number;
+  readonly openFilesMax: number;
+}
+
+export interface ArchiveStoreOptions extends ArchiveReadsOptions {
+  readonly disk: Disk;
+  /** `<data>/archive`. It is created with the first file. */
+  readonly directory: string;
+  readonly logger: Logger;
+  readonly limits?: Partial<ArchiveStoreLimits>;
+}
+
+const defaults: ArchiveStoreLimits = {
+  blockCacheBytes: 32 * 1024 * 1024,
+  readAheadBytes: 256 * 1024,
+  pageCacheBytes: 16 * 1024 * 1024,
+  openFilesMax: 64,
+};
+
+/** The archive files of one replica. */
+export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
+  readonly directory: string;
+  readonly #local: LocalFiles;
+  readonly #pages: CacheBudget;
+
+  /**
+   * Reads the footer of each file, and deletes incomplete parts. Damage does not make it fail.
+   * @throws MqError VERSION_UNSUPPORTED if a newer version wrote a file
+   */
+  static async open(options: ArchiveStoreOptions): Promise<ArchiveStore> {
+    const store = new ArchiveStore(options, { ...defaults, ...options.limits });
+    try {
+      await store.#local.load();
+    } catch (error) {
+      await store.close();
+      throw error;
+    }
+    return store;
+  }
+
+  private constructor(options: ArchiveStoreOptions, limits: ArchiveStoreLimits) {
+    const pages = new CacheBudget(limits.pageCacheBytes);
+    const local = new LocalFiles(options, new OpenFiles(options.disk, limits.openFilesMax), pages);
+    super(options, local, limits);
+    this.directory = options.directory;
+    this.#local = local;
+    this.#pages = pages;
+  }
+
+  get sizeBytes(): number {
+    return this.#total(({ data, index }) => (data?.sizeBytes ?? 0) + (index?.sizeBytes ?? 0));
+  }
+
+  local(): { readonly name: string; readonly info: ArchiveFileInfo | null }[] {
+    return Array.from(this.#local.files.values(), ({ name, tables }) => ({
+      name,
+      info: tables?.info ?? null,
+    }));
+  }
+
+  holds(name: string, part: ArchivePart): boolean {
+    return isHeld(this.#file(name)?.[part]);
+  }
+
+  isDamaged(name: string): boolean {
+    const file = this.#file(name);
+    return PARTS.some((part) => file?.[part]?.isDamaged);
+  }
+
+  /** Records damage that a job has found in one of its inputs. */
+  markDamaged(name: string, part: ArchivePart, problem = 'a job cannot read it'): void {
+    this.#local.files.get(name)?.[part]?.damaged(problem);
+  }
+
+  sourcesOf(file: ArchiveFileInfo): readonly ArchiveFileInfo[] {
+    return this.coverage().sourcesOf(file);
+  }
+
+  add(file: ArchiveFileInfo): Promise<void> {
+    return this.#local.add(file);
+  }
+
+  receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void> {
+    return this.#local.receive(file, part, chunks);
+  }
+
+  async readPart(
+    name: string,
+    part: ArchivePart,
+    at: number,
+    bytesMax: number,
+  ): Promise<Buffer | null> {
+    const local = this.#local.files.get(name)?.[part];
+    return local?.read(at, Math.max(0, Math.min(bytesMax, local.sizeBytes - at))) ?? null;
+  }
+
+  remove(name: string, part?: ArchivePart): Promise<void> {
+    return this.#local.remove(name, part === undefined ? PARTS : [part]);
+  }
+
+  verify(cursor: string, bytesMax: number): Promise<VerifiedSlice> {
+    return verifySlice(this.#local, this.catalog, cursor, bytesMax);
+  }
+
+  close(): Promise<void> {
+    return this.#local.close();
+  }
+
+  metrics(brokerGroup: string): ProbedMetric[] {
+    const local = this.#local;
+    return withLabels({ broker_group: brokerGroup }, [
+      gauge(
+        'raftmq_archive_local_files',
+        'Archive files with a part on this disk.',
+        () => local.files.size,
+      ),
+      gauge(
+        'raftmq_archive_local_bytes',
+        'Size of the archive files on this disk.',
+        () => this.sizeBytes,
+      ),
+      gauge(
+        'raftmq_archive_open_files',
+        'Open file descriptors for archive reads.',
+        () => local.handles.count,
+      ),
+      gauge(
+        'raftmq_archive_memory_bytes',
+        'Memory for archive reads: cached blocks, cached index pages, and the filters that tell which files have a queue.',
+        () =>
+          samplesBy('kind', [
+            ['blocks', this.blocks.cachedBytes],
+            ['pages', this.#pages.sizeBytes],
+            ['filters', this.#total(({ tables }) => tables?.filter.length ?? 0)],
+          ]),
+        ['kind'],
+      ),
+      counter(
+        'raftmq_archive_block_reads_total',
+        'Reads of archive blocks from the disk or the bucket.',
+        () => samplesBy('source', Object.entries(this.blocks.reads)),
+        ['source'],
+      ),
+      counter(
+        'raftmq_archive_failed_reads_total',
+        'Archive reads that failed because a file was missing, damaged or unreachable.',
+        () => this.failedReads,
+      ),
+      counter(
+        'raftmq_archive_damaged_parts_total',
+        'Parts of archive files that were found damaged or deleted.',
+        () => local.damagedTotal,
+      ),
+    ]);
+  }
+
+  #file(name: string): LocalFile | undefined {
+    // This compares the local parts with the catalog.
+    this.coverage();
+    return this.#local.files.get(name);
+  }
+
+  #total(valueOf: (file: LocalFile) => number): number {
+    let total = 0;
+    for (const file of this.#local.files.values()) total += valueOf(file);
+    return total;
+  }
+}

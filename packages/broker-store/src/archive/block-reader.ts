@@ -1,0 +1,194 @@
+import { errorText, readUInt32 } from '@raftmq/base';
+import { isStoredMessage, storedPhysicalOffset } from '@raftmq/protocol';
+import { decodeBlock } from './block-codec.js';
+import { Cache, CacheBudget } from './cache.js';
+import { type Source } from './coverage.js';
+import { type FileIndex } from './file-index.js';
+import { recordColumn, type Block } from './layout.js';
+import { isUnavailable, unavailable, type LocalPart } from './local-part.js';
+import { verified } from './part.js';
+import { type ArchiveFiles } from './ports.js';
+
+export interface BlockLimits {
+  /** The memory for decompressed blocks, and again for blocks that were read ahead. */
+  readonly blockCacheBytes: number;
+  /** The size of a request to the bucket, unless one block is larger. */
+  readonly readAheadBytes: number;
+}
+
+const READ_AHEAD_BLOCKS_MAX = 64;
+/** The records of the local reads in flight. It bounds the decompression in one turn of the event loop. */
+const LOADING_BYTES_MAX = 512 * 1024;
+const LOAD_COST_BYTES_MIN = 32 * 1024;
+
+interface LoadedBlock {
+  readonly firstRow: number;
+  readonly records: Buffer;
+  /** The start of each record, and the end of the last. */
+  readonly starts: readonly number[];
+}
+
+/** By block number. */
+interface FileBlocks {
+  readonly loaded: Cache<LoadedBlock>;
+  readonly loading: Map<number, Promise<LoadedBlock>>;
+  readonly fetched: Cache<Promise<Buffer>>;
+}
+
+/** Reads records by row, from the disk or the bucket. It throws MqError ARCHIVE_UNAVAILABLE. */
+export class BlockReader {
+  readonly reads = { disk: 0, bucket: 0 };
+  readonly #limits: BlockLimits;
+  readonly #remote: Pick<ArchiveFiles, 'readRemote'>;
+  readonly #loaded: CacheBudget;
+  readonly #fetched: CacheBudget;
+  readonly #files = new WeakMap<FileIndex, FileBlocks>();
+  readonly #waiting: (() => void)[] = [];
+  #loadingBytes = 0;
+
+  constructor(limits: BlockLimits, remote: Pick<ArchiveFiles, 'readRemote'>) {
+    this.#limits = limits;
+    this.#remote = remote;
+    this.#loaded = new CacheBudget(limits.blockCacheBytes);
+    this.#fetched = new CacheBudget(limits.blockCacheBytes);
+  }
+
+  get cachedBytes(): number {
+    return this.#loaded.sizeBytes + this.#fetched.sizeBytes;
+  }
+
+  cached({ tables }: Source, row: number): Buffer | null {
+    const block = this.#files.get(tables)?.loaded.get(tables.blockOf(row));
+    return block === undefined ? null : recordOf(tables, block, row);
+  }
+
+  async read(source: Source, row: number): Promise<Buffer> {
+    const { tables } = source;
+    const { loaded, loading } = this.#blocksOf(tables);
+    const blockNumber = tables.blockOf(row);
+    let block = loaded.get(blockNumber) ?? loading.get(blockNumber);
+    if (block === undefined) {
+      block = this.#load(source, blockNumber).finally(() => loading.delete(blockNumber));
+      loading.set(blockNumber, block);
+    }
+    return recordOf(tables, await block, row);
+  }
+
+  #blocksOf(tables: FileIndex): FileBlocks {
+    let blocks = this.#files.get(tables);
+    if (blocks === undefined) {
+      blocks = {
+        loaded: new Cache(this.#loaded),
+        loading: new Map(),
+        fetched: new Cache(this.#fetched),
+      };
+      this.#files.set(tables, blocks);
+    }
+    return blocks;
+  }
+
+  async #load(source: Source, blockNumber: number): Promise<LoadedBlock> {
+    const { tables, info } = source;
+    const block = tables.block(blockNumber);
+    try {
+      const stored = await this.#readStored(source, block, blockNumber);
+      const records = await decodeBlock(stored, block.recordBytes);
+      const starts = [0];
+      for (let i = 0, at = 0; i < block.count; i++) starts.push((at += readUInt32(records, at)));
+      const loaded = { firstRow: block.firstRow, records, starts };
+      const sizeBytes = records.buffer.byteLength + 8 * starts.length;
+      return this.#blocksOf(tables).loaded.set(blockNumber, loaded, sizeBytes);
+    } catch (error) {
+      if (isUnavailable(error)) throw error;
+      throw unavailable(`cannot read archive file ${info.name}: ${errorText(error)}`);
+    }
+  }
+
+  async #readStored(source: Source, block: Block, blockNumber: number): Promise<Buffer> {
+    const { info, file, tables } = source;
+    try {
+      if (file.data !== null) return await this.#readLocal(file.data, block);
+    } catch (error) {
+      if (info.location === '') throw error;
+    }
+    if (info.location === '') throw new Error('this replica lacks its data part');
+    const { fetched } = this.#blocksOf(tables);
+    try {
+      const stored = await (fetched.get(blockNumber) ?? this.#fetch(source, blockNumber));
+      return verified(stored, block, {
+        damaged: (problem) => new Error(`${problem} of the copy at ${info.location}`),
+      });
+    } finally {
+      fetched.delete(blockNumber);
+    }
+  }
+
+  async #readLocal(part: LocalPart, block: Block): Promise<Buffer> {
+    const costBytes = Math.max(LOAD_COST_BYTES_MIN, block.recordBytes);
+    await new Promise<void>((resolve) => {
+      this.#waiting.push(() => {
+        this.#loadingBytes += costBytes;
+        resolve();
+      });
+      this.#admit();
+    });
+    try {
+      this.reads.disk++;
+      return verified(await part.read(block.at, block.sizeBytes), block, part);
+    } finally {
+      this.#loadingBytes -= costBytes;
+      this.#admit();
+    }
+  }
+
+  #admit(): void {
+    while (this.#waiting.length > 0 && this.#loadingBytes < LOADING_BYTES_MAX)
+      this.#waiting.shift()!();
+  }
+
+  /** Requests a block from the bucket, together with the adjacent blocks that follow it. */
+  #fetch({ info, tables }: Source, blockNumber: number): Promise<Buffer> {
+    const { readRemote } = this.#remote;
+    if (readRemote === null)
+      throw new Error(`its data is at ${info.location}, but archiveBucket is not set`);
+    const { fetched } = this.#blocksOf(tables);
+    const blocks = [tables.block(blockNumber)];
+    const from = blocks[0]!.at;
+    let sizeBytes = blocks[0]!.sizeBytes;
+    const end = Math.min(tables.blockCount, blockNumber + READ_AHEAD_BLOCKS_MAX);
+    for (let i = blockNumber + 1; i < end && fetched.get(i) === undefined; i++) {
+      const next = tables.block(i);
+      if (next.at !== from + sizeBytes || sizeBytes + next.sizeBytes > this.#limits.readAheadBytes)
+        break;
+      blocks.push(next);
+      sizeBytes += next.sizeBytes;
+    }
+    this.reads.bucket++;
+    const response = readRemote(info, 'data', from, sizeBytes);
+    return blocks.map((block, i) => {
+      // A copy does not keep the whole response in memory.
+      const stored = response.then((bytes) =>
+        Buffer.from(bytes.subarray(block.at - from, block.at - from + block.sizeBytes)),
+      );
+      stored.catch(() => fetched.delete(blockNumber + i));
+      return fetched.set(blockNumber + i, stored, block.sizeBytes);
+    })[0]!;
+  }
+}
+
+function recordOf(
+  tables: FileIndex,
+  { firstRow, records, starts }: LoadedBlock,
+  row: number,
+): Buffer {
+  const record = records.subarray(starts[row - firstRow], starts[row - firstRow + 1]);
+  const position = tables.records.cell(row, recordColumn.POSITION);
+  if (
+    record.length !== tables.records.cell(row, recordColumn.SIZE) ||
+    (isStoredMessage(record) && storedPhysicalOffset(record) !== position)
+  )
+    throw unavailable(
+      `archive file ${tables.info.name} has a wrong record for position ${position}`,
+    );
+  return record;
+}

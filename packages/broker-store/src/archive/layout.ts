@@ -1,0 +1,132 @@
+/* The constants, the footer and the queue filter of `docs/internals/formats/archive.md`. */
+
+import { crc32, MqError } from '@raftmq/base';
+import { type Term } from '../messageindex/term-collector.js';
+import { TermHash, termKind } from '../messageindex/term-hash.js';
+import { type TableInfo } from './paged-table.js';
+import { type PartReader, type Section } from './part.js';
+import { type ArchiveFileInfo } from './ports.js';
+
+const FILE_VERSION = 1;
+/** "RMQA" and the version. */
+export const DATA_HEADER = Buffer.of(0x52, 0x4d, 0x51, 0x41, 0, 0, 0, FILE_VERSION);
+const INDEX_MAGIC = 0x524d5142;
+const TRAILER_BYTES = 16;
+const FOOTER_BYTES_MAX = 64 * 1024;
+
+/** The queue id of the commands about a topic. */
+export const COMMANDS = -1;
+
+/** For a command, `TAG_HASH` is the distance from the start of its entry. */
+export const recordColumn = { POSITION: 0, SIZE: 1, TAG_HASH: 2, TIME: 3 } as const;
+export const RECORD_COLUMNS = 4;
+export const BLOCK_COLUMNS = [
+  'firstRow',
+  'count',
+  'recordBytes',
+  'at',
+  'sizeBytes',
+  'checksum',
+] as const;
+export const EXTENT_COLUMNS = [
+  'hash',
+  'nameAt',
+  'topicEpoch',
+  'queueId',
+  'fromOffset',
+  'count',
+  'firstRow',
+  'sizeBytes',
+  'storedBytes',
+] as const;
+export type Block = Record<(typeof BLOCK_COLUMNS)[number], number>;
+export type Extent = Record<(typeof EXTENT_COLUMNS)[number], number> & { readonly topic: string };
+
+export interface Footer {
+  readonly file: Omit<ArchiveFileInfo, 'index' | 'location'>;
+  readonly names: Section;
+  readonly filter: Section;
+  readonly extents: TableInfo;
+  readonly blocks: TableInfo;
+  readonly records: TableInfo;
+  readonly messages: TableInfo;
+  readonly commands: TableInfo;
+  readonly terms: TableInfo;
+  /** The CRC-32 of the bytes before the footer. */
+  readonly checksum: number;
+}
+
+/** Returns the footer and the trailer. */
+export function encodeFooter(footer: Footer): Buffer {
+  const json = Buffer.from(JSON.stringify(footer));
+  const bytes = Buffer.concat([json, Buffer.alloc(TRAILER_BYTES)]);
+  let at = json.length;
+  for (const word of [json.length, INDEX_MAGIC, FILE_VERSION]) at = bytes.writeUInt32BE(word, at);
+  bytes.writeUInt32BE(crc32(bytes.subarray(0, at)), at);
+  return bytes;
+}
+
+/** @throws MqError VERSION_UNSUPPORTED, and the errors of the part */
+export function readFooter(part: PartReader, name: string): [Footer, ArchiveFileInfo] {
+  const { sizeBytes } = part;
+  const trailer = part.readSync(Math.max(0, sizeBytes - TRAILER_BYTES), TRAILER_BYTES);
+  if (trailer.length < TRAILER_BYTES || trailer.readUInt32BE(4) !== INDEX_MAGIC)
+    throw part.damaged('the trailer is missing');
+  const tailBytes = Math.min(trailer.readUInt32BE(0) + TRAILER_BYTES, sizeBytes, FOOTER_BYTES_MAX);
+  const tail = part.readSync(sizeBytes - tailBytes, tailBytes);
+  if (crc32(tail.subarray(0, -4)) !== trailer.readUInt32BE(12))
+    throw part.damaged('checksum mismatch in the footer');
+  if (trailer.readUInt32BE(8) !== FILE_VERSION) {
+    throw new MqError(
+      'VERSION_UNSUPPORTED',
+      `archive file ${name} has format ${trailer.readUInt32BE(8)}: written by a newer version of RaftMQ`,
+    );
+  }
+  const footer = JSON.parse(tail.toString('utf8', 0, tailBytes - TRAILER_BYTES)) as Footer;
+  if (footer.file.name !== name) throw part.damaged(`it belongs to the file ${footer.file.name}`);
+  const index = { sizeBytes, checksum: crc32(tail, footer.checksum) };
+  return [footer, { ...footer.file, index, location: '' }];
+}
+
+/** A queue in any epoch of its topic, and its hash. */
+export interface QueueKey extends Term {
+  readonly topic: string;
+  readonly queueId: number;
+}
+
+export function queueKey(topic: string, queueId: number): QueueKey {
+  const hash = new TermHash();
+  hash.start(termKind.queueRange);
+  hash.ascii(topic);
+  hash.number(queueId + 1);
+  hash.finish();
+  return { topic, queueId, high: hash.high, low: hash.low };
+}
+
+/** With 16 bits per queue, about 1 lookup in 1,700 is a false positive. */
+const FILTER_PROBES = 8;
+
+function filterBit(filter: Uint8Array, key: Term, probe: number): number {
+  const mixed = (key.high + Math.imul(probe, key.low)) | 0;
+  return (Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b) >>> 2) % (filter.length * 8);
+}
+
+/** Builds the Bloom filter of the queues of a file. */
+export function encodeFilter(keys: readonly Term[]): Buffer {
+  const filter = Buffer.alloc(32 + 2 * keys.length);
+  for (const key of keys) {
+    for (let probe = 0; probe < FILTER_PROBES; probe++) {
+      const bit = filterBit(filter, key, probe);
+      filter[bit >>> 3]! |= 1 << (bit & 7);
+    }
+  }
+  return filter;
+}
+
+export function mayContain(filter: Uint8Array, key: Term): boolean {
+  for (let probe = 0; probe < FILTER_PROBES; probe++) {
+    const bit = filterBit(filter, key, probe);
+    if ((filter[bit >>> 3]! & (1 << (bit & 7))) === 0) return false;
+  }
+  return true;
+}

@@ -1,0 +1,226 @@
+import { type Disk, type Logger } from '@raftmq/base';
+import { type CacheBudget } from './cache.js';
+import { FileIndex } from './file-index.js';
+import { isUnavailable, LocalPart, unavailable } from './local-part.js';
+import { type OpenFiles } from './open-files.js';
+import { isMissing, isSamePart, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
+import { type ArchiveFileInfo, type ArchivePart } from './ports.js';
+
+/** An empty file with this suffix keeps a part marked as damaged across restarts. */
+const DAMAGED_SUFFIX = '.damaged';
+const PART_NAME = /^([A-Za-z0-9-]+)\.(data|index)$/;
+
+/** A file with at least one local part. */
+export interface LocalFile {
+  readonly name: string;
+  data: LocalPart | null;
+  index: LocalPart | null;
+  /** null if the index part is missing, or its footer cannot be read. */
+  tables: FileIndex | null;
+}
+
+export function isHeld(part: LocalPart | null | undefined): boolean {
+  return part?.isDamaged === false;
+}
+
+interface LocalFilesOptions {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly logger: Logger;
+}
+
+/** The contents of the archive directory. It knows nothing of the catalog. */
+export class LocalFiles {
+  readonly files = new Map<string, LocalFile>();
+  readonly handles: OpenFiles;
+  /** Increases when a part is added, removed, damaged or repaired. */
+  version = 0;
+  damagedTotal = 0;
+  readonly #options: LocalFilesOptions;
+  readonly #pages: CacheBudget;
+  readonly #receiving = new Set<string>();
+  #lastChange: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(options: LocalFilesOptions, handles: OpenFiles, pages: CacheBudget) {
+    this.#options = options;
+    this.handles = handles;
+    this.#pages = pages;
+  }
+
+  async load(): Promise<void> {
+    const { disk, directory } = this.#options;
+    const entries = new Set(await disk.list(directory));
+    // The previous process may have ended between a rename and this sync.
+    if (entries.size > 0) await disk.syncDirectory(directory);
+    for (const entry of entries) {
+      const [, name, part] = PART_NAME.exec(entry) ?? [];
+      const isLeftover =
+        entry.endsWith(TEMPORARY_SUFFIX) ||
+        (entry.endsWith(DAMAGED_SUFFIX) && !entries.has(entry.slice(0, -DAMAGED_SUFFIX.length)));
+      if (isLeftover) await disk.unlink(`${directory}/${entry}`).catch(() => {});
+      if (name === undefined) continue;
+      const local = new LocalPart(this, `${directory}/${entry}`);
+      local.isDamaged = local.hasChanged = entries.has(entry + DAMAGED_SUFFIX);
+      await this.#register(name, part as ArchivePart, local);
+    }
+  }
+
+  add({ name }: ArchiveFileInfo): Promise<void> {
+    return this.#change(async () => {
+      await this.#adopt(name, 'index');
+      await this.#adopt(name, 'data');
+    });
+  }
+
+  async receive(
+    file: ArchiveFileInfo,
+    part: ArchivePart,
+    chunks: AsyncIterable<Buffer>,
+  ): Promise<void> {
+    const { disk, directory } = this.#options;
+    const path = partPath(directory, file.name, part);
+    if (!PART_NAME.test(`${file.name}.${part}`)) throw unavailable(`${path} has an invalid name`);
+    if (this.#receiving.has(path)) throw unavailable(`${path} is already being received`);
+    this.#receiving.add(path);
+    const writer = new PartWriter(disk, path);
+    try {
+      await disk.makeDirectory(directory);
+      for await (const chunk of chunks) {
+        this.#requireOpen();
+        writer.append(chunk);
+        if (writer.sizeBytes > file[part].sizeBytes) break;
+        await writer.flush();
+      }
+      if (!isSamePart(writer, file[part]))
+        throw unavailable(`the received copy of ${path} has a wrong size or checksum`);
+      await writer.finish();
+      await this.#change(async () => {
+        await writer.rename();
+        await this.#unlink(path + DAMAGED_SUFFIX);
+        await disk.syncDirectory(directory);
+        await this.#adopt(file.name, part);
+      });
+    } catch (error) {
+      await writer.discard();
+      throw error;
+    } finally {
+      this.#receiving.delete(path);
+    }
+  }
+
+  /** Also deletes the output of a job that was never added. */
+  remove(name: string, parts: readonly ArchivePart[]): Promise<void> {
+    return this.#change(async () => {
+      for (const part of parts) {
+        const path = partPath(this.#options.directory, name, part);
+        const { [part]: local = null, tables = null } = this.files.get(name) ?? {};
+        this.#set(name, part, null, null);
+        try {
+          await this.#unlink(path);
+        } catch (error) {
+          this.#set(name, part, local, tables);
+          throw error;
+        }
+        if (local?.isDamaged === true) await this.#unlink(path + DAMAGED_SUFFIX);
+      }
+    });
+  }
+
+  damageFound(part: LocalPart, problem: string): void {
+    const { disk, directory, logger } = this.#options;
+    this.version++;
+    this.damagedTotal++;
+    logger.error({ path: part.path, problem }, 'archive file is damaged');
+    // If the mark cannot be written, a read or the scrub finds the damage again after a restart.
+    this.#change(async () => {
+      if (part.isRemoved) return;
+      await (await disk.open(part.path + DAMAGED_SUFFIX, { create: true })).close();
+      await disk.syncDirectory(directory);
+    }).catch(() => {});
+  }
+
+  /** Holds a damaged part again after all its bytes were verified, as after a transient I/O error. */
+  clearDamage(name: string, part: ArchivePart, local: LocalPart): Promise<void> {
+    return this.#change(async () => {
+      if (local.isRemoved) return;
+      await this.#unlink(local.path + DAMAGED_SUFFIX);
+      await this.#adopt(name, part);
+      this.#options.logger.info({ path: local.path }, 'archive file is intact again');
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#lastChange;
+    await this.handles.close();
+  }
+
+  /** Runs the changes of the directory sequentially. */
+  async #change(change: () => Promise<void>): Promise<void> {
+    this.#requireOpen();
+    const result = this.#lastChange.then(change);
+    this.#lastChange = result.catch(() => {});
+    return result;
+  }
+
+  #requireOpen(): void {
+    if (this.#isClosed) throw unavailable('the archive is closed');
+  }
+
+  /** Registers a part that is durable under its final name. */
+  async #adopt(name: string, part: ArchivePart): Promise<void> {
+    const local = new LocalPart(this, partPath(this.#options.directory, name, part));
+    local.hasChanged = true;
+    await this.#register(name, part, local);
+    if (local.isDamaged) throw unavailable(`the new archive file ${local.path} cannot be read`);
+  }
+
+  async #register(name: string, part: ArchivePart, local: LocalPart): Promise<void> {
+    let tables: FileIndex | null = null;
+    try {
+      await local.reopen();
+      if (part === 'index') tables = new FileIndex(local, name, this.#pages);
+    } catch (error) {
+      if (!isUnavailable(error) || !local.isDamaged) throw error;
+    }
+    const file = this.#set(name, part, local, tables);
+    if (file.tables !== null) checkSize(file.data, file.tables.info.data.sizeBytes);
+  }
+
+  #set(
+    name: string,
+    part: ArchivePart,
+    local: LocalPart | null,
+    tables: FileIndex | null,
+  ): LocalFile {
+    const file = this.files.get(name) ?? { name, data: null, index: null, tables: null };
+    const old = file[part];
+    if (old !== null) {
+      old.isRemoved = true;
+      this.handles.release(old.path);
+    }
+    if (local !== null) local.isRemoved = false;
+    file[part] = local;
+    if (part === 'index') {
+      file.tables?.clearCache();
+      file.tables = tables;
+    }
+    if (file.data === null && file.index === null) this.files.delete(name);
+    else this.files.set(name, file);
+    this.version++;
+    return file;
+  }
+
+  async #unlink(path: string): Promise<void> {
+    await this.#options.disk.unlink(path).catch((error: unknown) => {
+      if (!isMissing(error)) throw error;
+    });
+  }
+}
+
+/** Marks a part with another size as damaged. */
+export function checkSize(part: LocalPart | null, sizeBytes: number): void {
+  if (part !== null && !part.isDamaged && part.sizeBytes !== sizeBytes)
+    part.damaged(`it has ${part.sizeBytes} bytes instead of ${sizeBytes}`);
+}

@@ -1,0 +1,115 @@
+import { readUInt32, type Disk, type DiskFile } from '@raftmq/base';
+import { ENTRY_HEADER_SIZE_BYTES, isTombstone, readEntryHeader, type Entry } from '@raftmq/raft';
+import { readOrZeros } from '../commitlog/media-errors.js';
+import { scanInSteps } from '../commitlog/scan.js';
+import { fileOffsetOf } from '../commitlog/segment-head.js';
+import { PairBuffer } from '../messageindex/pair-buffer.js';
+import { TermCollector } from '../messageindex/term-collector.js';
+import { endOffsetOf, type DataBuilder, type OpenQueue } from './data-builder.js';
+import { type IndexBuilder } from './index-builder.js';
+import { ArchiveInputError } from './input-error.js';
+import { COMMANDS } from './layout.js';
+import { isDamage } from './part.js';
+import { type ArchiveJob, type ArchiveSink, type SelectRecords } from './ports.js';
+
+/** Passes the terms of a collector to the index of the new file. */
+class ForwardedPairs extends PairBuffer {
+  readonly #index: IndexBuilder;
+
+  constructor(index: IndexBuilder) {
+    super(0);
+    this.#index = index;
+  }
+
+  override add(high: number, _low: number, position: number): void {
+    this.#index.addTerm(high, position);
+  }
+}
+
+/** Copies the selected records of log segments into a new file. */
+export class LogInput extends TermCollector implements ArchiveSink {
+  hasLoss = false;
+  /** The store timestamps of the first and the last entry that was read. */
+  fromMs: number | undefined;
+  throughMs: number | undefined;
+  readonly #output: DataBuilder;
+  readonly #topics: ArchiveJob['topics'];
+  readonly #select: SelectRecords;
+  #entry: Entry | null = null;
+  #scratch: Buffer | undefined;
+
+  constructor(output: DataBuilder, topics: ArchiveJob['topics'], select: SelectRecords) {
+    super(new ForwardedPairs(output.index));
+    this.#output = output;
+    this.#topics = topics;
+    this.#select = select;
+  }
+
+  /** @throws ArchiveInputError unless the segment has intact entries for the whole range */
+  async copy(
+    disk: Disk,
+    { path, start }: ArchiveJob['segments'][number],
+    from: number,
+    end: number,
+  ): Promise<void> {
+    const damaged = (position: number): Error =>
+      new ArchiveInputError(
+        { position },
+        `${path}: the entry at position ${position} is missing or damaged`,
+      );
+    const file = await disk.open(path, { create: false }).catch((error: unknown) => {
+      throw isDamage(error) ? damaged(from) : error;
+    });
+    const reached = await this.#scan(file, start, from, end).finally(() => file.close());
+    if (reached !== end) throw damaged(reached);
+  }
+
+  queued(at: number, topic: string, queueId: number, queueOffset: number, tagHash: number): void {
+    const queue = this.#output.queue(topic, this.#topics.get(topic)!.epoch, queueId);
+    // After a skipped entry, an offset can repeat. The state machine also keeps the first message.
+    if (queueOffset >= endOffsetOf(queue)) this.#add(queue, queueOffset, at, tagHash);
+  }
+
+  command(at: number, topic: string): void {
+    const queue = this.#output.queue(topic, this.#topics.get(topic)!.epoch, COMMANDS);
+    this.#add(queue, endOffsetOf(queue), at, at);
+  }
+
+  #add(queue: OpenQueue, offset: number, at: number, tagHash: number): void {
+    const { frame, position, storeTimestampMs } = this.#entry!;
+    const sizeBytes = readUInt32(frame, at);
+    const extent = this.#output.extentAt(queue, offset);
+    this.#output.index.addRecord(extent, position + at, sizeBytes, tagHash, storeTimestampMs);
+    this.#output.addRecord(queue, frame, at, sizeBytes);
+  }
+
+  /** @returns the position after the last intact entry */
+  async #scan(file: DiskFile, start: number, from: number, end: number): Promise<number> {
+    const first = readEntryHeader(
+      await readOrZeros(file, fileOffsetOf(start, from), ENTRY_HEADER_SIZE_BYTES),
+    );
+    if (first === null) return from;
+    const read = async (offset: number, bytesMax: number): Promise<Buffer> => {
+      const sizeBytes = Math.min(bytesMax, fileOffsetOf(from, end) - offset);
+      return (this.#scratch = await readOrZeros(
+        file,
+        offset + from - start,
+        sizeBytes,
+        this.#scratch,
+      ));
+    };
+    const origin = { start: from, firstIndex: first.index, prevTerm: first.term };
+    const steps = scanInSteps({ read }, origin, (entry) => {
+      this.#entry = entry;
+      this.fromMs ??= entry.storeTimestampMs;
+      this.throughMs = entry.storeTimestampMs;
+      this.hasLoss ||= isTombstone(entry);
+      this.#select(entry, this.#topics, this);
+    });
+    for (;;) {
+      const step = await steps.next();
+      await this.#output.spill();
+      if (step.done === true) return step.value.end;
+    }
+  }
+}
