@@ -16,6 +16,8 @@ const PROGRAMS = {
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
   // What the launcher loads before a broker.
   'packages/cli/bundle/v8-tuning': 'packages/base/src/v8-tuning.ts',
+  // The worker thread that a broker finds beside itself.
+  'packages/cli/bundle/archive-worker': 'packages/broker/src/leader/archive/archive-worker.ts',
   // What `raftmq console` loads.
   'packages/cli/bundle/console': 'packages/console/src/index.ts',
   // mqnamesrv, mqbroker, mqproxy, mqshutdown and `raftmq config convert`.

@@ -1,0 +1,17 @@
+/* The entry point of the thread that job-thread.ts starts. It has a bundle of its own. */
+
+import { parentPort } from 'node:worker_threads';
+import { errorText, isMqError, nodeDisk } from '@raftmq/base';
+import { writeArchiveFile, type ArchiveJob } from '@raftmq/broker-store';
+import { type JobOutcome } from './job-thread.js';
+import { selectRecords } from './select-records.js';
+
+const respond = (outcome: JobOutcome): void => parentPort!.postMessage(outcome);
+
+parentPort!.on('message', (job: ArchiveJob) => {
+  writeArchiveFile(nodeDisk, job, selectRecords).then(
+    (file) => respond({ file }),
+    (error: NodeJS.ErrnoException) =>
+      respond({ message: errorText(error), code: error.code, isMqError: isMqError(error) }),
+  );
+});
