@@ -92,6 +92,7 @@ function isCurrent({ tables, term }: ApplyContext, command: ReplaceFiles): boole
   const kept = files.filter(({ name }) => !removed.has(name));
   if (term !== command.term || kept.length !== files.length - remove.length) return false;
   if (add?.location && add.location !== tables.archive.bucket.upload) return false;
+  if (kept.some(({ name }) => name === add?.name)) return false;
   if (add !== null) kept.push(add);
   let position = Math.max(startPosition, dropBefore);
   for (const file of kept.sort((a, b) => a.fromPosition - b.fromPosition)) {
