@@ -47,7 +47,7 @@ const sections = [
   section(
     'Internals',
     'internals',
-    `index code-map message-path event-loop raft-rules testing verification simulator chaos bad-input formats/index
+    `index code-map message-path event-loop archiver raft-rules testing verification simulator chaos bad-input formats/index
      adr/index`,
     true,
   ),
