@@ -99,7 +99,7 @@ const STATES: Readonly<Record<string, string>> = {
 /** Returns the warning about log bytes that could not be searched, or null if there are none. */
 export function missingNote(missingBytes: number): string | null {
   if (missingBytes === 0) return null;
-  return `${missingBytes} bytes of the log could not be searched: the message index is being rebuilt; try again later`;
+  return `${missingBytes} bytes of the log could not be searched: the message index is being rebuilt or an archive file is unavailable; try again later`;
 }
 
 /** Parses a time flag that may be absent. @throws UsageError if the value is invalid */

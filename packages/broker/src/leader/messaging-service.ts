@@ -78,6 +78,7 @@ import { LostOffsets } from './offsets/lost-offsets.js';
 import { PullCursors } from './offsets/pull-cursors.js';
 import { ReplicaReads } from './offsets/replica-reads.js';
 import { LiteShares } from './lite/lite-shares.js';
+import { TimeLimitedLog } from './common/time-limited-log.js';
 
 /** The dependencies of the messaging service. */
 export interface MessagingServiceOptions {
@@ -120,6 +121,7 @@ export class MessagingService implements Messaging, StateListener {
   /** The queues and the records of the log and the archive together. */
   readonly queues: TrimmedQueues;
   readonly log: CombinedLog;
+  readonly timeLimitedLog: TimeLimitedLog;
   readonly retention: TopicRetention;
   readonly timers: TimerService;
   /** The metadata shared with the other broker groups. */
@@ -171,6 +173,7 @@ export class MessagingService implements Messaging, StateListener {
     const { tables } = state;
     const log = (this.log = new CombinedLog(options.log, options.archive));
     const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables, log));
+    const limited = { log: (this.timeLimitedLog = new TimeLimitedLog(log, clock)) };
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
     const offsets = new NextOffsets(tables);
@@ -239,10 +242,11 @@ export class MessagingService implements Messaging, StateListener {
       chosen: number | null,
     ): number => queueSelector.next(topic, messageGroup, chosen);
     const copies = (this.failedCopies = new FailedCopies(shared));
-    const deadLetters = new DeadLetters({ ...shared, copies, consumeQueues: queues });
+    const deadLetters = new DeadLetters({ ...shared, ...limited, copies, consumeQueues: queues });
     const groupOffsets = new GroupOffsets({ ...shared, consumeQueues, cursors });
     const overlaps = (this.overlaps = new Overlaps({
       ...moving,
+      ...limited,
       copies,
       groupOffsets,
       watch: this.subscriptions,
@@ -259,8 +263,9 @@ export class MessagingService implements Messaging, StateListener {
     const stored = {
       ...shared,
       recent: state.recentSends,
-      // Use the untrimmed ConsumeQueues, so that a duplicate send cannot restore a purged message.
-      consumeQueues: options.consumeQueues,
+      ...limited,
+      // A duplicate send must not restore a purged message.
+      consumeQueues: consumeQueues.withTrimmed,
       proposer: options.proposer,
       offsets,
     };
@@ -319,6 +324,7 @@ export class MessagingService implements Messaging, StateListener {
     this.#attempts = new ReceiveDeduplicator(shared);
     this.#receiver = new Receiver({
       ...shared,
+      ...limited,
       shares,
       overlaps,
       consumeQueues: queues,

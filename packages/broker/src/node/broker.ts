@@ -491,13 +491,14 @@ export class Broker {
   }
 
   #openMessaging(): MessagingService {
-    const { state, driver, consumeQueues, log } = this.#replica;
+    const { state, driver, consumeQueues, log, archive } = this.#replica;
     const messaging = new MessagingService({
       state,
       proposer: driver,
       confirmLeading: () => driver.readIndex(),
       consumeQueues,
       log,
+      archive,
       clock: this.#groupClock,
       logger: this.#logger,
       settings: this.#settings,

@@ -16,6 +16,7 @@ import {
   type Logger,
 } from '@raftmq/base';
 import {
+  ArchiveStore,
   type CommitLog,
   sharedBackupIndex,
   createIdentity,
@@ -106,6 +107,7 @@ export interface Replica {
   readonly diskLatency: DiskLatency;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
+  readonly archive: ArchiveStore;
   readonly stateStore: KvStateStore;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
@@ -251,6 +253,14 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   });
   lifecycle.opened('message index', () => messageIndex.close());
   state.setTermSink(messageIndex);
+  const archive = await ArchiveStore.open({
+    disk: nodeDisk,
+    directory: `${dataDir}/archive`,
+    catalog: () => state.tables.archive.catalog,
+    clock,
+    logger,
+  });
+  lifecycle.opened('archive', () => archive.close());
   const checkpoints = new Checkpoints({
     state,
     consumeQueues,
@@ -324,6 +334,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     diskLatency,
     consumeQueues,
     messageIndex,
+    archive,
     stateStore,
     state,
     checkpoints,

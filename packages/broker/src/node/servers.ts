@@ -412,7 +412,7 @@ export class Servers {
     const queues = { tables: state.tables, consumeQueues: messaging.queues };
     const queries = {
       ...queues,
-      log,
+      log: messaging.log,
       messageIndex,
       settings,
       clock,

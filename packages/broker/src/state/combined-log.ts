@@ -29,6 +29,21 @@ export function isArchiveUnavailable(
   return isMqError(error) && error.code === 'ARCHIVE_UNAVAILABLE';
 }
 
+/** For figures that may be unknown: the result of `read`, or null if it needs an unavailable file. */
+export function ifAvailable<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (error) {
+    return nullIfUnavailable(error);
+  }
+}
+
+/** Like {@link ifAvailable}, for `Promise.catch`. */
+export function nullIfUnavailable(error: unknown): null {
+  if (isArchiveUnavailable(error)) return null;
+  throw error;
+}
+
 /** Reads records by position, from the CommitLog or else from the archive. */
 export class CombinedLog {
   readonly #log: LocalLog;
@@ -77,6 +92,10 @@ export class CombinedLog {
       else high = middle;
     }
     return files[low]!;
+  }
+
+  isInS3(position: number): boolean {
+    return (this.fileOf(position)?.location ?? '') !== '';
   }
 
   cachedRecord(position: number, sizeBytes: number): Buffer | null {

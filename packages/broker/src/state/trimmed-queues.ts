@@ -18,6 +18,13 @@ const COUNT_CHUNK = 4_096;
  * All methods except `minOffset` and `maxOffset` can throw MqError ARCHIVE_UNAVAILABLE. None reads S3.
  */
 export class TrimmedQueues implements ReadableQueues {
+  /** Also has the trimmed messages that the ConsumeQueue still lists. */
+  readonly withTrimmed: Pick<ReadableQueues, 'read'> = {
+    read: (topic, queueId, fromOffset, countMax) => {
+      const isTrimmed = fromOffset < this.minOffset(topic, queueId);
+      return (isTrimmed ? this.#index : this).read(topic, queueId, fromOffset, countMax);
+    },
+  };
   readonly #index: ReadableQueues;
   readonly #tables: Tables;
   readonly #log: CombinedLog | undefined;
@@ -96,6 +103,19 @@ export class TrimmedQueues implements ReadableQueues {
       return { ...all, low };
     const offset = Math.max(all.low, log.archive.offsetAt(this.#archived(topic, queueId), timeMs));
     return { low: offset, high: offset };
+  }
+
+  /** The store time of a message in S3, from the local index; null for any other message. */
+  remoteTimeMs(topic: string, queueId: number, offset: number, position: number): number | null {
+    if (this.#log?.isInS3(position) !== true) return null;
+    const queue = this.#archived(topic, queueId);
+    let { fromMs, throughMs } = this.#log.fileOf(position)!;
+    while (fromMs < throughMs) {
+      const middleMs = Math.ceil((fromMs + throughMs) / 2);
+      if (this.#log.archive!.offsetAt(queue, middleMs) > offset) throughMs = middleMs - 1;
+      else fromMs = middleMs;
+    }
+    return fromMs;
   }
 
   #archived(topic: string, queueId: number): ArchivedQueue {

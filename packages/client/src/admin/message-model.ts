@@ -61,7 +61,7 @@ export interface FoundMessages {
   readonly messages: readonly FoundMessage[];
   /** Whether more messages match than were requested or fit into a response. */
   readonly more: boolean;
-  /** Bytes of log that were not searched, because their index is being rebuilt. */
+  /** Bytes of log that were not searched, because their index is being rebuilt or their archive file is unavailable. */
   readonly missingBytes: number;
   /** The broker groups that did not respond, and so were not searched. */
   readonly missing: readonly MissingBrokerGroup[];
@@ -220,7 +220,7 @@ export interface MessageTrace {
   readonly committedOffsets?: readonly number[];
   /** False if a limit was reached, so that the latest events or copies may be missing. */
   readonly complete: boolean;
-  /** Bytes of log that were not searched, because their index is being rebuilt. */
+  /** Bytes of log that were not searched, because their index is being rebuilt or their archive file is unavailable. */
   readonly missingBytes: number;
   /** The broker groups that did not respond, and so were not searched. */
   readonly missing: readonly MissingBrokerGroup[];

@@ -278,7 +278,7 @@ export function messageNotFound(search: {
   const where = topic ? `not in topic ${topic}` : 'not in any topic';
   const reason =
     missingBytes > 0
-      ? `; but ${missingBytes} bytes of the log could not be searched, because their index is being rebuilt: try again later`
+      ? `; but ${missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable: try again later`
       : ': it was never stored, or retention has deleted it';
   return new MqError('MESSAGE_NOT_FOUND', `message ${messageId} is ${where}${reason}`);
 }

@@ -622,7 +622,7 @@ export declare namespace adminProto {
     readonly result: AdminResult | null;
     readonly messages: readonly FoundMessage[];
     /** Where a query by key continues; 0 if there are no more messages. */ readonly nextPosition: number;
-    /** Bytes of log that were not searched, because their index is being rebuilt. */ readonly missingBytes: number;
+    /** Bytes of log that were not searched, because their index is being rebuilt or their archive file is unavailable. */ readonly missingBytes: number;
     /** For ListMessages: the next offset of each queue. */ readonly nextOffsets: readonly number[];
     /** For ListMessages. */ readonly progress: ScanProgress | null;
   }

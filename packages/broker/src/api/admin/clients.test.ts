@@ -35,13 +35,7 @@ const record = encodeStoredMessage(
     'orders',
   ),
 );
-/** Somewhere in the frame of its entry. */
-const found = {
-  state: 'VISIBLE',
-  position: 1_007,
-  sizeBytes: record.length,
-  entry: { position: 1_000, frame: Buffer.concat([Buffer.alloc(7), record, Buffer.alloc(9)]) },
-} as FoundMessage;
+const found = { state: 'VISIBLE', stored: { record } } as FoundMessage;
 
 let api: ApiFixture;
 let messages: FoundMessage[];

@@ -79,9 +79,7 @@ export const CLIENT_OPERATIONS = operations({
       const { messageId, topic } = request;
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      const { entry, position, sizeBytes } = await messageInQueue(stored, messageId, topic);
-      const start = position - entry.position;
-      const record = entry.frame.subarray(start, start + sizeBytes);
+      const { record } = (await messageInQueue(stored, messageId, topic)).stored;
       const response = await invokeMember(members, request, grpcSdk.verifiesMessages, {
         grpc: async (nonce, language) =>
           encodeVerifyMessage(
@@ -137,7 +135,7 @@ async function messageInQueue(
   const unsearched =
     response.missingBytes === 0
       ? ''
-      : `; but ${response.missingBytes} bytes of the log could not be searched, because their index is being rebuilt`;
+      : `; but ${response.missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable`;
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `message ${messageId} is not here: it was never stored, or retention has deleted it${unsearched}`,

@@ -282,7 +282,7 @@ function wireTrace({
 }
 
 function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.FoundMessage {
-  const { message, entry } = found;
+  const { message, stored } = found;
   const { userProperties } = message;
   const pairs = [];
   for (let i = 0; i < userProperties.length; i += 2)
@@ -301,14 +301,14 @@ function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.Found
     userProperties: pairs,
     bornTimestamp: message.bornTimestampMs,
     bornHost: message.bornHost,
-    storeTimestamp: entry.storeTimestampMs,
+    storeTimestamp: stored.storeTimestampMs,
     storeHost: message.storeHost,
     dueTimestamp: found.dueMs,
     bodySize: message.body.length,
     body: message.body.subarray(0, Math.max(0, bodySizeMax)),
     gzip: message.gzip,
-    entryIndex: entry.index,
-    entryTerm: entry.term,
+    entryIndex: stored.entry?.index ?? 0,
+    entryTerm: stored.entry?.term ?? 0,
   };
 }
 

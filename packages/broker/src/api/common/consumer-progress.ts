@@ -17,6 +17,7 @@ import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 import { type ReplicaName } from '../../leader/common/probe.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
+import { ifAvailable } from '../../state/combined-log.js';
 
 export interface QueueStats {
   readonly queueId: number;
@@ -168,7 +169,7 @@ function refusedByTag(
   if (hashes === null) return 0;
   const fromOffset = Math.max(minOffset, endOffset - REFUSED_MAX);
   const matchesFrom = (offset: number): boolean =>
-    consumeQueues.countTags(topic, queueId, offset, endOffset, hashes) > 0;
+    ifAvailable(() => consumeQueues.countTags(topic, queueId, offset, endOffset, hashes)) !== 0;
   // Usually one of the last few matches, and their entries are still in memory.
   const fits = matchesFrom(Math.max(fromOffset, endOffset - 16)) || matchesFrom(fromOffset);
   return fits ? 0 : endOffset - fromOffset;

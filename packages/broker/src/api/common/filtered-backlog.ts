@@ -1,6 +1,7 @@
 import { type Steps } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { passesFilter, type MessageFilter } from '@raftmq/protocol';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
 
 export interface FilteredBacklogSource {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read' | 'countTags'>;
@@ -81,10 +82,16 @@ export class FilteredBacklog {
     const isSame = fromOffset === known.fromOffset && endOffset === known.endOffset;
     // An estimate by tags improves with each query.
     if (isSame && (hashes === null || !known.last.isEstimate)) return known.last;
-    const found =
-      hashes === null
-        ? yield* this.#sample(run, filters, budget)
-        : yield* this.#countTags(run, hashes, known.blocks, budget);
+    let found: Matches;
+    try {
+      found =
+        hashes === null
+          ? yield* this.#sample(run, filters, budget)
+          : yield* this.#countTags(run, hashes, known.blocks, budget);
+    } catch (error) {
+      if (!isArchiveUnavailable(error)) throw error;
+      found = { messages: endOffset - fromOffset, isEstimate: true };
+    }
     known.fromOffset = fromOffset;
     known.endOffset = endOffset;
     known.last = found;

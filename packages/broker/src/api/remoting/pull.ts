@@ -54,6 +54,7 @@ import {
 } from './follower-reads.js';
 import { recordForTool } from './tool-records.js';
 import { requireOrigins } from '../common/retry-permissions.js';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
 
 /** Bits of the field `sysFlag` of a pull. */
 const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
@@ -81,7 +82,15 @@ export const pullMethods: Methods = {
   LITE_PULL_MESSAGE: pullMethod,
   QUERY_CONSUMER_OFFSET: {
     before: identify,
-    atLeader: committedOffset,
+    atLeader: (services, call) =>
+      committedOffset(services, call).catch(async (error: unknown) => {
+        if (!isArchiveUnavailable(error)) throw error;
+        // Some clients take any error for "no offset", and would skip to the end of the queue.
+        const { consumers, queues } = services.messaging;
+        const queue = namedQueue(services, call);
+        const offset = await consumers.committedOffset(queue);
+        return fieldsResponse({ offset: offset ?? queues.minOffset(queue.topic, queue.queueId) });
+      }),
     withoutMaster(services, call) {
       const queue = namedQueue(services, call);
       const { replicaReads } = services.messaging;

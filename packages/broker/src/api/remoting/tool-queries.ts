@@ -304,14 +304,21 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
       `only ${converted.length} of the ${records.length} messages with this key fit into a response after decompression; lower maxNum, or use "raftmq message query"`,
     );
   const body = converted.map(({ record }) => record);
+  const incomplete = `${missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable; try again later`;
   if (body.length === 0)
     return {
       code: responseCode.QUERY_NOT_FOUND,
       remark:
         missingBytes === 0
           ? `no message of topic ${call.fields.topic()} has this key`
-          : `no message found, but the index of ${missingBytes} bytes of the log is being rebuilt; try again later`,
+          : `no message found, but ${incomplete}`,
     };
+  // The response has no field that marks a result as incomplete.
+  if (missingBytes > 0 && !isById)
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `the result is incomplete: ${incomplete}, or use "raftmq message query"`,
+    );
   return {
     ...fieldsResponse({ indexLastUpdateTimestamp: clock.wallMs(), indexLastUpdatePhyoffset: 0 }),
     body,

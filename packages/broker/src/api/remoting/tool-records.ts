@@ -56,7 +56,7 @@ function placedRecord(services: RemotingServices, found: FoundMessage): Buffer {
     queueId,
     queueOffset: services.stored.rangeOf(found.message.topic, queueId).maxOffset,
     physicalOffset: found.position,
-    storeTimestampMs: found.entry.storeTimestampMs,
+    storeTimestampMs: found.stored.storeTimestampMs,
   });
   return record;
 }
@@ -64,7 +64,7 @@ function placedRecord(services: RemotingServices, found: FoundMessage): Buffer {
 /** The result of QUERY_MESSAGE. */
 interface QueriedRecords {
   readonly records: readonly Buffer[];
-  /** Log bytes that were not searched, because their index is being rebuilt. */
+  /** Log bytes that were not searched, because their index is being rebuilt or their archive file is unavailable. */
   readonly missingBytes: number;
 }
 

@@ -1,5 +1,4 @@
 import { Slicer, type Clock, type Steps } from '@raftmq/base';
-import { type CommitLogReader } from '@raftmq/broker-store';
 import { type BrokerGroupState } from '../../messaging.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type CursorRow } from '../../state/tables/cursor-row.js';
@@ -10,12 +9,13 @@ import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { type Placement } from '../placement/placement.js';
 import { generationOf, queueBounds, requireGeneration } from './record-reader.js';
+import { ifAvailable, type CombinedLog } from '../../state/combined-log.js';
 
 export interface QueueSnapshotsOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
   readonly consumeQueues: ReadableQueues;
-  readonly log: Pick<CommitLogReader, 'firstPosition'>;
+  readonly log: Pick<CombinedLog, 'archive' | 'firstPosition'>;
   readonly placement: Placement;
   readonly secret: ReceiptSecret;
   readonly clock: Clock;
@@ -132,7 +132,8 @@ export class QueueSnapshots {
         lastPositions: (readers === null ? [] : queues).map(({ queueId, minOffset, maxOffset }) =>
           maxOffset === minOffset
             ? -1
-            : consumeQueues.read(name, queueId, maxOffset - 1, 1).positions[0]!,
+            : (ifAvailable(() => consumeQueues.read(name, queueId, maxOffset - 1, 1))
+                ?.positions[0] ?? -1),
         ),
         owners: placement.wanted(name) ?? [],
         firstOwners: moves?.placement.first ?? [],

@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
 import { isMqError, MqError } from '@raftmq/base';
-import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   decodeOrigin,
   noTopic,
@@ -14,6 +13,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Leadership } from '../common/leadership.js';
 import { readRecords } from '../receive/selected-records.js';
 import { type TimerService } from '../timers/timer-service.js';
+import { type CombinedLog } from '../../state/combined-log.js';
 
 const RECORDS_MAX = 4_096;
 const TIMERS_MAX = 1_024;
@@ -26,7 +26,7 @@ export interface RecordReaderOptions {
   readonly tables: Tables;
   readonly leadership: Leadership;
   readonly consumeQueues: ReadableQueues;
-  readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
+  readonly log: Pick<CombinedLog, 'archive' | 'cachedRecord' | 'readRecord' | 'firstPosition'>;
   readonly timers: Pick<TimerService, 'cancel'>;
 }
 
@@ -83,7 +83,11 @@ export class RecordReader {
         ? (consumeQueues.read(topic, queueId, fromOffset - 1, 1).positions[0] ?? -1)
         : -1;
     const read = await readRecords(log, candidates);
-    const lost = candidates.find((one, i) => read[i] === null && one.position >= log.firstPosition);
+    const keptOffset =
+      tables.topics.get(topic) === row ? consumeQueues.minOffset(topic, queueId) : Infinity;
+    const lost = candidates.find(
+      (one, i) => read[i] === null && one.position >= log.firstPosition && one.offset >= keptOffset,
+    );
     if (lost !== undefined)
       throw new MqError(
         'PRECONDITION_FAILED',
@@ -163,7 +167,7 @@ export class RecordReader {
 
 interface RetainedQueues {
   readonly consumeQueues: ReadableQueues;
-  readonly log: Pick<CommitLogReader, 'firstPosition'>;
+  readonly log: Pick<CombinedLog, 'archive' | 'firstPosition'>;
 }
 
 /** By queue row: its first offset in the log, so that each deleted file costs one search. */
@@ -171,7 +175,7 @@ const firstOffsets = new WeakMap<object, { firstPosition: number; offset: number
 
 /** The offset of a queue's oldest retained message, and the offset after its newest message. */
 export function queueBounds(
-  { consumeQueues, log: { firstPosition } }: RetainedQueues,
+  { consumeQueues, log: { archive, firstPosition } }: RetainedQueues,
   { config: { name }, queues }: TopicRow,
   queueId: number,
 ): { readonly minOffset: number; readonly maxOffset: number } {
@@ -180,6 +184,7 @@ export function queueBounds(
   // After a snapshot install, the ConsumeQueue does not know a queue without retained messages.
   if (queue === undefined || consumeQueues.maxOffset(name, queueId) !== maxOffset)
     return { minOffset: maxOffset, maxOffset };
+  if (archive !== null) return { minOffset: queue.startOffset, maxOffset };
   const known = firstOffsets.get(queue) ?? { firstPosition: 0, offset: 0 };
   let low = Math.max(known.offset, consumeQueues.minOffset(name, queueId));
   // The ConsumeQueue drops the entries of a deleted log file only at the next checkpoint.

@@ -90,7 +90,7 @@ export class DeadLetterCounts {
     for (const offset of offsets)
       times.set(
         offset,
-        known?.get(offset) ?? (await this.#options.storedAtMs(row.config.name, 0, offset)),
+        known?.get(offset) || (await this.#options.storedAtMs(row.config.name, 0, offset)),
       );
     this.#times.set(row, times);
     return times;

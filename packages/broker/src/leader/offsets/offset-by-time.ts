@@ -1,11 +1,12 @@
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { storedStoreTimestampMs } from '@raftmq/protocol';
 import { type TrimmedQueues } from '../../state/trimmed-queues.js';
+import { nullIfUnavailable } from '../../state/combined-log.js';
 
 /** The sources of {@link offsetByTimestamp}: the ConsumeQueue and the records it points to. */
 export interface OffsetByTimeSource {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'> &
-    Partial<Pick<TrimmedQueues, 'rangeAt'>>;
+    Partial<Pick<TrimmedQueues, 'rangeAt' | 'remoteTimeMs'>>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
 }
 
@@ -51,4 +52,24 @@ export async function offsetByTimestamp(
     else high = middle;
   }
   return low;
+}
+
+/** When a message was stored, for statistics; null if it is deleted or unavailable. Never reads S3. */
+export async function timestampAt(
+  { consumeQueues, log }: OffsetByTimeSource,
+  topic: string,
+  queueId: number,
+  offset: number,
+): Promise<number | null> {
+  try {
+    const slice = consumeQueues.read(topic, queueId, Math.max(0, offset), 1);
+    if (slice.count === 0 || slice.fromOffset !== offset) return null;
+    const position = slice.positions[0]!;
+    const remoteMs = consumeQueues.remoteTimeMs?.(topic, queueId, offset, position) ?? null;
+    if (remoteMs !== null) return remoteMs;
+    const record = await log.readRecord(position, slice.sizesBytes[0]!);
+    return record && storedStoreTimestampMs(record);
+  } catch (error) {
+    return nullIfUnavailable(error);
+  }
 }

@@ -1,5 +1,4 @@
 import { MqError } from '@raftmq/base';
-import { type CommitLogReader } from '@raftmq/broker-store';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   notAllowed,
@@ -14,11 +13,12 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type GroupOffsets } from './group-offsets.js';
+import { type CombinedLog } from '../../state/combined-log.js';
 
 export interface ReplicaReadsOptions {
   readonly tables: Tables;
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'maxOffset' | 'read'>;
-  readonly log: Pick<CommitLogReader, 'firstPosition' | 'endPosition'>;
+  readonly log: Pick<CombinedLog, 'archive' | 'firstPosition' | 'endPosition'>;
   readonly groupOffsets: GroupOffsets;
   /** Serves in any role, and allows unknown groups. */
   readonly puller: { pull(request: PullRequest): Promise<PullResult> };
@@ -172,6 +172,7 @@ export class ReplicaReads {
   /** Whether this replica has deleted a message from `fromOffset` on that is not purged. */
   #isDeleted(topic: string, queueId: number, fromOffset: number): boolean {
     const { consumeQueues, log } = this.#options;
+    if (log.archive !== null) return false;
     const offset = Math.max(fromOffset, this.#startOffset(topic, queueId));
     if (offset >= consumeQueues.maxOffset(topic, queueId)) return false;
     if (offset < consumeQueues.minOffset(topic, queueId)) return true;

@@ -10,7 +10,7 @@ import {
   storedPhysicalOffset,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { type LogByPosition, type ConsumeQueueStore } from '@raftmq/broker-store';
+import { type ArchivedRecord, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
 import { type PutTimer } from '../../state/commands/timers.js';
@@ -19,6 +19,7 @@ import { decodeOutcome, type TransactionOutcome } from '../../state/tables/half-
 import { outcomeKey } from '../../state/tables/transaction-ids.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { timersOfCommand } from './pending-timers.js';
+import { type CombinedLog } from '../../state/combined-log.js';
 
 /**
  * The state of a message found in the log.
@@ -30,6 +31,11 @@ import { timersOfCommand } from './pending-timers.js';
  *   found a second time, as `VISIBLE`.
  */
 type FoundState = 'VISIBLE' | 'HIDDEN' | 'TIMER' | 'TIMER_OVER' | 'HALF' | 'HALF_OVER';
+
+interface StoredRecord extends Omit<ArchivedRecord, 'entryPosition'> {
+  /** Absent if the record is archived. */
+  readonly entry?: Entry;
+}
 
 /** A stored message as queries find it. */
 export interface FoundMessage {
@@ -45,33 +51,40 @@ export interface FoundMessage {
   readonly dueMs: number;
   /** The transaction's outcome while it is retained; null for other messages. */
   readonly outcome: TransactionOutcome | null;
-  readonly entry: Entry;
+  /** The message or the command, and the store time of its entry. */
+  readonly stored: StoredRecord;
 }
 
 export interface MessageSource {
   readonly tables: Pick<Tables, 'cold' | 'halves' | 'timers'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
-  readonly log: LogByPosition;
+  readonly log: CombinedLog;
 }
 
 /** The messages of an entry whose ids are compared without yielding to the event loop. */
 const MESSAGES_PER_TURN = 2_048;
 
-/** The message at exactly `position`; null if there is none or it was deleted. */
+/**
+ * The message at exactly `position`; null if there is none or it was deleted.
+ * @throws MqError ARCHIVE_UNAVAILABLE
+ */
 export async function readFoundMessage(
   source: MessageSource,
   position: number,
 ): Promise<FoundMessage | null> {
   const entry = await source.log.entryAt(position);
-  if (entry === null) return null;
+  if (entry === null) {
+    const archived = await source.log.archiveOf(position)?.recordAt(position);
+    return archived ? foundIn(source, archived) : null;
+  }
   for (const at of recordsOf(entry))
-    if (entry.position + at === position) return readAt(source, entry, at);
+    if (entry.position + at === position) return foundIn(source, storedAt(entry, at));
   return null;
 }
 
 /** A message in the stored layout, read only. A delayed or half message has no placement. */
-export function recordOf({ entry, position }: FoundMessage): Buffer {
-  return messageAt(entry.frame, position - entry.position);
+export function recordOf({ stored }: FoundMessage): Buffer {
+  return messageAt(stored.record, 0);
 }
 
 /** The record at `at`, or the message in the `put-timer` or `put-half` command there. */
@@ -92,7 +105,7 @@ export async function readById(
   messageId: string,
 ): Promise<readonly FoundMessage[]> {
   const entry = await source.log.entryAt(position);
-  if (entry === null) return [];
+  if (entry === null) return readArchivedById(source, position, messageId);
   const found: FoundMessage[] = [];
   let compared = 0;
   for (const at of recordsOf(entry)) {
@@ -101,26 +114,48 @@ export async function readById(
     if (++compared % MESSAGES_PER_TURN === 0) await setImmediate();
     // Compare first: finding the state of a delayed message reads the timers.
     if (storedMessageId(messageAt(entry.frame, at)) !== messageId) continue;
-    const one = await readAt(source, entry, at);
+    const one = await foundIn(source, storedAt(entry, at));
     if (one !== null) found.push(one);
   }
   return found;
 }
 
-async function readAt(
+async function readArchivedById(
   source: MessageSource,
-  entry: Entry,
-  at: number,
-): Promise<FoundMessage | null> {
-  const { frame } = entry;
-  const sizeBytes = frame.readUInt32BE(at);
-  const position = entry.position + at;
+  position: number,
+  messageId: string,
+): Promise<readonly FoundMessage[]> {
+  const archive = source.log.archiveOf(position);
+  if (archive === null) return [];
+  const message = await archive.recordAt(position);
+  const range = { fromPosition: position, endPosition: position + 1 };
+  const found: FoundMessage[] = [];
+  let compared = 0;
+  for await (const stored of message === null ? archive.commands(null, range) : [message]) {
+    const { record } = stored;
+    if (++compared % MESSAGES_PER_TURN === 0) await setImmediate();
+    if (!isStoredMessage(record, 0) && !containsPendingMessage(record, 0)) continue;
+    if (storedMessageId(messageAt(record, 0)) !== messageId) continue;
+    const one = await foundIn(source, stored);
+    if (one !== null) found.push(one);
+  }
+  return found;
+}
+
+function storedAt(entry: Entry, at: number): StoredRecord {
+  const { frame, position, storeTimestampMs } = entry;
+  const record = frame.subarray(at, at + frame.readUInt32BE(at));
+  return { record, position: position + at, storeTimestampMs, entry };
+}
+
+async function foundIn(source: MessageSource, stored: StoredRecord): Promise<FoundMessage | null> {
+  const { record, position } = stored;
+  const sizeBytes = record.length;
   const found = (message: StoredMessage): Omit<FoundMessage, 'state'> => {
     const offsetMessageId = encodeOffsetMessageId(parseStoredHost(message.storeHost), position);
-    return { message, position, sizeBytes, offsetMessageId, dueMs: 0, outcome: null, entry };
+    return { message, position, sizeBytes, offsetMessageId, dueMs: 0, outcome: null, stored };
   };
-  if (isStoredMessage(frame, at)) {
-    const record = frame.subarray(at, at + sizeBytes);
+  if (isStoredMessage(record, 0)) {
     if (storedPhysicalOffset(record) !== position) return null;
     const message = decodeStoredMessage(record);
     const { topic, queueId, queueOffset } = message;
@@ -128,8 +163,8 @@ async function readAt(
     const visible = slice.count === 1 && slice.positions[0] === position;
     return { ...found(message), state: visible ? 'VISIBLE' : 'HIDDEN' };
   }
-  if (!containsPendingMessage(frame, at)) return null;
-  const command = decodeCommand(frame, at, sizeBytes);
+  if (!containsPendingMessage(record, 0)) return null;
+  const command = decodeCommand(record, 0, sizeBytes);
 
   if (command.kind === 'put-timer') {
     const { dueMs, record } = command;

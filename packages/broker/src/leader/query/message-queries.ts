@@ -9,33 +9,26 @@
  */
 
 import { MqError, Slicer, type Clock, UserShares, type ShareUser } from '@raftmq/base';
-import {
-  keyTerm,
-  messageIdTerm,
-  type LogByPosition,
-  type MessageIndex,
-  type ConsumeQueueStore,
-  type Term,
-} from '@raftmq/broker-store';
+import { keyTerm, messageIdTerm, type MessageIndex, type Term } from '@raftmq/broker-store';
 import {
   decodeOffsetMessageId,
   encodeOffsetMessageId,
   storedPropertiesText,
-  storedStoreTimestampMs,
   type StoredHost,
   noTopic,
 } from '@raftmq/protocol';
-import { type OffsetByTimeSource } from '../offsets/offset-by-time.js';
+import { timestampAt, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
 import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
 import { scanTimers, timersOfCommand } from './pending-timers.js';
+import { ifAvailable, nullIfUnavailable, type CombinedLog } from '../../state/combined-log.js';
 
 export interface QuerySource {
   readonly tables: Tables;
-  readonly consumeQueues: Pick<ConsumeQueueStore, 'read' | 'minOffset' | 'maxOffset'>;
-  readonly log: LogByPosition & OffsetByTimeSource['log'];
+  readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
+  readonly log: CombinedLog;
   readonly messageIndex: Pick<MessageIndex, 'find'>;
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
   /** This replica's address in offset message ids. */
@@ -52,7 +45,7 @@ export interface QueryResponse {
   readonly messages: readonly FoundMessage[];
   /** Where the next page starts; null if the query is complete. */
   readonly nextPosition: number | null;
-  /** Log bytes not searched because the index is being rebuilt. Results may be incomplete. */
+  /** Log bytes not searched because their index is being rebuilt or their archive file is unavailable. */
   readonly missingBytes: number;
 }
 
@@ -88,6 +81,8 @@ export interface KeyQuery {
 interface Search {
   /** The `nextPosition` of the previous page; null for the first page. */
   readonly continueAt: number | null;
+  /** Archive files that end before this store time are not searched. */
+  readonly fromMs?: number;
   /** Oldest first. */
   readonly ascending: boolean;
   readonly countMax: number;
@@ -155,9 +150,8 @@ export class MessageQueries {
         storeHost && encodeOffsetMessageId(storeHost, place.position),
       ];
       if (!ids.includes(messageId.toUpperCase())) return response;
-      const delivered = await this.#deliveredCopy(found);
-      const messages = delivered === null ? [found] : [found, delivered];
-      return { messages, nextPosition: null, missingBytes: 0 };
+      const { messages, missingBytes } = await this.#deliveredCopy(found);
+      return { messages: [found, ...messages], nextPosition: null, missingBytes };
     });
   }
 
@@ -221,6 +215,7 @@ export class MessageQueries {
         message.storeTimestampMs <= throughMs;
       return this.#search(keyTerm(topic, key), {
         continueAt: beforePosition,
+        fromMs,
         ascending: false,
         countMax: Math.min(query.countMax, this.#source.settings.maxQueryMessages),
         read: async (position) => {
@@ -286,14 +281,15 @@ export class MessageQueries {
 
   /**
    * The record at a log position; null unless it is a visible message. Calls run sequentially,
-   * because each reads a whole entry.
+   * because each reads a whole entry. A read from S3 does not make the others wait.
    */
   async at(position: number): Promise<Buffer | null> {
     const read = this.#reading.then(() => readFoundMessage(this.#source, position));
-    this.#reading = read.then(
-      () => undefined,
-      () => undefined,
-    );
+    if (!this.#source.log.isInS3(position))
+      this.#reading = read.then(
+        () => undefined,
+        () => undefined,
+      );
     const found = await read;
     return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
   }
@@ -307,7 +303,7 @@ export class MessageQueries {
       const found = await readFoundMessage(this.#source, position);
       if (found === null || found.state === 'HIDDEN') return null;
       if (!this.#source.tables.topics.has(found.message.topic)) return null;
-      return (await this.#deliveredCopy(found)) ?? found;
+      return (await this.#deliveredCopy(found)).messages[0] ?? found;
     });
   }
 
@@ -332,34 +328,32 @@ export class MessageQueries {
   /** Whether the queue still starts at offset 0, within the last `sizeBytes` of the log. */
   startsWithin(topic: string, queueId: number, sizeBytes: number): boolean {
     const { consumeQueues, log } = this.#source;
-    const first = this.positionsOf(topic, queueId, 0, 1)[0] ?? log.endPosition;
+    const positions = ifAvailable(() => this.positionsOf(topic, queueId, 0, 1));
+    // If in doubt, a new consumer starts at 0, which skips nothing.
+    const first = positions === null ? log.logPosition : (positions[0] ?? log.endPosition);
     return consumeQueues.minOffset(topic, queueId) === 0 && log.endPosition - first <= sizeBytes;
   }
 
-  /** The distance from a message to the end of the log; 0 if the queue does not have it. */
+  /** The distance from a message to the end of the log; 0 if it is deleted or unavailable. */
   bytesBehind(topic: string, queueId: number, offset: number): number {
     const { endPosition } = this.#source.log;
-    return endPosition - (this.positionsOf(topic, queueId, offset, 1)[0] ?? endPosition);
+    return (
+      endPosition -
+      (ifAvailable(() => this.positionsOf(topic, queueId, offset, 1)[0]) ?? endPosition)
+    );
   }
 
-  /** When a message was stored, Unix milliseconds; 0 when the queue does not have it. */
+  /** When a message was stored, Unix milliseconds; 0 if it is deleted or unavailable. */
   async storedAtMs(topic: string, queueId: number, offset: number): Promise<number> {
-    const { consumeQueues, log } = this.#source;
-    const slice = consumeQueues.read(topic, queueId, Math.max(0, offset), 1);
-    if (slice.count === 0 || slice.fromOffset !== offset) return 0;
-    const record = await log.readRecord(slice.positions[0]!, slice.sizesBytes[0]!);
-    return record === null ? 0 : storedStoreTimestampMs(record);
+    return (await timestampAt(this.#source, topic, queueId, offset)) ?? 0;
   }
 
-  /** The log's position range, and the store time of its first entry (null if it is empty). */
+  /** The positions of the archive and the log, and the store time of the first entry, if any. */
   async extent(): Promise<{ firstPosition: number; endPosition: number; firstMs: number | null }> {
     const { log } = this.#source;
     const { firstPosition, endPosition } = log;
-    if (this.#first?.position !== firstPosition && firstPosition < endPosition) {
-      const entry = await log.entryAt(firstPosition);
-      this.#first = entry && { position: firstPosition, atMs: entry.storeTimestampMs };
-    }
-    return { firstPosition, endPosition, firstMs: this.#first?.atMs ?? null };
+    const firstMs = log.fileOf(firstPosition)?.fromMs ?? (await this.#logStartMs());
+    return { firstPosition, endPosition, firstMs };
   }
 
   /** Runs a query, or rejects it if too many are running. */
@@ -381,12 +375,13 @@ export class MessageQueries {
     }
   }
 
-  /** The message in its queue after its timer fired or its transaction committed; else null. */
-  async #deliveredCopy(waiting: FoundMessage): Promise<FoundMessage | null> {
-    if (waiting.state !== 'TIMER_OVER' && waiting.state !== 'HALF_OVER') return null;
+  /** The message in its queue after its timer fired or its transaction committed, if any. */
+  async #deliveredCopy(waiting: FoundMessage): Promise<QueryResponse> {
+    if (waiting.state !== 'TIMER_OVER' && waiting.state !== 'HALF_OVER')
+      return { messages: [], nextPosition: null, missingBytes: 0 };
     const { messageId, topic, body, bornTimestampMs } = waiting.message;
     const properties = storedPropertiesText(recordOf(waiting));
-    const { messages } = await this.#search(messageIdTerm(messageId), {
+    return this.#search(messageIdTerm(messageId), {
       continueAt: waiting.position,
       ascending: true,
       countMax: 1,
@@ -399,13 +394,18 @@ export class MessageQueries {
         storedPropertiesText(recordOf(found)) === properties,
       over: () => false,
     });
-    return messages[0] ?? null;
   }
 
   /** The store time of the log's first entry; null if the log is empty. */
   async #logStartMs(): Promise<number | null> {
-    const { firstPosition, endPosition, firstMs } = await this.extent();
-    return firstPosition < endPosition ? firstMs : null;
+    const { log } = this.#source;
+    const position = log.logPosition;
+    if (position >= log.endPosition) return null;
+    if (this.#first?.position !== position) {
+      const entry = await log.entryAt(position);
+      this.#first = entry && { position, atMs: entry.storeTimestampMs };
+    }
+    return this.#first?.atMs ?? null;
   }
 
   #hasMessages(topic: string): boolean {
@@ -421,17 +421,19 @@ export class MessageQueries {
 
   async #search(term: Term, search: Search): Promise<QueryResponse> {
     const { log, messageIndex, settings } = this.#source;
-    const { continueAt, ascending, countMax, read, matches, over } = search;
+    const { continueAt, ascending, countMax, read, matches, over, fromMs = 0 } = search;
+    const older = log.archive?.catalog.files.findLast(({ throughMs }) => throughMs < fromMs);
+    const first = older?.endPosition ?? log.firstPosition;
     const messages: FoundMessage[] = [];
     let missingBytes = 0;
     let sizeBytes = 0;
-    let from = ascending ? (continueAt ?? log.firstPosition) : log.firstPosition;
+    let from = ascending ? (continueAt ?? first) : first;
     let end = ascending ? log.endPosition : (continueAt ?? log.endPosition);
     let last = -1;
     const slicer = new Slicer(this.#source.clock);
     for (let scanned = 0; scanned < CANDIDATES_MAX;) {
       const range = { fromPosition: from, endPosition: end, ascending, countMax: PAGE };
-      const page = await messageIndex.find(term, range);
+      const page = await log.find(messageIndex, term, range);
       missingBytes = Math.max(missingBytes, page.missingBytes);
       for (const position of page.positions) {
         scanned++;
@@ -439,7 +441,9 @@ export class MessageQueries {
         if (position === last) continue;
         last = position;
         if (slicer.isDue) await slicer.pause();
-        for (const found of await read(position)) {
+        const candidates = await read(position).catch(nullIfUnavailable);
+        if (candidates === null) missingBytes = Math.max(missingBytes, fileBytesAt(log, position));
+        for (const found of candidates ?? []) {
           if (over(found)) return { messages, nextPosition: null, missingBytes };
           if (!matches(found)) continue;
           const full =
@@ -459,4 +463,10 @@ export class MessageQueries {
     }
     return { messages, nextPosition: ascending ? from : end, missingBytes };
   }
+}
+
+/** The bytes of log that the archive file with `position` covers; at least 1. */
+function fileBytesAt(log: CombinedLog, position: number): number {
+  const file = log.fileOf(position);
+  return file === null ? 1 : file.endPosition - file.fromPosition;
 }

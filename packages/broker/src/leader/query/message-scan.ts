@@ -11,7 +11,6 @@ import { type FoundMessage, type MessageSource, readFoundMessage } from './found
 interface ScanSource extends MessageSource {
   readonly tables: MessageSource['tables'] & Pick<Tables, 'topics'>;
   readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
-  readonly log: MessageSource['log'] & OffsetByTimeSource['log'];
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
   readonly settings: {
     readonly maxQueryMessages: number;

@@ -13,6 +13,7 @@ import {
 } from './command-note.js';
 import { readFoundMessage, type FoundMessage } from './found-message.js';
 import { type MessageQueries, type QuerySource } from './message-queries.js';
+import { nullIfUnavailable } from '../../state/combined-log.js';
 
 /** Something that happened to a message. */
 export interface TraceEvent extends CommandNote {
@@ -117,18 +118,24 @@ export class MessageTraces {
     const slicer = new Slicer(this.#source.clock);
     for (;;) {
       const range = { fromPosition: stripeStart(from), endPosition, ascending: true };
-      const page = await messageIndex.find(term, { ...range, countMax: PAGE });
+      const page = await log.find(messageIndex, term, { ...range, countMax: PAGE });
       missingBytes = Math.max(missingBytes, page.missingBytes);
-      for (const position of page.positions) {
+      for (const position of withLogStart(page.positions, log.logPosition)) {
         const stripeEnd = stripeStart(position) + STRIPE_SIZE_BYTES;
         let at = Math.max(position, from);
         while (at < stripeEnd) {
           if (slicer.isDue) await slicer.pause();
           const entry = await log.entryAt(at);
-          if (entry === null) break;
-          collectEvents(entry, target, events);
-          at = entryEnd(entry);
-          leftBytes -= entry.frame.length;
+          if (entry === null && log.archiveOf(at) === null) break;
+          const end = entry === null ? Math.min(stripeEnd, log.logPosition) : entryEnd(entry);
+          if (entry !== null) collectEvents(entry, target, events);
+          else {
+            const archived = await this.#archivedEvents(target, at, end).catch(nullIfUnavailable);
+            if (archived === null) missingBytes += end - at;
+            else events.push(...archived);
+          }
+          leftBytes -= end - at;
+          at = end;
           if (leftBytes <= 0 || events.length >= EVENTS_MAX)
             return { events, nextPosition: at < endPosition ? at : null, missingBytes };
         }
@@ -136,6 +143,24 @@ export class MessageTraces {
       }
       if (page.positions.length < PAGE) return { events, nextPosition: null, missingBytes };
     }
+  }
+
+  async #archivedEvents(
+    target: TraceTarget,
+    fromPosition: number,
+    endPosition: number,
+  ): Promise<TraceEvent[]> {
+    const { log, clock } = this.#source;
+    const commands = log.archive!.commands(target.topic, { fromPosition, endPosition });
+    const events: TraceEvent[] = [];
+    const slicer = new Slicer(clock);
+    for await (const { record, storeTimestampMs, entryPosition } of commands) {
+      if (slicer.isDue) await slicer.pause();
+      const note = noteOf(decodeCommand(record, 0, record.length), target);
+      if (note !== null)
+        events.push({ ...note, timeMs: storeTimestampMs, position: entryPosition });
+    }
+    return events;
   }
 
   #groups(target: TraceTarget, storedQueueId: number): Reader[] {
@@ -178,6 +203,13 @@ function statusOf(row: DeliveryRow | undefined, offset: number): ConsumeStatus {
 /** The start of the stripe. The index points only to the first relevant entry in each stripe. */
 function stripeStart(position: number): number {
   return Math.floor(position / STRIPE_SIZE_BYTES) * STRIPE_SIZE_BYTES;
+}
+
+/** Adds the start of the log to a page: the first relevant entry of that stripe may be deleted. */
+function withLogStart(positions: readonly number[], logPosition: number): readonly number[] {
+  const isInLaterPage = positions.length === PAGE && positions.at(-1)! < logPosition;
+  if (isInLaterPage || logPosition === stripeStart(logPosition)) return positions;
+  return [...positions, logPosition].sort((a, b) => a - b);
 }
 
 function collectEvents(entry: Entry, target: TraceTarget, events: TraceEvent[]): void {

@@ -23,6 +23,7 @@ import { timerKey } from '../../state/tables/timers-row.js';
 import { timersOfCommand } from './pending-timers.js';
 import { MessageQueries } from './message-queries.js';
 import { MessageTraces, type TraceEvent } from './message-trace.js';
+import { CombinedLog } from '../../state/combined-log.js';
 
 const topic = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 } as const;
 const settings = {
@@ -92,7 +93,7 @@ async function openIndex(): Promise<MessageIndex> {
   const source = {
     tables: state.tables,
     consumeQueues,
-    log,
+    log: new CombinedLog(log),
     messageIndex: opened,
     settings,
     clock,
@@ -281,7 +282,7 @@ describe('queries', () => {
     const source = {
       tables: state.tables,
       consumeQueues,
-      log: node.log,
+      log: new CombinedLog(node.log),
       messageIndex,
       settings,
       clock,
@@ -480,7 +481,12 @@ describe('a trace', () => {
     rmSync(directory, { recursive: true });
     index = await openIndex();
     await index.idle();
-    const source = { tables: state.tables, consumeQueues, log: node.log, messageIndex: index };
+    const source = {
+      tables: state.tables,
+      consumeQueues,
+      log: new CombinedLog(node.log),
+      messageIndex: index,
+    };
     const small = { ...settings, maxTraceScanBytes: 300_000 };
     const paged = new MessageTraces({ ...source, settings: small, clock }, queries);
     const events: TraceEvent[] = [];
@@ -547,7 +553,7 @@ test('queries of cached messages pause when their slice is used up', async () =>
   const sliced = new MessageQueries({
     tables: state.tables,
     consumeQueues,
-    log: node.log,
+    log: new CombinedLog(node.log),
     messageIndex: index,
     settings,
     clock: slow,

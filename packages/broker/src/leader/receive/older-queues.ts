@@ -5,6 +5,7 @@ import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type Placement } from '../placement/placement.js';
 import { type QueueLock } from './queue-locks.js';
 import { scanQueue } from './selection.js';
+import { ifAvailable } from '../../state/combined-log.js';
 
 /**
  * The recheck interval for a FIFO queue that waits for other queues. Acknowledgments in those
@@ -41,7 +42,8 @@ export function openEnd(request: OlderQueuesRequest, queueId: number): number {
     if (from === checked.from && first >= checked.first) continue;
     checked = { from, first };
     for (let other = first; other < ends.length && from < end; other++)
-      if (other !== queueId && !isDone(request, other, ends[other]!)) end = from;
+      if (other !== queueId && ifAvailable(() => isDone(request, other, ends[other]!)) !== true)
+        end = from;
   }
   return end;
 }

@@ -11,6 +11,7 @@ import { readsLiteTopics } from './lite-readers.js';
 import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
 import { type FilterSkipTracker } from './filter-skip-tracker.js';
 import {
+  backOff,
   newLock,
   type GroupQueues,
   type PlannedCall,
@@ -60,6 +61,8 @@ const LITE_TOPICS_MAX = 256;
 const UNSEEN_PER_SCAN = 4_096;
 /** The part of the scan budget for examining a lite topic, and for one that is not idle. */
 const LITE_TOPIC_COST = { examined: 4, ready: 5 };
+/** The part of the scan budget for a queue that cannot be read. */
+const UNAVAILABLE_COST = 100;
 
 /** A scan of a reader's lite topics that takes several attempts. */
 interface LitePass {
@@ -174,7 +177,7 @@ export class Planner {
     let limitedQueues = 0;
     for (let i = 0; i < queues.length && messages < batchSize && scanBudget.left > 0; i++) {
       const lock = queues[(first + i) % queues.length]!;
-      const heldMs = heldFor?.(lock.queueId) ?? 0;
+      const heldMs = heldFor?.(lock.queueId) || this.#backoffMs(call, lock);
       if (heldMs > 0) {
         recheckAtMs = Math.min(recheckAtMs, this.#options.clock.wallMs() + heldMs);
         continue;
@@ -198,6 +201,13 @@ export class Planner {
       }
       const totals = { scanBudget, messages, sizeBytes, behind, cachedRecordLookup, openEnd: end };
       const plan = this.#planQueue(call, topic, group, lock, totals);
+      if (plan === null) {
+        recheckAtMs = Math.min(
+          recheckAtMs,
+          this.#options.clock.wallMs() + this.#backoffMs(call, lock),
+        );
+        continue;
+      }
       const { selection } = plan;
       if (behind !== null) {
         // The earlier calls' proposal may still fail, so this call must scan again afterwards.
@@ -288,13 +298,22 @@ export class Planner {
     return Math.min(stop, openEnd(request, queueId));
   }
 
+  /** The time for which scans still skip the queue because of an unavailable archive file. */
+  #backoffMs(call: ReceiveCall, { backoff }: QueueLock): number {
+    if (backoff === null) return 0;
+    const leftMs = backoff.untilMs - this.#options.clock.monotonicMs();
+    if (leftMs > 0) call.unavailable = backoff.error;
+    return leftMs;
+  }
+
+  /** @returns null if the queue needs an unavailable archive file */
   #planQueue(
     call: ReceiveCall,
     topic: TopicRow,
     group: GroupRow,
     lock: QueueLock,
     totals: ScanTotals,
-  ): QueuePlan {
+  ): QueuePlan | null {
     const { fifo } = group.config;
     const row = group.deliveries.get(call.topic, lock.queueId, fifo);
     const epoch = deliveryEpoch(topic, group, row);
@@ -304,8 +323,14 @@ export class Planner {
     const state = row?.state ?? null;
     const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite && call.view === null;
     const request = this.#request(call, topic, group, lock, totals);
-    const selection = select(request, state, lock.scanFrom);
-    return { lock, topic, group, epoch, shareable, openEnd: totals.openEnd, selection };
+    try {
+      const selection = select(request, state, lock.scanFrom);
+      return { lock, topic, group, epoch, shareable, openEnd: totals.openEnd, selection };
+    } catch (error) {
+      backOff(lock, error, this.#options.clock);
+      totals.scanBudget.left -= UNAVAILABLE_COST;
+      return null;
+    }
   }
 
   #request(

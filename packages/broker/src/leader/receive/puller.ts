@@ -15,6 +15,7 @@ import { filterFor } from '../../state/lite/delivery-queues.js';
 import { scanQueue, type Candidate, filterCost, SCAN_BUDGET } from './selection.js';
 import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
 
 export interface PullerOptions {
   readonly tables: Tables;
@@ -94,7 +95,7 @@ export class Puller {
       return this.#attempt(call);
     } catch (error) {
       // A poll is also retried by timers and by applied entries, which must not see the error.
-      if (!(error instanceof ReadFailure)) throw error;
+      if (!(error instanceof ReadFailure) && !isArchiveUnavailable(error)) throw error;
       call.failed(error);
       return null;
     }

@@ -1,6 +1,8 @@
+import { type Clock, type MqError } from '@raftmq/base';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type Selection, type TakenBefore } from './selection.js';
 import { type ReceiveCall } from './waiting-calls.js';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
 
 /** The leader's scan state for one (group, topic, queue). It is not replicated. */
 export interface QueueLock {
@@ -17,7 +19,18 @@ export interface QueueLock {
   scanFrom: number;
   /** Deliveries so far. */
   deliveries: number;
+  /** Set while the next messages are in an archive file that cannot be read. */
+  backoff: Backoff | null;
 }
+
+interface Backoff {
+  readonly error: MqError;
+  readonly waitMs: number;
+  /** Scans skip the queue until this time of the monotonic clock. */
+  readonly untilMs: number;
+}
+
+const BACKOFF_MS = { first: 100, max: 3_200 };
 
 /** The messages that the calls of a pending proposal take from a queue. */
 interface OpenDelivery extends TakenBefore {
@@ -85,5 +98,22 @@ export class QueueLocks {
 }
 
 export function newLock(queueId: number, lite: boolean): QueueLock {
-  return { queueId, lite, locked: false, open: null, epoch: 0, scanFrom: 0, deliveries: 0 };
+  return {
+    queueId,
+    lite,
+    locked: false,
+    open: null,
+    epoch: 0,
+    scanFrom: 0,
+    deliveries: 0,
+    backoff: null,
+  };
+}
+
+/** Has scans skip the queue for a while. @throws `error`, unless it is ARCHIVE_UNAVAILABLE */
+export function backOff(lock: QueueLock, error: unknown, clock: Clock): void {
+  if (!isArchiveUnavailable(error)) throw error;
+  const waitMs =
+    lock.backoff === null ? BACKOFF_MS.first : Math.min(2 * lock.backoff.waitMs, BACKOFF_MS.max);
+  lock.backoff = { error, waitMs, untilMs: clock.monotonicMs() + waitMs };
 }

@@ -7,6 +7,8 @@
  *   in flight. The leases themselves are replicated state (state/deliveries).
  * - At most one delivery proposal is in flight per (group, topic, queue).
  * - A message that has used up its delivery attempts goes to the dead-letter queue.
+ * - A queue whose archived messages cannot be read is skipped without a lease. A call that finds
+ *   nothing else ends with ARCHIVE_UNAVAILABLE.
  *
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
@@ -33,7 +35,13 @@ import { FilterSkipTracker } from './filter-skip-tracker.js';
 import { readsLiteTopics } from './lite-readers.js';
 import { Planner } from './planner.js';
 import { type PollRegistry } from './poll-registry.js';
-import { QueueLocks, type PlannedCall, type QueuePlan } from './queue-locks.js';
+import {
+  backOff,
+  QueueLocks,
+  type PlannedCall,
+  type QueueLock,
+  type QueuePlan,
+} from './queue-locks.js';
 import { type QueueShares } from './queue-shares.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { SelectedRecords, type RecordLog } from './selected-records.js';
@@ -143,6 +151,7 @@ export class Receiver implements ReceiveServer {
 
   /** Sends an empty response. That ends the attempt id, so its leases are returned first. */
   foundNothing(call: ReceiveCall): void {
+    if (call.unavailable !== null) return call.failed(call.unavailable);
     const given = this.attempts.ended(call);
     if (given === null) return call.respond([]);
     call.inFlight++;
@@ -174,6 +183,7 @@ export class Receiver implements ReceiveServer {
     }
     call.sawLocked = false;
     call.sawLimit = false;
+    call.unavailable = null;
     call.isUnfinished = false;
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
@@ -244,7 +254,10 @@ export class Receiver implements ReceiveServer {
     let delivered: readonly boolean[] = [];
     try {
       const loaded: LoadedCall[] = [];
-      for (const planned of calls) loaded.push(await this.#load(planned));
+      // A later call must not pass the messages that an earlier one could not read.
+      const failed: QueueLock[] = [];
+      for (const planned of calls) loaded.push(await this.#load(planned, failed));
+      if (failed.length > 0) await pauseOn(this.#options.clock)();
       delivered = await this.#leases.grant(loaded);
     } catch (error) {
       if (!isMqError(error))
@@ -292,30 +305,44 @@ export class Receiver implements ReceiveServer {
     else call.failed(refusal);
   }
 
-  /** Moves exhausted messages to the dead-letter queue, then loads the call's records. */
-  async #load({ call, plans }: PlannedCall): Promise<LoadedCall> {
+  /**
+   * Moves exhausted messages to the dead-letter queue, then loads the call's records.
+   * @param failed the queues of this delivery that need an unavailable archive file; it grows
+   */
+  async #load({ call, plans }: PlannedCall, failed: QueueLock[]): Promise<LoadedCall> {
     const { tables, log, clock, probe } = this.#options;
-    await this.#moveExhausted(call, plans);
+    const skip = ({ lock }: QueuePlan, error: unknown): void => {
+      backOff(lock, error, clock);
+      call.unavailable = lock.backoff!.error;
+      failed.push(lock);
+    };
+    await this.#moveExhausted(call, plans, skip);
     const records = new SelectedRecords(log, probe, clock);
     const loaded: LoadedPlan[] = [];
     for (const plan of plans) {
-      if (plan.selection.unread.length > 0) {
-        await this.#readOn(call, plan, records);
-        // Only now is it known that these exhausted messages match the filter.
-        await this.#moveExhausted(call, [plan]);
+      if (failed.includes(plan.lock)) continue;
+      try {
+        if (plan.selection.unread.length > 0) {
+          await this.#readOn(call, plan, records);
+          // Only now is it known that these exhausted messages match the filter.
+          await this.#moveExhausted(call, [plan], skip);
+        }
+        const { lock, selection } = plan;
+        if (selection.exhausted.length > 0 || !selection.hasWork) continue;
+        const wanted = {
+          topic: call.topic,
+          lite: lock.lite ? tables.lite.byId(call.topic, lock.queueId)?.name : null,
+          filter: call.filter,
+          nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
+        };
+        const { records: found, dropped } = await records.load(selection, wanted);
+        const all = { lock, selection, epoch: plan.epoch, records: found, dropped };
+        const own = call.view === null ? all : await ownPart(call.view, all);
+        if (own !== null) loaded.push(own);
+        lock.backoff = null;
+      } catch (error) {
+        skip(plan, error);
       }
-      const { lock, selection } = plan;
-      if (selection.exhausted.length > 0 || !selection.hasWork) continue;
-      const wanted = {
-        topic: call.topic,
-        lite: lock.lite ? tables.lite.byId(call.topic, lock.queueId)?.name : null,
-        filter: call.filter,
-        nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
-      };
-      const { records: found, dropped } = await records.load(selection, wanted);
-      const all = { lock, selection, epoch: plan.epoch, records: found, dropped };
-      const own = call.view === null ? all : await ownPart(call.view, all);
-      if (own !== null) loaded.push(own);
     }
     // The call may stop in thousands of lite topics in a row, so let other calls run in between.
     if (call.view !== null && loaded.length === 0 && plans[0]!.lock.lite) await pauseOn(clock)();
@@ -335,11 +362,18 @@ export class Receiver implements ReceiveServer {
     }
   }
 
-  async #moveExhausted(call: ReceiveCall, plans: readonly QueuePlan[]): Promise<void> {
-    for (const { lock, selection } of plans) {
+  async #moveExhausted(
+    call: ReceiveCall,
+    plans: readonly QueuePlan[],
+    onError: (plan: QueuePlan, error: unknown) => void,
+  ): Promise<void> {
+    for (const plan of plans) {
+      const { lock, selection } = plan;
       if (selection.exhausted.length === 0) continue;
       const from = { group: call.group, topic: call.topic, queueId: lock.queueId };
-      await this.#options.deadLetters.move(from, selection.exhausted);
+      await this.#options.deadLetters
+        .move(from, selection.exhausted)
+        .catch((error: unknown) => onError(plan, error));
     }
   }
 }

@@ -11,6 +11,7 @@ import { namedTopic } from '../dead-letters/failed-copies.js';
 import { type Receiver } from './receiver.js';
 import { attemptKey } from './waiting-calls.js';
 import { DeniedRetries, type DeniedRetriesOptions } from './denied-retries.js';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
 
 export interface RetryTopicDrainerOptions extends DeniedRetriesOptions {
   readonly clock: Clock;
@@ -76,6 +77,7 @@ export class RetryTopicDrainer {
       if (isMqError(error) && error.code === 'TOO_MANY_REQUESTS') return [];
       // The retries are for members with other permissions.
       if (isMqError(error) && error.code === 'UNAUTHORIZED') return [];
+      if (isArchiveUnavailable(error)) return [];
       throw error;
     });
     probe.remotingRetriesReceived += messages.length;

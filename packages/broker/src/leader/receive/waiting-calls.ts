@@ -129,6 +129,8 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   sawLocked = false;
   /** The last attempt was held back by too many unacknowledged messages. */
   sawLimit = false;
+  /** Why the last attempt skipped a queue whose messages are archived. */
+  unavailable: MqError | null = null;
   /** The last attempt used up its budget before it had scanned everything. */
   isUnfinished = false;
   /** Set if, at the last attempt, other members selected messages that this call does not. */

@@ -38,8 +38,8 @@ export const t = defineTexts('messages', {
   ],
   searchDelayed: ['Search the delayed messages', '搜索定时消息'],
   indexing: [
-    '{{size}} of the log could not be searched, because the index is being rebuilt.',
-    '索引正在重建，有 {{size}} 的日志未能搜索。',
+    '{{size}} of the log could not be searched, because the index is being rebuilt or an archive file is unavailable.',
+    '索引正在重建或归档文件不可用，有 {{size}} 的日志未能搜索。',
   ],
   newestIn: ['Newest messages in {{topic}}', '{{topic}} 中最新的消息'],
   newIn: ['New messages in {{topic}}', '{{topic}} 中的新消息'],
@@ -129,8 +129,8 @@ export const t = defineTexts('messages', {
   timeline: ['Timeline', '消息轨迹'],
   timelineHelp: ['Read from the log. Clients need no setup.', '来自日志，客户端无需任何配置。'],
   traceIncomplete: [
-    'Some events may be missing: the scan limit was reached, or the index is being rebuilt.',
-    '部分事件可能缺失：已达到扫描上限，或索引正在重建。',
+    'Some events may be missing: the scan limit was reached, the index is being rebuilt, or an archive file is unavailable.',
+    '部分事件可能缺失：已达到扫描上限、索引正在重建，或归档文件不可用。',
   ],
   born: ['Created by the producer', '生产者创建消息'],
   storedIn: ['Stored in {{topic}}', '已存入 {{topic}}'],

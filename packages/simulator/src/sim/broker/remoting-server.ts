@@ -54,7 +54,7 @@ interface PeerCallOptions {
 export function openRemotingServer(site: RemotingSite, parts: RemotingParts): RemotingServer {
   const { world, scenario, nodeId, brokerGroup } = site;
   const { messaging, tables, context, producers } = parts;
-  const { clock, log } = context;
+  const { clock } = context;
   let lastError = '';
   const logger: Logger = Object.assign(Object.create(context.logger) as Logger, {
     error: (fields: { readonly stack?: string }) => (lastError = fields.stack ?? lastError),
@@ -116,7 +116,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     stored: new MessageQueries({
       tables,
       consumeQueues: messaging.queues,
-      log,
+      log: messaging.log,
       messageIndex: messageIndexOf(site.watch),
       clock,
       settings,

@@ -312,7 +312,7 @@ export class GroupSummaries {
     let known = this.#oldest.get(group);
     if (known === undefined) this.#oldest.set(group, (known = new Map<string, never>()));
     let oldest = known.get(topic);
-    if (oldest?.key !== key) {
+    if (oldest?.key !== key || oldest.atMs === null) {
       oldest = { key, atMs: await messages.oldestStoredAtMs(lagging, filters, pacer) };
       for (const name of known.keys()) if (!group.deliveries.has(name)) known.delete(name);
       known.set(topic, oldest);

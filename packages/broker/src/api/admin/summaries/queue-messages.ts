@@ -1,41 +1,41 @@
 import { type Pacer } from '@raftmq/base';
-import { type CommitLogReader } from '@raftmq/broker-store';
-import { storedStoreTimestampMs, type MessageFilter } from '@raftmq/protocol';
+import { type MessageFilter } from '@raftmq/protocol';
 import { type GroupProgress } from '../../common/consumer-progress.js';
 import { isLiteQueueId } from '../../../state/lite/lite-queue-ids.js';
 import { type Tables } from '../../../state/tables/tables.js';
-import { type ReadableQueues } from '../../../state/trimmed-queues.js';
 import { tagHashesOf } from '../../common/filtered-backlog.js';
+import { ifAvailable, nullIfUnavailable } from '../../../state/combined-log.js';
+import { timestampAt } from '../../../leader/offsets/offset-by-time.js';
+import { type MessagingService } from '../../../leader/messaging-service.js';
 
 /** ConsumeQueue entries that are searched for the first message with a subscribed tag. */
 const SEARCHED_MAX = 256;
 
 interface RecordLocation {
   readonly position: number;
-  readonly sizeBytes: number;
+  readonly topic: string;
+  readonly queueId: number;
+  readonly offset: number;
 }
 
 /** Reads single messages by queue offset, from memory if possible. */
 export class QueueMessages {
   readonly #tables: Tables;
-  readonly #queues: ReadableQueues;
-  readonly #log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+  readonly #messaging: MessagingService;
 
-  constructor(
-    tables: Tables,
-    queues: ReadableQueues,
-    log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>,
-  ) {
+  constructor(tables: Tables, messaging: MessagingService) {
     this.#tables = tables;
-    this.#queues = queues;
-    this.#log = log;
+    this.#messaging = messaging;
   }
 
-  /** The stored message; null if it was deleted. */
+  /** The stored message; null if it is deleted or unavailable. */
   async record(topic: string, queueId: number, offset: number): Promise<Buffer | null> {
-    const slice = this.#queues.read(topic, this.#storedIn(topic, queueId), offset, 1);
-    if (slice.count === 0 || slice.fromOffset !== offset) return null;
-    return this.#read({ position: slice.positions[0]!, sizeBytes: slice.sizesBytes[0]! });
+    const { queues, timeLimitedLog } = this.#messaging;
+    const slice = ifAvailable(() => queues.read(topic, this.#storedIn(topic, queueId), offset, 1));
+    if (slice?.count !== 1 || slice.fromOffset !== offset) return null;
+    return timeLimitedLog
+      .readRecord(slice.positions[0]!, slice.sizesBytes[0]!)
+      .catch(nullIfUnavailable);
   }
 
   /**
@@ -47,33 +47,33 @@ export class QueueMessages {
     filters: readonly MessageFilter[],
     pacer: Pacer,
   ): Promise<number | null> {
+    const { queues: consumeQueues, log } = this.#messaging;
     const tagHashes = filters.length === 0 ? null : tagHashesOf(filters);
     let oldest: RecordLocation | null = null;
     for (const { topic, queueId, committedOffset, inFlight } of queues) {
       const hashes = this.#tables.topics.get(topic)?.config.type === 'LITE' ? null : tagHashes;
       const count = hashes === null || inFlight > 0 ? 1 : SEARCHED_MAX;
-      const slice = this.#queues.read(
-        topic,
-        this.#storedIn(topic, queueId),
-        committedOffset,
-        count,
-      );
+      const id = this.#storedIn(topic, queueId);
+      const slice = ifAvailable(() => consumeQueues.read(topic, id, committedOffset, count));
+      if (slice === null) return null;
       const found = slice.tagHashes.findIndex((hash) => hashes?.has(hash) ?? true);
       const at = found < 0 ? slice.count - 1 : found;
       if (at >= 0 && slice.positions[at]! < (oldest?.position ?? Infinity))
-        oldest = { position: slice.positions[at]!, sizeBytes: slice.sizesBytes[at]! };
+        oldest = {
+          position: slice.positions[at]!,
+          topic,
+          queueId: id,
+          offset: slice.fromOffset + at,
+        };
       await pacer.pause();
     }
-    const record = oldest && (await this.#read(oldest));
-    return record && storedStoreTimestampMs(record);
+    return (
+      oldest && timestampAt({ consumeQueues, log }, oldest.topic, oldest.queueId, oldest.offset)
+    );
   }
 
   #storedIn(topic: string, queueId: number): number {
     if (!isLiteQueueId(queueId)) return queueId;
     return this.#tables.lite.byId(topic, queueId)?.queueId ?? queueId;
-  }
-
-  async #read({ position, sizeBytes }: RecordLocation): Promise<Buffer | null> {
-    return this.#log.cachedRecord(position, sizeBytes) ?? this.#log.readRecord(position, sizeBytes);
   }
 }

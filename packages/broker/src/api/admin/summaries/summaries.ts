@@ -74,7 +74,7 @@ export function visibleTo(caller: Caller): Visible {
 interface SummariesOptions {
   readonly replica: {
     readonly state: { readonly tables: Tables };
-    readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
+    readonly log: Pick<CommitLogReader, 'cachedRecord'>;
   };
   readonly messaging: MessagingService;
   readonly services: Pick<ApiServices, 'registry' | 'subscriptions' | 'probe'> & {
@@ -106,7 +106,7 @@ export class Summaries {
     this.#groups = new GroupSummaries({
       progress: options.progress.source,
       samples: new FilteredBacklog({ consumeQueues: messaging.queues, log }),
-      messages: new QueueMessages(this.#tables, messaging.queues, log),
+      messages: new QueueMessages(this.#tables, messaging),
       messaging,
       subscriptions: services.subscriptions,
       traffic: services.probe.traffic,
