@@ -1,7 +1,7 @@
 /* The entry point of the thread that job-thread.ts starts. It has a bundle of its own. */
 
 import { parentPort } from 'node:worker_threads';
-import { errorText, isMqError, nodeDisk } from '@raftmq/base';
+import { nodeDisk } from '@raftmq/base';
 import { writeArchiveFile, type ArchiveJob } from '@raftmq/broker-store';
 import { type JobOutcome } from './job-thread.js';
 import { selectRecords } from './select-records.js';
@@ -11,7 +11,7 @@ const respond = (outcome: JobOutcome): void => parentPort!.postMessage(outcome);
 parentPort!.on('message', (job: ArchiveJob) => {
   writeArchiveFile(nodeDisk, job, selectRecords).then(
     (file) => respond({ file }),
-    (error: NodeJS.ErrnoException) =>
-      respond({ message: errorText(error), code: error.code, isMqError: isMqError(error) }),
+    ({ name, message, code, input }: Error & { code?: unknown; input?: unknown }) =>
+      respond({ name, message, code, input }),
   );
 });

@@ -278,6 +278,32 @@ test('a file without a source stays listed until it is salvaged', async () => {
   expect(catalog().files[1]!.hasLoss).toBe(true);
 });
 
+test('a file with lost messages is dropped only after their offsets are trimmed', async () => {
+  const name = await archiveOnly('T');
+  await archive.remove(name);
+  await archiver.salvage(name);
+  expect(await after()).toEqual(['']);
+  await purge('T');
+  expect(await after()).toEqual([]);
+});
+
+test('a job that meets a damaged file marks it, so that it is fetched again', async () => {
+  const name = await archiveOnly('TU');
+  const path = `${archive.directory}/${name}.data`;
+  writeFileSync(path, readFileSync(path).fill(0, 100));
+  await purge('T');
+  expect([await after(), archive.isDamaged(name)]).toEqual([['T0+1 U0+1'], true]);
+});
+
+test('the small rest of a closed segment is archived early', async () => {
+  await send('T'.repeat(10));
+  await after();
+  await send('U');
+  expect(await after(0)).toEqual(['T0+10']);
+  await log.roll();
+  expect(await after(0)).toEqual(['T0+10', 'U0+1']);
+});
+
 test('a file in S3 is downloaded for a rewrite, and a stalled bucket blocks no other job', async () => {
   const name = await archiveOnly('UTTTTTTT');
   const data = (await archive.readPart(name, 'data', 0, 1e6))!;

@@ -328,6 +328,7 @@ export class Archiver {
     return {
       file,
       usage,
+      hasLostOffsets: liveness.hasLostOffsets(file),
       isUsable: hasData && archive.holds(name, 'index') && failures.mayTry(name),
     };
   }

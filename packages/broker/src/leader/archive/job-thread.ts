@@ -12,10 +12,15 @@ import {
 import { writeArchiveFile, type ArchiveFileInfo, type ArchiveJob } from '@raftmq/broker-store';
 import { selectRecords } from './select-records.js';
 
-/** What the worker responds to a job. A cloned error would lose its code. */
+/** What the worker responds to a job. A cloned error would lose its code and its damaged input. */
 export type JobOutcome =
   | { readonly file: ArchiveFileInfo }
-  | { readonly message: string; readonly code?: string | undefined; readonly isMqError?: boolean };
+  | {
+      readonly message: string;
+      readonly name?: string;
+      readonly code?: unknown;
+      readonly input?: unknown;
+    };
 
 interface JobThreadOptions {
   readonly clock: Clock;
@@ -63,10 +68,8 @@ export class JobThread {
     this.#endIn(IDLE_MS);
     if ('file' in outcome) return outcome.file;
     await removeOutput(job).catch(() => undefined);
-    const { message, code } = outcome;
-    throw outcome.isMqError === true
-      ? new MqError(code as ErrorCode, message)
-      : Object.assign(new Error(message), { code });
+    const error = outcome.name === 'MqError' ? new MqError(outcome.code as ErrorCode) : new Error();
+    throw Object.assign(error, outcome);
   };
 
   /** Ends the thread. A running job fails. */

@@ -1,5 +1,9 @@
-import { isMqError, MqError, Slicer } from '@raftmq/base';
-import { type ArchiveFileInfo, type ArchiveJob } from '@raftmq/broker-store';
+import { errorText, isMqError, MqError, Slicer } from '@raftmq/base';
+import {
+  type ArchiveFileInfo,
+  type ArchiveInputError,
+  type ArchiveJob,
+} from '@raftmq/broker-store';
 import { type Command } from '../../state/commands/index.js';
 import { offsetAtPosition } from '../../state/search.js';
 import { type TopicRow } from '../../state/tables/tables.js';
@@ -79,7 +83,7 @@ export class Jobs {
       await this.#saveCheckpoint(term);
       const job = this.#jobOf(term, plan, topics);
       const output = await this.#write(job).catch(async (error: unknown) => {
-        const corrected = await this.#inspectLog(term, job, error);
+        const corrected = await this.#inspectInputs(term, job, error);
         if (corrected === null) throw error;
         return this.#write(this.#jobOf(term, plan, corrected));
       });
@@ -152,16 +156,18 @@ export class Jobs {
   }
 
   /**
-   * Looks for the cause of a failure in the log, which then repairs its damage.
+   * Looks for the cause of a failure in the inputs. Damage that is known gets repaired.
    * @returns the topics for another attempt, if one can succeed at once
    */
-  async #inspectLog(
+  async #inspectInputs(
     term: number,
     job: ArchiveJob,
     error: unknown,
   ): Promise<ArchiveJob['topics'] | null> {
-    const { log } = this.#options;
-    const { code } = error as { code?: string };
+    const { log, archive } = this.#options;
+    const { code, input } = error as { code?: string; input?: ArchiveInputError['input'] };
+    if (input !== undefined && 'name' in input)
+      archive.markDamaged(input.name, input.part, errorText(error));
     if (code === 'ENOSPC' || !this.#leads(term)) return null;
     for (const { start } of job.segments) await log.restoreFiles(start);
     for (let at = logRangeOf(job).fromPosition; at < job.endPosition && this.#leads(term);)

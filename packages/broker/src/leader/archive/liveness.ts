@@ -61,6 +61,10 @@ export class Liveness {
     return { liveBytes: 0, deadBytes: file.data.sizeBytes, commandBytes: 0, retentionMs: Infinity };
   }
 
+  hasLostOffsets(file: ArchiveFileInfo): boolean {
+    return file.hasLoss && file.endPosition > this.#firstPosition;
+  }
+
   /** Reads the topics and their start offsets. */
   *update(conditions: Conditions): Steps<void> {
     const { tables } = this.#options.state;

@@ -134,7 +134,9 @@ export class LogPlanner {
     const { log } = this.#options;
     const { start, end, isActive } = log.segmentsIn(fromPosition, fromPosition + 1)[0]!;
     if (isActive || end > endPosition || fromPosition - start < limits.minJobBytes) return null;
-    return end - fromPosition <= (end - start) * SEGMENT_REST_SHARE ? end : null;
+    // The segments of followers can end a little later.
+    const limit = fromPosition + (end - start) * SEGMENT_REST_SHARE;
+    return [endPosition, end].find((position) => position <= limit) ?? null;
   }
 
   async #entryAt(position: number): Promise<Entry> {

@@ -1,5 +1,10 @@
 import { type Clock, type Disk, type Logger } from '@raftmq/base';
-import { type ArchiveFiles, type CommitLog, type RunArchiveJob } from '@raftmq/broker-store';
+import {
+  type ArchiveFiles,
+  type ArchiveStore,
+  type CommitLog,
+  type RunArchiveJob,
+} from '@raftmq/broker-store';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type Command } from '../../state/commands/index.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
@@ -51,7 +56,7 @@ export interface ArchiverOptions {
   >;
   /** The store itself, which covers only the log and still lists trimmed messages. */
   readonly consumeQueues: ReadableQueues;
-  readonly archive: ArchiveFiles;
+  readonly archive: ArchiveFiles & Pick<ArchiveStore, 'markDamaged'>;
   readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
   readonly disk: Pick<Disk, 'usage'>;
   readonly runJob: RunArchiveJob;

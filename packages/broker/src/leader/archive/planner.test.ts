@@ -26,6 +26,7 @@ function file(
     file: { name: '', ...range, ...parts, hasLoss: false, location },
     usage: { liveBytes, deadBytes, commandBytes: 0, retentionMs },
     isUsable,
+    hasLostOffsets: false,
   };
 }
 

@@ -20,6 +20,8 @@ export interface FileFacts {
   readonly usage: FileUsage | null;
   /** Whether a job may read the file now, if necessary after a download. */
   readonly isUsable: boolean;
+  /** Whether a queue may have offsets that were lost in the file. Readers skip them only while it is listed. */
+  readonly hasLostOffsets: boolean;
 }
 
 export interface Conditions {
@@ -60,7 +62,7 @@ export function fits(sizeBytes: number, { freeBytes }: Conditions): boolean {
 
 /** @param files the whole catalog, in order */
 export function planFiles(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
-  const dropped = runFrom(files, 0, DROPPED_FILES_MAX, isDead);
+  const dropped = runFrom(files, 0, DROPPED_FILES_MAX, (one) => isDead(one) && !one.hasLostOffsets);
   if (dropped.length > 0) return planOf('drop', dropped);
   return planEmptying(files) ?? planRewrite(files, conditions) ?? planMerge(files, conditions);
 }
