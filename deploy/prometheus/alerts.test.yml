@@ -10,11 +10,12 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_disk_refused_topics{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 3600x800 }
       - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.3x800 }
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0+60x800 }
-      - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 0+1x800 }
+      - { series: 'raftmq_disk_unconsumed_deletions_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_damaged_entries{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_store_state_damaged{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_store_rebuilding{instance="a-0"}', values: 1x800 }
@@ -63,11 +64,12 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.5x800 }
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_disk_refused_topics{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 80000x800 }
       - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.02x800 }
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0.5x800 }
-      - { series: 'raftmq_disk_unconsumed_segments_deleted_total{instance="a-0"}', values: 3x800 }
+      - { series: 'raftmq_disk_unconsumed_deletions_total{instance="a-0"}', values: 3x800 }
       - { series: 'raftmq_store_log_damaged_entries{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_store_state_damaged{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_store_rebuilding{instance="a-0"}', values: 0x800 }

@@ -30,6 +30,12 @@ groups:
         annotations:
           summary: Unconsumed messages keep {{ $labels.instance }} from freeing disk space
           description: '"raftmq doctor" names the topics and consumer groups. Consume or purge their messages, or enlarge the disk.'
+      - alert: RaftmqTopicRefused
+        expr: raftmq_disk_refused_topics > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} refuses sends to topics whose backlog fills the disk'
+          description: '"raftmq doctor" names the topics and consumer groups. Consume or purge their messages, or enlarge the disk.'
       - alert: RaftmqDiskFullSoon
         expr: raftmq_disk_full_in_seconds < 6 * 3600
         for: 10m
@@ -59,7 +65,7 @@ groups:
           summary: The disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}
           description: The replica stores nothing, so one more failure may stop its broker group. Check the volume and the kernel log.
       - alert: RaftmqUnconsumedDeleted
-        expr: increase(raftmq_disk_unconsumed_segments_deleted_total[10m]) > 0
+        expr: increase(raftmq_disk_unconsumed_deletions_total[10m]) > 0
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} deletes unconsumed messages'

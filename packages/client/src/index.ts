@@ -191,6 +191,7 @@ export {
   type RefusalReport,
 } from './admin/audit-api.js';
 export { type Quota, type QuotaList, type QuotasApi, type QuotaUsage } from './admin/quotas-api.js';
+export { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
 export { QUOTA_KINDS, QUOTA_LIMITS, type QuotaKind, type QuotaLimit } from '@raftmq/protocol';
 export { type SettingValue, type SettingValues, type SettingsApi } from './admin/settings-api.js';
 export {

@@ -367,7 +367,8 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
           await keeps({ retentionMs: 0 })(name);
         }),
         accepts(-1),
-        refuses(1_000_000),
+        applies(1_000_000, keeps({ retentionMs: 1_000_000 * HOUR_MS })),
+        applies('unlimited', keeps({ retentionMs: Number.MAX_SAFE_INTEGER })),
         refuses('3d'),
       ],
       'attributes +cleanup.policy': [accepts('DELETE'), refuses('COMPACTION')],
@@ -715,7 +716,7 @@ const GRPC: Record<string, RequestRows> = {
     send: rpc('PutTopicRetention'),
     fields: {
       topic: [refuses('missing')],
-      retentionMs: [applies(90_000, keeps({ retentionMs: 90_000 })), refuses(2 ** 50)],
+      retentionMs: [applies(90_000, keeps({ retentionMs: 90_000 })), refuses(-1)],
       retentionBytes: [applies(1_000, keeps({ retentionBytes: 1_000 }))],
     },
   },

@@ -193,7 +193,6 @@ users: [{ name: admin, enabled: false }]`);
       /:3: cannot update topic on: .*1 message.*--allow-message-loss/,
       /:4: cannot update topic lite: .*LITE/,
       /:5: cannot create topic far: .*broker-z/,
-      /:6: cannot create topic long: .*retentionMs/,
       /:7: cannot update user admin: /,
     ].map((pattern) => expect.stringMatching(pattern)),
   );

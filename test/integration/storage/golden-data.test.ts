@@ -236,7 +236,8 @@ describe.each(VERSIONS)('format version %d', (version) => {
     });
     expect(identityOf(dataDir).formatVersion).toBe(FORMAT_VERSION_MAX);
     const settings = readFileSync(goldenOf(`${golden}/settings.json`), 'utf8');
-    expect(await liveSettingsOf(cluster)).toEqual(JSON.parse(settings));
+    const { waitingMessagesBytes: _removed, ...supported } = JSON.parse(settings);
+    expect(await liveSettingsOf(cluster)).toEqual(supported);
 
     // The acknowledged message is stored, and the group's offset is past it.
     expect(await cluster.run('message', 'list', '--topic', 'plain')).toContain('consumed');

@@ -55,7 +55,7 @@ export const commitLogSettings = subject('CommitLog', {
     min: 60_000,
     max: 3650 * 86_400_000,
     live: true,
-    doc: 'Retention time. A commit log file may be deleted once its last entry is this old.',
+    doc: 'Age at which messages are deleted, consumed or not, unless their topic has its own age limit.',
   }),
   retentionBytes: bytes({
     default: 0,
@@ -63,8 +63,8 @@ export const commitLogSettings = subject('CommitLog', {
     max: Number.MAX_SAFE_INTEGER,
     live: true,
     doc:
-      'Retention size. Above it, the oldest commit log files are deleted regardless of ' +
-      'age. 0 means no limit.',
+      'Size of all messages of a broker group, before compression, above which the oldest are deleted. ' +
+      'Topics whose own age limit is above retentionMs are exempt. 0 means no limit.',
   }),
 });
 

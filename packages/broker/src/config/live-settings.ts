@@ -96,7 +96,7 @@ export class LiveSettings {
         return [record[0], Buffer.from(AT_LEAST + String(value))];
     }
     const canDelete =
-      ['retentionMs', 'retentionBytes', 'waitingMessagesBytes', 'diskRetention'].includes(name) ||
+      ['retentionMs', 'retentionBytes', 'diskRetention'].includes(name) ||
       (name === 'diskRefusePercent' && current.diskRetention === 'all');
     if (!canDelete) return record;
     if (value === current[name as Name]) return null;

@@ -306,7 +306,7 @@ export const nodeSettings = {
       default: '',
       pattern: /^(([01]?\d|2[0-3])(;([01]?\d|2[0-3]))*)?$/,
       live: true,
-      doc: 'Hours of the day, in local time, in which files older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
+      doc: 'Hours of the day, in local time, in which messages older than retentionMs are deleted, such as 04 or 02;14. Empty = at any time.',
     }),
     archiveBucket: text({
       default: '',
@@ -324,7 +324,7 @@ export const nodeSettings = {
       default: 'consumed',
       of: ['off', 'consumed', 'all'],
       live: true,
-      doc: 'What retention deletes before it expires, to free disk space. consumed: above retentionDiskPercent, the oldest messages that every consumer group has consumed. all: from 5 points below diskRefusePercent, also unconsumed messages. off: nothing.',
+      doc: 'What retention deletes before it expires, to free disk space. consumed: above retentionDiskPercent, messages that every consumer group has consumed, in the largest topics first. all: from 5 points below diskRefusePercent, also the oldest messages of the largest backlogs. off: nothing.',
     }),
     retentionDiskPercent: count({
       default: 70,
@@ -367,13 +367,6 @@ export const nodeSettings = {
       max: Number.MAX_SAFE_INTEGER,
       live: true,
       doc: 'Log size above which old files are no longer kept for an unreachable replica, regardless of absentReplicaMs.',
-    }),
-    waitingMessagesBytes: bytes({
-      default: 32 * 1024 ** 3,
-      min: 0,
-      max: Number.MAX_SAFE_INTEGER,
-      live: true,
-      doc: 'Log size above which retention also deletes messages that await redelivery. Below it, their files outlive retentionMs and retentionBytes.',
     }),
   }),
   ...subject('Connections and requests', {

@@ -273,7 +273,6 @@ export class DiskRetention {
     if (state.filling || (!isUrgent && startedAtMs - endedAtMs < pauseMs)) return;
     const { term } = messaging.role;
     let usages: TopicUsage[] = [];
-    // Remote readers move without a log entry.
     if (mayTrim || appliedIndex !== this.#scan.appliedIndex) {
       if (this.#hasArchive) usages = await this.#scanTopics(mayTrim);
       else await this.#scanSegments(isPressed);

@@ -3,6 +3,7 @@ import { type ArchiveExtent, type ArchiveFileInfo, type ArchiveReader } from '@r
 import { limitsOf } from '../leader/metadata/retention-limits.js';
 import { offsetAtPosition } from '../leader/retention/offset-at-position.js';
 import { TopicSizes } from '../leader/retention/topic-sizes.js';
+import { isArchiveUnavailable } from '../state/combined-log.js';
 import { type Tables, type TopicRow } from '../state/tables/tables.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
 import { type RetainedTopic } from './retained-messages.js';
@@ -49,7 +50,13 @@ export class UsageMeter {
       usages.set(name, { ...retained, retentionMs, ...empty });
       yield;
     }
-    for (const file of usages.size === 0 ? [] : files) yield* this.#addFile(usages, file);
+    for (const file of usages.size === 0 ? [] : files) {
+      try {
+        yield* this.#addFile(usages, file);
+      } catch (error) {
+        if (!isArchiveUnavailable(error)) throw error;
+      }
+    }
     for (const usage of usages.values()) yield* this.#addLog(usage, endPosition);
     return [...usages.values()];
   }

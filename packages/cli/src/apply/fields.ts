@@ -12,6 +12,7 @@ import {
   ROLES,
   type TopicInfo,
   type TopicRetention,
+  UNLIMITED_RETENTION_MS,
 } from '@raftmq/client';
 import {
   checkGroupName,
@@ -81,12 +82,14 @@ const duration = withUnit(DURATION_UNITS, durationMsOf, '500ms, 30s, 12h or 3d')
 const size = withUnit(SIZE_UNITS, bytesOf, '500MiB or 2GiB');
 const flag: Field<boolean> = { read: (value) => value.boolean() };
 
-function retentionLimit(key: string, amount: typeof size): Field<number> {
+function retentionLimit(key: string, amount: typeof size, unlimited: number): Field<number> {
+  const words = Object.entries({ none: 0, unlimited });
   return {
     key,
     read: (value) =>
-      value.raw === 'none' ? 0 : amount.read(value) || value.fail('must be above 0, or none'),
-    write: (limit) => (limit === 0 ? 'none' : amount.write(limit)),
+      words.find(([word]) => word === value.raw)?.[1] ??
+      (amount.read(value) || value.fail('must be above 0, or none, or unlimited')),
+    write: (limit) => words.find(([, one]) => one === limit)?.[0] ?? amount.write(limit),
   };
 }
 
@@ -120,8 +123,8 @@ export const TOPIC_FIELDS: Fields<TopicSpec> = {
       value.fail(`must be one of ${[...PERMISSIONS.values()].join(', ')}`),
     write: (bits) => PERMISSIONS.get(bits & 6),
   },
-  retentionMs: retentionLimit('retention', duration),
-  retentionBytes: retentionLimit('retentionSize', size),
+  retentionMs: retentionLimit('retention', duration, UNLIMITED_RETENTION_MS),
+  retentionBytes: retentionLimit('retentionSize', size, 0),
   brokerGroups: {
     read: (value) => {
       if (value.raw === 'all') return 'all';

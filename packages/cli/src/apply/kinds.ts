@@ -1,6 +1,6 @@
 /* How each kind of resource is read from a cluster, checked against it, and changed. */
 import pMap from 'p-map';
-import { formatDuration, isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import {
   type MetadataChange,
   type AdminClient,
@@ -133,18 +133,15 @@ const topics: Kind<TopicSpec, StoredTopic> = {
     const unknown = targets.find((name) => !cluster.brokerGroups.includes(name));
     if (unknown !== undefined)
       return `there is no broker group ${unknown}; the cluster has ${cluster.brokerGroups.join(', ')}`;
-    const logRetentionMs = changed.retentionMs ? await logRetentionMsOf(cluster) : Infinity;
-    if ((changed.retentionMs ?? 0) > logRetentionMs)
-      return `the shared log keeps messages for only ${formatDuration(logRetentionMs)}; raise that first with "raftmq config set retentionMs"`;
     if (stored === null) return null;
     const left = targetsOf(cluster, stored, stored).find((name) => !targets.includes(name));
     if (left !== undefined)
       return `its queues cannot be removed from broker group ${left}; add that to brokerGroups`;
     if (stored.type === 'LITE' && changed.queues !== undefined)
       return 'the number of queues of a LITE topic cannot change';
-    const isLowered = (['retentionMs', 'retentionBytes'] as const).some(
-      (limit) => (changed[limit] || Infinity) < (stored[limit] || Infinity),
-    );
+    const isLowered =
+      (changed.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
+      (await isAgeLowered(cluster, stored.retentionMs, changed.retentionMs));
     return isLowered && stored.messages > 0 && !cluster.allowsLoss
       ? `a lower retention can delete its ${counted(stored.messages, 'message')}, consumed or not; ${LOSS_REMEDY}`
       : null;
@@ -218,15 +215,17 @@ async function hasPendingMessages(admin: AdminClient, topic: string): Promise<bo
   }
 }
 
-/** Infinity if the caller may not read settings; the broker then checks the limit itself. */
-async function logRetentionMsOf({ admin }: Cluster): Promise<number> {
+/** 0 stands for the default of the brokers. If the caller may not read that, any change can lower it. */
+async function isAgeLowered({ admin }: Cluster, fromMs: number, toMs = fromMs): Promise<boolean> {
+  if (toMs === fromMs || (fromMs > 0 && toMs > 0)) return toMs < fromMs;
   try {
     const { settings } = await admin.settings.list();
-    return Math.min(
-      ...settings.flatMap(({ name, value }) => (name === 'retentionMs' ? Number(value) : [])),
+    return settings.some(
+      ({ name, value }) =>
+        name === 'retentionMs' && (toMs || Number(value)) < (fromMs || Number(value)),
     );
   } catch (error) {
-    if (isMqError(error) && ['FORBIDDEN', 'UNAUTHORIZED'].includes(error.code)) return Infinity;
+    if (isMqError(error) && ['FORBIDDEN', 'UNAUTHORIZED'].includes(error.code)) return true;
     throw error;
   }
 }

@@ -1,5 +1,5 @@
 import { formatDuration } from '@raftmq/base';
-import { type TopicStorage } from '@raftmq/client';
+import { type TopicStorage, UNLIMITED_RETENTION_MS } from '@raftmq/client';
 import {
   type Command,
   JSON_OPTION,
@@ -16,13 +16,16 @@ import { durationMsOf } from '../times.js';
 export const topicRetentionCommand: Command = {
   positionals: ['NAME'],
   options: {
-    age: { value: 'DURATION', doc: 'maximum age, such as 30m, 12h or 2d; or none' },
+    age: {
+      value: 'DURATION',
+      doc: 'maximum age, such as 30m, 12h or 90d; unlimited; or none for the default',
+    },
     size: { value: 'SIZE', doc: 'maximum size per broker group, such as 500MiB or 2GiB; or none' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'The oldest messages are deleted whether or not they were consumed. A limit that you omit does not change. All topics share one commit log, so disk space is freed only up to the oldest message that another topic still needs.',
+    'The oldest messages are deleted whether or not they were consumed. A limit that you omit does not change. The default age is the broker setting retentionMs. When a disk fills, consumed messages can be deleted earlier.',
   ],
   run: ({ positionals, options, output }) => {
     const name = positionals[0]!;
@@ -85,6 +88,7 @@ function limitOf(
 ): number {
   const text = options.text(flag);
   if (text === 'none') return 0;
+  if (text === 'unlimited') return flag === 'age' ? UNLIMITED_RETENTION_MS : 0;
   const limit = parse(text) ?? 0;
   if (limit > 0 && Number.isSafeInteger(limit)) return limit;
   throw new UsageError(
@@ -98,7 +102,8 @@ function storageText({
   retentionMs,
   retentionBytes,
 }: TopicStorage): string {
-  const age = retentionMs === 0 ? 'as long as the log does' : `for ${formatDuration(retentionMs)}`;
+  const limit = retentionMs === 0 ? "the broker's retentionMs" : formatDuration(retentionMs);
+  const age = retentionMs === UNLIMITED_RETENTION_MS ? 'without an age limit' : `for ${limit}`;
   const size =
     retentionBytes === 0 ? '' : `, ${sizeText(retentionBytes)} at most on each broker group`;
   return `${sizeEstimated ? '~' : ''}${sizeText(sizeBytes)} of messages, and keeps them ${age}${size}`;

@@ -30,9 +30,12 @@ export interface TopicOptions {
   readonly minReadQueues?: number | undefined;
 }
 
-/** The retention limits of a topic, which apply in addition to those of the commit log. */
+/** The retention limits of a topic. */
 export interface TopicRetention {
-  /** Maximum age of a message in milliseconds; 0 means no limit. */
+  /**
+   * Maximum age of a message in milliseconds. 0 selects the broker's `retentionMs`, and
+   * `UNLIMITED_RETENTION_MS` means no limit.
+   */
   readonly retentionMs: number;
   /** Maximum size of the topic on each broker group in bytes; 0 means no limit. */
   readonly retentionBytes: number;
@@ -182,7 +185,8 @@ export class TopicsApi {
 
   /**
    * Sets the retention limits of a topic. Messages beyond a limit are dropped, consumed or not.
-   * @throws MqError `TOPIC_NOT_FOUND`, or `BAD_REQUEST` for an invalid limit
+   * @throws MqError `TOPIC_NOT_FOUND`; `BAD_REQUEST` for an invalid limit; `PRECONDITION_FAILED` for
+   *   an age above the broker's `retentionMs` while the format version is below 5
    */
   setRetention(
     name: string,

@@ -1,4 +1,11 @@
-import { TOPIC_SORTS, type TopicSummary, type MissingBrokerGroup } from '@raftmq/client';
+import { isMqError } from '@raftmq/base';
+import {
+  TOPIC_SORTS,
+  type TopicSummary,
+  type MissingBrokerGroup,
+  UNLIMITED_RETENTION_MS,
+  type AdminClient,
+} from '@raftmq/client';
 import { Type } from '@sinclair/typebox';
 import { area, oneOf, route } from '../route.js';
 import { summaryQuery } from './lists.js';
@@ -79,7 +86,10 @@ export const topicRoutes = area('Topics', {
     description: 'Messages beyond a limit are deleted, whether or not they were consumed.',
     params: { topic },
     body: {
-      retentionMs: Type.Integer({ minimum: 0, description: 'The maximum age; 0 is no limit.' }),
+      retentionMs: Type.Integer({
+        minimum: 0,
+        description: `The maximum age; 0 is the broker's retentionMs, and ${UNLIMITED_RETENTION_MS} is no limit.`,
+      }),
       retentionBytes: Type.Integer({
         minimum: 0,
         description: 'The maximum size on each broker group; 0 is no limit.',
@@ -87,13 +97,18 @@ export const topicRoutes = area('Topics', {
     },
     example: { retentionMs: 86_400_000, retentionBytes: 0 },
     preview: async ({ admin, params, body }): Promise<RetentionPreview> => {
-      const { summary, missing } = await admin.topics.inspect(params.topic);
+      const { summary, retention, missing } = await admin.topics.inspect(params.topic);
+      // The default can be lower than the limit that is removed.
+      const ageMs =
+        body.retentionMs || (retention.retentionMs && (await defaultRetentionMs(admin)));
       const { sizeBytes, brokerGroups } = summary;
-      const purge = { beforeMs: Math.max(0, Date.now() - body.retentionMs), dryRun: true };
+      const purge = { beforeMs: Math.max(0, Date.now() - ageMs), dryRun: true };
       const limitBytes = body.retentionBytes * brokerGroups.length || Infinity;
       return {
         topic: summary,
-        tooOld: body.retentionMs && (await admin.topics.purge(params.topic, purge)).messages,
+        tooOld:
+          (body.retentionMs || retention.retentionMs) &&
+          (await admin.topics.purge(params.topic, purge)).messages,
         excessBytes: sizeBytes === null ? null : Math.max(0, sizeBytes - limitBytes),
         missing,
       };
@@ -124,3 +139,16 @@ export const topicRoutes = area('Topics', {
     handle: ({ admin, params }) => admin.topics.delete(params.topic),
   }),
 });
+
+/** The lowest `retentionMs` of the brokers; 0, the worst case, if the user may not read settings. */
+async function defaultRetentionMs(admin: AdminClient): Promise<number> {
+  try {
+    const { settings } = await admin.settings.list();
+    return Math.min(
+      ...settings.flatMap(({ name, value }) => (name === 'retentionMs' ? Number(value) : [])),
+    );
+  } catch (error) {
+    if (isMqError(error) && error.code === 'FORBIDDEN') return 0;
+    throw error;
+  }
+}

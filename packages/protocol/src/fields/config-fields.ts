@@ -39,7 +39,7 @@ export const TOPIC_ATTRIBUTES: FieldRules = {
   },
   'reserve.time': {
     honored:
-      "The topic's own [retention](../concepts/storage.md#retention), in hours. It cannot exceed `retentionMs`. -1 removes it.",
+      "The topic's own [retention](../concepts/storage.md#retention), in hours, or `unlimited`. -1 restores the default, `retentionMs`.",
   },
   'lite.topic.expiration': {
     honored:

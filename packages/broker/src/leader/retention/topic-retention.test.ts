@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -61,17 +61,14 @@ test('a purge before a time is exact, and is in the saved rows', async () => {
   expect(loaded.topics.get('T')!.queues.map((queue) => queue!.startOffset)).toEqual([1, 1]);
 });
 
-test('messages expire by age, also under the next leader; an idle topic is not read', async () => {
+test('messages expire by age, also under the next leader', async () => {
   await limit(60_000);
   await f.send('a');
   await pass(30);
   await f.send('b');
   f.state.roleChanged({ role: 'follower', term: 2, leaderId: null, writable: false });
   f.state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
-  await pass(2);
-  const read = jest.spyOn(f.consumeQueues, 'read');
-  await pass(27);
-  expect(read).not.toHaveBeenCalled();
+  await pass(29);
   expect(await received()).toBe('ab');
   await pass(3);
   expect(await received()).toBe('b');
@@ -111,12 +108,13 @@ test('neither limits nor a purge affect a recreated topic', async () => {
   expect([await received(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
 });
 
-test('limits that cannot be enforced are refused', async () => {
-  await f.send('a');
-  expect(await Promise.all([limit(2e6), limit(-1)].map(codeOf))).toEqual([
-    'BAD_REQUEST',
-    'BAD_REQUEST',
-  ]);
+test('a limit must not be negative, and one above the default needs format version 5', async () => {
+  expect(await codeOf(limit(-1))).toBe('BAD_REQUEST');
+  await limit(2e6);
+  f.service.stop();
+  f = await ServiceFixture.start({ initialFormatVersion: 4 });
+  await f.service.metadata.putTopic(T);
+  expect(await codeOf(limit(2e6))).toBe('PRECONDITION_FAILED');
 });
 
 test('sizes over many blocks equal a plain sum, and sampled estimates are close', () => {

@@ -373,7 +373,8 @@ function* batchesOf(trims: readonly Trim[]): Iterable<Trim[]> {
   let batch: Trim[] = [];
   let queues = 0;
   for (const trim of trims) {
-    queues += trim.starts.length;
+    // The count of a lite parent topic takes a turn's share of steps on its own.
+    queues += trim.topic.config.type === 'LITE' ? BATCH_QUEUES_MAX : trim.starts.length;
     if (batch.push(trim) < BATCH_TOPICS_MAX && queues < BATCH_QUEUES_MAX) continue;
     yield batch;
     [batch, queues] = [[], 0];

@@ -1,5 +1,6 @@
-import { Heap, type HeapItem, isMqError, type Steps } from '@raftmq/base';
+import { Heap, type HeapItem, type Steps } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 
@@ -44,7 +45,7 @@ export class TopicSizes {
       try {
         size.sizeBytes += yield* this.#bytesFrom(topic, queueId, start, stride);
       } catch (error) {
-        if (!isMqError(error) || error.code !== 'ARCHIVE_UNAVAILABLE') throw error;
+        if (!isArchiveUnavailable(error)) throw error;
         size.sizeEstimated = true;
       }
     }
@@ -117,7 +118,7 @@ export class TopicSizes {
       const isWhole = count === BLOCK && from % BLOCK === 0;
       let blockBytes = isWhole ? totals.get(from) : undefined;
       if (blockBytes === undefined || ++visited % BLOCK === 0) yield;
-      blockBytes ??= this.#read(name, queueId, from, from + count);
+      blockBytes ??= this.#read(name, queueId, from, count);
       if (blockBytes === undefined) continue;
       if (isWhole) totals.set(from, blockBytes);
       total += Math.round((blockBytes / count) * (next - from));
@@ -127,16 +128,9 @@ export class TopicSizes {
   }
 
   /** The size of a range of messages; undefined if some were deleted. */
-  #read(topic: string, queueId: number, from: number, end: number): number | undefined {
-    let total = 0;
-    // A slice can end with an archive file.
-    while (from < end) {
-      const { fromOffset, count, sizesBytes } = this.#queues.read(topic, queueId, from, end - from);
-      if (fromOffset !== from || count === 0) return undefined;
-      for (let i = 0; i < count; i++) total += sizesBytes[i]!;
-      from += count;
-    }
-    return total;
+  #read(topic: string, queueId: number, from: number, count: number): number | undefined {
+    const { fromOffset, sizesBytes } = this.#queues.read(topic, queueId, from, count);
+    return fromOffset === from ? sizesBytes.reduce((total, size) => total + size, 0) : undefined;
   }
 }
 

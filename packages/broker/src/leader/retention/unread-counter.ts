@@ -33,8 +33,9 @@ interface UnreadCounterOptions {
 }
 
 /**
- * Has the state machine count the unread messages that retention deletes. Each replica deletes its
- * log on its own, so the leader reports where its queues begin. See ADR 0072.
+ * Has the state machine count the unread messages that retention deletes. A trim carries its count.
+ * Below format version 5, each replica also deletes its log on its own, so the leader reports where
+ * its queues begin. See ADR 0072.
  *
  * Invariant: that report precedes any command that moves a consumer group past deleted messages.
  */
@@ -59,7 +60,8 @@ export class UnreadCounter {
   /** Counts for the groups that are offline or stuck. Call it after each pass of log retention. */
   async scan(): Promise<void> {
     const { log, clock } = this.#options;
-    if (!this.#isActive || this.#isScanning || log.firstPosition === this.#scannedPosition) return;
+    if (!this.#reportsLog || this.#isScanning || log.firstPosition === this.#scannedPosition)
+      return;
     this.#scannedPosition = log.firstPosition;
     this.#isScanning = true;
     for (const topic of await runYielding(this.#overtakenTopics(), pauseOn(clock)))
@@ -148,9 +150,15 @@ export class UnreadCounter {
     return leadership.serves && tables.shared.formatVersion >= COUNT_UNREAD_VERSION;
   }
 
-  #before(command: Command): void {
+  /** Whether the log has lost messages that were neither trimmed nor archived. */
+  get #reportsLog(): boolean {
     const { tables, log } = this.#options;
-    if (log.firstPosition === 0 || !this.#isActive) return;
+    return log.firstPosition > tables.archive.catalog.endPosition && this.#isActive;
+  }
+
+  #before(command: Command): void {
+    const { tables } = this.#options;
+    if (!this.#reportsLog) return;
     const { kind } = command;
     const advances = kind === 'deliver' || kind === 'commit-offset';
     if (!advances && kind !== 'open-queues' && kind !== 'reset-offsets') return;
@@ -169,7 +177,7 @@ export class UnreadCounter {
       for (const [name] of [...deliveries.topics(), [retryTopic(group)] as const]) {
         const topic = topics.get(name);
         for (const queueId of topic?.queues.keys() ?? []) {
-          if (!this.#isActive) return new Set();
+          if (!this.#reportsLog) return new Set();
           if (this.#isOvertaken(group, topic!, queueId)) found.add(topic!);
           yield;
         }
@@ -191,7 +199,7 @@ export class UnreadCounter {
 
   /** Proposes before it returns. After a failure, the next scan tries again. */
   async #report(topic: TopicRow): Promise<void> {
-    if (!this.#isActive) return;
+    if (!this.#reportsLog) return;
     const offsets = Array.from(topic.queues, (_, queueId) => this.#firstOffset(topic, queueId));
     const command = this.#command(topic, offsets);
     if (command !== null)

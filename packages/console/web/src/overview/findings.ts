@@ -47,6 +47,10 @@ const PROBLEMS: Texts = {
     'Unconsumed messages of topic {{topic}} keep retention from freeing disk space.',
     '主题 {{topic}} 有未消费的消息，因此无法释放磁盘空间。',
   ],
+  'topic-refused': [
+    'Sends to topic {{topic}} are refused, because it fills the disk.',
+    '主题 {{topic}} 即将占满磁盘，发往该主题的消息被拒绝。',
+  ],
   'disk-full-soon': [
     'At the current rate, the disk is full in about {{time}}.',
     '按当前速率，磁盘将在约 {{time}} 后写满。',
@@ -271,6 +275,10 @@ const REMEDIES: Texts = {
     'Start or repair its consumers, delete consumer groups that are unused, or purge the topic.',
     '请启动或修复其消费者、删除不再使用的消费者分组，或清除该主题的消息。',
   ],
+  'topic-refused': [
+    'Enlarge the disk, start or repair its consumers, or purge the topic. If you use S3, check the uploads.',
+    '请扩容磁盘、启动或修复其消费者，或清除该主题的消息。如使用 S3，请检查上传是否正常。',
+  ],
   'disk-full-soon': FREE_SPACE,
   'disk-slow': [
     'Check the volume for throttling and for other load, or move the replica to a faster disk.',
@@ -474,7 +482,8 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
 export function findingLink({ code, parameters }: Finding): PageLink {
   if (code === 'transactions-parked') return links.transactions({ state: 'parked' });
   if (code === 'deleted-unread' && parameters['group']) return links.group(parameters['group']);
-  if (code === 'disk-held' && parameters['topic']) return links.topic(parameters['topic']);
+  if ((code === 'disk-held' || code === 'topic-refused') && parameters['topic'])
+    return links.topic(parameters['topic']);
   if ((code === 'subscriptions-differ' || code === 'consumer-stuck') && parameters['group'])
     return links.group(parameters['group']);
   if (code === 'routes-omitted' || code === 'topic-limit') return links.topics();

@@ -98,13 +98,20 @@ export function EditTopic({ config }: { config: Config }): ReactNode {
 const limitOf = (text: string, parse: (text: string) => number | null): number | null =>
   text === '' ? 0 : parse(text) || null;
 
+/** `UNLIMITED_RETENTION_MS` of the client, from which the web app imports only types. */
+export const UNLIMITED_MS = Number.MAX_SAFE_INTEGER;
+const parseAge = (text: string): number | null =>
+  text === 'unlimited' ? UNLIMITED_MS : parseDuration(text);
+const printAge = (ageMs: number): string =>
+  ageMs === UNLIMITED_MS ? 'unlimited' : printDuration(ageMs);
+
 export function ChangeRetention({ config: { name }, retention }: TopicDetail): ReactNode {
   const initial = {
-    age: retention.retentionMs === 0 ? '' : printDuration(retention.retentionMs),
+    age: retention.retentionMs === 0 ? '' : printAge(retention.retentionMs),
     size: retention.retentionBytes === 0 ? '' : printSize(retention.retentionBytes),
   };
   const [{ age, size }, set] = useSetState(initial);
-  const [retentionMs, retentionBytes] = [limitOf(age, parseDuration), limitOf(size, parseSize)];
+  const [retentionMs, retentionBytes] = [limitOf(age, parseAge), limitOf(size, parseSize)];
   const input = {
     params: { topic: name },
     body: { retentionMs: retentionMs!, retentionBytes: retentionBytes! },

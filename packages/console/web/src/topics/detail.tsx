@@ -38,6 +38,7 @@ import {
   EditTopic,
   PurgeTopic,
   type TopicDetail,
+  UNLIMITED_MS,
 } from './actions.js';
 import { permissionText, t } from './texts.js';
 
@@ -218,6 +219,7 @@ function Queues({ queues, summary }: TopicDetail): ReactNode {
 function Settings(detail: TopicDetail): ReactNode {
   const { config, summary } = detail;
   const { retentionMs, retentionBytes } = detail.retention;
+  const age = retentionMs === UNLIMITED_MS ? t('noLimit') : format.duration(retentionMs);
   return (
     <Columns>
       <Panel title={t('settings')}>
@@ -233,8 +235,8 @@ function Settings(detail: TopicDetail): ReactNode {
       <Panel title={t('retention')} actions={<ChangeRetention {...detail} />}>
         <Facts
           items={[
-            [t('maxAge'), retentionMs === 0 ? t('noLimit') : format.duration(retentionMs)],
-            [t('maxSize'), retentionBytes === 0 ? t('noSizeLimit') : format.bytes(retentionBytes)],
+            [t('maxAge'), retentionMs === 0 ? t('defaultAge') : age],
+            [t('maxSize'), retentionBytes === 0 ? t('noLimit') : format.bytes(retentionBytes)],
           ]}
         />
       </Panel>

@@ -1,0 +1,224 @@
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { MqError, silentLogger } from '@raftmq/base';
+import { type ArchiveExtent } from '@raftmq/broker-store';
+import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
+import { type BrokerSettings } from '../config/settings.js';
+import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
+import { settle } from '../testing/single-node.js';
+import { DiskRetention } from './disk-retention.js';
+import { GroupDisks } from './group-disks.js';
+
+/** One percent of the disk, and about one message. */
+const UNIT_BYTES = 10_000;
+let f: ServiceFixture;
+let sent = 0;
+afterEach(() => f.service.stop());
+
+/** A leader with these numbers of messages by topic. Its disk never frees anything. */
+async function start(counts: Record<string, number>, initialFormatVersion = 5) {
+  f = await ServiceFixture.start({ initialFormatVersion });
+  const { service, state, clock, node } = f;
+  await service.cluster.open('broker-a', true);
+  const storedMs = clock.wallMs();
+  for (const [name, count] of Object.entries(counts)) {
+    await service.metadata.putTopic({ name, type: 'NORMAL', queues: 1, permission: 6 });
+    for (let n = 0; n < count; n++)
+      await f.publish(testMessage(`${sent++}`, { body: Buffer.alloc(UNIT_BYTES - 200) }), name);
+  }
+  const { endPosition } = node.log;
+  const settings = { retentionHours: '', retentionDiskPercent: 70, diskRefusePercent: 90 };
+  const disk = {
+    refusal: null,
+    totalBytes: 100 * UNIT_BYTES,
+    freeBytes: 0,
+    usedPercent: endPosition / UNIT_BYTES,
+  };
+  const common = { settings, clock, logger: silentLogger };
+  const members = { voters: [0, 1, 2], serves: () => true };
+  const disks = new GroupDisks({
+    ...common,
+    nodeId: 0,
+    disk,
+    members,
+    storeBytes: () => endPosition,
+    send: jest.fn(),
+  });
+  const refresh = (): Promise<void> => Promise.resolve();
+  const limits = { retentionMs: 600_000, retentionBytes: 0 };
+  const group = { refresh, limits, diskRetention: 'consumed' as BrokerSettings['diskRetention'] };
+  const remoteReaders = { refresh, unreachable: [] as string[], positions: () => [] };
+  const archive = { extents: (_: string): ArchiveExtent[] | null => null };
+  const segment = {
+    end: 5 * UNIT_BYTES,
+    firstStoreTimestampMs: storedMs,
+    lastStoreTimestampMs: storedMs,
+  };
+  const retention = new DiskRetention({
+    ...{ ...common, state, disks, group, remoteReaders, archive },
+    messaging: service,
+    log: {
+      firstPosition: 0,
+      endPosition,
+      lastStoreTimestampMs: storedMs,
+      oldestSegment: segment as never,
+    },
+    logQueues: f.consumeQueues,
+    hasBucket: () => state.tables.archive.catalog.files.length > 0,
+    groupClock: clock,
+  });
+  retention.start();
+  service.retention.start();
+  /** Returns the number of messages that each topic has lost after this time. */
+  const trimmed = async (seconds = 4): Promise<number[]> => {
+    disks.checked();
+    for (let n = 0; n < seconds; n += 2) await clock.advance(2_000).then(settle);
+    return Object.keys(counts).map((name) => service.queues.minOffset(name, 0));
+  };
+  return { retention, disk, disks, group, settings, remoteReaders, archive, segment, trimmed };
+}
+
+async function consume(...topics: string[]): Promise<void> {
+  for (const topic of topics) await commit(topic, f.service.queues.maxOffset(topic, 0));
+}
+const commit = (topic: string, offset: number): Promise<number> =>
+  f.service.consumers.updateOffset({ group: 'g', topic, queueId: 0 }, offset);
+const keep = (topic: string, retentionMs = UNLIMITED_RETENTION_MS): Promise<void> =>
+  f.service.retention.limit(topic, { retentionMs, retentionBytes: 0 }, 0);
+const about = (count: number): unknown => expect.closeTo(count, -0.7);
+
+test('topics expire by their own limit or the default, and a waiting message holds only its queue', async () => {
+  const { trimmed } = await start({ T: 2, plain: 2, short: 2, long: 2, ever: 2 });
+  await Promise.all([keep('short', 10_000), keep('long', 700_000), keep('ever')]);
+  await f.ack('g', (await f.receive())[0]!.handle);
+  await commit('plain', 1);
+  expect(await trimmed(598)).toEqual([0, 0, 2, 0, 0]);
+  expect(await trimmed(10)).toEqual([1, 2, 2, 0, 0]);
+  expect(await trimmed(100)).toEqual([1, 2, 2, 2, 0]);
+  expect(f.state.tables.deletedUnread.of('g')).toMatchObject([{ topic: 'plain', count: 1 }]);
+  const { appliedIndex } = f.state;
+  await trimmed(30);
+  expect(f.state.appliedIndex).toBe(appliedIndex);
+});
+
+test('retentionHours and a failed read delay the expiry', async () => {
+  const { trimmed, settings, retention } = await start({ T: 2 });
+  settings.retentionHours = `${(new Date(f.clock.wallMs()).getHours() + 12) % 24}`;
+  expect(await trimmed(610)).toEqual([0]);
+  jest.spyOn(f.service.queues, 'rangeAt').mockImplementationOnce(() => {
+    throw new MqError('ARCHIVE_UNAVAILABLE', '');
+  });
+  await retention.runNow();
+  expect(await trimmed(0)).toEqual([0]);
+  await retention.runNow();
+  expect(await trimmed(0)).toEqual([2]);
+});
+
+test('retentionBytes trims the oldest messages, except those that wait or are kept longer', async () => {
+  const { trimmed, group } = await start({ ever: 10, T: 10, old: 5, recent: 10 });
+  await keep('ever');
+  await f.receive();
+  group.limits.retentionBytes = 8.5 * UNIT_BYTES;
+  expect(await trimmed(10)).toEqual([0, 0, 5, 2]);
+});
+
+test('a full disk trims the largest consumed topic once, and topics with their own limit last', async () => {
+  const { trimmed, disk, disks } = await start({ unread: 1, small: 5, own: 44, large: 30 });
+  await keep('own');
+  await consume('small', 'own', 'large');
+  expect(await trimmed(20)).toEqual([0, 0, 0, about(12)]);
+  disk.usedPercent += 33;
+  expect(await trimmed()).toEqual([0, 5, about(10), 30]);
+  expect(disks.refusedTopics.size).toBe(0);
+});
+
+test('nothing is trimmed with diskRetention off, for unknown readers, or for other files', async () => {
+  const { trimmed, group, remoteReaders, disk } = await start({ T: 10 });
+  await consume('T');
+  disk.usedPercent = 100;
+  expect(await trimmed()).toEqual([0]);
+  [disk.usedPercent, group.diskRetention] = [80, 'off'];
+  expect(await trimmed()).toEqual([0]);
+  [remoteReaders.unreachable, group.diskRetention] = [['broker-b'], 'consumed'];
+  expect(await trimmed()).toEqual([0]);
+  remoteReaders.unreachable = [];
+  expect(await trimmed()).toEqual([10]);
+});
+
+test("a follower's disk counts, and a reset that is not applied yet keeps its messages", async () => {
+  const { trimmed, disks, retention } = await start({ T: 40 });
+  await consume('T');
+  expect(retention.isDiskShort()).toBe(false);
+  const space = { ...disks.own, totalBytes: 45 * UNIT_BYTES };
+  disks.take({ nodeId: 1, isFull: false, isLog: true, unreachable: [], space });
+  expect(retention.isDiskShort()).toBe(true);
+  f.node.hold = true;
+  const reset = f.service.consumers.resetOffset('g', 'T', 0, { kind: 'offset', offset: 3 }, false);
+  await settle();
+  await trimmed(2);
+  f.node.hold = false;
+  f.node.commit();
+  await reset;
+  expect(await trimmed(2)).toEqual([3]);
+});
+
+test('only the topic whose backlog fills the disk is refused, or trimmed with diskRetention all', async () => {
+  const { trimmed, disk, disks, group, retention } = await start({ letter: 1, T: 78 });
+  await commit('T', 0);
+  await trimmed();
+  expect([retention.outlook.holders, disks.refusedTopics.size]).toMatchObject([
+    [{ topic: 'T' }],
+    0,
+  ]);
+  disk.usedPercent = 88;
+  expect([await trimmed(), [...disks.refusedTopics.keys()]]).toEqual([[0, 0], ['T']]);
+  expect(disks.refusedTopics.get('T')!.error.message).toMatch(/topic T .*group g .*purge T/);
+  group.diskRetention = 'all';
+  expect([await trimmed(20), disks.refusedTopics.size]).toEqual([[0, about(5)], 0]);
+  expect(retention.outlook.lostTopics).toEqual(['T']);
+  expect(f.state.tables.deletedUnread.of('g')).toMatchObject([{ count: about(5) }]);
+});
+
+test('history in the bucket is trimmed late, and never with its own limit or while it is unavailable', async () => {
+  const { trimmed, disk, disks, archive } = await start({ T: 76 });
+  await consume('T');
+  const part = { sizeBytes: 0, checksum: 0 };
+  for (const [fromPosition, endPosition, location] of [
+    [0, 1, 's3'],
+    [1, f.node.log.endPosition, ''],
+  ] as const) {
+    const file = { name: `${fromPosition}`, fromPosition, endPosition, location, hasLoss: false };
+    const times = { fromMs: f.clock.wallMs(), throughMs: f.clock.wallMs() };
+    f.state.tables.archive.replace([], { ...file, ...times, data: part, index: part }, 0);
+  }
+  disk.usedPercent = 86;
+  expect(await trimmed()).toEqual([0]);
+  const queue = { topic: 'T', topicEpoch: f.state.tables.topics.get('T')!.epoch, queueId: 0 };
+  const sizes = { count: 38, sizeBytes: 76 * UNIT_BYTES, storedBytes: 76 * UNIT_BYTES };
+  archive.extents = (name) => [{ ...queue, ...sizes, fromOffset: 38 * Number(name) }];
+  disk.usedPercent = 78;
+  expect(await trimmed()).toEqual([0]);
+  await keep('T');
+  disk.usedPercent = 86;
+  expect(await trimmed()).toEqual([0]);
+  expect(disks.refusedTopics.get('T')!.error.message).toContain('uploads to S3');
+  await keep('T', 0);
+  expect(await trimmed(30)).toEqual([about(42)]);
+});
+
+test('below format version 5, nothing is trimmed, and a segment goes when it is consumed or expired', async () => {
+  const { trimmed, disk, retention, segment } = await start({ T: 10 }, 4);
+  const mayDelete = async (usedPercent: number, seconds = 4): Promise<boolean> => {
+    disk.usedPercent = usedPercent;
+    expect(await trimmed(seconds)).toEqual([0]);
+    return retention.mayDeleteUnarchived(segment);
+  };
+  expect([await mayDelete(80), await mayDelete(10)]).toEqual([false, false]);
+  await consume('T');
+  expect([await mayDelete(80), await mayDelete(10), await mayDelete(10, 600)]).toEqual([
+    true,
+    false,
+    true,
+  ]);
+  await f.receive({ group: 'late' });
+  expect(await mayDelete(10)).toBe(false);
+});
