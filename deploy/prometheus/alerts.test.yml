@@ -51,7 +51,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 32 }]
+        exp_samples: [{ value: 33 }]
   - name: all is well
     interval: 1m
     input_series:

@@ -16,7 +16,6 @@ export class Filler {
   /** The acknowledged messages. */
   sent = 0;
   readonly #cluster: Cluster;
-  readonly #body = randomBytes(256 * 1024);
 
   constructor(cluster: Cluster, producer: Producer) {
     this.#cluster = cluster;
@@ -27,7 +26,7 @@ export class Filler {
   /** @returns the error if the send is refused for lack of disk space; otherwise null */
   async send(): Promise<string | null> {
     try {
-      await this.producer.send({ topic: 'orders', body: this.#body });
+      await this.producer.send({ topic: 'orders', body: randomBytes(256 * 1024) });
       this.sent++;
       return null;
     } catch (error) {
@@ -36,11 +35,11 @@ export class Filler {
     }
   }
 
-  /** Sends until the broker refuses, and returns its error. */
+  /** Sends until the broker refuses the topic, and returns its error. */
   async fill(): Promise<string> {
     for (;;) {
       const refusal = await this.send();
-      if (refusal !== null) return refusal;
+      if (refusal?.includes('topic orders') === true) return refusal;
     }
   }
 
@@ -53,11 +52,12 @@ export class Filler {
     return this.#cluster.simpleConsumer({ subscriptions: { [topic]: '*' }, group, awaitMs: 1_000 });
   }
 
-  /** Waits until `doctor` reports the code. */
-  finding(code: string): Promise<Finding> {
+  /** Waits until `doctor` reports one of the codes. */
+  finding(...codes: string[]): Promise<Finding> {
     return waitFor(
-      async () => (await this.admin.cluster.diagnose()).findings.find((one) => one.code === code),
-      `doctor reports ${code}`,
+      async () =>
+        (await this.admin.cluster.diagnose()).findings.find((one) => codes.includes(one.code)),
+      `doctor reports ${codes.join(' or ')}`,
     );
   }
 

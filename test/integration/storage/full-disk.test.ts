@@ -1,13 +1,31 @@
 import { expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { sendFields } from '../../harness/remoting-client.js';
 import { MIB, startWithDisks } from './full-disk-fixture.js';
 
-test('a full disk keeps unconsumed messages, and accepts sends again after a purge', async () => {
-  const { broker, filler } = await startWithDisks();
-  expect(await filler.fill()).toContain('raftmq doctor');
-  const held = await filler.finding('disk-held');
-  expect(held.parameters).toMatchObject({ topic: 'orders', groups: '' });
-  expect(held.remedy).toContain('"raftmq topic purge orders"');
-  expect([await filler.minOffset(), await broker.metric('raftmq_disk_held')]).toEqual([0, 1]);
+test('a backlog that fills the disk stops only its topic, in both protocols, until a purge', async () => {
+  const { cluster, broker, filler } = await startWithDisks(64 * MIB);
+  await cluster.createTopic('healthy');
+  while (filler.sent < 16) await filler.send();
+  broker.disk = { totalBytes: 64 * MIB, otherBytes: 51 * MIB };
+  const refused = await filler.finding('topic-refused');
+  expect(refused).toMatchObject({ failing: true, parameters: { topic: 'orders', groups: '' } });
+  const text = /sends to topic orders are refused.*"raftmq topic purge orders"/;
+  expect(await filler.send()).toMatch(text);
+  const client = cluster.remoting(broker);
+  const { remark } = await client.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(1));
+  expect(remark).toMatch(text);
+  await waitFor(
+    () =>
+      client.send('healthy', 'a').then(
+        () => true,
+        () => false,
+      ),
+    'other topics continue',
+  );
+  expect([await filler.minOffset(), await broker.metric('raftmq_disk_refused_topics')]).toEqual([
+    0, 1,
+  ]);
 
   await filler.admin.topics.purge('orders');
   await filler.resumes();
@@ -21,7 +39,8 @@ test('a master refuses sends while its backlog fills the smaller disk of its sla
   const usedBytes = (await slave.metric('raftmq_store_log_bytes')) + MIB / 4;
   slave.disk = { totalBytes: Math.round(usedBytes / 0.93) };
   expect(await filler.finding('replica-disk-full')).toMatchObject({ failing: true });
-  expect(await filler.send()).toContain('the disk of replica 1 is full');
+  await filler.finding('topic-refused');
+  expect(await filler.send()).toContain('topic orders');
   await filler.admin.topics.purge('orders');
   await filler.resumes();
 });

@@ -1,5 +1,6 @@
 /* Disk retention waits for consumers that only another broker knows. */
 
+import { randomBytes } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { type Cluster } from '../../harness/index.js';
 import { heartbeatOf, pullFields, sendFields } from '../../harness/remoting-client.js';
@@ -11,14 +12,14 @@ const QUEUE = { topic: 'orders', queueId: 0 };
 async function writeConsumed(cluster: Cluster): Promise<void> {
   const client = cluster.remoting(await cluster.leader());
   for (let n = 0; n < 8; n++)
-    await client.ok('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(MIB));
+    await client.ok('SEND_MESSAGE_V2', sendFields('orders'), randomBytes(MIB));
   await client.ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, consumerGroup: 'fast', commitOffset: 8 });
   await cluster.converged();
 }
 
 const SHORT_DISK = { totalBytes: 64 * MIB, otherBytes: 44 * MIB };
 
-test('a follower keeps the backlog of a running broadcasting consumer', async () => {
+test('a follower with a full disk keeps the backlog of a running broadcasting consumer', async () => {
   const { cluster, filler } = await startWithDisks(64 * MIB, { replicas: 3 });
   await writeConsumed(cluster);
   const member = cluster.remoting(await cluster.leader());
@@ -33,13 +34,12 @@ test('a follower keeps the backlog of a running broadcasting consumer', async ()
   const follower = await cluster.follower();
   follower.disk = SHORT_DISK;
   expect((await filler.finding('disk-held')).parameters['groups']).toBe('orders');
-  const logBytes = () => follower.metric('raftmq_store_log_bytes');
-  expect(await logBytes()).toBeGreaterThan(7 * MIB);
+  expect(await filler.minOffset()).toBeLessThanOrEqual(1);
   await pull(7);
-  await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
+  await cluster.eventually('messages are trimmed', async () => (await filler.minOffset()) > 1);
 });
 
-test('a consumer group that has read only at another broker group holds the log until it is deleted', async () => {
+test('a consumer group that has read only at another broker group holds the messages until it is deleted', async () => {
   const { cluster, broker, filler } = await startWithDisks(64 * MIB, { groups: 2 });
   await writeConsumed(cluster);
   await cluster.admin.consumerGroups.createOrUpdate({ name: 'far', fifo: false, maxAttempts: 1 });
@@ -48,13 +48,12 @@ test('a consumer group that has read only at another broker group holds the log 
     .ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, consumerGroup: 'far', commitOffset: 0 });
   broker.disk = SHORT_DISK;
   expect((await filler.finding('disk-held')).parameters['groups']).toBe('far');
-  const logBytes = () => broker.metric('raftmq_store_log_bytes');
-  expect(await logBytes()).toBeGreaterThan(8 * MIB);
+  expect(await filler.minOffset()).toBe(0);
   await cluster.admin.consumerGroups.delete('far');
-  await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
+  await cluster.eventually('messages are trimmed', async () => (await filler.minOffset()) > 1);
 });
 
-test('a broker group that is down holds the log until it is forgotten, and is named', async () => {
+test('a broker group that is down holds the messages until it is forgotten, and is named', async () => {
   const { cluster, clock, broker, filler } = await startWithDisks(64 * MIB, { groups: 2 });
   await writeConsumed(cluster);
   await cluster.node(0, 'broker-b').stop();
@@ -62,8 +61,7 @@ test('a broker group that is down holds the log until it is forgotten, and is na
   await filler.finding('disk-full');
   const client = cluster.remoting(broker);
   await client.ok('DELETE_EXPIRED_COMMITLOG', {});
-  const logBytes = () => broker.metric('raftmq_store_log_bytes');
-  expect(await logBytes()).toBeGreaterThan(8 * MIB);
+  expect(await filler.minOffset()).toBe(0);
   expect((await filler.finding('readers-unknown')).remedy).toContain('cluster forget');
   await cluster.eventually('the refusal names the broker group', async () => {
     const { remark } = await client.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(1));
@@ -71,5 +69,5 @@ test('a broker group that is down holds the log until it is forgotten, and is na
   });
   await cluster.admin.brokerGroups.forget('broker-b');
   clock.aheadMs += 5_000;
-  await cluster.eventually('space is freed', async () => (await logBytes()) < 7 * MIB);
+  await cluster.eventually('messages are trimmed', async () => (await filler.minOffset()) > 1);
 });

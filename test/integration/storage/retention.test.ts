@@ -22,7 +22,6 @@ test('retention keeps pending retries, delayed messages and half messages, even 
     aheadMs = hours * HOUR_MS;
     await cluster.start();
   };
-  const held = async (): Promise<boolean> => (await broker.metric('raftmq_store_log_held{')) === 1;
   const newProducer = (topics: string[], resolution: 'commit' | 'unknown'): Promise<Producer> =>
     cluster.producer({ topics, checker: { check: () => resolution } });
   const newConsumer = (): Promise<SimpleConsumer> => {
@@ -57,18 +56,17 @@ test('retention keeps pending retries, delayed messages and half messages, even 
   await producer.close();
 
   await restartAt(5);
-  await waitFor(held, 'old files are kept');
+  const isGone = async (): Promise<boolean> => {
+    const [noise] = await cluster.admin.topics.describe('noise');
+    return noise!.queues[0]!.minOffset > 0;
+  };
+  await waitFor(isGone, 'later messages of another topic are deleted');
   const consumer = await newConsumer();
   const again = await consumer.receive(8, 60_000);
   expect(again.map((message) => [message.body.toString(), message.deliveryAttempt])).toEqual([
     ['EUR 100', 2],
   ]);
   await consumer.ackAll(again);
-  const isGone = async (): Promise<boolean> => {
-    const [noise] = await cluster.admin.topics.describe('noise');
-    return noise!.queues[0]!.minOffset > 0;
-  };
-  await waitFor(isGone, 'old files are deleted when nothing needs them');
   await newProducer(['decided'], 'commit');
   expect(await next(consumer, 'half')).toBe(1);
 

@@ -285,7 +285,7 @@ export const nodeSettings = {
       min: 1,
       max: 100,
       live: true,
-      doc: 'Disk usage in percent above which sends are rejected and the replica is not ready.',
+      doc: 'Disk usage in percent above which sends are rejected and the replica is not ready. A topic whose backlog fills the disk is rejected 5 points earlier.',
     }),
     archiveFetchBytesPerSecond: bytes({
       default: 64 * 1024 ** 2,

@@ -54,7 +54,7 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
     ),
     counter(
       'raftmq_topic_trimmed_messages_total',
-      'Messages that were purged, or were beyond the retention of their topic.',
+      'Messages that were purged, or that retention deleted.',
       () => probe.messagesTrimmed,
     ),
     counter(
