@@ -36,7 +36,6 @@ import { type GroupDisks } from '../maintenance/group-disks.js';
 import { LogFreshness } from '../maintenance/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { type UnreadyReason } from '../maintenance/readiness.js';
-import { RetentionLoop } from '../maintenance/retention-loop.js';
 import { Scrub } from '../maintenance/scrub.js';
 import { scrubTargets } from '../maintenance/scrub-targets.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
@@ -45,6 +44,7 @@ import { nodeIdOf } from '../cluster/replicas/first-members.js';
 import { NameGuard } from '../cluster/replicas/name-guard.js';
 import { PairChanges } from '../cluster/replicas/pair-changes.js';
 import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
+import { openArchive, type ArchiveLoops } from './open-archive.js';
 import { openMetadataSync } from './open-metadata-sync.js';
 import { openRetention } from './open-retention.js';
 import { openUsers } from './open-users.js';
@@ -122,6 +122,7 @@ export class Broker {
   #messaging!: MessagingService;
   #servers!: Servers;
   #services!: Apis;
+  #archive!: ArchiveLoops;
   #pair!: PairSupervisor;
   #drain!: ClientDrain;
   #registration: RegistrationClient | null = null;
@@ -302,9 +303,9 @@ export class Broker {
       peers: () => this.#services.peers,
       groupClock: this.#groupClock,
     });
-    const retention = this.#newRetentionLoop(disk, diskRetention);
     const memory = this.#openMemoryWatermark();
     this.#services = this.#openApis(groupDisks, memory);
+    this.#archive = this.#openArchive(disk, diskRetention);
     const { metadataSync, users } = this.#openMetadata();
     const pairChanges = this.#openPair();
     const balancer = this.#newBalancer();
@@ -328,7 +329,7 @@ export class Broker {
       metadataSync,
       disk,
       groupDisks,
-      retention,
+      archive: this.#archive,
       diskRetention,
       remoteReaders,
       groupRetention,
@@ -343,7 +344,7 @@ export class Broker {
     });
     await this.#servers.open();
     await this.#replica.driver.start();
-    this.#startLoops(retention);
+    this.#startLoops();
     this.#live.onChanged = (): void => scrub.reschedule();
     scrub.reschedule();
     balancer?.start();
@@ -354,7 +355,6 @@ export class Broker {
         disk.isExhausted && this.#addresses.pairRole === 'slave';
       groupDisks.checked();
       diskRetention.diskChecked();
-      retention.diskChecked();
     };
     diskRetention.start();
     disk.onChecked();
@@ -511,7 +511,7 @@ export class Broker {
     return messaging;
   }
 
-  #startLoops(retention: RetentionLoop): void {
+  #startLoops(): void {
     const { checkpoints, log } = this.#replica;
     checkpoints.start();
     // The ConsumeQueues list the messages of deleted segments until the first checkpoint.
@@ -523,27 +523,20 @@ export class Broker {
       this.#freshness.close();
       this.#authorizer.close();
     });
-    retention.start();
-    this.#lifecycle.opened('retention', () => retention.close());
+    this.#archive.start();
   }
 
-  #newRetentionLoop(disk: DiskWatermark, space: DiskRetention): RetentionLoop {
-    const { checkpoints, log, driver, stateSource } = this.#replica;
-    return new RetentionLoop({
-      log,
+  #openArchive(disk: DiskWatermark, diskRetention: DiskRetention): ArchiveLoops {
+    return openArchive({
+      ...this.#common,
+      replica: this.#replica,
+      messaging: this.#messaging,
+      peers: this.#services.peers,
       disk,
-      space,
-      status: () => driver.status(),
-      savedIndex: () => checkpoints.savedIndex,
-      saveDurably: () => checkpoints.saveDurably(),
-      keepForInstalls: () => stateSource.keepFromIndex,
-      settings: this.#settings,
+      diskRetention,
       // Retention may have been made longer while this replica was away.
-      mayDelete: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
-      clock: this.#groupClock,
-      machineClock: this.#clock,
-      logger: this.#logger,
-      onFatal: this.#replica.faults.failed,
+      knowsSettings: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
+      groupClock: this.#groupClock,
     });
   }
 

@@ -54,7 +54,8 @@ import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
 import { type GroupRetention } from '../maintenance/group-retention.js';
 import { type RemoteReaders } from '../maintenance/remote-readers.js';
-import { type RetentionLoop } from '../maintenance/retention-loop.js';
+import { archiveHandlers } from '../maintenance/archive/peer-calls.js';
+import { type ArchiveLoops } from './open-archive.js';
 import { type Scrub } from '../maintenance/scrub.js';
 import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
@@ -118,7 +119,7 @@ interface ServedParts {
   readonly pairObstacle: () => string | null;
   readonly disk: DiskWatermark;
   readonly groupDisks: GroupDisks;
-  readonly retention: RetentionLoop;
+  readonly archive: ArchiveLoops;
   readonly diskRetention: DiskRetention;
   readonly groupRetention: GroupRetention;
   readonly remoteReaders: RemoteReaders;
@@ -248,6 +249,7 @@ export class Servers {
         ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
+        ...archiveHandlers(this.#parts.archive.sync),
         ...admin.losses.peerHandlers(),
         ...this.#parts.nameGuard.peerHandlers(),
         ReportDisk: {
@@ -274,7 +276,7 @@ export class Servers {
   }
 
   #remotingApi({ users, progress, addresses, stored }: AdminServices): RemotingApi {
-    const { services, settings, live, messaging, replica, retention } = this.#parts;
+    const { services, settings, live, messaging, replica, archive } = this.#parts;
     const { state, checkpoints, consumeQueues } = replica;
     return openRemotingApi({
       ...services,
@@ -291,7 +293,8 @@ export class Servers {
       clean: {
         log: async () => {
           await this.#parts.diskRetention.runNow();
-          await retention.runNow();
+          await archive.archiver.runNow();
+          await archive.sync.runNow();
         },
         // A checkpoint drops the entries of deleted segments, and the flush waits for their files.
         queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
@@ -384,6 +387,7 @@ export class Servers {
       parts.replica.diskLatency,
       parts.memory,
       parts.scrub,
+      parts.archive,
       parts.drain,
       parts.tls,
       parts.authorizer,

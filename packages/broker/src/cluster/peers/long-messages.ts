@@ -18,6 +18,7 @@ export const LONG_METHODS: ReadonlySet<string> = new Set([
   'AttachSlave',
   'ClientsLost',
   'FindClassicClients',
+  'ListArchiveGaps',
   'ListMembers',
   'ListPullPositions',
   'ListReaders',

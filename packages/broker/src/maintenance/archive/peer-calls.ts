@@ -1,0 +1,30 @@
+/* Both sides of the calls with which replicas copy archive files. */
+
+import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { type ArchiveSync } from './archive-sync.js';
+import { type ArchivePeers } from './options.js';
+
+const READ_TIMEOUT_MS = 20_000;
+const GAPS_TIMEOUT_MS = 1_000;
+
+export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
+  return {
+    read: async (nodeId, request) =>
+      (await peers.ask(nodeId, 'ReadArchivePart', request, READ_TIMEOUT_MS))?.content ?? null,
+    gaps: async (nodeId) =>
+      (await peers.ask(nodeId, 'ListArchiveGaps', {}, GAPS_TIMEOUT_MS))?.gaps ?? null,
+  };
+}
+
+export function archiveHandlers(sync: ArchiveSync): UnaryHandlers<peerProto.Peer> {
+  return {
+    ReadArchivePart: {
+      unary: async (request) => {
+        const part = request.part === 'index' ? 'index' : 'data';
+        return { content: (await sync.serve({ ...request, part })) ?? Buffer.alloc(0) };
+      },
+    },
+    ListArchiveGaps: { unary: () => ({ gaps: sync.gaps() }) },
+  };
+}

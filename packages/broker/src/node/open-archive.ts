@@ -1,0 +1,70 @@
+import { nodeDisk, type Clock, type Lifecycle, type Logger, type ProbedMetric } from '@raftmq/base';
+import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { type BrokerSettings } from '../config/settings.js';
+import { Archiver } from '../leader/archive/archiver.js';
+import { JobThread } from '../leader/archive/job-thread.js';
+import { type MessagingService } from '../leader/messaging-service.js';
+import { ArchiveSync } from '../maintenance/archive/archive-sync.js';
+import { archivePeers } from '../maintenance/archive/peer-calls.js';
+import { type DiskRetention } from '../maintenance/disk-retention.js';
+import { type DiskWatermark } from '../maintenance/disk-watermark.js';
+import { type Replica } from './replica.js';
+
+interface ArchiveParts {
+  readonly settings: BrokerSettings;
+  readonly replica: Replica;
+  readonly messaging: MessagingService;
+  readonly peers: PeerCalls;
+  readonly disk: DiskWatermark;
+  readonly diskRetention: DiskRetention;
+  /** False while the retention settings may be out of date. */
+  readonly knowsSettings: () => boolean;
+  readonly groupClock: Clock;
+  readonly logger: Logger;
+  readonly lifecycle: Lifecycle;
+}
+
+/** The loops that write, copy and delete archive files. */
+export interface ArchiveLoops {
+  readonly sync: ArchiveSync;
+  readonly archiver: Archiver;
+  /** Call it when Raft is running. The lifecycle stops the loops. */
+  start(): void;
+  metrics(brokerGroup: string): ProbedMetric[];
+}
+
+export function openArchive(parts: ArchiveParts): ArchiveLoops {
+  const { settings, replica, messaging, diskRetention, logger, lifecycle } = parts;
+  const common = { ...replica, settings, clock: parts.groupClock, logger };
+  const thread = new JobThread(common);
+  const archiver = new Archiver({
+    ...common,
+    proposer: replica.driver,
+    disk: nodeDisk,
+    runJob: thread.run,
+    isDiskShort: () => diskRetention.isDiskShort(),
+    countUnread: (topic, offsets) => messaging.retention.unread.commandsFor(topic, offsets),
+  });
+  const sync = new ArchiveSync({
+    ...common,
+    peers: archivePeers(parts.peers),
+    disk: parts.disk,
+    isInUse: (name) => archiver.isInUse(name),
+    mayDeleteUnarchived: async (segment) =>
+      parts.knowsSettings() && diskRetention.mayDeleteUnarchived(segment),
+    onFatal: replica.faults.failed,
+  });
+  return {
+    sync,
+    archiver,
+    start: () => {
+      sync.start();
+      lifecycle.opened('archive sync', () => sync.close());
+      archiver.start();
+      lifecycle.opened('archiver', async () => {
+        await Promise.all([archiver.close(), thread.close()]);
+      });
+    },
+    metrics: (brokerGroup) => [sync, archiver].flatMap((loop) => loop.metrics(brokerGroup)),
+  };
+}
