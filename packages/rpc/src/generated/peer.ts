@@ -1,5 +1,6 @@
 // Generated from proto/ by `npm run generate:proto`. Do not edit.
 export declare namespace peerProto {
+  interface ArchiveGap { readonly fromPosition: number; readonly endPosition: number; }
   interface AskClientRequest {
     readonly clientId: string;
     /** The nonce of the command, which the client's response repeats. */ readonly nonce: string;
@@ -116,6 +117,10 @@ export declare namespace peerProto {
   interface HandCommandResponse {
     /** False when the client has no stream here, or does not read it. */ readonly written: boolean;
   }
+  interface ListArchiveGapsRequest { }
+  interface ListArchiveGapsResponse {
+    /** Ascending. The last one follows the log. */ readonly gaps: readonly ArchiveGap[];
+  }
   interface ListMembersRequest { }
   interface ListMembersResponse { readonly members: readonly GroupMember[]; }
   interface ListPullPositionsRequest { }
@@ -199,8 +204,19 @@ export declare namespace peerProto {
     /** From another broker group: the consumer groups that read whole topics here. */ ListReaders: { kind: 'unary'; request: ListReadersRequest; response: ListReadersResponse };
     /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
     /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
+    /** Bytes of an archive file, for a replica that lacks it. */ ReadArchivePart: { kind: 'unary'; request: ReadArchivePartRequest; response: ReadArchivePartResponse };
+    /** The log positions that this replica can read neither from its log nor from archive files. */ ListArchiveGaps: { kind: 'unary'; request: ListArchiveGapsRequest; response: ListArchiveGapsResponse };
   }
   interface PullPosition { readonly group: string; readonly topic: string; readonly queueId: number; readonly offset: number; }
+  interface ReadArchivePartRequest {
+    readonly name: string;
+    /** data or index. */ readonly part: string;
+    readonly at: number;
+    /** At most 512 KiB are returned. */ readonly bytesMax: number;
+  }
+  interface ReadArchivePartResponse {
+    /** Empty unless this replica has an intact copy. */ readonly content: Buffer;
+  }
   /** A client as the member of one group. */
   interface RemotingClientInfo {
     /** Identifies its connection: host:port/suffix. */ readonly connectionId: string;
