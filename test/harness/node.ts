@@ -289,9 +289,12 @@ export class ClusterNode {
 
   async #diskUsage(): Promise<DiskUsage> {
     const { totalBytes, otherBytes = 0 } = this.disk!;
-    const log = join(this.dataDir, 'commitlog');
-    const usedBytes = readdirSync(log)
-      .map((name) => statSync(join(log, name), { throwIfNoEntry: false })?.size ?? 0)
+    const usedBytes = ['commitlog', 'archive']
+      .map((name) => join(this.dataDir, name))
+      .flatMap((path) =>
+        existsSync(path) ? readdirSync(path).map((name) => join(path, name)) : [],
+      )
+      .map((path) => statSync(path, { throwIfNoEntry: false })?.size ?? 0)
       .reduce((total, sizeBytes) => total + sizeBytes, otherBytes);
     return { usedBytes, totalBytes, freeBytes: totalBytes - usedBytes };
   }

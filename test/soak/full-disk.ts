@@ -57,7 +57,7 @@ async function fillAndRecover(cluster: Cluster, advice: string): Promise<void> {
     producer.send({ topic: TOPIC, body }).then(
       () => true,
       (error: unknown) => {
-        if (errorText(error).includes('sends are refused')) return false;
+        if (errorText(error).includes('are refused')) return false;
         throw error;
       },
     );
@@ -73,7 +73,7 @@ async function fillAndRecover(cluster: Cluster, advice: string): Promise<void> {
         await Promise.all(Array.from({ length: SENDERS }, fill));
         const { stdout } = await raftmq(['doctor', '--json', '--endpoints', endpoints]);
         const found = JSON.parse(stdout) as Diagnosis;
-        const isHeld = found.findings.some(({ code }) => code === 'disk-held');
+        const isHeld = found.findings.some(({ code }) => code === 'topic-refused');
         return isHeld && found.verdict === 'failing' && !(await isAccepted()) && found;
       },
       'the disk stays full',

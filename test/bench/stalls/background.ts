@@ -170,7 +170,7 @@ export const BACKGROUND_ROWS: Rows = {
 
   // Also checkpoints and retention, with 20,480 queues and 100,000 lite topics.
   'background/snapshot': {
-    cluster: { settings: { retentionBytes: '4MiB', absentReplicaMs: '10s' } },
+    cluster: { settings: { retentionBytes: '4MiB', archiveAfterMs: '5s', absentReplicaMs: '10s' } },
     tables: ['lite'],
     async prepare({ cluster, leader }) {
       const follower = await cluster.follower();

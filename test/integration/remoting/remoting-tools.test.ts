@@ -191,7 +191,7 @@ test('half and delayed messages are counted under the system topics of RocketMQ'
   expect(await totals()).toEqual(before.map((total) => total + 1));
 });
 
-test('the cleaning requests delete expired segments and queue entries outside retentionHours', async () => {
+test('the cleaning requests delete expired messages and queue entries outside retentionHours', async () => {
   const clock = shiftedClock();
   const settings = {
     segmentSizeBytes: '64KiB',
@@ -205,19 +205,15 @@ test('the cleaning requests delete expired segments and queue entries outside re
   await tool.ok('UPDATE_AND_CREATE_TOPIC', { topic, writeQueueNums: 1, perm: 6 });
   for (let i = 0; i < 8; i++)
     await tool.ok('SEND_MESSAGE_V2', sendFields(topic), Buffer.alloc(30_000, i));
-  const logStart = async (): Promise<number> => {
-    const info = (await tool.json('GET_BROKER_RUNTIME_INFO')) as {
-      table: Record<string, string>;
-    };
-    return Number(info.table['commitLogMinOffset']);
-  };
+  const minOffset = async (): Promise<number> =>
+    Number((await tool.ok('GET_MIN_OFFSET', { topic, queueId: 0 })).fields['offset']);
   await tool.ok('DELETE_EXPIRED_COMMITLOG');
-  expect(await logStart()).toBe(0);
+  expect(await minOffset()).toBe(0);
   clock.aheadMs = 120_000;
   await tool.ok('CLEAN_UNUSED_TOPIC');
-  expect(await logStart()).toBe(0);
+  expect(await minOffset()).toBe(0);
   await tool.ok('DELETE_EXPIRED_COMMITLOG');
-  expect(await logStart()).toBeGreaterThan(0);
+  expect(await minOffset()).toBeGreaterThan(0);
   await tool.ok('CLEAN_EXPIRED_CONSUMEQUEUE');
   const entries = { topic, queueId: 0, count: 8 };
   expect((await tool.call('QUERY_CONSUME_QUEUE', { ...entries, index: 0 })).code).toBe(29);

@@ -13,7 +13,7 @@ let cluster: Cluster;
 beforeEach(async () => {
   const settings = {
     segmentSizeBytes: 65_536,
-    retentionBytes: 262_144,
+    archiveAfterMs: 1_000,
     absentReplicaMs: 0,
     electionTimeoutMs: '10s',
     checkpointIntervalMs: 200,
@@ -33,7 +33,7 @@ async function outgrow(node: ClusterNode): Promise<void> {
     await producer.send({ topic: 'Filler', body: Buffer.alloc(16_384) });
     return Number(firstSegment(node)) > 65_536;
   };
-  await waitFor(dropped, 'retention has deleted the first segments');
+  await waitFor(dropped, 'the first segments are archived');
 }
 
 /** All replicas have the same state, and each of them, as leader, has all of these messages. */
@@ -58,7 +58,7 @@ test('a replica that is behind the start of the log gets a snapshot', async () =
   expect(Number(firstSegment(victim))).toBeGreaterThan(65_536);
 });
 
-test('a replica that lost its disk gets a snapshot after retention has trimmed the log', async () => {
+test('a replica that lost its disk gets a snapshot after archiving has shortened the log', async () => {
   const leader = await cluster.leader();
   await outgrow(leader);
   const messages = await send(cluster, TOPIC, 100, leader.grpc);

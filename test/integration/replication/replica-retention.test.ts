@@ -9,11 +9,15 @@ import { bodiesIn, pull, QUEUE, run, send, TOPIC } from './pairs.js';
 const COUNT = 12;
 
 /** A pair with a backlog that exceeds the `retentionBytes` of the slave. */
-async function startPair(clock = shiftedClock()): Promise<[Cluster, ClusterNode, ClusterNode]> {
-  const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000 };
+async function startPair(
+  initialFormatVersion: number,
+  clock = shiftedClock(),
+): Promise<[Cluster, ClusterNode, ClusterNode]> {
+  const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000, initialFormatVersion };
   const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings, inject: { clock } });
   const [master, slave] = [cluster.node(0), cluster.node(1)];
   slave.settings = { ...slave.settings, retentionBytes: '128KiB' };
+  slave.disk = { totalBytes: 1e9 };
   await cluster.start();
   await cluster.createTopic(TOPIC);
   for (let n = 0; n < COUNT; n++) await send(master, `${n}`.padEnd(30_000));
@@ -23,7 +27,7 @@ async function startPair(clock = shiftedClock()): Promise<[Cluster, ClusterNode,
 
 test('a replica keeps the unconsumed messages that another one keeps, also after a failover and a restart', async () => {
   const clock = shiftedClock();
-  const [cluster, master, slave] = await startPair(clock);
+  const [cluster, master, slave] = await startPair(5, clock);
   const clean = () => cluster.remoting(slave).ok('DELETE_EXPIRED_COMMITLOG', {});
   await clean();
   await master.stop();
@@ -39,9 +43,10 @@ test('a replica keeps the unconsumed messages that another one keeps, also after
   expect(bodiesIn(await pull(slave, { maxMsgNums: 1 })).map(Number)).toEqual([0]);
 });
 
-test('a slave does not move a consumer past messages that only its master has', async () => {
-  const [cluster, master, slave] = await startPair();
+test('without the archive, a slave does not move a consumer past messages that only its master has', async () => {
+  const [cluster, master, slave] = await startPair(4);
   await cluster.remoting(master).ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, commitOffset: COUNT });
+  slave.disk = { totalBytes: 4_000_000, otherBytes: 2_650_000 };
   await cluster.eventually(
     'the slave deletes consumed messages',
     async () => (await slave.metric('raftmq_store_log_bytes')) < 200_000,

@@ -145,6 +145,7 @@ test('replicas are added after retention has deleted the membership entries from
     settings: {
       segmentSizeBytes: '64KiB',
       retentionBytes: '256KiB',
+      archiveAfterMs: 1_000,
       checkpointIntervalMs: 200,
       stateFlushIntervalMs: 200,
     },

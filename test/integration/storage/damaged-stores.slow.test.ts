@@ -16,6 +16,7 @@ const DELAY_MS = 3_600_000;
 const SHORT_LOG = {
   segmentSizeBytes: 65_536,
   retentionBytes: 131_072,
+  archiveAfterMs: 1_000,
   checkpointIntervalMs: 200,
   stateFlushIntervalMs: 200,
 };

@@ -112,7 +112,7 @@ function* holderFindings(disk: DiskVitals): Iterable<HealthFinding> {
       'topic-refused',
       parameters(one),
       refusedText(one),
-      `enlarge the disk, or ${backlogRemedy(one)}`,
+      `enlarge the disk, or ${backlogRemedy(one)}. To delete the oldest messages whenever the disk fills, run "raftmq config set diskRetention all"`,
       true,
     );
   for (const one of disk.isFilledByOthers ? [] : disk.holders)

@@ -42,7 +42,7 @@ export function openRetention(options: RetentionOptions): RetentionParts {
   const groupDisks = new GroupDisks({
     ...common,
     nodeId: settings.nodeId,
-    storeBytes: () => log.endPosition - log.firstPosition,
+    storeBytes: () => log.endPosition - log.firstPosition + replica.archive.sizeBytes,
     send: (report) => void options.peers().askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),
   });
   const groupRetention = new GroupRetention({
@@ -62,7 +62,7 @@ export function openRetention(options: RetentionOptions): RetentionParts {
     state,
     log,
     logQueues: replica.consumeQueues,
-    archive: { extents: () => null },
+    archive: replica.archive,
     hasBucket: () => settings.archiveBucket !== '',
     disks: groupDisks,
     group: groupRetention,
