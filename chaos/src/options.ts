@@ -1,13 +1,13 @@
 import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { count, errorText, ms, nearest } from '@raftmq/base';
+import { bytes, count, errorText, ms, nearest } from '@raftmq/base';
 import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/arguments';
 import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, GRPC_CLIENTS, type ClientName } from './clients/sdk.js';
 import { FAMILIES, FAULTS } from './faults/catalog.js';
 import { FAULTS_OF_A_PAIR } from './faults/pairs.js';
-import { WORKLOADS, type Workload } from './history/events.js';
+import { STORAGE_WORKLOADS, WORKLOADS, type Workload } from './history/events.js';
 import { externalTarget } from './targets/external.js';
 import { localTarget } from './targets/local.js';
 import { DURABILITIES, type Durability } from './targets/raftmq-cluster.js';
@@ -65,6 +65,12 @@ const COMMAND = {
     },
     secure: {
       doc: 'enforce authentication and mutual TLS, and check that no broker serves a client without credentials',
+    },
+    'small-disks': {
+      value: 'SIZE',
+      doc:
+        'give each broker a file system of this size, and write it 15 times per hour, with dead ' +
+        'letters, abandoned groups and S3 outages; implies --durability SYNC_FLUSH',
     },
     'old-build': {
       value: 'DIR',
@@ -193,6 +199,9 @@ export function readOptions(argv: readonly string[]): Options | string {
     throw new Error(
       'the official SDK is not installed: run "npm install rocketmq-client-nodejs" here, or use --clients raftmq',
     );
+  const hasSmallDisks = values['small-disks'] !== undefined;
+  if (hasSmallDisks && !clients.includes('raftmq'))
+    throw new Error('--small-disks needs the raftmq client in --clients');
   const mix = listOf('fault', valueOf('mix'), MIX);
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
@@ -209,11 +218,15 @@ export function readOptions(argv: readonly string[]): Options | string {
     faults: [...FAULTS]
       .filter(([name, { family }]) => mix.includes(name) || mix.includes(family))
       .filter(([, { needs }]) => hasStandby || !needs.includes('mirror'))
+      .filter(([, { needs }]) => !needs.includes(hasSmallDisks ? 'whole-log' : 'archive'))
       .filter(([name, { family }]) =>
         isPair ? FAULTS_OF_A_PAIR.includes(name) : family !== 'pair',
       )
       .map(([name]) => name),
-    workloads: listOf('workload', valueOf('workloads'), WORKLOADS),
+    workloads: [
+      ...listOf('workload', valueOf('workloads'), WORKLOADS),
+      ...(hasSmallDisks ? STORAGE_WORKLOADS : []),
+    ],
     clients,
     remotingJars: jars === undefined ? undefined : resolve(jars),
     hasRemotingDefaults,
@@ -270,8 +283,20 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       'endpoints',
       'rocketmq',
     );
+  const diskSize = values['small-disks'];
+  if (diskSize !== undefined)
+    refuse(
+      'cannot be used with --small-disks',
+      'durability',
+      'pair',
+      'secure',
+      'switchover',
+      'old-build',
+      'endpoints',
+      'rocketmq',
+    );
   // In the other modes, the active cluster may lose messages that the standby already has.
-  const modes = values.durability ?? (hasStandby || isPair ? 'SYNC_FLUSH' : 'all');
+  const modes = values.durability ?? (hasStandby || isPair || diskSize ? 'SYNC_FLUSH' : 'all');
   if (hasStandby && modes !== 'SYNC_FLUSH')
     refuse('must be SYNC_FLUSH with --switchover', 'durability');
   if (hasStandby) refuse('cannot be used with --switchover', 'endpoints', 'rocketmq');
@@ -294,6 +319,10 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       isSecure: values.secure === 'true',
       hasRemotingDefaults: values['remoting-defaults'] === 'true',
       oldBuild: values['old-build'],
+      diskBytes:
+        diskSize === undefined
+          ? undefined
+          : number('small-disks', diskSize, bytes, 2 ** 27, 2 ** 33),
     }),
   );
 }

@@ -331,3 +331,48 @@ describe('raftmq doctor', () => {
     expect(broken([faultAt(1_000), lasting, ...events])).toEqual(['misreported']);
   });
 });
+
+describe('on small disks', () => {
+  const totals = { op: 'storage', diskBytes: 1024, uploads: 1, reads: 1, failures: 1 } as const;
+  const bulk = [send(9, { workload: 'bulk' }), delivery(9, { workload: 'bulk' })];
+  const dead = [
+    send(1, { workload: 'dead', offset: 0 }),
+    { ...stored(1, 0), workload: 'dead' },
+  ] as const;
+  const refusal = send(1, { outcome: 'refused', code: 'TOO_MANY_REQUESTS' });
+  const outage = { op: 'outage', kind: 'hang', ...at(0) } as const;
+  const fault = (kind: string): Event => ({
+    op: 'fault',
+    kind,
+    detail: '',
+    struck: true,
+    ...at(900),
+    wholeMs: 2_000,
+    failovers: 0,
+  });
+  const hour = (growing = ''): Event[] =>
+    Array.from({ length: 60 }, (_, minute) => ({
+      op: 'usage',
+      atMs: minute * 60_000,
+      node: 'n',
+      residentMiB: 50,
+      openFiles: 50,
+      diskPercent: 50,
+      [growing]: 50 + minute,
+    }));
+
+  test.each<[string, Rule[], readonly Event[]]>([
+    ['a consumed bulk message may be deleted', [], []],
+    ['a bulk message that was not consumed', ['lost'], [send(1, { workload: 'bulk' })]],
+    ['a dead letter', [], [...dead, { op: 'dead-letter', id: 'm1' }]],
+    ['a missing dead letter', ['lost'], dead],
+    ['a refusal', ['refused'], [refusal, fault('kill-leader')]],
+    ['a refusal while a fault fills the disk', [], [refusal, fault('disk-nearly-full')]],
+    ['growing memory', ['grown'], hour('residentMiB')],
+    ['a growing number of open files', ['grown'], hour('openFiles')],
+    ['too few bytes', ['stuck'], [{ ...totals, diskBytes: 16 * 1024 }]],
+    ['an unused bucket', ['stuck'], [{ ...totals, uploads: 0 }, outage, outage]],
+  ])('%s', (_, rules, events) => {
+    expect(broken([...events, ...bulk, ...hour(), totals])).toEqual(rules);
+  });
+});

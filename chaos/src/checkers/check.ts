@@ -13,6 +13,7 @@ import { checkMessage } from './messages.js';
 import { checkOffsets } from './offsets.js';
 import { checkMessageGroups, checkQueues } from './order.js';
 import { type Finding, type Guarantees } from './rules.js';
+import { checkSmallDisks, checkStorage, type StorageFigures } from './small-disks.js';
 import { activeView, standbyView } from './switchover.js';
 
 export interface Verdict {
@@ -23,6 +24,8 @@ export interface Verdict {
   readonly oldestLossMs: number;
   /** Allowed losses at leader failures: the message count and the longest loss window. */
   readonly failoverLoss: { count: number; longestMs: number };
+  /** null unless the run used small disks. */
+  readonly storage: StorageFigures | null;
 }
 
 /** Checks a history against every rule. After a switchover, the rules apply to both clusters. */
@@ -71,12 +74,15 @@ function checkCluster(events: readonly Event[], guarantees: Guarantees): Verdict
   checkDecisions(evidence, events);
   checkProgress(evidence, events);
   checkDoctor(evidence, events);
+  checkSmallDisks(evidence, events);
+  const storage = checkStorage(evidence, events);
   for (const { rule, atMs, text } of only(events, 'trouble')) evidence.find(rule, atMs, text);
   return {
     findings: evidence.findings,
     sends,
     oldestLossMs: Math.round(oldestLossMs),
     failoverLoss,
+    storage,
   };
 }
 

@@ -21,6 +21,9 @@ const UNRELATED: readonly string[] = [
   'transactions-parked',
   'subscriptions-differ',
   'log-held',
+  // S3 outages overlap the faults.
+  's3-backlog',
+  's3-failing',
 ];
 
 /** The codes of the findings that describe a present fault. */

@@ -19,7 +19,9 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
 
   const observed = send.outcome === 'ok' ? [send, ...deliveries] : deliveries;
   const guaranteed = observed.filter((call) => evidence.isGuaranteed(call));
-  if (places.length === 0 && observed.length > 0) {
+  // Retention deletes these once they are consumed, so the final read skips them.
+  const isConsumed = send.workload === 'bulk' && first !== undefined;
+  if (places.length === 0 && observed.length > 0 && !isConsumed) {
     const outcome = send.outcome === 'ok' ? 'acknowledged' : 'delivered';
     // A consumer may return a message to another master than it came from. The deliveries of that
     // retry copy say nothing about the original.
@@ -29,7 +31,12 @@ export function checkMessage(evidence: Evidence, messageHistory: MessageHistory)
     );
     evidence.find('lost', observed[0]!.toMs, `${id} was ${outcome}`, isAllowed);
   }
-  if (places.length > 0 && deliveries.every(({ failed }) => failed === true))
+  // In the `dead` workload, a lost response uses up the only attempt.
+  if (
+    places.length > 0 &&
+    send.workload !== 'dead' &&
+    deliveries.every(({ failed }) => failed === true)
+  )
     evidence.find('undelivered', send.toMs, `${id} is stored at ${placesOf(messageHistory)}`);
   if (places.length > 1)
     evidence.find(

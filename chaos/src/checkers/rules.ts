@@ -17,6 +17,8 @@ export const RULES = {
   diverged: 'the replicas have different states at the end, or a check of the standby failed',
   admitted: 'a broker served a client without credentials, or a deleted user',
   misreported: 'raftmq doctor missed a lasting fault, or kept a finding after the recovery',
+  refused: 'a send was refused for lack of space, although no backlog filled the small disks',
+  grown: 'the memory or the open files of the brokers grew during a run on small disks',
   crashed: 'a process exited unexpectedly',
   stuck: 'the cluster did not recover from a fault, or a workload made no progress',
 } as const;

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PullConsumer } from '@raftmq/client';
+import { deadLetterTopic } from '@raftmq/protocol';
 import { type Span, type Workload } from '../history/events.js';
 import { nowMs, until } from '../util/time.js';
 import { contentOf } from './body.js';
@@ -75,7 +76,7 @@ export async function consume(
       const [call, messages = []] = await timed(() => receiver.receive());
       const ids = messages.map((message) => note(message, call, INVISIBLE_MS));
       if (nowMs() > leavesAtMs && !stopped.sending) break;
-      const acks = messages.map((message, i) => async () => {
+      const acks = (workload === 'dead' ? [] : messages).map((message, i) => async () => {
         const [ack] = await timed(() => message.ack());
         history.add({ op: 'ack', client, id: ids[i]!, ...ack });
       });
@@ -116,6 +117,19 @@ export async function useOffset(
     consumer.seek(queue, offset);
     const [call] = await timed(() => consumer.commit());
     history.add({ op, client, offset, ...call });
+  }
+}
+
+/** The final read of the dead letters of the `dead` workload. */
+export async function auditDeadLetters({ sdk, prefix, history }: JobContext): Promise<never> {
+  const receiver = await until('the dead-letter queue', Infinity, () =>
+    sdk.receiver!(deadLetterTopic(nameOf(prefix, 'dead')), `${prefix}-dead-letters`),
+  );
+  for (;;) {
+    const [, messages = []] = await timed(() => receiver.receive());
+    for (const { body } of messages) history.add({ op: 'dead-letter', id: contentOf(body).id });
+    await timed(() => Promise.all(messages.map((message) => message.ack())));
+    if (messages.length === 0) await sleep(PAUSE_MS);
   }
 }
 

@@ -1,4 +1,4 @@
-import { errorText, type Prng } from '@raftmq/base';
+import { errorText, isMqError, type Prng } from '@raftmq/base';
 import { type Outcome, type Span, type Workload } from '../history/events.js';
 import { type HistoryWriter } from '../history/files.js';
 import { nowMs, within } from '../util/time.js';
@@ -30,8 +30,9 @@ export interface Job {
   /** The prefix of topic and consumer group names. */
   readonly prefix: string;
   readonly workloads: readonly Workload[];
-  /** Sends per second, over all workloads. */
+  /** Sends per second, over all workloads except `bulk`. */
   readonly rate: number;
+  readonly bulkBytesPerSecond: number;
   /** Whether broker errors distinguish "not stored" from "outcome unknown". */
   readonly hasDefiniteErrors: boolean;
   readonly seed: number;
@@ -63,13 +64,17 @@ export const auditGroupOf = (prefix: string, workload: Workload): string =>
 export async function timed<T>(
   call: () => Promise<T>,
   isRefusal: (error: unknown) => boolean = () => false,
-): Promise<[Span & { outcome: Outcome; error?: string }, T | undefined]> {
+): Promise<[Span & { outcome: Outcome; error?: string; code?: string }, T | undefined]> {
   const fromMs = nowMs();
   try {
     const response = await within(CALL_MS_MAX, call());
     return [{ fromMs, toMs: nowMs(), outcome: 'ok' }, response];
   } catch (error) {
     const outcome = isRefusal(error) ? 'refused' : 'unknown';
-    return [{ fromMs, toMs: nowMs(), outcome, error: errorText(error).slice(0, 200) }, undefined];
+    const cause = {
+      error: errorText(error).slice(0, 200),
+      ...(isMqError(error) && { code: error.code }),
+    };
+    return [{ fromMs, toMs: nowMs(), outcome, ...cause }, undefined];
   }
 }

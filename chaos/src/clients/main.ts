@@ -9,7 +9,7 @@ import { inspect } from 'node:util';
 import { createPrng } from '@raftmq/base';
 import { HistoryWriter } from '../history/files.js';
 import { apacheSdk } from './apache-sdk.js';
-import { audit, consume, useOffset } from './consuming.js';
+import { audit, auditDeadLetters, consume, useOffset } from './consuming.js';
 import {
   JOB_VARIABLE,
   processNameOf,
@@ -33,7 +33,11 @@ async function main(job: Job): Promise<unknown> {
     history: new HistoryWriter(job.historyDirectory, processNameOf(job), site),
     random: createPrng(job.seed).fork(client),
   };
-  if (client === 'audit') return Promise.all(workloads.map((workload) => audit(work, workload)));
+  if (client === 'audit')
+    return Promise.all([
+      ...workloads.map((workload) => audit(work, workload)),
+      ...(workloads.includes('dead') ? [auditDeadLetters(work)] : []),
+    ]);
   // An uncaught error inside the official Node.js SDK does not count as a failure.
   if (client === 'apache') process.on('uncaughtException', logError);
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Send, type Workload } from '../history/events.js';
+import { BULK_BYTES, type Send, type Workload } from '../history/events.js';
 import { nowMs, until } from '../util/time.js';
 import { bodyOf, contentOf } from './body.js';
 import { DELAY_MS_MAX, nameOf, processNameOf, timed, type JobContext } from './job.js';
@@ -10,6 +10,7 @@ const MESSAGE_GROUPS = 8;
 const IN_FLIGHT_MAX = 2_000;
 /** A remoting send occupies a thread. */
 const REMOTING_IN_FLIGHT_MAX = 64;
+const BULK_IN_FLIGHT_MAX = 32;
 const TRANSACTION_MS_MAX = 300;
 
 /** Sends at a steady rate, round-robin over the workloads, without waiting for responses. */
@@ -20,7 +21,11 @@ export class ProducerLoop {
   /** Message groups that have no send in flight. */
   readonly #idleGroups: string[];
   readonly #timer: NodeJS.Timeout;
+  readonly #bulkTimer: NodeJS.Timeout | undefined;
+  readonly #bulkInFlight = new Set<Promise<void>>();
+  readonly #workloads: readonly Workload[];
   #count = 0;
+  #bulkCount = 0;
 
   static async start(work: JobContext): Promise<ProducerLoop> {
     const topics = work.workloads.map((workload) => nameOf(work.prefix, workload));
@@ -39,6 +44,12 @@ export class ProducerLoop {
     this.#sender = sender;
     this.#idleGroups = Array.from({ length: MESSAGE_GROUPS }, (_, i) => `${work.client}-${i}`);
     const inFlightMax = work.client === 'remoting' ? REMOTING_IN_FLIGHT_MAX : IN_FLIGHT_MAX;
+    this.#workloads = work.workloads.filter((one) => one !== 'bulk');
+    if (work.workloads.includes('bulk'))
+      this.#bulkTimer = setInterval(
+        () => this.#sendBulk(),
+        (1000 * BULK_BYTES) / work.bulkBytesPerSecond,
+      );
     const burst = Math.ceil(work.rate / 200);
     this.#timer = setInterval(
       () => {
@@ -56,12 +67,21 @@ export class ProducerLoop {
   /** Resolves when every send is in the history. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
-    await Promise.all(this.#inFlight);
+    clearInterval(this.#bulkTimer);
+    await Promise.all([...this.#inFlight, ...this.#bulkInFlight]);
+  }
+
+  #sendBulk(): void {
+    if (this.#bulkInFlight.size >= BULK_IN_FLIGHT_MAX) return;
+    const id = `${processNameOf(this.#work)}-bulk-${this.#bulkCount++}`;
+    const sending = this.#send('bulk', id, {}, { body: bodyOf({ id, isBulk: true }) });
+    this.#bulkInFlight.add(sending);
+    void sending.then(() => this.#bulkInFlight.delete(sending));
   }
 
   async #next(): Promise<void> {
-    const { workloads, random } = this.#work;
-    const workload = workloads[this.#count % workloads.length]!;
+    const { random } = this.#work;
+    const workload = this.#workloads[this.#count % this.#workloads.length]!;
     const id = `${processNameOf(this.#work)}-${workload}-${this.#count++}`;
     switch (workload) {
       case 'transaction':

@@ -1,5 +1,5 @@
 import { type ClientOptions } from '@raftmq/client';
-import { REMOTING_WORKLOADS, type Workload } from '../history/events.js';
+import { REMOTING_WORKLOADS, STORAGE_WORKLOADS, type Workload } from '../history/events.js';
 
 /** How a client reaches a cluster. */
 export type Login = Pick<ClientOptions, 'credentials' | 'tls'>;
@@ -12,6 +12,7 @@ export type ClientName = (typeof CLIENTS)[number];
 
 /** Whether a client takes part in a workload. */
 export function runs(client: ClientName, workload: Workload): boolean {
+  if ((STORAGE_WORKLOADS as readonly Workload[]).includes(workload)) return client === 'raftmq';
   return (client === 'remoting') === (REMOTING_WORKLOADS as readonly Workload[]).includes(workload);
 }
 

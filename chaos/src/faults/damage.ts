@@ -41,14 +41,17 @@ const machinesOf = ({ leader, followers }: FaultContext<Machine>): Machine[] => 
 ];
 
 const logOf = (machine: Machine): string => join(machine.dataDirectory, 'commitlog');
-const inLog = (machine: Machine, range: Range): Place => ({
-  machine,
-  ...placeOf(logOf(machine), range),
-});
+const inLog = (machine: Machine, range: Range): Place[] => {
+  const place = placeOf(logOf(machine), range);
+  return place === null ? [] : [{ machine, ...place }];
+};
 
 /** Separate ranges of entries that are committed, and that every replica has. */
 async function committedRanges(context: FaultContext<Machine>, count: number): Promise<Range[]> {
-  const entries = commonEntries(machinesOf(context).map(logOf), context.random);
+  // A broker may delete a segment while it is read.
+  const entries = await until('the logs', context.env.timeoutMs, () =>
+    commonEntries(machinesOf(context).map(logOf), context.random),
+  );
   await context.waitForSends();
   await context.recover();
   return separateRanges(entries, count, context.random);
@@ -63,14 +66,14 @@ const inLogs: Chooser = async (context) => {
   const machines = shuffled(machinesOf(context), random);
   const ranges = await committedRanges(context, machines.length);
   const places = ranges.flatMap((range, i) =>
-    [i, ...(machines.length > 2 && random.withProbability(0.3) ? [i + 1] : [])].map((n) =>
+    [i, ...(machines.length > 2 && random.withProbability(0.3) ? [i + 1] : [])].flatMap((n) =>
       inLog(machines[n % machines.length]!, range),
     ),
   );
   return () => {
     const stopped = machines.find(({ isRunning }) => !isRunning);
     const last = stopped && random.withProbability(0.5) && lastEntry(logOf(stopped));
-    return last ? [...places, inLog(stopped, last)] : places;
+    return last ? [...places, ...inLog(stopped, last)] : places;
   };
 };
 
@@ -91,6 +94,12 @@ function inFiles(pattern: RegExp): Chooser {
 
 const inState = inFiles(/^state\/.*\.sst$/);
 const inDerived = inFiles(/^(queues\/|index\/|commitlog\/\d+\.idx$)/);
+
+/** On one replica only, so that the others have an intact copy. */
+const inArchive: Chooser = async (context) => {
+  const places = await inFiles(/^archive\/.*\.(data|index)$/)(context);
+  return () => places().filter(({ machine }) => machine === context.victim);
+};
 
 /** Flips a bit or zeroes a block in place, and changes no byte outside `from` and `end`. */
 function damage({ path, from, end }: Place, random: Prng): string {
@@ -148,7 +157,7 @@ function damageFault(what: string, choosers: readonly Chooser[]): FaultKind<Mach
     needs: ['files', 'scrub'],
     async inject(context) {
       const { random, cluster } = context;
-      const rebuilds = choosers.some((choose) => choose !== inLogs);
+      const rebuilds = choosers.some((choose) => choose === inState || choose === inDerived);
       if (rebuilds && rebuiltAtMs.has(cluster))
         await sleep(Math.max(0, rebuiltAtMs.get(cluster)! + REBUILD_PAUSE_MS - nowMs()));
       // An earlier fault may have left damage in the copy that must stay intact.
@@ -182,9 +191,13 @@ export const damageFaults: FaultKinds<Machine> = {
   'damage-state': damageFault('the same in their state stores', [inState]),
   'damage-derived': damageFault('the same in their ConsumeQueues and indexes', [inDerived]),
   'damage-all': damageFault('all three kinds of damage at once', [inLogs, inState, inDerived]),
+  'damage-archive': {
+    ...damageFault('damage an archive file of one broker; requires --small-disks', [inArchive]),
+    needs: ['files', 'scrub', 'archive'],
+  },
   'damage-copy-down': {
     what: 'damage an entry on all brokers but one, which is down and has the only intact copy',
-    needs: ['files', 'scrub'],
+    needs: ['files', 'scrub', 'whole-log'],
     namedBy: ['log-damaged'],
     async inject(context) {
       const { victim, cluster, env } = context;
@@ -198,7 +211,7 @@ export const damageFaults: FaultKinds<Machine> = {
       }
       await victim.kill();
       // The first byte of an entry is not zero, so both kinds of damage change it.
-      const places = others.map((machine) => inLog(machine, { from, end: from + 1 }));
+      const places = others.flatMap((machine) => inLog(machine, { from, end: from + 1 }));
       const parts = damageAll(places, context.random);
       await until('a scrub', env.timeoutMs, () => cluster.scrub!());
       await context.hold();

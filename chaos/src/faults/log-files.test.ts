@@ -32,7 +32,7 @@ test('the places for damage are in entries that all replicas have, and share no 
   for (let seed = 0; seed < 100; seed++) {
     const random = createPrng(seed);
     const numbers = separateRanges(commonEntries(logs, random), 3, random).flatMap((range, i) => {
-      const { path, from, end } = placeOf(logs[i]!, range);
+      const { path, from, end } = placeOf(logs[i]!, range)!;
       const bytes = readFileSync(path).subarray(from, end);
       expect([bytes.toString('latin1', 0, 4), bytes[4]]).toEqual(['RMQE', range.from / 100]);
       expect(bytes.length).toBe(end - from);

@@ -27,7 +27,8 @@ function segmentsOf(directory: string): SegmentFile[] {
     .sort()
     .map((name) => {
       const [path, from] = [join(directory, name), Number(name)];
-      return { path, from, end: from + Math.max(0, statSync(path).size - SEGMENT_HEAD_BYTES) };
+      const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+      return { path, from, end: from + Math.max(0, sizeBytes - SEGMENT_HEAD_BYTES) };
     });
 }
 
@@ -73,9 +74,17 @@ export function separateRanges(entries: readonly Range[], count: number, random:
     });
 }
 
-/** The file in which a range of positions starts, and the offsets of its part of the range. */
-export function placeOf(directory: string, range: Range): Range & { readonly path: string } {
-  const { path, from, end } = segmentsOf(directory).findLast((one) => one.from <= range.from)!;
+/**
+ * The file in which a range of positions starts, and the offsets of its part of the range.
+ * @returns null if that file was deleted
+ */
+export function placeOf(
+  directory: string,
+  range: Range,
+): (Range & { readonly path: string }) | null {
+  const segment = segmentsOf(directory).findLast((one) => one.from <= range.from);
+  if (segment === undefined || segment.end <= range.from) return null;
+  const { path, from, end } = segment;
   const offsetOf = (position: number): number => SEGMENT_HEAD_BYTES + position - from;
   return { path, from: offsetOf(range.from), end: offsetOf(Math.min(range.end, end)) };
 }

@@ -16,8 +16,12 @@ export const WORKLOADS = [
   'offsets',
   ...REMOTING_WORKLOADS,
 ] as const;
+/** The additional workloads of a run on small disks. Only `@raftmq/client` runs them. */
+export const STORAGE_WORKLOADS = ['bulk', 'dead'] as const;
+/** The incompressible bytes in each message of the `bulk` workload. */
+export const BULK_BYTES = 128 * 1024;
 /** Each workload has its own topic and consumer group. */
-export type Workload = (typeof WORKLOADS)[number];
+export type Workload = (typeof WORKLOADS | typeof STORAGE_WORKLOADS)[number];
 
 /** `refused` is a definite failure: the call had no effect and never will. */
 export type Outcome = 'ok' | 'refused' | 'unknown';
@@ -32,6 +36,8 @@ interface Call extends Span {
   readonly client: string;
   readonly outcome: Outcome;
   readonly error?: string;
+  /** The code of an error of `@raftmq/client`. */
+  readonly code?: string;
 }
 
 export interface Send extends Call {
@@ -151,6 +157,37 @@ export interface Switched extends Span {
   readonly removed: number | null;
 }
 
+/** The final read found this message in the dead-letter queue. */
+interface DeadLetter {
+  readonly op: 'dead-letter';
+  readonly id: string;
+}
+
+/** The S3 server failed all requests during this span. */
+interface Outage extends Span {
+  readonly op: 'outage';
+  readonly kind: string;
+}
+
+/** A sample of the resources that a broker uses. */
+interface Usage {
+  readonly op: 'usage';
+  readonly atMs: number;
+  readonly node: string;
+  readonly residentMiB: number;
+  readonly openFiles: number;
+  readonly diskPercent: number;
+}
+
+/** The size of each small disk, and the numbers of S3 requests in the whole run. */
+interface Storage {
+  readonly op: 'storage';
+  readonly diskBytes: number;
+  readonly uploads: number;
+  readonly reads: number;
+  readonly failures: number;
+}
+
 /** A failure that the test runner observed directly. */
 interface Trouble {
   readonly op: 'trouble';
@@ -177,6 +214,10 @@ export type Event = {
   | Stall
   | NodeState
   | Switched
+  | DeadLetter
+  | Outage
+  | Usage
+  | Storage
   | Trouble
 );
 

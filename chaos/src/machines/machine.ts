@@ -7,7 +7,16 @@
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
-import { closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { type Prng } from '@raftmq/base';
 import { type NodeState } from '../history/events.js';
@@ -31,6 +40,8 @@ export class Machine implements Server {
   readonly damagedFiles: string[] = [];
   /** The process exited on such a file, and was restarted immediately. */
   detectedCorruption = false;
+  /** Additional environment variables. */
+  variables: Readonly<Record<string, string>> = {};
   readonly #env: Environment;
   readonly #command: (machine: Machine) => readonly string[];
   readonly #logFile: string;
@@ -60,6 +71,18 @@ export class Machine implements Server {
 
   get isRunning(): boolean {
     return this.#child !== null;
+  }
+
+  /** null while the process is down. Requires Linux. */
+  get usage(): { readonly residentMiB: number; readonly openFiles: number } | null {
+    try {
+      const directory = `/proc/${this.#child?.pid}`;
+      const [, sizeKiB] = /VmRSS:\s*(\d+)/.exec(readFileSync(`${directory}/status`, 'utf8'))!;
+      const openFiles = readdirSync(`${directory}/fd`).length;
+      return { residentMiB: Math.round(Number(sizeKiB) / 1024), openFiles };
+    } catch {
+      return null;
+    }
   }
 
   /** The last log line that is not part of a stack trace. */
@@ -116,7 +139,9 @@ export class Machine implements Server {
 
   /** Empties the data directory. The process must be down. */
   wipe(): void {
-    rmSync(this.dataDirectory, { recursive: true, force: true });
+    // The directory itself may be a mount point.
+    for (const name of existsSync(this.dataDirectory) ? readdirSync(this.dataDirectory) : [])
+      rmSync(join(this.dataDirectory, name), { recursive: true, force: true });
     this.damagedFiles.length = 0;
     this.detectedCorruption = false;
     this.clearJournals();
@@ -157,13 +182,17 @@ export class Machine implements Server {
     return this.#ended;
   }
 
-  /** Excludes the user's RaftMQ and RocketMQ variables, which could point to a real cluster. */
+  /** Excludes the user's RaftMQ, RocketMQ and AWS variables, which could point to a real cluster. */
   #environment(): NodeJS.ProcessEnv {
     const { shim, injectsPowerLoss } = this.#env;
     const inherited = Object.entries(process.env).filter(
-      ([name]) => !/^(RAFTMQ_|ROCKETMQ_|NAMESRV_ADDR)/.test(name),
+      ([name]) => !/^(RAFTMQ_|ROCKETMQ_|AWS_|NAMESRV_ADDR)/.test(name),
     );
-    const plain = { ...Object.fromEntries(inherited), RAFTMQ_STOP_WITH_PARENT: '1' };
+    const plain = {
+      ...Object.fromEntries(inherited),
+      ...this.variables,
+      RAFTMQ_STOP_WITH_PARENT: '1',
+    };
     if (shim === null) return plain;
     // With io_uring, Node.js would bypass the C library and therefore the shim.
     const shimmed = {

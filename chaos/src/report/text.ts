@@ -45,6 +45,17 @@ function switchoverText({ switchover }: Summary): string[] {
   ];
 }
 
+function storageText({ storage }: Summary): string[] {
+  if (storage === null) return [];
+  const { diskBytes, fills, peakDiskPercent, residentMiB, openFiles } = storage;
+  return [
+    `Disks: ${figure(diskBytes / 2 ** 20)} MiB, written ${fills.toFixed(1)} times, and at most ${peakDiskPercent}% full.`,
+    `Final read: ${figure(storage.deadLetters)} dead letters, and a backlog of ${figure(storage.backlog)} messages of abandoned groups.`,
+    `S3: ${figure(storage.uploads)} uploads and ${figure(storage.reads)} reads; ${storage.outages} outages failed ${figure(storage.failures)} requests.`,
+    `A broker in the second and the last quarter: ${residentMiB.join(' and ')} MiB of memory, ${openFiles.join(' and ')} open files${storage.isGrowthChecked ? '' : ' (not checked: the run is too short)'}.`,
+  ];
+}
+
 /** Summarizes the run in sentences. */
 export function sentences(summary: Summary): string[] {
   const { sends, faults, impossible, missed, uncounted } = summary;
@@ -53,6 +64,7 @@ export function sentences(summary: Summary): string[] {
     `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} rejected, ${figure(sends.unknown)} with unknown outcome (${figure(sends.unknownStored)} of those were stored).`,
     ...losses(summary),
     ...switchoverText(summary),
+    ...storageText(summary),
     ...(uncounted > 0
       ? [
           `${uncounted} more faults were checked but not counted, because the test runner was suspended around them.`,

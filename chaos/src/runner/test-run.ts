@@ -39,10 +39,15 @@ const WATCH_EVERY_MS = 500;
 const SWITCHOVER_SEND_MS = 3_000;
 /** The longest pause between two faults. */
 const QUIET_MS_MAX = 1_000;
+/** The same on small disks, so that archive jobs and uploads also complete without a fault. */
+const SMALL_DISKS_QUIET_MS_MAX = 10_000;
 /** A timer that is this late means that the machine was suspended, not merely busy. */
 const STALL_MS_MIN = 5_000;
 /** With a shorter `--hold`, faults end on time, and `raftmq doctor` is not checked. */
 const LASTING_HOLD_MS_MIN = 5_000;
+
+/** Retention deletes the consumed messages of `bulk`, so the final read skips that topic. */
+const isAudited = (workload: Workload): boolean => workload !== 'bulk';
 
 export interface TestPlan {
   readonly target: Target;
@@ -93,17 +98,20 @@ export class TestRun {
     const { history, timeoutMs } = this.#env;
     try {
       await this.#begin();
-      const { standby } = this.#cluster;
+      const { standby, smallDisks } = this.#cluster;
       const switchover =
         standby && new Switchover(this.#cluster, standby, `${this.#prefix}-control`, timeoutMs);
       await switchover?.sendControlMessage();
       void this.#watchLeader();
       void this.#watchForStalls();
       void this.#checkUnauthorizedAccess();
+      smallDisks?.start(createPrng(this.#plan.seed).fork('outages'), this.#plan.print);
       await this.#injectAll().catch((error: unknown) => this.#recordProblem('stuck', error));
+      smallDisks?.stop();
       if (switchover !== undefined) await this.#switchOver(switchover);
       await this.#command('stop-sending');
       await this.#audit();
+      smallDisks?.record();
     } finally {
       this.#isOver = true;
       await Promise.all(this.#processes.map((one) => one.close()));
@@ -130,8 +138,13 @@ export class TestRun {
       const name = nameOf(this.#prefix, workload);
       await until(`topic ${name}`, this.#env.timeoutMs, async () => {
         await cluster.createTopic(name, TOPIC_TYPES[workload] ?? 'NORMAL');
-        await cluster.createGroup(name, workload === 'order' || workload === 'orderly');
-        await cluster.createGroup(auditGroupOf(this.#prefix, workload), false);
+        const isFifo = workload === 'order' || workload === 'orderly';
+        await cluster.createGroup(name, isFifo, workload === 'dead' ? 1 : undefined);
+        const auditGroup = auditGroupOf(this.#prefix, workload);
+        await cluster.createGroup(auditGroup, false);
+        // Until the final read, this is an abandoned group.
+        if (cluster.smallDisks !== undefined && isAudited(workload))
+          await cluster.startAtFirst!(auditGroup, name);
       });
     }
     for (const client of this.#plan.clients) this.#startClient(client);
@@ -152,7 +165,10 @@ export class TestRun {
       remotingJars,
       hasRemotingDefaults: this.#plan.hasRemotingDefaults,
       prefix: this.#prefix,
-      workloads: workloads.filter((one) => client === 'audit' || runs(client, one)),
+      workloads: workloads.filter((one) =>
+        client === 'audit' ? isAudited(one) : runs(client, one),
+      ),
+      bulkBytesPerSecond: cluster.smallDisks?.bulkBytesPerSecond ?? 0,
       rate: rate / clients.length,
       hasDefiniteErrors: target.hasDefiniteErrors,
       seed,
@@ -211,7 +227,9 @@ export class TestRun {
     const { faults, timeMs, rounds, seed, signal } = this.#plan;
     const random = createPrng(seed);
     const endMs = nowMs() + timeMs;
-    const quietMs = Math.min(QUIET_MS_MAX, this.#plan.holdMs);
+    const quietMs = this.#cluster.smallDisks
+      ? SMALL_DISKS_QUIET_MS_MAX
+      : Math.min(QUIET_MS_MAX, this.#plan.holdMs);
     for (let round = 0; round < rounds; round++) {
       for (const kind of shuffled(faults, random)) {
         await sleep(random.integer(Math.round(0.3 * quietMs), quietMs));
@@ -373,7 +391,8 @@ export class TestRun {
    * no progress for `timeoutMs`.
    */
   async #audit(): Promise<void> {
-    const { target, workloads, print } = this.#plan;
+    const { target, print } = this.#plan;
+    const workloads = this.#plan.workloads.filter(isAudited);
     print('final read of all messages');
     const sites =
       this.#cluster.standby === undefined ? [undefined] : [undefined, 'standby' as const];

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { FORMAT_VERSION_MIN } from '@raftmq/base';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { CLIENTS } from '../clients/sdk.js';
-import { WORKLOADS } from '../history/events.js';
+import { STORAGE_WORKLOADS, WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
 import {
   DURABILITIES,
@@ -15,6 +15,7 @@ import {
 } from './raftmq-cluster.js';
 import { type Environment } from '../machines/server.js';
 import { createSecurity, type Security } from './security.js';
+import { SmallDisks } from './small-disks.js';
 import { type Standby, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
@@ -62,7 +63,10 @@ export function localTarget(
     isSecure,
     hasRemotingDefaults,
     oldBuild,
+    diskBytes,
   }: {
+    /** Set for a run on small disks. */
+    readonly diskBytes?: number | undefined;
     readonly hasStandby: boolean;
     readonly isSecure: boolean;
     readonly hasRemotingDefaults?: boolean;
@@ -91,25 +95,30 @@ export function localTarget(
       'disk',
       'files',
       'clock',
+      diskBytes === undefined ? 'whole-log' : 'archive',
       ...(oldBuild === undefined ? (['scrub'] as const) : []),
       ...(hasStandby ? (['mirror'] as const) : []),
       ...(isPair ? (['pair'] as const) : []),
     ],
-    workloads: WORKLOADS,
+    workloads: [...WORKLOADS, ...STORAGE_WORKLOADS],
     clients: CLIENTS,
     async open(env) {
       const ports = new PortAllocator(loopbackPortIsFree, Math.random);
+      const smallDisks = diskBytes === undefined ? undefined : new SmallDisks(env, diskBytes);
       const all = {
         ...SETTINGS,
         // The tuned remoting client polls routes every second.
         ...(!hasRemotingDefaults && { maxDrainMs: '1500ms' }),
         ...DURABILITIES[durability],
         ...(isPair && PAIR_SETTINGS),
+        ...(await smallDisks?.open()),
         ...settings,
       };
       const security = isSecure ? createSecurity(join(env.machinesDirectory, 'secrets')) : null;
       const setup = { ports, settings: all, security, isPair, oldBuild };
       const cluster = await open(env, setup, '', replicas);
+      cluster.smallDisks = smallDisks;
+      for (const broker of cluster.brokers) smallDisks?.mount(broker as Machine);
       if (hasStandby) cluster.standby = await openStandby(env, setup, cluster.endpoints);
       return cluster;
     },

@@ -5,6 +5,7 @@ import { REMOTING_DUPLICATES, type Guarantees } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
 import { type Server } from '../machines/server.js';
 import { type Login } from '../clients/sdk.js';
+import { type SmallDisks } from './small-disks.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Standby, type TopicType } from './target.js';
 
 /** The settings of each durability mode. The first mode is the broker default. */
@@ -59,6 +60,7 @@ export class RaftMqCluster implements Cluster {
   readonly logins: Logins;
   nameServerEndpoints: string | undefined;
   standby: Standby | undefined;
+  smallDisks: SmallDisks | undefined;
   term = 0;
   readonly #group: string;
   readonly #replicas: readonly Replica[];
@@ -132,12 +134,20 @@ export class RaftMqCluster implements Cluster {
     );
   }
 
-  async createGroup(name: string, fifo: boolean): Promise<void> {
-    await this.#admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts: ATTEMPTS_MAX });
+  async createGroup(name: string, fifo: boolean, maxAttempts = ATTEMPTS_MAX): Promise<void> {
+    await this.#admin.consumerGroups.createOrUpdate({ name, fifo, maxAttempts });
+  }
+
+  async startAtFirst(consumerGroup: string, topic: string): Promise<void> {
+    await this.#admin.consumerGroups.resetOffsets({
+      consumerGroup,
+      topic,
+      target: { kind: 'beginning' },
+    });
   }
 
   async leader(): Promise<Server | null> {
-    const { leader, replicas } = await this.#status();
+    const { leader, replicas } = await this.#status({ digest: false });
     if (!replicas.some(({ id, role }) => id === leader && role === 'leader')) return null;
     return this.#replicas.find(({ id }) => id === leader)?.server ?? null;
   }
@@ -217,11 +227,12 @@ export class RaftMqCluster implements Cluster {
 
   close(): void {
     this.#admin.close();
+    this.smallDisks?.close();
     this.standby?.cluster.close();
   }
 
-  async #status(): Promise<RaftGroupStatus> {
-    const status = (await this.#admin.cluster.raftStatus()).find(
+  async #status(options = { digest: true }): Promise<RaftGroupStatus> {
+    const status = (await this.#admin.cluster.raftStatus(options)).find(
       ({ group }) => group === this.#group,
     );
     if (status === undefined)

@@ -9,6 +9,7 @@ import { type ClientName, type Login } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type Guarantees } from '../checkers/rules.js';
 import { type Server, type Environment } from '../machines/server.js';
+import { type SmallDisks } from './small-disks.js';
 
 /** What a target supports. `disk`, `files` and `clock` require brokers of class `Machine`. */
 export type Capability =
@@ -23,6 +24,8 @@ export type Capability =
   | 'disk'
   | 'files'
   | 'scrub'
+  | 'archive'
+  | 'whole-log'
   | 'clock'
   | 'mirror'
   | 'pair';
@@ -56,6 +59,7 @@ export interface Cluster {
   /** `host:port;host:port`, for the remoting client. */
   readonly nameServerEndpoints?: string | undefined;
   readonly standby?: Standby | undefined;
+  readonly smallDisks?: SmallDisks | undefined;
   /** The highest Raft term seen. */
   readonly term?: number;
   /** How the test runner connects, and how the clients do. Default: anonymously. */
@@ -65,7 +69,9 @@ export interface Cluster {
   /** Sends requests that every broker must refuse, and describes those that were served. */
   tryUnauthorizedAccess?(): Promise<readonly string[]>;
   createTopic(name: string, type: TopicType): Promise<void>;
-  createGroup(name: string, fifo: boolean): Promise<void>;
+  createGroup(name: string, fifo: boolean, maxAttempts?: number): Promise<void>;
+  /** Gives a group offsets at the start of a topic, so that retention waits for the group. */
+  startAtFirst?(group: string, topic: string): Promise<void>;
   leader(): Promise<Server | null>;
   /** @throws Error with the reason, unless all replicas are up and have caught up */
   checkHealthy(): Promise<void>;
