@@ -43,6 +43,8 @@ export { ElectionFile } from './election-file.js';
 export { FaultFile, type FaultRecord } from './fault-file.js';
 export { ReadFailure, type DerivedStore } from './read-failure.js';
 export {
+  archiveBytesOf,
+  backupBytesOf,
   generationAt,
   listGenerations,
   type BackupManifest,

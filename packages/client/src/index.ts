@@ -164,6 +164,7 @@ export {
 } from './admin/model.js';
 export {
   type CheckStopOptions,
+  type ReadArchiveOptions,
   type ReadLogOptions,
   type ReadSnapshotOptions,
   type ReplicaChangeOptions,

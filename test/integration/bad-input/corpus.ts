@@ -143,6 +143,7 @@ export const REQUESTS: Readonly<
     ['QueryMessages', { ...named, key: 'k' }],
     ['ListMessages', { ...named, start: 'offset' }],
     ['SearchMessages', { ...named, text: 'k' }],
+    ['CopyArchive', { name: 'a', offsetBytes: 1 }],
     ['CopyLog', { throughIndex: 2 }],
     ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup ListDelayedMessages RecallDelayedMessage ListLiteTopics CountDeadLetterReasons DeleteTopic DeleteGroup'
       .split(' ')

@@ -410,7 +410,7 @@ test('only a Super user copies the log or changes replicas; an offset reset need
       decision: 'Deny',
     }),
   );
-  for (const method of ['CopyState', 'CopyLog', 'ChangeReplicas'])
+  for (const method of ['CopyState', 'CopyLog', 'CopyArchive', 'ChangeReplicas'])
     expect(await caller.outcome(method, {}, ADMIN)).toMatch(
       /^UNAUTHENTICATED: .*Only a Super user/,
     );

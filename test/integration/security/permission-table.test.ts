@@ -138,6 +138,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   ForgetBrokerGroup: '',
   CopyState: '',
   CopyLog: '',
+  CopyArchive: '',
 };
 
 const PEER_ROWS: Record<string, Row> = {

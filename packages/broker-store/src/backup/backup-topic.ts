@@ -12,11 +12,20 @@ import {
   type TopicType,
 } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
+import { type ArchivedQueue } from '../archive/ports.js';
 import { scanInSteps } from '../commitlog/scan.js';
 import { readBlocks } from '../install/install-inbox.js';
+import { archivedRecords } from './archived-records.js';
 import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';
-import { damaged, openPart, stateFileOf, type BackupManifest } from './manifest.js';
+import {
+  damaged,
+  openPart,
+  stateFileOf,
+  type ArchiveCopy,
+  type BackupManifest,
+} from './manifest.js';
+import { RowReader } from './row-reader.js';
 
 /** The fields of a `topic/<name>` row (`docs/internals/formats/commands.md`) that a restore needs. */
 interface TopicRow {
@@ -53,6 +62,8 @@ export class BackupTopic {
   /** Whether message groups of the topic may have moved between broker groups. */
   wasReassigned = false;
   readonly #store: BackupStore;
+  readonly #directory: string;
+  readonly #archive: readonly ArchiveCopy[];
   readonly #stateFile: string;
   readonly #name: string;
   /** The rows of this topic, and of all retry and dead-letter topics. */
@@ -65,9 +76,16 @@ export class BackupTopic {
   /** The broker groups that have the topic's queues; empty means all. */
   #topicGroups: readonly string[] = [];
 
-  private constructor(store: BackupStore, stateFile: string, name: string) {
+  private constructor(
+    store: BackupStore,
+    directory: string,
+    manifest: BackupManifest,
+    name: string,
+  ) {
     this.#store = store;
-    this.#stateFile = stateFile;
+    this.#directory = directory;
+    this.#archive = manifest.archive;
+    this.#stateFile = stateFileOf(directory, manifest);
     this.#name = name;
   }
 
@@ -78,7 +96,7 @@ export class BackupTopic {
     manifest: BackupManifest,
     name: string,
   ): Promise<BackupTopic | null> {
-    const topic = new BackupTopic(store, stateFileOf(directory, manifest), name);
+    const topic = new BackupTopic(store, directory, manifest, name);
     for await (const block of topic.#rows('r/'))
       for (const { key, value } of block) topic.#load(key.split('/').slice(1), value);
     return topic.#topics.has(name) ? topic : null;
@@ -185,8 +203,8 @@ export class BackupTopic {
     return storedQueueOffset(record) === this.#topics.get(storedTopic(record))?.epoch;
   }
 
-  /** Whether a record of the log is still in its queue: not deleted with a topic, and not purged. */
-  #isLive(record: Buffer, index: number): boolean {
+  /** Whether a record is still in its queue: not deleted with a topic, and not purged. */
+  #isLive(record: Buffer, index = Infinity): boolean {
     const topic = storedTopic(record);
     const startOffset = this.#queues.get(topic)?.get(storedQueueId(record))?.startOffset;
     return (
@@ -200,12 +218,20 @@ export class BackupTopic {
     progress: (readBytes: number) => void,
     isWanted: (topic: string) => boolean,
   ): Records {
+    const isCurrent = ({ topic, topicEpoch }: ArchivedQueue): boolean =>
+      isWanted(topic) && topicEpoch === this.#topics.get(topic)!.epoch;
+    for (const file of this.#archive) {
+      for await (const records of archivedRecords(this.#store, this.#directory, file, isCurrent))
+        yield records.filter((record) => this.#isLive(record));
+      progress(file.data.sizeBytes + file.index.sizeBytes);
+    }
+    const archiveEnd = this.#archive.at(-1)?.endPosition ?? 0;
     for (const { path, origin, end } of segments) {
       const records: Buffer[] = [];
       const take = ({ type, index, position, frame, recordCount }: Entry): void => {
         if (position >= end) return;
         progress(frame.length);
-        if (type !== entryType.records) return;
+        if (type !== entryType.records || position < archiveEnd) return;
         for (let at = ENTRY_HEADER_SIZE_BYTES, left = recordCount; left > 0; left--) {
           const record = frame.subarray(at, at + storedSizeBytes(frame, at));
           at += record.length;
@@ -240,38 +266,6 @@ export class BackupTopic {
     } finally {
       await file.close();
     }
-  }
-}
-
-/** Reads the varints of a row. */
-class RowReader {
-  readonly #row: Buffer;
-  readonly #path: string;
-  #at = 0;
-
-  constructor(row: Buffer, path: string) {
-    this.#row = row;
-    this.#path = path;
-    if (this.next() !== 1) this.unsupported();
-  }
-
-  /** @returns 0 after the end, because optional fields are at the end of a row */
-  next(): number {
-    const byte = this.#row[this.#at++] ?? 0;
-    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * this.next();
-  }
-
-  list(count: number): number[] {
-    return Array.from({ length: count }, () => this.next());
-  }
-
-  text(): string {
-    const sizeBytes = this.next();
-    return this.#row.toString('utf8', this.#at, (this.#at += sizeBytes));
-  }
-
-  unsupported(): never {
-    throw damaged(this.#path, 'a newer version of RaftMQ wrote the topic; use that version');
   }
 }
 

@@ -49,6 +49,27 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
+function fileRow(name: string, number: number, location: string): { key: Buffer; value: Buffer } {
+  const varint = (n: number): number[] =>
+    n < 128 ? [n] : [128 + (n % 128), ...varint(Math.floor(n / 128))];
+  const parts = [`${name}.data`, `${name}.index`].flatMap((text) => [
+    text.length,
+    crc32(Buffer.from(text)),
+  ]);
+  const fields = [
+    10 * number,
+    10 * number + 10,
+    0,
+    0,
+    ...parts,
+    0,
+    location.length,
+    ...Buffer.from(location),
+  ];
+  const value = Buffer.from([1, name.length, ...Buffer.from(name), ...fields].flatMap(varint));
+  return { key: Buffer.from(`r/archive-file/${name}`), value };
+}
+
 /** A replica whose log begins behind `gone` entries. */
 class FakeReplica implements CopiedReplica {
   log: Entry[];
@@ -56,6 +77,9 @@ class FakeReplica implements CopiedReplica {
   /** Reads that still work. */
   readsLeft = Infinity;
   readonly askedAfter: number[] = [];
+  /** The names of the listed archive files. Each covers ten positions, and contains its own name. */
+  archive: string[] = [];
+  readonly copiedParts: string[] = [];
 
   constructor(log: Entry[]) {
     this.log = log;
@@ -74,8 +98,15 @@ class FakeReplica implements CopiedReplica {
     yield encodeRows([
       { key: Buffer.from('r/shared/values'), value: Buffer.of(FORMAT_VERSION_MIN) },
       { key: Buffer.from('r/topic/T'), value: Buffer.from(`as of ${last.index}`) },
+      ...this.archive.map((name, i) => fileRow(name, i, `s3://bucket/${name}`)),
     ]);
-    yield encodeEnd(2);
+    yield encodeEnd(2 + this.archive.length);
+  }
+
+  async archived(name: string, part: string, at: number): Promise<Buffer | null> {
+    if (!this.archive.includes(name)) return null;
+    if (at === 0) this.copiedParts.push(`${name}.${part}`);
+    return Buffer.from(`${name}.${part}`).subarray(at, at + 4);
   }
 
   async entries(afterIndex: number, afterTerm: number): Promise<Buffer | null> {
@@ -265,6 +296,79 @@ test('a restore needs empty directories, and one that was interrupted is done ag
   expect((await opened('a')).frames.length).toBe(2_000);
 });
 
+describe('archive files', () => {
+  let replica: FakeReplica;
+  beforeEach(() => {
+    replica = new FakeReplica(makeEntries({ count: 20 }));
+    replica.archive = ['a', 'b'];
+  });
+  const copies = (): string[] => readdirSync(`${directory}/archive`);
+
+  async function expectRestored(manifest: BackupManifest, names: string): Promise<void> {
+    await restoreFrom(manifest, [manifest.generation]);
+    const archive = join(root, manifest.generation, 'archive');
+    const parts = [...names].flatMap((name) => [`${name}.data`, `${name}.index`]);
+    expect(readdirSync(archive)).toEqual(parts);
+    expect(parts.map((part) => readFileSync(join(archive, part), 'utf8'))).toEqual(parts);
+  }
+
+  test('are copied once, and deleted with the last generation that needs them', async () => {
+    const first = await backup(replica);
+    replica.archive = ['b', 'c'];
+    const second = await backup(replica);
+    expect(replica.copiedParts).toHaveLength(6);
+    await expectRestored(first, 'ab');
+    nowMs += 25 * HOUR_MS;
+    await expire(1);
+    expect(copies()).toHaveLength(4);
+    await expectRestored(second, 'bc');
+  });
+
+  test('a restored catalog does not refer to the bucket of the original', async () => {
+    await backup(replica);
+    await restore('a');
+    expect((await opened('a')).state.rows.get('archive-file/b')).toEqual(fileRow('b', 1, '').value);
+  });
+
+  test('only a generation with archive files needs a newer program', async () => {
+    expect((await backup(replica)).formatVersion).toBe(3);
+    replica.archive = [];
+    expect((await backup(replica)).formatVersion).toBe(2);
+  });
+
+  test('a file that is replaced during the backup leads to a new snapshot', async () => {
+    const progress = (): void => {
+      if (replica.copiedParts.includes('b.data')) replica.archive = ['a', 'c'];
+    };
+    await expectRestored(await backup(replica, { progress }), 'ac');
+    expect(replica.copiedParts).toHaveLength(6);
+  });
+
+  test.each<[string, Partial<FakeReplica>]>([
+    ['a file stays missing', { archived: async () => null }],
+    ['a file is truncated', { archived: async () => Buffer.alloc(0) }],
+    ['a file is damaged', { archived: async () => Buffer.from('x') }],
+    ['the log is deleted', { entries: async () => null }],
+    ['the log starts after the archive ends', { gone: 10 }],
+  ])('the backup fails if %s', async (_, fault) => {
+    await expect(backup(Object.assign(replica, fault))).rejects.toMatchObject({
+      code: 'HA_NOT_AVAILABLE',
+    });
+    expect(await newest()).toBeNull();
+    expect(files().filter((name) => name.startsWith('archive/'))).toEqual([]);
+  });
+
+  test.each(['missing', 'damaged'])('a %s copy is found, and can be replaced', async (why) => {
+    await backup(replica);
+    const path = `${directory}/archive/${copies()[0]!}`;
+    if (why === 'missing') rmSync(path);
+    else writeFileSync(path, 'x.data');
+    await expect(restore('a')).rejects.toThrow(path);
+    await backup(replica, { isFull: why === 'damaged' });
+    await expectRestored(await backup(replica), 'ab');
+  });
+});
+
 describe('generations', () => {
   let restores = 0;
 
@@ -406,7 +510,7 @@ describe('generations', () => {
 
   test('a backup of format 1 is refused, and is not continued', async () => {
     writeFormat1Manifest();
-    const refusal = 'has format 1, and this program reads 2: use RaftMQ 0.0.1';
+    const refusal = 'has format 1, and this program reads 2 and 3: use RaftMQ 0.0.1';
     await expect(listGenerations(store, directory)).rejects.toThrow(refusal);
     await expect(backup(new FakeReplica(makeEntries({ count: 9 })))).rejects.toThrow(refusal);
     expect(readdirSync(directory)).toEqual(['manifest.json']);

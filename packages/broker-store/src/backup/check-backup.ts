@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { refuseOlderFormat } from '@raftmq/base';
+import { crc32, refuseOlderFormat } from '@raftmq/base';
+import { PARTS } from '../archive/part.js';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
@@ -10,6 +11,7 @@ import {
 import { snapshotFormatVersion } from '../install/stored-format.js';
 import { type BackupStore } from './backup-store.js';
 import {
+  copyPathOf,
   damaged,
   logDirectoryOf,
   startOf,
@@ -103,7 +105,29 @@ export async function checkBackup(
       logDirectoryOf(directory),
       `the log ends with entry ${lastIndex} of term ${lastTerm}, the backup with ${manifest.index} of ${manifest.term}`,
     );
+  await checkArchive(store, directory, manifest, progress);
   return segments;
+}
+
+/** @throws MqError BACKUP_DAMAGED */
+async function checkArchive(
+  store: BackupStore,
+  directory: string,
+  { archive }: BackupManifest,
+  progress: (readBytes: number) => void,
+): Promise<void> {
+  for (const copy of archive)
+    for (const part of PARTS)
+      await withPart(store, copyPathOf(directory, copy, part), async (file) => {
+        let checksum = 0;
+        for (let at = 0; at < file.sizeBytes(); at += CHUNK_SIZE_BYTES) {
+          const bytes = await file.read(at, CHUNK_SIZE_BYTES);
+          checksum = crc32(bytes, checksum);
+          progress(bytes.length);
+        }
+        if (file.sizeBytes() !== copy[part].sizeBytes || checksum !== copy[part].checksum)
+          throw damaged(file.path, 'the file does not match the checksum in the manifest');
+      });
 }
 
 /** @throws MqError BACKUP_DAMAGED */

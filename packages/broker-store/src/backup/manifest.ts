@@ -1,7 +1,11 @@
 import { crc32, isMqError, MqError } from '@raftmq/base';
+import { PARTS } from '../archive/part.js';
+import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';
 
-const FORMAT_VERSION = 2;
+const FORMAT_VERSION = 3;
+/** A generation without archive files keeps this format, which older builds can continue. */
+const LOG_ONLY_VERSION = 2;
 /** Also matches `manifest.json` of the unsupported format 1, so that it is reported. */
 const MANIFEST_NAME = /^manifest(-\d{8}T\d{6}\.\d{3}Z)?\.json$/;
 const GENERATION = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z/;
@@ -11,6 +15,12 @@ export interface SegmentFile {
   readonly name: string;
   /** Position after the last entry that belongs to the backup. */
   readonly end: number;
+}
+
+/** An archive file of the state's catalog. */
+export interface ArchiveCopy extends ArchiveFileInfo {
+  /** The names of its parts in `archive/`. */
+  readonly copies: Readonly<Record<ArchivePart, string>>;
 }
 
 /** Describes one generation of a broker group's backup. It exists only once that is complete. */
@@ -38,6 +48,22 @@ export interface BackupManifest {
   readonly stateSha256: string;
   /** The log, oldest first. Generations share these files. */
   readonly segments: readonly SegmentFile[];
+  /** The older messages, oldest first. Generations share these files, and the log can overlap them. */
+  readonly archive: readonly ArchiveCopy[];
+}
+
+/** The size of the archive files of a generation. */
+export function archiveBytesOf({
+  archive,
+}: {
+  readonly archive: readonly ArchiveFileInfo[];
+}): number {
+  return archive.reduce((total, { data, index }) => total + data.sizeBytes + index.sizeBytes, 0);
+}
+
+/** The size of the log and the archive files of a generation; at least 1. */
+export function backupBytesOf(manifest: BackupManifest): number {
+  return Math.max(1, manifest.endPosition - manifest.fromPosition + archiveBytesOf(manifest));
 }
 
 /** A manifest file, which may be damaged. */
@@ -59,8 +85,23 @@ export function writtenAtMs(path: string): number {
 
 /** The paths within a broker group's backup. */
 export const logDirectoryOf = (directory: string): string => `${directory}/commitlog`;
+export const archiveDirectoryOf = (directory: string): string => `${directory}/archive`;
+export const copyPathOf = (directory: string, file: ArchiveCopy, part: ArchivePart): string =>
+  `${archiveDirectoryOf(directory)}/${file.copies[part]}`;
 export const stateFileOf = (directory: string, of: Pick<BackupManifest, 'generation'>): string =>
   `${directory}/state-${of.generation}`;
+
+/** The paths of all files that a generation needs. */
+export function pathsOf(
+  directory: string,
+  manifest: Pick<BackupManifest, 'generation' | 'segments' | 'archive'>,
+): string[] {
+  return [
+    stateFileOf(directory, manifest),
+    ...manifest.segments.map(({ name }) => `${logDirectoryOf(directory)}/${name}`),
+    ...manifest.archive.flatMap((file) => PARTS.map((part) => copyPathOf(directory, file, part))),
+  ];
+}
 
 /** The position of the first entry of a segment file. */
 export const startOf = (name: string): number => Number(name.slice(0, 20));
@@ -121,10 +162,12 @@ function decodeManifest(path: string, text: string): BackupManifest {
     const { checksum, ...manifest } = JSON.parse(text) as BackupManifest & { checksum: string };
     const isIntact = checksum === checksumOf(manifest);
     if (isIntact && manifest.formatVersion === FORMAT_VERSION) return manifest;
+    if (isIntact && manifest.formatVersion === LOG_ONLY_VERSION)
+      return { ...manifest, archive: [] };
     if (isIntact || manifest.formatVersion > FORMAT_VERSION)
       throw new MqError(
         'VERSION_UNSUPPORTED',
-        `${path} has format ${manifest.formatVersion}, and this program reads ${FORMAT_VERSION}: use RaftMQ ${manifest.raftmqVersion}`,
+        `${path} has format ${manifest.formatVersion}, and this program reads ${LOG_ONLY_VERSION} and ${FORMAT_VERSION}: use RaftMQ ${manifest.raftmqVersion}`,
       );
   } catch (error) {
     if (isMqError(error)) throw error;
@@ -139,7 +182,8 @@ export async function writeManifest(
   directory: string,
   contents: Omit<BackupManifest, 'formatVersion'>,
 ): Promise<BackupManifest> {
-  const manifest = { formatVersion: FORMAT_VERSION, ...contents };
+  const formatVersion = contents.archive.length > 0 ? FORMAT_VERSION : LOG_ONLY_VERSION;
+  const manifest = { formatVersion, ...contents };
   const text = JSON.stringify({ ...manifest, checksum: checksumOf(manifest) }, null, 2);
   await store.write(`${directory}/manifest-${manifest.generation}.json`, [
     Buffer.from(`${text}\n`, 'utf8'),

@@ -1,5 +1,6 @@
 import { MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
 import { FileHardStateStore } from '@raftmq/raft';
+import { partPath, PARTS } from '../archive/part.js';
 import {
   encodeMark,
   encodeSegmentHeader,
@@ -9,9 +10,17 @@ import {
   segmentFileName,
 } from '../commitlog/segment-head.js';
 import { lockDataDirectory } from '../directory-lock.js';
+import { withLocalFiles } from './archive-copies.js';
 import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';
-import { openPart, stateFileOf, withPart, type BackupManifest } from './manifest.js';
+import {
+  archiveBytesOf,
+  copyPathOf,
+  openPart,
+  stateFileOf,
+  withPart,
+  type BackupManifest,
+} from './manifest.js';
 import { markRestored, RESTORING } from './restored.js';
 
 const COPY_SIZE_BYTES = 8 * 1024 ** 2;
@@ -40,8 +49,8 @@ export interface RestoreOptions {
 
 /**
  * Restores a backup into new data directories. Each gets the state as a staged snapshot
- * (`docs/internals/adr/0011-install-snapshot.md`) and a log that ends at the snapshot's index. The broker's
- * first start installs the snapshot.
+ * (`docs/internals/adr/0011-install-snapshot.md`), its archive files, and a log that ends at the
+ * snapshot's index. The broker's first start installs the snapshot.
  * @throws MqError DATA_DIRECTORY_MISMATCH if a directory is not empty; DISK_FULL;
  *   DATA_DIRECTORY_LOCKED
  */
@@ -57,17 +66,21 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
     }
     const runs = joined(options);
     for (const run of runs) await copySegments(options, run, run === runs.at(-1));
-    await writeFiles(
-      options,
-      'install/received',
-      contents(options, stateFileOf(directory, manifest)),
+    for (const file of manifest.archive)
+      for (const part of PARTS) {
+        const chunks = contents(options, copyPathOf(directory, file, part));
+        await writeFiles(options, partPath('archive', file.name, part), chunks);
+      }
+    await withPart(options.store, stateFileOf(directory, manifest), (state) =>
+      writeFiles(options, 'install/received', withLocalFiles(state)),
     );
     for (const one of dataDirectories) {
       const votes = new FileHardStateStore({ disk, directory: `${one}/raft`, logger });
       await votes.load();
       await votes.save({ term: manifest.term, votedFor: null });
       await votes.close();
-      for (const name of ['commitlog', 'install']) await disk.syncDirectory(`${one}/${name}`);
+      for (const name of ['archive', 'commitlog', 'install'])
+        await disk.syncDirectory(`${one}/${name}`);
       await markRestored(disk, one, manifest);
     }
   } finally {
@@ -102,6 +115,7 @@ async function requireSpace({
   let neededBytes =
     2 * (await withPart(store, stateFileOf(directory, manifest), (file) => file.sizeBytes()));
   for (const { origin, end } of segments) neededBytes += end - origin.start;
+  neededBytes += archiveBytesOf(manifest);
   const onSameDisk = new Map<number, number>();
   for (const one of dataDirectories) {
     await disk.makeDirectory(one);
@@ -120,7 +134,7 @@ async function requireSpace({
 async function begin(disk: Disk, dataDirectory: string): Promise<void> {
   await (await disk.open(`${dataDirectory}/${RESTORING}`, { create: true })).close();
   await disk.syncDirectory(dataDirectory);
-  for (const name of ['commitlog', 'install', 'raft']) {
+  for (const name of ['archive', 'commitlog', 'install', 'raft']) {
     await disk.removeDirectory(`${dataDirectory}/${name}`);
     await disk.makeDirectory(`${dataDirectory}/${name}`);
   }

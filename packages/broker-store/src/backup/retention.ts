@@ -1,10 +1,10 @@
 import { type BackupStore } from './backup-store.js';
 import {
+  archiveDirectoryOf,
   listGenerations,
   logDirectoryOf,
-  stateFileOf,
+  pathsOf,
   writtenAtMs,
-  type BackupManifest,
   type Generation,
 } from './manifest.js';
 
@@ -13,6 +13,7 @@ const ABANDONED_AFTER_MS = 24 * 3_600_000;
 /** The files that backups write, apart from manifests. Other files are never deleted. */
 const STATE_NAME = /^(state-(\d+|incoming|\d{8}T[\d.]+Z(\.tmp)?)|manifest-.*\.json\.tmp)$/;
 const SEGMENT_NAME = /^\d{20}/;
+const ARCHIVE_NAME = /\.(data|index)-\d{8}T[\d.]+Z(\.tmp)?$/;
 
 /** A generation is kept if either rule keeps it. */
 export interface BackupRetention {
@@ -43,7 +44,7 @@ export async function expireGenerations(
 
   const kept = all.filter((one) => !expired.includes(one));
   const filesOf = (generations: readonly Generation[]): Set<string> =>
-    new Set(generations.flatMap(({ manifest }) => (manifest ? partsOf(directory, manifest) : [])));
+    new Set(generations.flatMap(({ manifest }) => (manifest ? pathsOf(directory, manifest) : [])));
   const [needed, released] = [filesOf(kept), filesOf(expired)];
   const isAbandoned = (path: string): boolean => writtenAtMs(path) < nowMs - ABANDONED_AFTER_MS;
   const pathsIn = async (parent: string, pattern: RegExp): Promise<string[]> =>
@@ -53,13 +54,9 @@ export async function expireGenerations(
     for (const path of [
       ...(await pathsIn(directory, STATE_NAME)),
       ...(await pathsIn(logDirectoryOf(directory), SEGMENT_NAME)),
+      ...(await pathsIn(archiveDirectoryOf(directory), ARCHIVE_NAME)),
     ])
       if (!needed.has(path) && (released.has(path) || isAbandoned(path))) await store.remove(path);
   await store.discardUploads?.(directory, (path) => writtenAtMs(path) > 0 && isAbandoned(path));
   return expired.map(({ id }) => id);
-}
-
-function partsOf(directory: string, manifest: BackupManifest): string[] {
-  const segments = manifest.segments.map(({ name }) => `${logDirectoryOf(directory)}/${name}`);
-  return [stateFileOf(directory, manifest), ...segments];
 }

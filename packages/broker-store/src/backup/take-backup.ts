@@ -1,6 +1,6 @@
 /*
- * Online, incremental backup of a broker group: a snapshot of the state plus the CommitLog up to
- * the same entry (`docs/internals/formats/backup.md`). check-backup.ts verifies a backup,
+ * Online, incremental backup of a broker group: a snapshot of the state, its archive files, and the
+ * CommitLog up to the same entry (`docs/internals/formats/backup.md`). check-backup.ts verifies a backup,
  * restore-backup.ts restores it, backup-topic.ts reads a single topic from it, and retention.ts
  * deletes old generations.
  *
@@ -14,6 +14,7 @@
 import { createHash } from 'node:crypto';
 import { isMqError, MqError, type Clock } from '@raftmq/base';
 import { membershipAfter, readEntry, type Entry } from '@raftmq/raft';
+import { type ArchiveFileInfo } from '../archive/ports.js';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   encodeSegmentHeader,
@@ -22,11 +23,14 @@ import {
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
 import { decodeBlock, type StateHead } from '../install/state-blocks.js';
+import { copyArchive, listedFiles, type ArchiveSource } from './archive-copies.js';
 import { type BackupStore } from './backup-store.js';
 import { openSegment } from './check-backup.js';
 import {
+  archiveDirectoryOf,
   listGenerations,
   logDirectoryOf,
+  pathsOf,
   startOf,
   stateFileOf,
   withPart,
@@ -36,9 +40,11 @@ import {
 } from './manifest.js';
 
 const SEGMENT_SIZE_BYTES = 256 * 1024 ** 2;
+/** Each round takes a new snapshot, and reuses the files that the earlier rounds have copied. */
+const ROUNDS_MAX = 5;
 
 /** A replica that a backup is taken from. */
-export interface CopiedReplica {
+export interface CopiedReplica extends ArchiveSource {
   /** Yields the blocks of a snapshot that includes at least entry `throughIndex`. */
   state(throughIndex: number): AsyncIterable<Buffer>;
   /** Returns contiguous whole entries after the given entry; null if the log lacks that entry. */
@@ -63,7 +69,7 @@ export interface TakeBackupOptions {
   readonly segmentSizeBytes?: number;
   /**
    * Called as data arrives.
-   * @param share the fetched fraction of the missing log, up to 1
+   * @param share the fetched fraction of the missing log, and then of the archive, up to 1
    */
   readonly progress: (newBytes: number, share: number) => void;
 }
@@ -75,8 +81,9 @@ interface Log {
 }
 
 /**
- * Adds a generation: first a snapshot of the state, then the log up to the snapshot's entry. Log
- * entries from an earlier or interrupted backup in the directory are not fetched again.
+ * Adds a generation: first a snapshot of the state, then the log up to the snapshot's entry, then
+ * the archive files that the snapshot lists. What an earlier or interrupted backup has stored in the
+ * directory is not fetched again.
  * @throws MqError DATA_DIRECTORY_MISMATCH if the directory holds another group, or another history
  *   of this group
  */
@@ -89,16 +96,44 @@ export async function takeBackup(options: TakeBackupOptions): Promise<BackupMani
       'DATA_DIRECTORY_MISMATCH',
       `${directory} is a backup of group "${last.group}" in cluster "${last.cluster}": choose another folder`,
     );
-  const { head, stateSha256 } = await takeState(options, last);
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const manifest = await takeGeneration(options, earlier);
+    if (manifest !== null) return manifest;
+  }
+  throw new MqError(
+    'HA_NOT_AVAILABLE',
+    `in each of ${ROUNDS_MAX} attempts, the replica deleted files before they were copied: run the command again, with a higher --rate if you set one`,
+  );
+}
+
+/** @returns null if the replica no longer has a file that its snapshot needs */
+async function takeGeneration(
+  options: TakeBackupOptions,
+  earlier: readonly BackupManifest[],
+): Promise<BackupManifest | null> {
+  const { store, directory, about } = options;
+  const { head, stateSha256, files } = await takeState(options, earlier.at(-1));
+  if (head.base.endPosition > (files.at(-1)?.endPosition ?? Infinity)) return null;
   const log = await reusableLog(options, earlier, head);
   await takeLog(options, log, head);
+  if (log.next.firstIndex <= head.appliedIndex) return null;
+  const archive = await copyArchive(options, files, earlier);
+  if (archive === null) return null;
   const segments = log.segments.filter(({ end }) => end > head.base.endPosition);
-  const names = new Set(await store.list(logDirectoryOf(directory)));
-  if (!segments.every(({ name }) => names.has(name)))
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `files in ${directory} were deleted during the backup: run one backup at a time`,
-    );
+  const paths = new Set<string>();
+  for (const parent of [directory, logDirectoryOf(directory), archiveDirectoryOf(directory)])
+    for (const name of await store.list(parent)) paths.add(`${parent}/${name}`);
+  // A listing can lag behind a write.
+  for (const path of pathsOf(directory, { ...about, segments, archive })) {
+    if (paths.has(path)) continue;
+    const file = await store.open(path);
+    if (file === null)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `files in ${directory} were deleted during the backup: run one backup at a time`,
+      );
+    await file.close();
+  }
   return writeManifest(store, directory, {
     ...about,
     takenAtMs: options.clock.wallMs(),
@@ -109,15 +144,22 @@ export async function takeBackup(options: TakeBackupOptions): Promise<BackupMani
     endPosition: log.next.start,
     stateSha256,
     segments,
+    archive,
   });
 }
 
 async function takeState(
   options: TakeBackupOptions,
   last: BackupManifest | undefined,
-): Promise<{ readonly head: StateHead; readonly stateSha256: string }> {
+): Promise<{
+  readonly head: StateHead;
+  readonly stateSha256: string;
+  readonly files: readonly ArchiveFileInfo[];
+}> {
   const { store, directory, from, about, committedIndex, progress } = options;
   const hash = createHash('sha256');
+  const path = stateFileOf(directory, about);
+  const files: ArchiveFileInfo[] = [];
   let head: StateHead | undefined;
   async function* blocks(): AsyncGenerator<Buffer> {
     let isWhole = false;
@@ -127,6 +169,7 @@ async function takeState(
         head = block.head;
         if (last !== undefined) await requireSameHistory(options, last, head);
       }
+      if (block.kind === 'rows') files.push(...listedFiles(block.rows, path));
       isWhole = block.kind === 'end';
       hash.update(bytes);
       progress(bytes.length, 0);
@@ -135,8 +178,9 @@ async function takeState(
     if (head === undefined || !isWhole)
       throw new MqError('HA_NOT_AVAILABLE', 'the snapshot ended early: run the command again');
   }
-  await store.write(stateFileOf(directory, about), blocks());
-  return { head: head!, stateSha256: hash.digest('hex') };
+  await store.write(path, blocks());
+  files.sort((a, b) => a.fromPosition - b.fromPosition);
+  return { head: head!, stateSha256: hash.digest('hex'), files };
 }
 
 /** Otherwise, the backups of a cluster that has lost its data would replace the good ones. */
@@ -223,7 +267,7 @@ async function originAfterFile(
   }
 }
 
-/** Fetches the missing entries up to the snapshot's applied index, and stores them in segments. */
+/** Stores the missing entries up to the snapshot's applied index, as far as the replica has them. */
 async function takeLog(
   options: TakeBackupOptions,
   log: Log,
@@ -233,12 +277,7 @@ async function takeLog(
   const { firstIndex } = log.next;
   const fetch = async (): Promise<Buffer | null> => {
     if (log.next.firstIndex > appliedIndex) return null;
-    const bytes = await from.entries(log.next.firstIndex - 1, log.next.prevTerm, appliedIndex);
-    if (bytes !== null) return bytes;
-    throw new MqError(
-      'HA_NOT_AVAILABLE',
-      'the group has deleted log files that the backup needs next: run the command again',
-    );
+    return from.entries(log.next.firstIndex - 1, log.next.prevTerm, appliedIndex);
   };
   let fetched = fetch();
   async function* segment(origin: SegmentOrigin): AsyncGenerator<Buffer> {

@@ -463,7 +463,11 @@ export class Servers {
       scrub: parts.scrub,
       faults: replica.faults,
       isDiskHanging: () => replica.diskLatency.waitMs >= HANGING_MS,
-      backups: new BackupReader({ ...replica, clock }),
+      backups: new BackupReader({
+        ...replica,
+        clock,
+        hold: (...hold) => parts.archive.sync.hold(...hold),
+      }),
       findings: async () => [
         ...replica.faults.findings(),
         ...parts.nameGuard.findings(),

@@ -1,6 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorText, isMqError, MqError, systemClock, VERSION } from '@raftmq/base';
 import {
+  archiveBytesOf,
+  backupBytesOf,
   checkBackup,
   expireGenerations,
   generationAt,
@@ -29,6 +31,8 @@ import { durationMsOf } from '../times.js';
 const RATE_MAX_MB = 100_000;
 const BYTES_PER_MB = 1e6;
 const KEEP_MAX = 100_000;
+/** After these errors, another replica may succeed. */
+const REPLICA_FAILURES = ['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'];
 
 /** What all broker groups of one `raftmq backup` share. */
 interface Run extends BackupLocation {
@@ -60,7 +64,7 @@ export const backupCommand: Command = {
   },
   notes: [
     'The backup contains the messages, topics and consumer offsets acknowledged before the command started. It is read from a follower if one is available.',
-    'Each run adds a generation, and copies only the part of the log that the location lacks. Old generations are deleted only after the new generation is complete.',
+    'Each run adds a generation, and copies only the archive files and the part of the log that the location lacks. Old generations are deleted only after the new generation is complete.',
     'S3 credentials come from the standard AWS sources, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or an IAM role.',
   ],
   run: async ({ options, output }) => {
@@ -107,7 +111,8 @@ export const backupCommand: Command = {
     });
     if (options.flag('json'))
       printJson(output, { generation, backups: taken.map(summaryOf), deleted, failures });
-    else if (taken.length > 0) for (const line of manifestTable(taken)) output.data(line);
+    else if (taken.length > 0)
+      for (const line of manifestTable(taken.map(summaryOf))) output.data(line);
     return failures.length === 0 ? 0 : 1;
   },
 };
@@ -166,7 +171,7 @@ async function backUp(
       return manifest;
     } catch (error) {
       failure = error;
-      if (!isMqError(error) || !['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'].includes(error.code)) break;
+      if (!isMqError(error) || !REPLICA_FAILURES.includes(error.code)) break;
       output.note(`${group}: ${errorText(error)}`);
     }
   }
@@ -181,15 +186,19 @@ function throttledSource(
 ): Parameters<typeof takeBackup>[0]['from'] {
   const startedAtMs = performance.now();
   let bytes = 0;
+  const throttled = async (read: () => Promise<Buffer | null>): Promise<Buffer | null> => {
+    const waitMs = startedAtMs + (bytes / bytesPerSecond) * 1000 - performance.now();
+    if (waitMs > 0) await pause(waitMs);
+    const chunk = await read();
+    bytes += chunk?.length ?? 0;
+    return chunk;
+  };
   return {
     state: (throughIndex) => replicas.readSnapshot({ address, throughIndex }),
-    entries: async (afterIndex, afterTerm, throughIndex) => {
-      const waitMs = startedAtMs + (bytes / bytesPerSecond) * 1000 - performance.now();
-      if (waitMs > 0) await pause(waitMs);
-      const entries = await replicas.readLog({ address, afterIndex, afterTerm, throughIndex });
-      bytes += entries?.length ?? 0;
-      return entries;
-    },
+    entries: (afterIndex, afterTerm, throughIndex) =>
+      throttled(() => replicas.readLog({ address, afterIndex, afterTerm, throughIndex })),
+    archived: (name, part, offsetBytes) =>
+      throttled(() => replicas.readArchive({ address, name, part, offsetBytes })),
   };
 }
 
@@ -232,7 +241,7 @@ export const backupVerifyCommand: Command = {
       try {
         const manifest = chosenGeneration(backup, options);
         output.note(`${group}: checking generation ${manifest.generation}`);
-        const allBytes = manifest.endPosition - manifest.fromPosition;
+        const allBytes = backupBytesOf(manifest);
         await checkBackup(location.store, directory, manifest, (bytes) =>
           progress.add(bytes, Math.min(1, progress.bytes / allBytes)),
         );
@@ -247,20 +256,29 @@ export const backupVerifyCommand: Command = {
   },
 };
 
-type Summary = Omit<BackupManifest, 'segments'>;
+type Summary = Omit<BackupManifest, 'segments' | 'archive'> & { readonly archiveBytes: number };
 
-function summaryOf({ segments: _segments, ...summary }: BackupManifest): Summary {
-  return summary;
+function summaryOf({ segments: _segments, archive, ...summary }: BackupManifest): Summary {
+  return { ...summary, archiveBytes: archiveBytesOf({ archive }) };
 }
 
 function manifestTable(manifests: readonly Summary[]): readonly string[] {
-  const heads = ['BROKER GROUP', 'GENERATION', 'TAKEN', 'THROUGH ENTRY', 'LOG', 'FROM REPLICA'];
+  const heads = [
+    'BROKER GROUP',
+    'GENERATION',
+    'TAKEN',
+    'THROUGH ENTRY',
+    'LOG',
+    'ARCHIVE',
+    'FROM REPLICA',
+  ];
   const rows = manifests.map((one) => [
     one.group,
     one.generation,
     new Date(one.takenAtMs).toISOString(),
     one.index,
     megabytes(one.endPosition - one.fromPosition),
+    megabytes(one.archiveBytes),
     one.nodeId,
   ]);
   return table(heads, rows);

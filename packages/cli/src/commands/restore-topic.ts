@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { BackupTopic, checkBackup } from '@raftmq/broker-store';
+import { backupBytesOf, BackupTopic, checkBackup } from '@raftmq/broker-store';
 import { type AdminClient } from '@raftmq/client';
 import { deadLetterTopic } from '@raftmq/protocol';
 import {
@@ -117,11 +117,11 @@ async function checkedParts(
     const { directory } = backup;
     const manifest = chosenGeneration(backup, options);
     const brokerGroup = manifest.group;
-    const logBytes = manifest.endPosition - manifest.fromPosition;
+    const allBytes = backupBytesOf(manifest);
     const progress = new ByteProgress((text) => output.note(`checking ${brokerGroup}: ${text}`));
     const segments = await checkBackup(store, directory, manifest, (bytes) => {
       endIfInterrupted(signal);
-      progress.add(bytes, Math.min(1, progress.bytes / logBytes));
+      progress.add(bytes, Math.min(1, progress.bytes / allBytes));
     });
     const topic = await BackupTopic.find(store, directory, manifest, name);
     if (topic !== null) parts.push({ brokerGroup, manifest, topic, segments });

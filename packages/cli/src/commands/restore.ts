@@ -1,5 +1,5 @@
 import { nodeDisk, silentLogger } from '@raftmq/base';
-import { checkBackup, dataIn, restoreBackup } from '@raftmq/broker-store';
+import { backupBytesOf, checkBackup, dataIn, restoreBackup } from '@raftmq/broker-store';
 import {
   ByteProgress,
   chosenBackup,
@@ -47,10 +47,10 @@ export const restoreCommand: Command = {
     const backup = await chosenBackup(location, options);
     const { group, directory } = backup;
     const manifest = chosenGeneration(backup, options);
-    const logBytes = Math.max(1, manifest.endPosition - manifest.fromPosition);
+    const allBytes = backupBytesOf(manifest);
     const checking = new ByteProgress((text) => output.note(`checking: ${text}`));
     const segments = await checkBackup(store, directory, manifest, (bytes) =>
-      checking.add(bytes, Math.min(1, checking.bytes / logBytes)),
+      checking.add(bytes, Math.min(1, checking.bytes / allBytes)),
     );
     output.note(`checked: ${checking.text}`);
     const writing = new ByteProgress((text) => output.note(`writing: ${text}`));
@@ -63,7 +63,7 @@ export const restoreCommand: Command = {
       dataDirectories,
       logger: silentLogger,
       progress: (bytes) =>
-        writing.add(bytes, Math.min(1, writing.bytes / (logBytes * dataDirectories.length))),
+        writing.add(bytes, Math.min(1, writing.bytes / (allBytes * dataDirectories.length))),
     });
     output.note(`written: ${writing.text}`);
     const { index, generation } = manifest;

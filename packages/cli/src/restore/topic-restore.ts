@@ -8,6 +8,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
+import { backupBytesOf } from '@raftmq/broker-store';
 import { type AdminClient, type TopicInfo } from '@raftmq/client';
 import { storedQueueOffset, storedStoreTimestampMs, WRITABLE } from '@raftmq/protocol';
 import { ByteProgress } from '../backup-folder.js';
@@ -196,10 +197,7 @@ export class TopicRestore {
 
   #progress(title: () => string): (readBytes: number) => void {
     const { parts, signal, onProgress } = this.#options;
-    const allBytes = parts.reduce(
-      (total, { manifest }) => total + manifest.endPosition - manifest.fromPosition,
-      0,
-    );
+    const allBytes = parts.reduce((total, { manifest }) => total + backupBytesOf(manifest), 0);
     const progress = new ByteProgress((text) => onProgress(`${title()} ${text}`));
     return (readBytes) => {
       endIfInterrupted(signal);

@@ -45,6 +45,18 @@ export interface ReadSnapshotOptions {
   readonly throughIndex: number;
 }
 
+/** Options of {@link ReplicasApi.readArchive}. */
+export interface ReadArchiveOptions {
+  /** The gRPC address of the replica, as `host:port`. */
+  readonly address: string;
+  /** The name of an archive file that a snapshot lists. */
+  readonly name: string;
+  /** The part of the file to read. */
+  readonly part: 'data' | 'index';
+  /** The first byte to read. */
+  readonly offsetBytes: number;
+}
+
 /** Options of {@link ReplicasApi.readLog}. */
 export interface ReadLogOptions {
   /** The gRPC address of the replica, as `host:port`. */
@@ -280,6 +292,27 @@ export class ReplicasApi {
       );
       checkResult(result);
       return gone || entries.length === 0 ? null : entries;
+    } catch (error) {
+      throw callFailure(error);
+    }
+  }
+
+  /**
+   * Reads the next few MiB of an archive file through one replica, for a backup.
+   * @returns the bytes, which are empty at the end, or null if the file was replaced or deleted
+   * @throws MqError `HA_NOT_AVAILABLE` if neither the replica nor S3 provides the file now
+   */
+  async readArchive(options: ReadArchiveOptions): Promise<Buffer | null> {
+    const { address, name, part, offsetBytes } = options;
+    try {
+      const { result, gone, chunk } = await this.#calls.unaryAt(
+        address,
+        'CopyArchive',
+        { name, isIndex: part === 'index', offsetBytes },
+        READ_LOG_TIMEOUT_MS,
+      );
+      checkResult(result);
+      return gone ? null : chunk;
     } catch (error) {
       throw callFailure(error);
     }

@@ -97,6 +97,7 @@ export declare namespace adminProto {
     /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
     /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
+    /** Bytes of an archive file, from the disk of this replica or from S3. */ CopyArchive: { kind: 'unary'; request: CopyArchiveRequest; response: CopyArchiveResponse };
     /** Queue bounds, copy cursors and consumer offsets, as of one moment (docs/internals/adr/0029). */ DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
     /** The messages of a queue as they are stored, including expired messages. */ ReadRecords: { kind: 'unary'; request: ReadRecordsRequest; response: ReadRecordsResponse };
     /** Stores exact copies of records and advances a copy cursor, atomically and at most once. */ AppendRecords: { kind: 'unary'; request: AppendRecordsRequest; response: AppendRecordsResponse };
@@ -178,6 +179,16 @@ export declare namespace adminProto {
     /** The filter: `*`, `TAG a || b` or `SQL a > 5`. Empty for producers. */ readonly filter: string;
     /** The number of in-flight messages: received, unacknowledged and still invisible. */ readonly held: number;
     /** Milliseconds since the oldest in-flight message was delivered. */ readonly heldMs: number;
+  }
+  interface CopyArchiveRequest {
+    /** A file that the state of CopyState lists. */ readonly name: string;
+    /** Reads the index part instead of the data part. */ readonly isIndex: boolean;
+    readonly offsetBytes: number;
+  }
+  interface CopyArchiveResponse {
+    readonly result: AdminResult | null;
+    /** The file was replaced or deleted. */ readonly gone: boolean;
+    /** Some MiB; empty at the end of the part. */ readonly chunk: Buffer;
   }
   interface CopyCursor {
     /** From 1, unique in the topic on its broker group. The origin of each copy names it. */ readonly id: number;

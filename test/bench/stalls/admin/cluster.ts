@@ -57,6 +57,7 @@ export const CLUSTER_ROWS: Rows = {
       ListSettings: () => ({}),
       MeasureProcess: () => ({ durationMs: 10 }),
       GetScrubStatus: () => ({}),
+      CopyArchive: () => ({ name: 'replaced' }),
       CopyLog: () => ({ throughIndex: Number.MAX_SAFE_INTEGER }),
     },
   ),

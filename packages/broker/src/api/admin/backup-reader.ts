@@ -1,8 +1,14 @@
 import { setImmediate } from 'node:timers/promises';
-import { MqError, type Clock } from '@raftmq/base';
-import { type CommitLog } from '@raftmq/broker-store';
+import { errorText, MqError, type Clock } from '@raftmq/base';
+import {
+  type ArchiveFileInfo,
+  type ArchiveFiles,
+  type ArchivePart,
+  type CommitLog,
+} from '@raftmq/broker-store';
 import { type StateSource } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
+import { type ArchiveSync } from '../../maintenance/archive/archive-sync.js';
 import { type Reply } from './wire/response.js';
 
 /** The size of one synchronous read, which blocks the event loop for a few milliseconds. */
@@ -14,21 +20,31 @@ const STATE_COPIES_MAX = 2;
 /** How long to wait for this replica to apply the requested index. */
 const CATCH_UP_MS = 60_000;
 const CATCH_UP_STEP_MS = 50;
+/** How long to wait for this replica to fetch a new archive file. */
+const FETCH_MS = 10_000;
+/** Deletions are postponed for this long after a read. */
+const HOLD_MS = 60_000;
 
 interface BackupReaderOptions {
   readonly state: { readonly appliedIndex: number };
   readonly stateSource: StateSource;
   readonly log: Pick<CommitLog, 'base' | 'lastIndex' | 'read' | 'termAt'>;
+  readonly archive: Pick<ArchiveFiles, 'catalog' | 'holds' | 'readPart' | 'readRemote'>;
+  readonly hold: ArchiveSync['hold'];
   readonly clock: Clock;
 }
 
 /**
- * Reads a snapshot of this replica's state for `raftmq backup`, then its log in chunks. Nothing is
- * kept between chunks, so the caller can resume later or at another replica.
+ * Reads a snapshot of this replica's state for `raftmq backup`, then its log and its archive files
+ * in chunks. The reads postpone the deletion of what the last snapshot needs. If something is deleted
+ * anyway, the caller takes a new snapshot, here or at another replica.
  */
 export class BackupReader {
   readonly #options: BackupReaderOptions;
   #openCopies = 0;
+  /** The files that were listed just before or after the last snapshot was taken. */
+  #files: readonly ArchiveFileInfo[] = [];
+  #names: ReadonlySet<string> = new Set();
 
   constructor(options: BackupReaderOptions) {
     this.#options = options;
@@ -43,15 +59,21 @@ export class BackupReader {
     this.#openCopies++;
     try {
       await this.#waitUntilApplied(throughIndex);
-      const reader = await this.#options.stateSource.open();
+      const { archive, stateSource } = this.#options;
+      const before = archive.catalog.files;
+      this.#startHold(before);
+      const reader = await stateSource.open();
+      this.#startHold([...archive.catalog.files, ...before]);
       if (reader === null)
         throw new MqError(
           'HA_NOT_AVAILABLE',
           'this replica has no saved state yet: try again soon',
         );
       try {
-        for (let block = await reader.next(); block !== null; block = await reader.next())
+        for (let block = await reader.next(); block !== null; block = await reader.next()) {
+          this.#renewHold(0);
           yield { block };
+        }
       } finally {
         await reader.close();
       }
@@ -71,6 +93,7 @@ export class BackupReader {
       );
     if (afterIndex < log.base.index || log.termAt(afterIndex) !== afterTerm)
       return { gone: true, entries: undefined };
+    this.#renewHold(afterIndex + 1);
     const frames: Buffer[] = [];
     let sizeBytes = 0;
     for (let index = afterIndex; index < last && sizeBytes < RESPONSE_BYTES;) {
@@ -84,6 +107,51 @@ export class BackupReader {
       await setImmediate();
     }
     return { gone: undefined, entries: Buffer.concat(frames) };
+  }
+
+  /** @throws MqError HA_NOT_AVAILABLE if neither this replica nor S3 provides a listed file */
+  async readArchive(request: adminProto.CopyArchiveRequest): Promise<Reply<'CopyArchive'>> {
+    const { name, isIndex, offsetBytes } = request;
+    const { archive, clock } = this.#options;
+    if (offsetBytes < 0)
+      throw new MqError('BAD_REQUEST', `offsetBytes is ${offsetBytes}; it must not be negative`);
+    this.#renewHold(Infinity);
+    for (const endsAtMs = clock.monotonicMs() + FETCH_MS; clock.monotonicMs() < endsAtMs;) {
+      const listed = archive.catalog.files.find((one) => one.name === name);
+      const file = listed ?? this.#files.find((one) => one.name === name);
+      const chunk = file && (await this.#readPart(file, isIndex ? 'index' : 'data', offsetBytes));
+      if (chunk) return { gone: undefined, chunk };
+      if (listed === undefined) return { gone: true, chunk: undefined };
+      await new Promise<void>((resolve) => clock.setTimer(CATCH_UP_STEP_MS, resolve));
+    }
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      `this replica has no intact copy of the archive file ${name}: run "raftmq doctor"`,
+    );
+  }
+
+  async #readPart(file: ArchiveFileInfo, part: ArchivePart, at: number): Promise<Buffer | null> {
+    const { archive } = this.#options;
+    const sizeBytes = Math.min(RESPONSE_BYTES, file[part].sizeBytes - at);
+    if (sizeBytes <= 0) return Buffer.alloc(0);
+    try {
+      if (archive.holds(file.name, part))
+        return await archive.readPart(file.name, part, at, sizeBytes);
+      if (file.location === '' || archive.readRemote === null) return null;
+      return await archive.readRemote(file, part, at, sizeBytes);
+    } catch (error) {
+      throw new MqError('HA_NOT_AVAILABLE', errorText(error));
+    }
+  }
+
+  #startHold(files: readonly ArchiveFileInfo[]): void {
+    this.#files = files;
+    this.#names = new Set(files.map(({ name }) => name));
+    this.#renewHold(0);
+  }
+
+  #renewHold(fromIndex: number): void {
+    this.#options.hold('backup', { files: this.#names, fromIndex }, HOLD_MS);
   }
 
   async #waitUntilApplied(throughIndex: number): Promise<void> {

@@ -19,4 +19,10 @@ export const BACKUP_OPERATIONS = operations({
     }),
     handle: ({ backups }, request) => backups.readLog(request),
   },
+  CopyArchive: {
+    runsOn: 'replica',
+    permission: () => [SUPER_USER],
+    audit: () => ({ resource: 'Backup', details: {}, repeats: 'operation' }),
+    handle: ({ backups }, request) => backups.readArchive(request),
+  },
 });

@@ -1,0 +1,37 @@
+import { damaged } from './manifest.js';
+
+/** Reads the varints of a row. */
+export class RowReader {
+  readonly #row: Buffer;
+  readonly #path: string;
+  #at = 0;
+
+  constructor(row: Buffer, path: string) {
+    this.#row = row;
+    this.#path = path;
+    if (this.next() !== 1) this.unsupported();
+  }
+
+  get readBytes(): number {
+    return this.#at;
+  }
+
+  /** @returns 0 after the end, because optional fields are at the end of a row */
+  next(): number {
+    const byte = this.#row[this.#at++] ?? 0;
+    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * this.next();
+  }
+
+  list(count: number): number[] {
+    return Array.from({ length: count }, () => this.next());
+  }
+
+  text(): string {
+    const sizeBytes = this.next();
+    return this.#row.toString('utf8', this.#at, (this.#at += sizeBytes));
+  }
+
+  unsupported(): never {
+    throw damaged(this.#path, 'a newer version of RaftMQ wrote the state; use that version');
+  }
+}

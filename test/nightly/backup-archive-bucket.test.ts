@@ -1,0 +1,53 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { archiveLog } from '../harness/archive-log.js';
+import {
+  autoClose,
+  createCluster,
+  startCluster,
+  temporaryDirectory,
+  type Cluster,
+} from '../harness/index.js';
+import { startS3Server } from '../s3/servers.js';
+import { testWith } from '../with-tools.js';
+
+const isUploaded = (cluster: Cluster): boolean =>
+  readdirSync(join(cluster.node().dataDir, 'archive')).every((name) => name.endsWith('.index'));
+
+testWith('minio')(
+  'a backup has the files that are in S3, and its restore needs no bucket',
+  async () => {
+    const s3 = await startS3Server('minio');
+    autoClose({ close: () => s3.stop() });
+    const settings = { archiveBucket: `s3://${s3.bucket}/archive`, localRetentionMs: 0 };
+    const options = { processes: true, variables: s3.variables, settings };
+    const backup = temporaryDirectory();
+    const original = await startCluster(options);
+    await original.createTopic('orders');
+    await (await original.producer()).send({ topic: 'orders', body: 'uploaded'.padEnd(100_000) });
+    await archiveLog(original);
+    await waitFor(() => isUploaded(original), 'only the bucket has the data');
+
+    s3.setOutage('reset');
+    await expect(original.run('backup', '--to', backup)).rejects.toThrow('S3 cannot be read');
+    s3.setOutage(null);
+    await original.run('backup', '--to', backup);
+    await original.stop();
+    const objects = await s3.keys();
+
+    s3.setOutage('reset');
+    const restored = await createCluster(options);
+    await restored.run('restore', '--from', backup, '--data-dir', restored.node().dataDir);
+    await restored.start();
+    expect(await restored.run('message', 'list', '--topic', 'orders')).toContain('uploaded');
+
+    s3.setOutage(null);
+    await waitFor(
+      async () => (await s3.keys()).length >= 2 * objects.length && isUploaded(restored),
+      'the files are uploaded again',
+    );
+    expect(await s3.keys()).toEqual(expect.arrayContaining(objects));
+  },
+);
