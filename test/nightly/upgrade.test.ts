@@ -1,5 +1,5 @@
 /* Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. */
-import { rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
@@ -7,6 +7,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView } from '@raftmq/client';
 import { baselineCheckout, launcherOf } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
+import { archiveLog, segmentStartsOf } from '../harness/archive-log.js';
 import { ADMIN } from '../harness/grpc-caller.js';
 import {
   autoClose,
@@ -63,6 +64,29 @@ async function restart(node: ClusterNode, launcher: string): Promise<void> {
 async function restartAll(replicas: readonly ClusterNode[], launcher: string): Promise<void> {
   await Promise.all(replicas.map((node) => restart(node, launcher)));
   await Promise.all(replicas.map((node) => node.ready()));
+}
+
+const hasArchive = ({ dataDir }: ClusterNode): boolean =>
+  existsSync(join(dataDir, 'archive')) && readdirSync(join(dataDir, 'archive')).length > 0;
+
+/** Reads a topic with a new consumer group until it has all these bodies, without their padding. */
+async function expectStored(
+  topic: string,
+  bodies: readonly string[],
+  group: string,
+): Promise<void> {
+  const consumer = await cluster.simpleConsumer({
+    group,
+    subscriptions: { [topic]: '*' },
+    awaitMs: 0,
+  });
+  const missing = new Set(bodies);
+  await waitFor(async () => {
+    const messages = await consumer.receive(32, 60_000);
+    for (const { body } of messages) missing.delete(body.toString().trimEnd());
+    await consumer.ackAll(messages);
+    return missing.size === 0;
+  }, `${group} has read all messages of ${topic}`);
 }
 
 /** Runs a command of this build. @returns its exit code, followed by its output */
@@ -151,17 +175,21 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
   await roll(RAFTMQ, group.slice(2));
   await cluster.converged(group);
+  // The old build cannot read archive files, so this must have no effect yet.
+  await admin.settings.set('archiveAfterMs', '1s');
   await roll(old);
   await roll(RAFTMQ);
   expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: 3 });
-  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 3, to: 4 });
+  expect(group.filter(hasArchive)).toEqual([]);
+  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 3, to: 5 });
+  await archiveLog(cluster, group);
 
   for (const node of group) {
     await node.stop(node.id === 1 ? 'SIGKILL' : 'SIGTERM');
     const before = filesOf(node.dataDir);
     await restart(node, old);
     expect(await node.exited()).toBe(1);
-    expect(node.output).toMatch(/^raftmq broker: \S+ has format version 4, .*newer version\n$/);
+    expect(node.output).toMatch(/^raftmq broker: \S+ has format version 5, .*newer version\n$/);
     expect(filesOf(node.dataDir)).toEqual(before);
     await restart(node, RAFTMQ);
     await node.ready();
@@ -174,11 +202,49 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   isConsuming = false;
   await Promise.all(receivers);
   for (const message of held) await holder.ack(message);
+  for (const topic of ['plain', 'later', 'open'])
+    await expectStored(
+      topic,
+      [...sent].filter((body) => body.startsWith(topic)),
+      `new-${topic}`,
+    );
   await cluster.converged(group);
   const counts = ['plain', 'later', 'open'].map(
     (topic) => `${[...sent].filter((body) => body.startsWith(topic)).length} ${topic}`,
   );
   say(`delivered: ${counts.join(', ')}; ${held.length} leases of the old build acknowledged`);
+});
+
+test('a log that the old build has shortened is archived with all its remaining messages', async () => {
+  const group = await createGroup('broker-a', 3);
+  await restartAll(group, old);
+  const { admin } = cluster;
+  await cluster.createTopic('kept', 'NORMAL', 1);
+  const producer = await cluster.producer();
+  const bodies = Array.from({ length: 100 }, (_, n) => String(n));
+  for (const body of bodies) await producer.send({ topic: 'kept', body: body.padEnd(60_000) });
+  await expectStored('kept', bodies, 'first');
+  await admin.settings.set('retentionBytes', '3MiB');
+  await waitFor(
+    () => group.every((node) => segmentStartsOf(node)[0]! > 0),
+    'retention deletes segments',
+  );
+  await admin.settings.unset('retentionBytes');
+  await cluster.converged(group);
+  const offsets = async () => (await admin.topics.describe('kept'))[0]!.queues[0]!;
+  const { minOffset, maxOffset } = await offsets();
+  expect(minOffset).toBeGreaterThan(0);
+  expect(minOffset).toBeLessThan(maxOffset);
+
+  for (const node of group) await restartAll([node], RAFTMQ);
+  await admin.cluster.finalizeUpgrade();
+  await archiveLog(cluster, group);
+  for (const node of group) {
+    await admin.brokerGroups.transferLeadership('broker-a', { to: node.id });
+    await expectStored('kept', bodies.slice(minOffset), `at-${node.id}`);
+    expect(await offsets()).toMatchObject({ minOffset, maxOffset });
+  }
+  await cluster.converged(group);
 });
 
 test('several broker groups are finalized together, also after an interruption', async () => {
@@ -214,8 +280,8 @@ test('several broker groups are finalized together, also after an interruption',
     return a.find(({ id }) => id === status!.leader);
   }, 'broker-a has a leader');
   const caller = cluster.grpc(leader);
-  await caller.outcome('FinalizeUpgrade', { formatVersion: 4 }, ADMIN);
-  await expectVersions('44433');
+  await caller.outcome('FinalizeUpgrade', { formatVersion: 5 }, ADMIN);
+  await expectVersions('55533');
   const follower = a.find((node) => node !== leader)!;
   await follower.stop('SIGKILL');
   const status = await upgrade('status');
@@ -224,7 +290,7 @@ test('several broker groups are finalized together, also after an interruption',
   expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
 
   await restartAll([follower, ...(await createGroup('broker-d', 1))], RAFTMQ);
-  await expectVersions('444444');
+  await expectVersions('555555');
   await restart(b[0]!, old);
   expect(await b[0]!.exited()).toBe(1);
 });
@@ -264,7 +330,7 @@ test('the old build starts from a backup that this build took before finalizing'
   await restore([tooNew!]);
   await restart(tooNew!, old);
   expect(await tooNew!.exited()).toBe(1);
-  expect(tooNew!.output).toContain('has format version 4');
+  expect(tooNew!.output).toContain('has format version 5');
   await restartAll([tooNew!], RAFTMQ);
 });
 

@@ -5,21 +5,29 @@
  *   format-N/unjoined   killed before the broker group had a format version
  *   format-N/killed     the same directory with messages, killed before its first checkpoint
  *   format-N/stopped    the same directory after a restart, a backup and a graceful stop
+ *   format-N/archived   from version 5: the same after its messages have moved to an archive file
  *   format-1, format-2  written by builds of these versions
  *   format-[12]-*       what the baseline (`test/baseline.ts`) makes of those two
  *
  * `REWRITE=N` rewrites version N: the oldest with the baseline, a newer one with this build. Never
- * rewrite a version that was released.
+ * rewrite a version that was released. Use Node.js 24, so that older versions are tested with its codec.
  */
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock, type Clock } from '@raftmq/base';
+import {
+  FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
+  formatVersionOf,
+  systemClock,
+  type Clock,
+} from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { roleEntries, type SimpleConsumer } from '@raftmq/client';
 import { KvStateStore, openRocksDb } from '@raftmq/broker-store';
 import { baselineCheckout, launcherOf } from '../../baseline.js';
 import { CHECKOUT } from '../../checkout.js';
+import { archiveLog } from '../../harness/archive-log.js';
 import {
   createCluster,
   credentialsOf,
@@ -119,10 +127,19 @@ async function writeGolden(version: number): Promise<void> {
     `${JSON.stringify(await liveSettingsOf(cluster), null, 2)}\n`,
   );
   await save('killed', 'SIGKILL');
+  const backUp = async (name: string): Promise<void> => {
+    const backup = [launcher, 'backup', '--to', join(golden, name)];
+    expect(await runNode(backup, undefined, cluster.variables())).toMatchObject({ code: 0 });
+  };
   await cluster.start();
-  const backup = [launcher, 'backup', '--to', join(golden, 'backup')];
-  expect(await runNode(backup, undefined, cluster.variables())).toMatchObject({ code: 0 });
+  await backUp('backup');
   await save('stopped', 'SIGTERM');
+  if (version < formatVersionOf.archive) return;
+  const { archiveAfterMs } = await liveSettingsOf(await cluster.start());
+  await archiveLog(cluster);
+  await cluster.admin.settings.set('archiveAfterMs', archiveAfterMs!);
+  await backUp('archived-backup');
+  await save('archived', 'SIGTERM');
 }
 
 function copyOf(name: string, to = temporaryDirectory()): string {
@@ -205,7 +222,14 @@ describe.each(VERSIONS)('format version %d', (version) => {
     expect(identityOf(replayed).formatVersion).toBe(version);
   });
 
-  test.each<[string, (dataDir: string) => unknown]>([
+  type Case = [name: string, prepare: (dataDir: string) => unknown];
+  const archived: Case[] = [
+    ['a directory with an archive', (to) => copyOf(`${golden}/archived`, to)],
+    ['a backup with an archive', (to) => restore(goldenOf(`${golden}/archived-backup`), to)],
+  ];
+
+  test.each<Case>([
+    ...(version < formatVersionOf.archive ? [] : archived),
     ['the directory of a stopped broker', (to) => copyOf(`${golden}/stopped`, to)],
     [
       'a directory without a checkpoint',
