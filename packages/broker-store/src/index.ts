@@ -33,6 +33,7 @@ export {
   type RunArchiveJob,
   type SelectRecords,
 } from './archive/ports.js';
+export { PartialRunError } from './archive/archive-reads.js';
 export { ArchiveStore } from './archive/archive-store.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';

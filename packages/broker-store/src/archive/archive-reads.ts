@@ -1,4 +1,4 @@
-import { Slicer, type Clock } from '@raftmq/base';
+import { MqError, Slicer, type Clock } from '@raftmq/base';
 import { isStoredMessage } from '@raftmq/protocol';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -7,7 +7,7 @@ import { BlockReader, type BlockLimits } from './block-reader.js';
 import { Coverage, requireSource, type Source, type Span } from './coverage.js';
 import { COMMANDS, queueKey, recordColumn } from './layout.js';
 import { type LocalFiles } from './local-files.js';
-import { isUnavailable, unavailable } from './local-part.js';
+import { isUnavailable } from './local-part.js';
 import {
   type ArchiveCatalog,
   type ArchivedQueue,
@@ -28,6 +28,9 @@ export interface ArchiveReadsOptions {
   readonly catalog: () => ArchiveCatalog;
   readonly clock: Clock;
 }
+
+/** Some of the adjacent records of one read are deleted or lost. Read them separately. */
+export class PartialRunError extends MqError {}
 
 /** The read side of the store. */
 export class ArchiveReads implements ArchiveReader {
@@ -82,8 +85,8 @@ export class ArchiveReads implements ArchiveReader {
     const span = this.coverage().spanAt(position);
     if (span === undefined || requireSource(span).tables.rowIn(position, position + sizeBytes) < 0)
       return null;
-    // null would tell the caller that the remaining records are deleted too.
-    throw unavailable(
+    throw new PartialRunError(
+      'ARCHIVE_UNAVAILABLE',
       `the archive has only some records of the ${sizeBytes} bytes at position ${position}`,
     );
   }
@@ -229,7 +232,7 @@ function scanCommands(
   const rows =
     topic === null
       ? { firstRow: 0, count: Infinity }
-      : tables.extentsOf(queueKey(topic, COMMANDS))[0];
+      : tables.extentsOf(queueKey({ topic, topicEpoch: 0, queueId: COMMANDS }))[0];
   if (rows === undefined) return { positions, next: span.endPosition };
   for (let i = commands.rowsBelow(from), count = 0; i < commands.rows; i++, count++) {
     const position = commands.cell(i, 0);

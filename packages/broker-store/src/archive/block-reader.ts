@@ -118,6 +118,10 @@ export class BlockReader {
       return verified(stored, block, {
         damaged: (problem) => new Error(`${problem} of the copy at ${info.location}`),
       });
+    } catch (error) {
+      // The other blocks of the response may be wrong too.
+      fetched.clear();
+      throw error;
     } finally {
       fetched.delete(blockNumber);
     }

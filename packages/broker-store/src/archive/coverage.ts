@@ -108,6 +108,7 @@ export class Coverage {
   /** The adjacent files within a listed file that reach furthest from its start. */
   #older(listed: ArchiveFileInfo, accepts: (source: Source) => boolean): Source[] {
     const starts = (this.#starts ??= sourcesByStart(this.#local));
+    if (!starts.has(listed.fromPosition)) return [];
     const reachedBy = new Map<number, Source | null>([[listed.fromPosition, null]]);
     let end = listed.fromPosition;
     for (const position of reachedBy.keys()) {

@@ -3,6 +3,7 @@ import { type Term } from '../messageindex/term-collector.js';
 import { Cache, type CacheBudget } from './cache.js';
 import {
   BLOCK_COLUMNS,
+  COMMANDS,
   EXTENT_COLUMNS,
   mayContain,
   readFooter,
@@ -70,14 +71,14 @@ export class FileIndex {
   }
 
   /** The extents of a queue, by offset. There are several only if messages were lost. */
-  extentsOf(key: QueueKey, topicEpoch?: number): readonly Extent[] {
+  extentsOf(key: QueueKey): readonly Extent[] {
     if (!mayContain(this.filter, key)) return NO_EXTENTS;
     const found: Extent[] = [];
     const end = this.extents.rowsBelow(key.high + 1);
     for (let row = this.extents.rowsBelow(key.high); row < end; row++) {
       const extent = this.extent(row);
       if (extent.topic !== key.topic || extent.queueId !== key.queueId) continue;
-      if (topicEpoch === undefined || extent.topicEpoch === topicEpoch) found.push(extent);
+      if (key.queueId === COMMANDS || extent.topicEpoch === key.topicEpoch) found.push(extent);
     }
     return found;
   }

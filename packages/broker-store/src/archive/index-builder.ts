@@ -49,7 +49,7 @@ export class IndexBuilder {
 
   /** The extents of a queue are added in offset order. */
   addExtent({ topic, topicEpoch, queueId }: ArchivedQueue, fromOffset: number): NewExtent {
-    const key = queueKey(topic, queueId);
+    const key = queueKey({ topic, topicEpoch, queueId });
     const extent: NewExtent = {
       id: this.#extents.length,
       key,

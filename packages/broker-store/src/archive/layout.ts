@@ -5,7 +5,7 @@ import { type Term } from '../messageindex/term-collector.js';
 import { TermHash, termKind } from '../messageindex/term-hash.js';
 import { type TableInfo } from './paged-table.js';
 import { type PartReader, type Section } from './part.js';
-import { type ArchiveFileInfo } from './ports.js';
+import { type ArchivedQueue, type ArchiveFileInfo } from './ports.js';
 
 const FILE_VERSION = 1;
 /** "RMQA" and the version. */
@@ -88,19 +88,17 @@ export function readFooter(part: PartReader, name: string): [Footer, ArchiveFile
   return [footer, { ...footer.file, index, location: '' }];
 }
 
-/** A queue in any epoch of its topic, and its hash. */
-export interface QueueKey extends Term {
-  readonly topic: string;
-  readonly queueId: number;
-}
+/** A queue and its hash. The epoch does not count for commands. */
+export interface QueueKey extends ArchivedQueue, Term {}
 
-export function queueKey(topic: string, queueId: number): QueueKey {
+export function queueKey({ topic, topicEpoch, queueId }: ArchivedQueue): QueueKey {
   const hash = new TermHash();
   hash.start(termKind.queueRange);
   hash.ascii(topic);
   hash.number(queueId + 1);
+  hash.number(queueId === COMMANDS ? 0 : topicEpoch);
   hash.finish();
-  return { topic, queueId, high: hash.high, low: hash.low };
+  return { topic, topicEpoch, queueId, high: hash.high, low: hash.low };
 }
 
 /** With 16 bits per queue, about 1 lookup in 1,700 is a false positive. */

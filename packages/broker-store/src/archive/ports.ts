@@ -117,7 +117,10 @@ export interface ArchiveReader {
   readonly catalog: ArchiveCatalog;
   /** Like `CommitLogReader.cachedRecord`. Never throws. */
   cachedRecord(position: number, sizeBytes: number): Buffer | null;
-  /** Like `CommitLogReader.readRecord`: adjacent records can be in different blocks. */
+  /**
+   * Like `CommitLogReader.readRecord`: adjacent records can be in different blocks.
+   * @throws PartialRunError if only some of them are deleted or lost
+   */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null>;
   /** The record that starts at `position`, which may be any number. */
   recordAt(position: number): Promise<ArchivedRecord | null>;

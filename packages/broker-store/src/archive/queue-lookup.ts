@@ -74,13 +74,13 @@ export class QueueLookup {
 
   /** A binary search that skips the spans in which the queue is absent or unreadable. */
   #search(spans: readonly Span[], queue: ArchivedQueue, offset: number): Neighbors {
-    const key = queueKey(queue.topic, queue.queueId);
+    const key = queueKey(queue);
     const found: Neighbors = {};
     const probe = (span: number): boolean => {
       const tables = spans[span]!.source?.tables;
       if (tables === undefined) return false;
       try {
-        const extents = tables.extentsOf(key, queue.topicEpoch);
+        const extents = tables.extentsOf(key);
         if (extents.length === 0) return false;
         const next = firstWhere(0, extents.length, (i) => extents[i]!.fromOffset > offset);
         if (next > 0) found.before = { span, tables, extent: extents[next - 1]! };
@@ -127,12 +127,10 @@ function lostSlice(
   fromOffset: number,
   countMax: number,
 ): QueueSlice {
-  const key = queueKey(queue.topic, queue.queueId);
+  const key = queueKey(queue);
   const between = spans.slice(before?.span ?? 0, (after?.span ?? spans.length) + 1);
   // The search ignores failed reads. If one succeeds now, the neighbors were wrong.
-  const withQueue = between.filter(
-    (span) => requireSource(span).tables.extentsOf(key, queue.topicEpoch).length > 0,
-  );
+  const withQueue = between.filter((span) => requireSource(span).tables.extentsOf(key).length > 0);
   const isAbsent = withQueue.every(
     ({ source }) => source!.tables === before?.tables || source!.tables === after?.tables,
   );
@@ -153,10 +151,10 @@ function lostSlice(
 
 /** See `ArchiveReader.offsetAt`. */
 export function offsetAt(spans: readonly Span[], queue: ArchivedQueue, timeMs: number): number {
-  const key = queueKey(queue.topic, queue.queueId);
+  const key = queueKey(queue);
   for (let span = firstWhere(0, spans.length, (i) => spans[i]!.fromMs >= timeMs); span-- > 0;) {
     const { tables } = requireSource(spans[span]!);
-    const extents = tables.extentsOf(key, queue.topicEpoch);
+    const extents = tables.extentsOf(key);
     for (let extent = extents.length; extent-- > 0;) {
       const { firstRow, count, fromOffset } = extents[extent]!;
       const isLater = (i: number): boolean =>

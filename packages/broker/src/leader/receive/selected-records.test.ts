@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { PartialRunError } from '@raftmq/broker-store';
 import { readRecords, type RecordLog } from './selected-records.js';
 
 const BYTES = Buffer.from('aabbb--cd--eeff');
@@ -45,4 +46,14 @@ test('cached records are available synchronously', () => {
   expect(readRecords(logOf(0, 0, []), candidates)).toEqual(
     ['aa', 'bbb', 'c', 'd', 'ee', 'ff'].map((text) => Buffer.from(text)),
   );
+});
+
+test('a run that the archive has only in part is read record by record', async () => {
+  const log = logOf(2, Infinity, []);
+  const readRecord: RecordLog['readRecord'] = (position, sizeBytes) =>
+    sizeBytes === 5
+      ? Promise.reject(new PartialRunError('ARCHIVE_UNAVAILABLE'))
+      : log.readRecord(position, sizeBytes);
+  const records = await readRecords({ ...log, readRecord }, candidates.slice(0, 2));
+  expect(records).toEqual([null, Buffer.from('bbb')]);
 });

@@ -1,5 +1,5 @@
 import { pauseOn, type Clock } from '@raftmq/base';
-import { type CommitLogReader } from '@raftmq/broker-store';
+import { PartialRunError, type CommitLogReader } from '@raftmq/broker-store';
 import {
   isGroupTopic,
   passesFilter,
@@ -139,8 +139,16 @@ export function readRecords(
         records[i] = from === through ? run : run.subarray(at, (at += candidates[i]!.sizeBytes));
     };
     const cached = log.cachedRecord(position, sizeBytes);
-    if (cached === null) reads.push(log.readRecord(position, sizeBytes).then(cut));
-    else cut(cached);
+    if (cached !== null) {
+      cut(cached);
+      continue;
+    }
+    const readSeparately = async (error: unknown): Promise<void> => {
+      if (!(error instanceof PartialRunError)) throw error;
+      for (let i = from; i <= through; i++)
+        records[i] = await log.readRecord(candidates[i]!.position, candidates[i]!.sizeBytes);
+    };
+    reads.push(log.readRecord(position, sizeBytes).then(cut, readSeparately));
   }
   return reads.length === 0 ? records : Promise.all(reads).then(() => records);
 }
