@@ -59,7 +59,11 @@ export async function bundle(entryPoints) {
     // As globals these are getters, which cost 25 ns at each use.
     banner: { js: '"use strict";\nconst { Buffer, performance, process } = globalThis;' },
     loader: { '.c': 'copy', '.java': 'copy' },
-    define: { BUNDLED_VERSION: JSON.stringify(buildVersion()) },
+    define: {
+      BUNDLED_VERSION: JSON.stringify(buildVersion()),
+      // The warning is about later releases of the AWS client, and would break a log of JSON lines.
+      'process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED': '"true"',
+    },
     logLevel: 'warning',
     metafile: true,
     write: false,

@@ -43,6 +43,8 @@ tests:
       - { series: 'raftmq_rpc_unexpected_errors_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_quota_refused_total{kind="user",quota="app"}', values: 0+1x800 }
       - { series: 'raftmq_audit_write_failures_total{instance="a-0"}', values: 0+1x800 }
+      - { series: 'raftmq_s3_failing{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_s3_missing_objects{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: -70000x800 }
       - {
           series: 'raftmq_raft_elections_by_all_total{broker_group="a",instance="a-0"}',
@@ -51,7 +53,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 33 }]
+        exp_samples: [{ value: 35 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -88,6 +90,8 @@ tests:
       - { series: 'raftmq_tls_reload_failing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_quota_refused_total{kind="user",quota="app"}', values: 9x800 }
       - { series: 'raftmq_audit_write_failures_total{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_s3_failing{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_s3_missing_objects{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: 20x800 }
     promql_expr_test:
       - expr: ALERTS

@@ -123,6 +123,20 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has not verified its stored data for a long time'
           description: Damage may go unnoticed. Run `raftmq raft scrub`; if that fails, read its log.
+      - alert: RaftmqS3Failing
+        expr: raftmq_s3_failing == 1 or raftmq_s3_upload_wait_seconds > 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Requests of {{ $labels.instance }} to S3 fail, or its uploads are an hour behind
+          description: Disks fill, and reads of old messages may wait. Run `raftmq doctor` for the cause.
+      - alert: RaftmqS3ObjectMissing
+        expr: raftmq_s3_missing_objects > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} does not find objects of the archive in S3'
+          description: Run `raftmq doctor` for the path. Check the lifecycle rules of the bucket, and put the objects back.
       - alert: RaftmqReplicaFallsBehind
         expr: max by (instance) (raftmq_raft_follower_lag_entries) > 10000 and deriv(max by (instance) (raftmq_raft_follower_lag_entries)[10m:1m]) > 0
         for: 10m

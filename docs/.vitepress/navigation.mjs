@@ -27,7 +27,7 @@ const sections = [
     'operate',
     `install rocketmq-scripts compose kubernetes console load-balancers
      production security users tls audit quotas apply
-     monitoring scaling master-slave upgrade
+     monitoring scaling tiered-storage master-slave upgrade
      backup disk-faults disaster-recovery mirror migration troubleshooting debug-bundle`,
     true,
   ),

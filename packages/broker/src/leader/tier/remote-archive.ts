@@ -18,8 +18,6 @@ const LIMITS = {
   readCheckIntervalMs: 60_000,
   accessCheckIntervalMs: 3_600_000,
 };
-/** What the scrub counts for one file, so that its rate also limits the requests. */
-const SCRUB_COST_BYTES = 64 * 1024;
 /** The access check makes four requests, and may have to obtain credentials. It gets 8 s more. */
 const ACCESS_COST_BYTES = 2 * 1024 ** 2;
 
@@ -78,11 +76,6 @@ export class RemoteArchive implements Verifiable {
     return [...this.#missing].flatMap(([path, { file }]) => (this.#isListed(file) ? [path] : []));
   }
 
-  /** The total of the slices of {@link verify}. */
-  get scrubSizeBytes(): number {
-    return this.#files().length * SCRUB_COST_BYTES;
-  }
-
   isMissing({ location }: ArchiveFileInfo, part: ArchivePart): boolean {
     return this.#missing.size > 0 && this.#missing.has(objectOf(location, part));
   }
@@ -134,7 +127,7 @@ export class RemoteArchive implements Verifiable {
     let damaged = 0;
     for (const part of PARTS)
       if ((await this.#readInTurn({ file, part }, file[part].sizeBytes - 1, 1)) === null) damaged++;
-    return { next: String(file.endPosition), sizeBytes: SCRUB_COST_BYTES, damaged };
+    return { next: String(file.endPosition), sizeBytes: PARTS.length, damaged };
   }
 
   #files(): ArchiveFileInfo[] {

@@ -99,6 +99,18 @@ const PROBLEMS: Texts = {
     'Lost log entries were given up at {{time}}, because an operator accepted the loss.',
     '运维人员已接受数据丢失，丢失的日志条目已于 {{time}} 被放弃。',
   ],
+  's3-failing': [
+    'Requests to S3 fail, so uploads or reads of old messages wait: {{reason}}',
+    '对 S3 的请求失败，上传或旧消息的读取正在等待：{{reason}}',
+  ],
+  's3-object-missing': [
+    'Objects of the archive that are missing in S3: {{count}}, such as {{path}}.',
+    'S3 中缺少 {{count}} 个归档对象，例如 {{path}}。',
+  ],
+  's3-backlog': [
+    'Archive files that wait for their upload to S3: {{count}}, the first for {{age}}.',
+    '{{count}} 个归档文件正在等待上传到 S3，最早的已等待 {{age}}。',
+  ],
   'loss-possible': [
     'The leader was elected at {{time}} after a majority had lost the end of its log. The last acknowledged messages may be lost.',
     '多数副本丢失日志末尾后，Leader 于 {{time}} 当选。最后确认的消息可能已丢失。',
@@ -317,6 +329,18 @@ const REMEDIES: Texts = {
   'loss-accepted': [
     'Run “raftmq audit” to see the lost offsets, and take a new backup.',
     '请运行“raftmq audit”查看丢失的位点，并重新备份。',
+  ],
+  's3-failing': [
+    'Check the S3 server, and the endpoint, credentials and permissions of this replica.',
+    '请检查 S3 服务，以及该副本的端点、凭证和权限。',
+  ],
+  's3-object-missing': [
+    'Check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back. If no copy exists, see “raftmq raft accept-loss”.',
+    '请检查该副本的端点和存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请参阅“raftmq raft accept-loss”。',
+  ],
+  's3-backlog': [
+    'If the number does not fall, check the bandwidth to S3, and watch the disk space.',
+    '如果数量没有下降，请检查到 S3 的带宽，并留意磁盘空间。',
   ],
   'loss-possible': [
     'Compare the last messages before the failure with the records of your producers, and send the missing ones again.',
