@@ -6,6 +6,7 @@ const BROKER_PROFILE: S3Profile = {
   // The minimum of S3. The AWS client hashes a part in one turn of the event loop.
   partSizeBytes: 5 * 1024 ** 2,
   attempts: 2,
+  idleTimeoutMs: 15_000,
   addressRemedy:
     'Check the server, RAFTMQ_S3_ENDPOINT and RAFTMQ_S3_REGION. Most self-hosted servers need RAFTMQ_S3_PATH_STYLE=true.',
 };

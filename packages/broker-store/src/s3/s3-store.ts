@@ -11,7 +11,6 @@ import type * as Aws from './aws-client.js';
 import { type S3Options } from './config.js';
 
 const CONNECT_TIMEOUT_MS = 10_000;
-const IDLE_TIMEOUT_MS = 60_000;
 const FALLBACK_REGION = 'us-east-1';
 
 /** What differs between a command and a broker. */
@@ -19,6 +18,7 @@ export interface S3Profile {
   /** S3 takes at most 10,000 parts for an object. Two parts are in memory. */
   readonly partSizeBytes: number;
   readonly attempts: number;
+  readonly idleTimeoutMs: number;
   /** What to do about an error without a known cause. */
   readonly addressRemedy: string;
 }
@@ -26,6 +26,7 @@ export interface S3Profile {
 const COMMAND_PROFILE: S3Profile = {
   partSizeBytes: 16 * 1024 ** 2,
   attempts: 5,
+  idleTimeoutMs: 60_000,
   addressRemedy:
     'Check --s3-endpoint and --s3-region. Most self-hosted servers need --s3-path-style.',
 };
@@ -69,7 +70,10 @@ export class S3Store implements BackupStore {
       // Many compatible servers lack the newer checksums, so uploads carry Content-MD5.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
-      requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: IDLE_TIMEOUT_MS },
+      requestHandler: {
+        connectionTimeout: CONNECT_TIMEOUT_MS,
+        socketTimeout: profile.idleTimeoutMs,
+      },
     });
     return new S3Store(aws, client, profile);
   }

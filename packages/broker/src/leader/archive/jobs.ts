@@ -87,7 +87,12 @@ export class Jobs {
         if (corrected === null) throw error;
         return this.#write(this.#jobOf(term, plan, corrected));
       });
-      await this.#replace(term, plan.replaces, output, 0);
+      const { tier } = this.#options;
+      const propose = (add: ArchiveFileInfo): Promise<void> =>
+        this.#replace(term, plan.replaces, add, 0);
+      // An operator must be able to give up a bucket that is gone.
+      if (tier === undefined || plan.kind === 'salvage') await propose(output);
+      else await tier.replace(plan.replaces, output, propose);
       return output;
     } finally {
       this.#inUse.clear();

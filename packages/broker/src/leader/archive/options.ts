@@ -11,6 +11,7 @@ import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Proposer } from '../common/proposals.js';
+import { type ArchiveTier } from '../tier/archive-tier.js';
 
 const MIB = 1024 * 1024;
 
@@ -60,6 +61,8 @@ export interface ArchiverOptions {
   readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
   readonly disk: Pick<Disk, 'usage'>;
   readonly runJob: RunArchiveJob;
+  /** Required if files can be in a bucket. */
+  readonly tier?: Pick<ArchiveTier, 'replace'> | undefined;
   /** May change at any time. */
   readonly settings: { readonly archiveAfterMs: number; readonly retentionMs: number };
   /** Whether the disk of any replica is so full that the log should be archived at once. */

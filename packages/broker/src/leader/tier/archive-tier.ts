@@ -81,6 +81,10 @@ export class ArchiveTier {
   readonly #limits: typeof LIMITS;
   readonly #calls: BucketCalls;
   #dueSinceMs = new Map<string, number>();
+  /** The replicated state holds one upload, so all that propose a change of it take turns. */
+  #turn: Promise<unknown> = Promise.resolve();
+  /** The last move that was proposed. */
+  #proposed: ArchiveFileInfo | null = null;
   #cancel: CancelTimer | null = null;
 
   constructor(options: ArchiveTierOptions) {
@@ -102,8 +106,36 @@ export class ArchiveTier {
     this.#calls.close();
   }
 
+  /**
+   * Lets the archiver propose the output of a job. If an input is in the bucket, the followers may
+   * have deleted its data, and the leader's disk would have the only copy. The output is then
+   * uploaded first; without `archiveBucket`, beside that input.
+   */
+  async replace(
+    inputs: readonly ArchiveFileInfo[],
+    output: ArchiveFileInfo,
+    propose: (output: ArchiveFileInfo) => Promise<void>,
+  ): Promise<void> {
+    const { table, settings, remote } = this.#options;
+    const undecided = this.#proposed?.location === table().bucket.upload ? this.#proposed : null;
+    const location = inputs
+      .map(({ name }) => (name === undecided?.name ? undecided : table().file(name))?.location)
+      .find(Boolean);
+    if (location === undefined || output.data.sizeBytes === 0) return propose(output);
+    if (remote.accessError) throw new MqError('ARCHIVE_UNAVAILABLE', remote.accessError);
+    const prefix = settings.archiveBucket || location.split('/').slice(0, -2).join('/');
+    await this.#inTurn(async () => {
+      const uploaded = await this.#upload(output, prefix, () => true).catch((error: unknown) => {
+        this.counts.failures.upload++;
+        remote.writeFailed();
+        throw error;
+      });
+      await propose(uploaded);
+    });
+  }
+
   async #pass(): Promise<boolean> {
-    const { role, table, remote } = this.#options;
+    const { role, remote } = this.#options;
     const due = this.#dueFiles();
     if (!role().writable) {
       this.failures.clear();
@@ -112,9 +144,8 @@ export class ArchiveTier {
     // Each attempt adds an obsolete location, so none is made during a known outage.
     const hasUploaded =
       remote.accessError === null &&
-      (await this.#attempt('upload', due, ([file]) => this.#upload(file!)));
-    if (role().writable && table().bucket.upload !== '')
-      await this.#track([]).catch(() => undefined);
+      (await this.#attempt('upload', due, ([file]) => this.#inTurn(() => this.#move(file!))));
+    await this.#track([]).catch(() => undefined);
     const hasDeleted = await this.#attempt('delete', this.#dueDeletions(), (all) =>
       this.#delete(all),
     );
@@ -192,28 +223,44 @@ export class ArchiveTier {
     return file.data.sizeBytes > 0 && PARTS.every(hasSource);
   }
 
-  async #upload(file: ArchiveFileInfo): Promise<void> {
-    const { table, role, propose, settings, newId, logger } = this.#options;
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#turn.then(work);
+    this.#turn = done.catch(() => undefined);
+    return done;
+  }
+
+  async #move(file: ArchiveFileInfo): Promise<void> {
+    const { table, role, propose, settings } = this.#options;
     const { term } = role();
+    const isWanted = (): boolean => role().term === term && table().file(file.name) !== undefined;
+    try {
+      if (!isWanted()) return;
+      const add = (this.#proposed = await this.#upload(file, settings.archiveBucket, isWanted));
+      await propose({ kind: 'replace-files', term, remove: [file.name], add, dropBefore: 0 });
+    } catch (error) {
+      if (isWanted()) throw error;
+    }
+  }
+
+  /** @returns the file with its new location */
+  async #upload(
+    file: ArchiveFileInfo,
+    prefix: string,
+    isWanted: () => boolean,
+  ): Promise<ArchiveFileInfo> {
+    const { table, role, propose, settings, newId, logger } = this.#options;
     const { bucket } = table();
     if (bucket.obsolete.size >= this.#limits.maxObsolete)
       throw new Error(`${bucket.obsolete.size} obsolete files must be deleted from S3 first`);
     const owner = bucket.owner || `${settings.brokerGroup}-${newId()}`;
-    const location = pathIn(settings.archiveBucket, `${owner}/${file.name}-${newId()}`);
+    const location = pathIn(prefix, `${owner}/${file.name}-${newId()}`);
     await propose({ kind: 'track-objects', owner, upload: location, deleted: [] });
-    const isCurrent = (): boolean =>
-      role().writable && role().term === term && table().file(file.name) !== undefined;
-    try {
-      for (const part of PARTS) await this.#copy(file, part, location, isCurrent);
-      const add = { ...file, location };
-      await propose({ kind: 'replace-files', term, remove: [file.name], add, dropBefore: 0 });
-    } catch (error) {
-      if (isCurrent()) throw error;
-      return;
-    }
+    const isCurrent = (): boolean => role().writable && bucket.upload === location && isWanted();
+    for (const part of PARTS) await this.#copy(file, part, location, isCurrent);
     const sizeBytes = file.data.sizeBytes + file.index.sizeBytes;
     this.counts.uploadedBytes += sizeBytes;
-    logger.info({ location, sizeBytes }, 'archive file moved to S3');
+    logger.info({ location, sizeBytes }, 'archive file uploaded to S3');
+    return { ...file, location };
   }
 
   /** Writes one object, and reads it back. */
@@ -272,13 +319,17 @@ export class ArchiveTier {
         deleted.push(location);
       }
     } finally {
-      if (deleted.length > 0) await this.#track(deleted);
+      await this.#track(deleted);
     }
   }
 
   /** Records deletions, and abandons an upload that has not completed. */
-  async #track(deleted: readonly string[]): Promise<void> {
+  #track(deleted: readonly string[]): Promise<void> {
     const { propose, table } = this.#options;
-    await propose({ kind: 'track-objects', owner: table().bucket.owner, upload: '', deleted });
+    return this.#inTurn(async () => {
+      const { owner, upload } = table().bucket;
+      if (this.#calls.isClosed || (upload === '' && deleted.length === 0)) return;
+      await propose({ kind: 'track-objects', owner, upload: '', deleted });
+    });
   }
 }
