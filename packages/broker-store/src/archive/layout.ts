@@ -128,3 +128,8 @@ export function mayContain(filter: Uint8Array, key: Term): boolean {
   }
   return true;
 }
+
+/** False for a file that only covers a dead range. */
+export function hasRecords(file: { readonly data: { readonly sizeBytes: number } }): boolean {
+  return file.data.sizeBytes > DATA_HEADER.length;
+}

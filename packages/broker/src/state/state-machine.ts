@@ -223,7 +223,7 @@ export class BrokerStateMachine implements StateMachine {
       noteSkipped(tables, entry);
       if (entry.type === entryType.records) this.#applyRecords(entry, results);
       else {
-        tables.archive.bucket.apply(entry);
+        tables.archive.apply(entry);
         if (tables.divergences.apply(entry, tables.shared)) tables.changed(tables.divergences);
       }
     }

@@ -9,6 +9,7 @@
 
 import { crc32, errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
+  hasRecords,
   type ArchiveBucket,
   type ArchiveFileInfo,
   type ArchiveFiles,
@@ -121,7 +122,7 @@ export class ArchiveTier {
     const location = inputs
       .map(({ name }) => (name === undecided?.name ? undecided : table().file(name))?.location)
       .find(Boolean);
-    if (location === undefined || output.data.sizeBytes === 0) return propose(output);
+    if (location === undefined || !hasRecords(output)) return propose(output);
     if (remote.accessError) throw new MqError('ARCHIVE_UNAVAILABLE', remote.accessError);
     const prefix = settings.archiveBucket || location.split('/').slice(0, -2).join('/');
     await this.#inTurn(async () => {
@@ -205,11 +206,8 @@ export class ArchiveTier {
   }
 
   #isDue(file: ArchiveFileInfo, ageMs: number, isDiskShort: boolean): boolean {
-    const { table, remote, settings } = this.#options;
-    if (file.location !== '')
-      return (
-        !table().bucket.owns(file.location) || PARTS.some((part) => remote.isMissing(file, part))
-      );
+    const { remote, settings } = this.#options;
+    if (file.location !== '') return PARTS.some((part) => remote.isMissing(file, part));
     const { sizeBytes } = file.data;
     if (isDiskShort && sizeBytes >= this.#limits.minEarlyBytes) return true;
     const factor = sizeBytes < this.#limits.smallFileBytes ? SMALL_FILE_FACTOR : 1;
@@ -220,7 +218,7 @@ export class ArchiveTier {
     const { files, remote } = this.#options;
     const hasSource = (part: ArchivePart): boolean =>
       files.holds(file.name, part) || (file.location !== '' && !remote.isMissing(file, part));
-    return file.data.sizeBytes > 0 && PARTS.every(hasSource);
+    return hasRecords(file) && PARTS.every(hasSource);
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
@@ -325,10 +323,11 @@ export class ArchiveTier {
 
   /** Records deletions, and abandons an upload that has not completed. */
   #track(deleted: readonly string[]): Promise<void> {
-    const { propose, table } = this.#options;
+    const { propose, table, role } = this.#options;
     return this.#inTurn(async () => {
       const { owner, upload } = table().bucket;
-      if (this.#calls.isClosed || (upload === '' && deleted.length === 0)) return;
+      if (this.#calls.isClosed || !role().writable) return;
+      if (upload === '' && deleted.length === 0) return;
       await propose({ kind: 'track-objects', owner, upload: '', deleted });
     });
   }

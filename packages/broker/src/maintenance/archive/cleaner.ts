@@ -93,7 +93,22 @@ export class Cleaner {
     );
     await this.#deleteUnlisted(catalog);
     for (const file of catalog.files)
-      if (isRemote(archive, file) && this.#hasData(file)) await this.#remove(file.name, 'data');
+      if (isRemote(archive, file) && this.#hasData(file)) await this.#deleteUploaded(file);
+  }
+
+  /**
+   * Keeps the data if this replica cannot read the object, as with wrong credentials. A restored
+   * catalog has the locations of the original until the replica has caught up with a leader.
+   */
+  async #deleteUploaded(file: ArchiveFileInfo): Promise<void> {
+    const { archive, state } = this.#context;
+    const isCurrent = (): boolean =>
+      this.#areOldProposalsDecided() && state.tables.archive.file(file.name) === file;
+    if (!isCurrent()) return;
+    const lastByte = await archive.readRemote!(file, 'data', file.data.sizeBytes - 1, 1).catch(
+      () => null,
+    );
+    if (lastByte !== null && isCurrent()) await this.#remove(file.name, 'data');
   }
 
   #hasData({ name }: ArchiveFileInfo): boolean {

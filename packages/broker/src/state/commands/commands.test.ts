@@ -173,6 +173,7 @@ const commands: readonly Command[] = [
       { dueMs: 0, id: 1 },
     ],
   },
+  { kind: 'track-objects', owner: 'o', upload: 's3://b/o/a', deleted: ['s3://b/o/b'] },
   { kind: 'replace-files', term: 3, remove: ['a'], add: null, dropBefore: 2 ** 40 },
   {
     kind: 'replace-files',

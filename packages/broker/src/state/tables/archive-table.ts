@@ -1,4 +1,5 @@
 import { type ArchiveCatalog, type ArchiveFileInfo } from '@raftmq/broker-store';
+import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
 import { BinaryWriter, type BinaryReader } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { BucketTable } from './bucket-table.js';
@@ -111,6 +112,18 @@ export class ArchiveTable {
     }
     this.#catalog = null;
     for (const watcher of this.watchers) watcher();
+  }
+
+  /**
+   * Applies an entry that has no records. A restore appends a membership without members. It has
+   * written all files to the disks, and the objects belong to the original, which may still run.
+   */
+  apply(entry: Entry): void {
+    const isRestore = isAfterLoss(entry) && membershipAfter(null, entry)?.members.length === 0;
+    if (!isRestore || this.bucket.owner === '') return;
+    this.bucket.clear();
+    for (const { file } of this.#files.values())
+      if (file.location !== '') this.replace([], { ...file, location: '' }, 0);
   }
 
   *rows(): Iterable<Row> {

@@ -1,4 +1,3 @@
-import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { type RowTracker } from './metadata-table.js';
@@ -69,10 +68,6 @@ export class BucketTable {
     return this.#obsolete;
   }
 
-  owns(location: string): boolean {
-    return location.split('/').at(-2) === this.owner;
-  }
-
   /** Abandons the previous upload. `location` may be ''. */
   startUpload(owner: string, location: string, nowMs: number): void {
     this.release(this.upload, nowMs);
@@ -86,9 +81,9 @@ export class BucketTable {
     this.#tracker.changed(this.#row);
   }
 
-  /** Makes a location obsolete, if this broker group has written it. */
+  /** Makes a location obsolete, unless it is ''. */
   release(location: string, nowMs: number): void {
-    if (!this.owns(location)) return;
+    if (location === '') return;
     const row = new ObsoleteRow(location, nowMs);
     this.#obsolete.set(location, row);
     this.#tracker.changed(row);
@@ -102,13 +97,8 @@ export class BucketTable {
     }
   }
 
-  /**
-   * Applies an entry that has no records. A restore appends a membership without members. After it,
-   * all objects belong to the original, which may still be running.
-   */
-  apply(entry: Entry): void {
-    const isRestore = isAfterLoss(entry) && membershipAfter(null, entry)?.members.length === 0;
-    if (!isRestore || this.owner === '') return;
+  /** Forgets the owner and all of its locations. */
+  clear(): void {
     this.forget(this.#obsolete.keys());
     this.#tracker.dropped(this.#row);
     this.#row = new OwnerRow();
