@@ -543,7 +543,7 @@ export class Broker {
   async #openScrub(): Promise<Scrub> {
     const logger = this.#logger;
     const scrub = await Scrub.open({
-      targets: scrubTargets(this.#replica),
+      targets: [...scrubTargets(this.#replica), this.#archive.s3.scrubTarget],
       file: new ScrubFile({ disk: nodeDisk, directory: this.#settings.dataDir, logger }),
       settings: this.#settings,
       clock: this.#groupClock,

@@ -8,6 +8,7 @@ import { ArchiveSync } from '../maintenance/archive/archive-sync.js';
 import { archivePeers } from '../maintenance/archive/peer-calls.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type DiskWatermark } from '../maintenance/disk-watermark.js';
+import { openTier, type S3Tier } from './open-tier.js';
 import { type Replica } from './replica.js';
 
 interface ArchiveParts {
@@ -28,6 +29,7 @@ interface ArchiveParts {
 export interface ArchiveLoops {
   readonly sync: ArchiveSync;
   readonly archiver: Archiver;
+  readonly s3: S3Tier;
   /** Call it when Raft is running. The lifecycle stops the loops. */
   start(): void;
   metrics(brokerGroup: string): ProbedMetric[];
@@ -37,12 +39,15 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
   const { settings, replica, messaging, diskRetention, logger, lifecycle } = parts;
   const common = { ...replica, settings, clock: parts.groupClock, logger };
   const thread = new JobThread(common);
+  const isDiskShort = (): boolean => diskRetention.isDiskShort();
+  const s3 = openTier({ ...parts, isDiskShort });
   const archiver = new Archiver({
     ...common,
     proposer: replica.driver,
     disk: nodeDisk,
     runJob: thread.run,
-    isDiskShort: () => diskRetention.isDiskShort(),
+    isDiskShort,
+    tier: s3.tier,
     countUnread: (topic, offsets) => messaging.retention.unread.commandsFor(topic, offsets),
   });
   const sync = new ArchiveSync({
@@ -57,6 +62,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
   return {
     sync,
     archiver,
+    s3,
     start: () => {
       sync.start();
       lifecycle.opened('archive sync', () => sync.close());
@@ -64,7 +70,8 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
       lifecycle.opened('archiver', async () => {
         await Promise.all([archiver.close(), thread.close()]);
       });
+      s3.start();
     },
-    metrics: (brokerGroup) => [sync, archiver].flatMap((loop) => loop.metrics(brokerGroup)),
+    metrics: (brokerGroup) => [sync, s3, archiver].flatMap((loop) => loop.metrics(brokerGroup)),
   };
 }
