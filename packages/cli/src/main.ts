@@ -111,8 +111,6 @@ function interrupted(signal: AbortSignal): Promise<never> {
 }
 
 function processEnvironment(): MainEnvironment {
-  // The AWS client's version is pinned, so its notice about future releases does not apply.
-  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
   const controller = new AbortController();
   void stopSignal().then(() => controller.abort());
   return { variables: process.env, output: processOutput(), signal: controller.signal };
