@@ -16,8 +16,6 @@ const PROGRAMS = {
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
   // What the launcher loads before a broker.
   'packages/cli/bundle/v8-tuning': 'packages/base/src/v8-tuning.ts',
-  // The worker thread that a broker finds beside itself.
-  'packages/cli/bundle/archive-worker': 'packages/broker/src/leader/archive/archive-worker.ts',
   // What `raftmq console` loads.
   'packages/cli/bundle/console': 'packages/console/src/index.ts',
   // mqnamesrv, mqbroker, mqproxy, mqshutdown and `raftmq config convert`.
@@ -32,6 +30,22 @@ const PROGRAMS = {
   'packages/cli/bundle/RemotingClient': 'chaos/src/clients/RemotingClient.java',
 };
 
+/** The worker threads that a broker finds beside itself. They start often, so they must be small. */
+const WORKERS = {
+  'packages/cli/bundle/archive-worker': 'packages/broker/src/leader/archive/archive-worker.ts',
+};
+
+/** Leaves out the modules that are imported only because an `index.ts` exports them. */
+const omitUnusedModules = {
+  name: 'omit-unused-modules',
+  setup: (bundler) =>
+    bundler.onResolve({ filter: /^\..*\.js$/ }, ({ path, importer, resolveDir }) =>
+      importer.endsWith('.ts')
+        ? { path: join(resolveDir, path.replace(/js$/, 'ts')), sideEffects: false }
+        : undefined,
+    ),
+};
+
 /** Three folders below the root, like the programs, so that they find `proto/`. */
 const TEST_WORKERS = {
   '.build/bundles/test-workers/seed-worker': 'test/sim/seed-worker.ts',
@@ -42,10 +56,11 @@ const TEST_WORKERS = {
  * Writes the bundles of these entry points, in about a second.
  * @returns the paths of the source files that they contain
  */
-export async function bundle(entryPoints) {
+export async function bundle(entryPoints, plugins = []) {
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints,
+    plugins,
     outdir: root,
     bundle: true,
     platform: 'node',
@@ -84,7 +99,11 @@ function inOneByte(text) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const inputs = await Promise.all([bundle(PROGRAMS), bundleWeb()]);
+  const inputs = await Promise.all([
+    bundle(PROGRAMS),
+    bundle(WORKERS, [omitUnusedModules]),
+    bundleWeb(),
+  ]);
   const notices = thirdPartyNotices(inputs.flat());
   await writeFile(join(root, 'packages', 'cli', 'bundle', 'THIRD-PARTY-NOTICES.txt'), notices);
   if (process.argv[2] === '--test-workers') await bundle(TEST_WORKERS);
