@@ -60,8 +60,9 @@ export class ArchiveReads implements ArchiveReader {
     try {
       while (readBytes < sizeBytes) {
         const row = this.#queues.rowAt(source.tables, position + readBytes);
-        const record = row < 0 ? null : this.blocks.cached(source, row);
-        if (record === null) return null;
+        const block = row < 0 ? undefined : this.blocks.cached(source, row);
+        if (block === undefined) return null;
+        const record = block.run(row, sizeBytes - readBytes);
         records.push(record);
         readBytes += record.length;
       }
@@ -76,7 +77,7 @@ export class ArchiveReads implements ArchiveReader {
     const records: Buffer[] = [];
     let readBytes = 0;
     while (readBytes < sizeBytes) {
-      const found = await this.recordAt(position + readBytes);
+      const found = await this.#runAt(position + readBytes, sizeBytes - readBytes);
       if (found === null) break;
       records.push(found.record);
       readBytes += found.record.length;
@@ -91,25 +92,8 @@ export class ArchiveReads implements ArchiveReader {
     );
   }
 
-  async recordAt(position: number): Promise<ArchivedRecord | null> {
-    for (let attempt = 1; ; attempt++) {
-      const coverage = this.coverage();
-      const span = coverage.spanAt(position);
-      if (span === undefined || !Number.isInteger(position)) return null;
-      try {
-        return await this.#recordIn(requireSource(span), position);
-      } catch (error) {
-        for (const source of coverage.alternatives(span, position)) {
-          const found = await this.#recordIn(source, position).catch(() => null);
-          if (found !== null) return found;
-        }
-        const next = this.coverage().spanAt(position);
-        // A failed request to the bucket is not repeated because another file changed.
-        const isSameObject =
-          span.listed.location !== '' && next?.source?.tables === span.source?.tables;
-        if (next === span || isSameObject || attempt === ATTEMPTS_MAX) this.#fail(error);
-      }
-    }
+  recordAt(position: number): Promise<ArchivedRecord | null> {
+    return this.#runAt(position, 0);
   }
 
   async *commands(topic: string | null, range: PositionRange): AsyncIterable<ArchivedRecord> {
@@ -175,11 +159,33 @@ export class ArchiveReads implements ArchiveReader {
     return this.#coverage;
   }
 
-  async #recordIn(source: Source, position: number): Promise<ArchivedRecord | null> {
+  /** Like `recordAt`, but `record` continues with the adjacent records of its block within `bytesMax`. */
+  async #runAt(position: number, bytesMax: number): Promise<ArchivedRecord | null> {
+    for (let attempt = 1; ; attempt++) {
+      const coverage = this.coverage();
+      const span = coverage.spanAt(position);
+      if (span === undefined || !Number.isInteger(position)) return null;
+      try {
+        return await this.#runIn(requireSource(span), position, bytesMax);
+      } catch (error) {
+        for (const source of coverage.alternatives(span, position)) {
+          const found = await this.#runIn(source, position, bytesMax).catch(() => null);
+          if (found !== null) return found;
+        }
+        const next = this.coverage().spanAt(position);
+        // A failed request to the bucket is not repeated because another file changed.
+        const isSameObject =
+          span.listed.location !== '' && next?.source?.tables === span.source?.tables;
+        if (next === span || isSameObject || attempt === ATTEMPTS_MAX) this.#fail(error);
+      }
+    }
+  }
+
+  async #runIn(source: Source, position: number, bytesMax: number): Promise<ArchivedRecord | null> {
     const { tables } = source;
     const row = this.#queues.rowAt(tables, position);
     if (row < 0) return null;
-    const record = await this.blocks.read(source, row);
+    const record = (await this.blocks.read(source, row)).run(row, bytesMax);
     const storeTimestampMs = tables.records.cell(row, recordColumn.TIME);
     const entryPosition = isStoredMessage(record) ? position : tables.entryPosition(row);
     return { record, position, storeTimestampMs, entryPosition };

@@ -1,10 +1,10 @@
-import { errorText, readUInt32 } from '@raftmq/base';
-import { isStoredMessage, storedPhysicalOffset } from '@raftmq/protocol';
+import { errorText } from '@raftmq/base';
 import { decodeBlock } from './block-codec.js';
 import { Cache, CacheBudget } from './cache.js';
 import { type Source } from './coverage.js';
 import { type FileIndex } from './file-index.js';
-import { recordColumn, type Block } from './layout.js';
+import { type Block } from './layout.js';
+import { LoadedBlock } from './loaded-block.js';
 import { isUnavailable, unavailable, type LocalPart } from './local-part.js';
 import { verified } from './part.js';
 import { type ArchiveFiles } from './ports.js';
@@ -21,13 +21,6 @@ const READ_AHEAD_BLOCKS_MAX = 64;
 const LOADING_BYTES_MAX = 512 * 1024;
 const LOAD_COST_BYTES_MIN = 32 * 1024;
 
-interface LoadedBlock {
-  readonly firstRow: number;
-  readonly records: Buffer;
-  /** The start of each record, and the end of the last. */
-  readonly starts: readonly number[];
-}
-
 /** By block number. */
 interface FileBlocks {
   readonly loaded: Cache<LoadedBlock>;
@@ -35,7 +28,7 @@ interface FileBlocks {
   readonly fetched: Cache<Promise<Buffer>>;
 }
 
-/** Reads records by row, from the disk or the bucket. It throws MqError ARCHIVE_UNAVAILABLE. */
+/** Reads blocks from the disk or the bucket. It throws MqError ARCHIVE_UNAVAILABLE. */
 export class BlockReader {
   readonly reads = { disk: 0, bucket: 0 };
   readonly #limits: BlockLimits;
@@ -57,21 +50,21 @@ export class BlockReader {
     return this.#loaded.sizeBytes + this.#fetched.sizeBytes;
   }
 
-  cached({ tables }: Source, row: number): Buffer | null {
-    const block = this.#files.get(tables)?.loaded.get(tables.blockOf(row));
-    return block === undefined ? null : recordOf(tables, block, row);
+  /** The block that has a row, if it is in memory. */
+  cached({ tables }: Source, row: number): LoadedBlock | undefined {
+    return this.#files.get(tables)?.loaded.get(tables.blockOf(row));
   }
 
-  async read(source: Source, row: number): Promise<Buffer> {
-    const { tables } = source;
-    const { loaded, loading } = this.#blocksOf(tables);
-    const blockNumber = tables.blockOf(row);
+  /** Concurrent reads of a block share one load. */
+  read(source: Source, row: number): LoadedBlock | Promise<LoadedBlock> {
+    const { loaded, loading } = this.#blocksOf(source.tables);
+    const blockNumber = source.tables.blockOf(row);
     let block = loaded.get(blockNumber) ?? loading.get(blockNumber);
     if (block === undefined) {
       block = this.#load(source, blockNumber).finally(() => loading.delete(blockNumber));
       loading.set(blockNumber, block);
     }
-    return recordOf(tables, await block, row);
+    return block;
   }
 
   #blocksOf(tables: FileIndex): FileBlocks {
@@ -93,10 +86,8 @@ export class BlockReader {
     try {
       const stored = await this.#readStored(source, block, blockNumber);
       const records = await decodeBlock(stored, block.recordBytes);
-      const starts = [0];
-      for (let i = 0, at = 0; i < block.count; i++) starts.push((at += readUInt32(records, at)));
-      const loaded = { firstRow: block.firstRow, records, starts };
-      const sizeBytes = records.buffer.byteLength + 8 * starts.length;
+      const loaded = new LoadedBlock(tables, block, records);
+      const sizeBytes = records.buffer.byteLength + 16 * block.count;
       return this.#blocksOf(tables).loaded.set(blockNumber, loaded, sizeBytes);
     } catch (error) {
       if (isUnavailable(error)) throw error;
@@ -178,21 +169,4 @@ export class BlockReader {
       return fetched.set(blockNumber + i, stored, block.sizeBytes);
     })[0]!;
   }
-}
-
-function recordOf(
-  tables: FileIndex,
-  { firstRow, records, starts }: LoadedBlock,
-  row: number,
-): Buffer {
-  const record = records.subarray(starts[row - firstRow], starts[row - firstRow + 1]);
-  const position = tables.records.cell(row, recordColumn.POSITION);
-  if (
-    record.length !== tables.records.cell(row, recordColumn.SIZE) ||
-    (isStoredMessage(record) && storedPhysicalOffset(record) !== position)
-  )
-    throw unavailable(
-      `archive file ${tables.info.name} has a wrong record for position ${position}`,
-    );
-  return record;
 }

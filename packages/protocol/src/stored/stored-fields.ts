@@ -37,8 +37,8 @@ export function storedQueueOffset(record: Buffer): number {
 }
 
 /** Byte position in the commit log. */
-export function storedPhysicalOffset(record: Buffer): number {
-  return readInt64(record, 28);
+export function storedPhysicalOffset(record: Buffer, at = 0): number {
+  return readInt64(record, at + 28);
 }
 
 /** Bits of {@link sysFlag}. */
