@@ -20,6 +20,7 @@ const MOVED = [
   IDENTITY,
   'restored.json',
   'commitlog',
+  'archive',
   'raft',
   'state',
   'queues',
@@ -67,7 +68,8 @@ export async function setAsideSuperseded(
     await disk.removeDirectory(kept);
     const { freeBytes, totalBytes } = await disk.usage(dataDir);
     const spareBytes = freeBytes - totalBytes * (1 - maxUsedPercent / 100);
-    if ((await logSizeBytes(disk, `${moving}/commitlog`)) < spareBytes) {
+    const logBytes = await filesSizeBytes(disk, `${moving}/commitlog`);
+    if (logBytes + (await filesSizeBytes(disk, `${moving}/archive`)) < spareBytes) {
       await disk.rename(moving, kept);
       logger.warn({ directory: kept }, 'data of the old master was set aside');
     } else {
@@ -84,7 +86,7 @@ export async function supersededDirectory(disk: Disk, dataDir: string): Promise<
   return (await disk.exists(`${dataDir}/${KEPT}`)) ? `${dataDir}/${KEPT}` : null;
 }
 
-async function logSizeBytes(disk: Disk, directory: string): Promise<number> {
+async function filesSizeBytes(disk: Disk, directory: string): Promise<number> {
   let sizeBytes = 0;
   for (const name of (await disk.exists(directory)) ? await disk.list(directory) : []) {
     const file = await disk.open(`${directory}/${name}`, { create: false });

@@ -1,4 +1,6 @@
 /* The calls between brokers. The two that forward requests are in sends.ts. */
+import { randomBytes } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
 import { ClusterSecret } from '@raftmq/auth';
 import { assert } from '@raftmq/base';
 import { encodeClusterTopic, PEER_SERVICE } from '@raftmq/broker/internal';
@@ -123,10 +125,28 @@ async function topicRecords(context: RowContext) {
 
 const ALONE = { cluster: { replicas: 1 } };
 
+/** Archives one incompressible message, and requests all of its file. */
+async function archivedPart({ cluster, leader, name }: RowContext) {
+  await cluster.createTopic(name);
+  await cluster.remoting(leader).send(name, randomBytes(BODY.length / 2));
+  const directory = `${leader.dataDir}/archive`;
+  const file = await cluster.eventually(
+    'the message is archived',
+    async () =>
+      (await leader.metric('raftmq_archive_local_bytes')) > BODY.length / 2 &&
+      readdirSync(directory).find((one) => statSync(`${directory}/${one}`).size > BODY.length / 2),
+  );
+  return { name: file.split('.')[0], part: 'data', bytesMax: BODY.length };
+}
+
 export const PEER_ROWS: Rows = {
   ...row('GetFeatures'),
   ...row('GetRetention'),
   ...row('RetryRepair'),
+  ...row('ListArchiveGaps'),
+  ...row('ReadArchivePart', archivedPart, ({ content }) => content.length >= 512 * 1024, {
+    cluster: { settings: { archiveAfterMs: '1s' } },
+  }),
   ...row('GetLogDamage', undefined, undefined, { tables: ['wide'] }),
   ...row('ListReaders', undefined, ({ readers }) => readers.length >= 2_000, { tables: ['wide'] }),
   ...row('AwaitApplied', () => ({ index: 1 })),

@@ -151,6 +151,8 @@ const PEER_ROWS: Record<string, Row> = {
   GetFeatures: 'B',
   GetLogDamage: 'B',
   RetryRepair: 'B',
+  ReadArchivePart: 'B',
+  ListArchiveGaps: 'B',
   AwaitApplied: 'B',
   AnswerFrame: 'B',
   ForwardCalls: 'B',

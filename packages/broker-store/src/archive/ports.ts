@@ -151,6 +151,8 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   local(): Iterable<{ readonly name: string; readonly info: ArchiveFileInfo | null }>;
   holds(name: string, part: ArchivePart): boolean;
   isDamaged(name: string): boolean;
+  /** Records damage that the caller has found. */
+  markDamaged(name: string, part: ArchivePart, problem: string): void;
   /**
    * The readable files for a listed one: itself, or else adjacent older files from its start on, which
    * can end before it does.

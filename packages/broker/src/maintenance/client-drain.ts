@@ -18,7 +18,9 @@ export interface ClientDrainOptions {
   readonly status: () => Pick<RaftStatus, 'id' | 'members' | 'peersConnected'>;
   readonly isLeader: () => boolean;
   /** Resolves with null if the replica does not respond. */
-  readonly statusOf: (nodeId: number) => Promise<{ readonly stopState: string } | null>;
+  readonly statusOf: (
+    nodeId: number,
+  ) => Promise<{ readonly stopState: string; readonly storageCondition?: string } | null>;
   /** Whether a NameServer gives remoting clients an address that only this replica has. */
   readonly isInRoutes: () => boolean;
   /** Never rejects. A null target is the best follower. */
@@ -119,6 +121,7 @@ export class ClientDrain {
     if (others.length <= voters.length / 2) return 'none';
     const statuses = await Promise.all(others.map((id) => this.#options.statusOf(id)));
     const staying = others.filter((_, i) => statuses[i]?.stopState !== 'stopping');
-    return staying.length === others.length ? 'any' : (staying[0] ?? 'none');
+    const intact = staying.filter((id) => !statuses[others.indexOf(id)]?.storageCondition);
+    return intact.length === others.length ? 'any' : (intact[0] ?? staying[0] ?? 'none');
   }
 }

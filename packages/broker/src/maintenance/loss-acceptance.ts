@@ -6,11 +6,13 @@
  *   loss-plan.ts    the decision, from the reports of all members
  *
  * It needs no leader. One replica writes the tombstones, and the others fetch them by log repair.
+ * Once the log is intact, the same command gives up lost archive files (archive/archive-loss.ts).
  */
 
 import { type Logger } from '@raftmq/base';
 import { type adminProto, type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { type ArchiveLoss } from './archive/archive-loss.js';
 import { planLoss, refusal, type LossPlan } from './loss-plan.js';
 import { lossReport, type DamagedReplica, type LossReport } from './loss-report.js';
 
@@ -24,6 +26,7 @@ export interface LossAcceptanceOptions {
   readonly brokerGroup: string;
   readonly replica: DamagedReplica;
   readonly peers: Pick<PeerCalls, 'nodeId' | 'ask' | 'askOthers'>;
+  readonly archiveLoss: ArchiveLoss;
   readonly logger: Logger;
 }
 
@@ -50,16 +53,20 @@ export class LossAcceptance {
   }
 
   /** @throws MqError PRECONDITION_FAILED, saying what to do */
-  async accept({ brokerGroup, dryRun, entries }: adminProto.AcceptLossRequest): Promise<Loss> {
-    const { peers, brokerGroup: own } = this.#options;
+  async accept(request: adminProto.AcceptLossRequest): Promise<Loss> {
+    const { brokerGroup, dryRun, entries, archiveFiles } = request;
+    const { peers, archiveLoss, brokerGroup: own } = this.#options;
     if (brokerGroup !== own) throw refusal(`this replica belongs to ${own}, not to ${brokerGroup}`);
     if (dryRun) return (await this.#plan()).loss;
     if (this.#isAccepting) throw refusal(`another request is accepting a loss of ${own}`);
     this.#isAccepting = true;
     try {
       const { plan, loss } = await this.#plan();
-      if (plan?.nodeId !== peers.nodeId || loss.entries !== entries) throw changed(own);
-      await this.#writeTombstones(plan, loss);
+      const names = loss.archiveFiles.map(({ name }) => name).join();
+      if (loss.entries !== entries || names !== archiveFiles.join()) throw changed(own);
+      if (names !== '') await archiveLoss.accept(loss);
+      else if (plan?.nodeId === peers.nodeId) await this.#writeTombstones(plan, loss);
+      else throw changed(own);
       return loss;
     } finally {
       this.#isAccepting = false;
@@ -87,7 +94,9 @@ export class LossAcceptance {
     );
     const loss = {
       entries: names.join(','),
-      queues: plan?.queues ?? [],
+      ...(plan === null
+        ? await this.#options.archiveLoss.find()
+        : { queues: plan.queues, archiveFiles: [] }),
       isApplied: ranges.every(({ throughIndex }) => throughIndex <= plan!.appliedIndex),
       hasLostHeaders: plan?.hasLostHeaders ?? false,
       isRebuildingQueues: plan?.isRebuildingQueues ?? false,

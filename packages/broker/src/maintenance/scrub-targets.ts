@@ -1,10 +1,12 @@
 import {
+  type ArchiveFiles,
   type CommitLog,
   type FileConsumeQueueStore,
   type MessageIndex,
   type Verifiable,
   type VerifiedSlice,
 } from '@raftmq/broker-store';
+import { type ArchiveSync } from './archive/archive-sync.js';
 import { type ScrubTarget } from './scrub.js';
 import { type StorageFaults } from './storage-faults.js';
 
@@ -22,6 +24,7 @@ export interface SmallFile {
 interface Stores {
   readonly smallFiles: readonly SmallFile[];
   readonly log: ScrubbedLog;
+  readonly archive: ArchiveFiles;
   readonly stateStore: Verifiable;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
@@ -33,10 +36,10 @@ const RANGE_BYTES = 64 * 1024 * 1024;
 
 /**
  * What a pass verifies, in order, by the name of its directory. The log is first, because the
- * others are rebuilt from it.
+ * derived stores are rebuilt from it.
  */
-export function scrubTargets(stores: Stores): ScrubTarget[] {
-  const { log, stateStore, consumeQueues, messageIndex, faults } = stores;
+export function scrubTargets(stores: Stores, sync: Pick<ArchiveSync, 'progress'>): ScrubTarget[] {
+  const { log, archive, stateStore, consumeQueues, messageIndex, faults } = stores;
   return [
     {
       name: 'commitlog',
@@ -63,6 +66,15 @@ export function scrubTargets(stores: Stores): ScrubTarget[] {
       unrepaired: () => Number(messageIndex.isRepairing),
     },
     { name: 'raft', sizeBytes: () => 0, verify: () => repairSmallFiles(stores) },
+    {
+      name: 'archive',
+      sizeBytes: () => archive.sizeBytes,
+      verify: (cursor, bytesMax) => archive.verify(cursor, bytesMax),
+      unrepaired: () => {
+        const { damagedFiles, missingFiles } = sync.progress();
+        return damagedFiles + missingFiles;
+      },
+    },
   ];
 }
 

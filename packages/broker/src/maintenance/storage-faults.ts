@@ -146,6 +146,9 @@ export class StorageFaults {
   /** Records that the scrub has written the identity or a file in `raft/` again. */
   readonly smallFileRestored = (): void => this.#file.update(this.#repairOf('raft'));
 
+  /** For `ArchiveSyncOptions.onRepaired`. */
+  readonly archiveRepaired = (): void => this.#file.update(this.#repairOf('archive'));
+
   /** For `CommitLogOptions.onLoss`. */
   readonly lossAccepted = (): void =>
     this.#file.update({ lastLossAtMs: Math.round(this.#options.clock.wallMs()) });
@@ -321,7 +324,7 @@ export class StorageFaults {
     onFatal(givesUp ? keepsFailing(this.#file.path, failure.message) : failure);
   }
 
-  #repairOf(store: DerivedStore | 'commitlog' | 'raft'): Partial<FaultRecord> {
+  #repairOf(store: DerivedStore | 'commitlog' | 'raft' | 'archive'): Partial<FaultRecord> {
     return { lastRepair: { atMs: Math.round(this.#options.clock.wallMs()), store } };
   }
 

@@ -42,7 +42,7 @@ export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<He
     yield finding(
       'loss-accepted',
       { time },
-      `it gave up lost log entries at ${time}, because an operator accepted the loss`,
+      `it gave up lost log entries or archive files at ${time}, because an operator accepted the loss`,
       'run "raftmq audit" to see the lost offsets, and take a new backup',
     );
   }

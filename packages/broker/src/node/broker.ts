@@ -476,6 +476,10 @@ export class Broker {
       ...this.#common,
       channel,
       offsets: this.#messaging.keptOffsets,
+      missingArchiveFiles: () => {
+        const { missingFiles, damagedFiles } = this.#archive.sync.progress();
+        return missingFiles + damagedFiles;
+      },
       tables: this.#replica.state.tables,
     });
     this.#pair = new PairSupervisor({
@@ -543,7 +547,7 @@ export class Broker {
   async #openScrub(): Promise<Scrub> {
     const logger = this.#logger;
     const scrub = await Scrub.open({
-      targets: [...scrubTargets(this.#replica), this.#archive.s3.scrubTarget],
+      targets: [...scrubTargets(this.#replica, this.#archive.sync), this.#archive.s3.scrubTarget],
       file: new ScrubFile({ disk: nodeDisk, directory: this.#settings.dataDir, logger }),
       settings: this.#settings,
       clock: this.#groupClock,
@@ -660,7 +664,9 @@ export class Broker {
     const timeout = new Promise<void>((resolve) => {
       cancel = this.#clock.setTimer(this.#settings.handoverTimeoutMs, resolve);
     });
-    const done = driver.transferLeadership(target).then(
+    const transfer = async (): Promise<void> =>
+      driver.transferLeadership(target ?? (await this.#archive.sync.copies.successor()));
+    const done = transfer().then(
       () => this.#logger.info({}, 'leadership handed over'),
       (error: unknown) =>
         this.#logger.warn({ error: errorText(error) }, 'leadership could not be handed over'),

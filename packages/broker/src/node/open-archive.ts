@@ -4,6 +4,8 @@ import { type BrokerSettings } from '../config/settings.js';
 import { Archiver } from '../leader/archive/archiver.js';
 import { JobThread } from '../leader/archive/job-thread.js';
 import { type MessagingService } from '../leader/messaging-service.js';
+import { archiveFindings } from '../maintenance/archive/archive-findings.js';
+import { ArchiveLoss } from '../maintenance/archive/archive-loss.js';
 import { ArchiveSync } from '../maintenance/archive/archive-sync.js';
 import { archivePeers } from '../maintenance/archive/peer-calls.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
@@ -29,6 +31,7 @@ interface ArchiveParts {
 export interface ArchiveLoops {
   readonly sync: ArchiveSync;
   readonly archiver: Archiver;
+  readonly loss: ArchiveLoss;
   readonly s3: S3Tier;
   /** Call it when Raft is running. The lifecycle stops the loops. */
   start(): void;
@@ -57,12 +60,14 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     isInUse: (name) => archiver.isInUse(name),
     mayDeleteUnarchived: async (segment) =>
       parts.knowsSettings() && diskRetention.mayDeleteUnarchived(segment),
+    onRepaired: replica.faults.archiveRepaired,
     onFatal: replica.faults.failed,
   });
   return {
     sync,
     archiver,
     s3,
+    loss: new ArchiveLoss({ ...common, copies: sync.copies, archiver }),
     start: () => {
       sync.start();
       lifecycle.opened('archive sync', () => sync.close());

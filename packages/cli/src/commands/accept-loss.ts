@@ -2,6 +2,7 @@ import { type Loss } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { isConfirmed } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { timeText } from '../message-text.js';
 import { counted, table } from '../output.js';
 
 /** `raftmq raft accept-loss`. */
@@ -15,21 +16,24 @@ export const raftAcceptLossCommand: Command = {
   },
   notes: [
     'Refused while a replica is down, or may have an intact copy. Consumers then skip the lost offsets, and all other messages keep theirs.',
-    'This cannot be undone. Each replica keeps its damaged bytes in commitlog/quarantine.',
+    'This cannot be undone. Each replica keeps damaged log entries in commitlog/quarantine, and deletes damaged archive files.',
   ],
   run: ({ positionals: [group = ''], options, output }) =>
     withAdmin(options, async ({ replicas }) => {
       const isJson = options.flag('json');
       const loss = await replicas.findLoss({ brokerGroup: group });
       if (!isJson) for (const line of lossLines(group, loss)) output.data(line);
-      if (loss.entries === '' || options.flag('dry-run'))
+      const fileCount = loss.archiveFiles.length;
+      if ((loss.entries === '' && fileCount === 0) || options.flag('dry-run'))
         return isJson ? printJson(output, { group, accepted: false, ...loss }) : 0;
       if (!options.flag('yes') && (isJson || !(await isConfirmed('Accept this loss?'))))
         throw new UsageError('nothing was changed: confirm the loss with --yes');
       const accepted = await replicas.acceptLoss({ brokerGroup: group, loss });
       printChange(
         { options, output },
-        `${group} continues without ${entriesText(loss)}; each replica keeps its damaged bytes in commitlog/quarantine`,
+        fileCount > 0
+          ? `${group} continues without the unreadable messages of ${counted(fileCount, 'archive file')}; run "raftmq doctor" to see whether more are lost`
+          : `${group} continues without ${entriesText(loss)}; each replica keeps its damaged bytes in commitlog/quarantine`,
         { group, accepted: true, ...accepted },
       );
       return 0;
@@ -42,16 +46,13 @@ function entriesText({ entries }: Loss): string {
 
 function lossLines(group: string, loss: Loss): readonly string[] {
   const { entries, queues, isApplied, isRebuildingQueues, hasLostHeaders, nodeIds } = loss;
-  if (entries === '') return [`no replica of ${group} has found damaged log entries`];
-  const rows = queues.map(({ topic, queueId, fromOffset, endOffset }) => [
-    ...[topic, queueId, fromOffset, endOffset - 1, endOffset - fromOffset],
-  ]);
+  if (loss.archiveFiles.length > 0) return archiveLines(group, loss);
+  if (entries === '')
+    return [`no replica of ${group} has found damaged log entries, and no archive file is lost`];
   const count = queues.reduce((sum, one) => sum + one.endOffset - one.fromOffset, 0);
   const lines = [
     `No replica of ${group} (${nodeIds.join(', ')}) has an intact copy of ${entriesText(loss)}.`,
-    ...(count === 0
-      ? []
-      : table(['TOPIC', 'QUEUE', 'FIRST OFFSET', 'LAST OFFSET', 'MESSAGES'], rows)),
+    ...offsetTable(loss),
   ];
   if (isApplied)
     lines.push(
@@ -73,4 +74,30 @@ function lossLines(group: string, loss: Loss): readonly string[] {
       'The damage could also hide a change of replicas. Do not continue if the replicas above are not the current ones.',
     );
   return lines;
+}
+
+function archiveLines(group: string, loss: Loss): readonly string[] {
+  const { archiveFiles, nodeIds, writerId } = loss;
+  const rows = archiveFiles.map(({ name, fromMs, throughMs }) => [
+    name,
+    timeText(fromMs),
+    timeText(throughMs),
+  ]);
+  return [
+    `No replica of ${group} (${nodeIds.join(', ')}) has an intact copy of ${counted(rows.length, 'archive file')}.`,
+    ...table(['FILE', 'STORED FROM', 'STORED THROUGH'], rows),
+    ...offsetTable(loss),
+    archiveFiles.every(({ hasIndex }) => hasIndex)
+      ? 'Lost: at most the messages above.'
+      : 'Lost: at most the messages that were stored at these times. Some offsets are unknown, because an index is lost.',
+    `What replica ${writerId} can still read of the files is kept. All other copies are deleted, even if they have less damage.`,
+  ];
+}
+
+function offsetTable({ queues }: Loss): readonly string[] {
+  const rows = queues.map(({ topic, queueId, fromOffset, endOffset }) => [
+    ...[topic, queueId, fromOffset, endOffset - 1, endOffset - fromOffset],
+  ]);
+  const heads = ['TOPIC', 'QUEUE', 'FIRST OFFSET', 'LAST OFFSET', 'MESSAGES'];
+  return rows.length === 0 ? [] : table(heads, rows);
 }

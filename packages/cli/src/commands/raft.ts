@@ -4,7 +4,7 @@ import { type Promotion, type RaftReplicaStatus } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { timeText } from '../message-text.js';
-import { table, warnMissing } from '../output.js';
+import { counted, table, warnMissing } from '../output.js';
 
 const DIGEST_LENGTH_SHOWN = 12;
 const EXIT_MUST_NOT_STOP = 3;
@@ -190,5 +190,10 @@ function lossLines(plan: Promotion): readonly string[] {
     `Slave ${nodeId} has the log through entry ${lastIndex}, stored at ${timeText(lastStoredAtMs)}.`,
     `Whatever master ${oldMasterId} stored after that is lost: messages, consumer offsets and configuration changes.`,
     messages,
+    ...(plan.missingArchiveFiles === 0
+      ? []
+      : [
+          `The slave lacks ${counted(plan.missingArchiveFiles, 'archive file')} with older messages that got SEND_OK. To keep those, save the "archive" directory of master ${oldMasterId} before you start it again.`,
+        ]),
   ];
 }

@@ -35,6 +35,8 @@ export interface ReplicaProgress {
   readonly entriesBehind: number;
   /** The node IDs of the voters. */
   readonly voters: readonly number[];
+  /** Reported once, if a removed replica that does not respond may have the only copy of messages. */
+  readonly warning?: string;
 }
 
 /** Options of {@link ReplicasApi.readSnapshot}. */
@@ -99,7 +101,7 @@ export interface PromoteOptions {
 /** What a promotion does. Everything that only the old master has after `lastIndex` is lost. */
 export interface Promotion extends Omit<adminProto.PromoteSlaveResponse, 'result'> {}
 
-/** Log entries of which no replica has an intact copy, and the messages in them. */
+/** Log entries or archive files of which no replica has an intact copy, and the messages in them. */
 export interface Loss extends Omit<adminProto.AcceptLossResponse, 'result'> {}
 
 /** Options of {@link ReplicasApi.findLoss}. */
@@ -162,27 +164,29 @@ export class ReplicasApi {
   }
 
   /**
-   * Finds the damaged log entries of which no replica has an intact copy. Changes nothing.
+   * Finds the log entries or archive files of which no replica has an intact copy. Changes nothing.
    * @throws MqError `PRECONDITION_FAILED` if a replica is down or may have a copy, or if the loss
    * cannot be accepted; `BAD_REQUEST` if the broker group is unknown
    */
   async findLoss({ brokerGroup }: FindLossOptions): Promise<Loss> {
     const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
-    return this.#loss(addresses, { brokerGroup, dryRun: true, entries: '' });
+    return this.#loss(addresses, { brokerGroup, dryRun: true, entries: '', archiveFiles: [] });
   }
 
   /**
-   * Makes a broker group continue without lost log entries. This cannot be undone.
+   * Makes a broker group continue without lost log entries or archive files. This cannot be undone.
    * @throws MqError as `findLoss`, and `PRECONDITION_FAILED` if the damage has changed since
    */
-  async acceptLoss({ brokerGroup, loss: { writerId, entries } }: AcceptLossOptions): Promise<Loss> {
+  async acceptLoss({ brokerGroup, loss }: AcceptLossOptions): Promise<Loss> {
+    const { writerId, entries } = loss;
+    const archiveFiles = loss.archiveFiles.map(({ name }) => name);
     const { replicas } = await this.#calls.brokerGroup(brokerGroup);
     const writer = replicas.find(({ nodeId }) => nodeId === writerId);
     if (writer === undefined) {
       const message = `replica ${writerId} of ${brokerGroup} is not running: start it`;
       throw new MqError('PRECONDITION_FAILED', message);
     }
-    return this.#loss([writer.grpcAddress], { brokerGroup, dryRun: false, entries });
+    return this.#loss([writer.grpcAddress], { brokerGroup, dryRun: false, entries, archiveFiles });
   }
 
   /** Removes replicas from a running broker group. Returns and throws as `add`. */
@@ -366,14 +370,19 @@ export class ReplicasApi {
     request: AdminRequest<'ChangeReplicas'>,
   ): Promise<ReplicaProgress> {
     try {
-      const { result, stage, entriesBehind, voters } = await this.#calls.unary(
+      const { result, stage, entriesBehind, voters, warning } = await this.#calls.unary(
         addresses,
         'ChangeReplicas',
         request,
         CHANGE_TIMEOUT_MS,
       );
       checkResult(result);
-      return { stage: stage as ReplicaProgress['stage'], entriesBehind, voters };
+      return {
+        stage: stage as ReplicaProgress['stage'],
+        entriesBehind,
+        voters,
+        ...(warning !== '' && { warning }),
+      };
     } catch (error) {
       if (!isMqError(error) || !['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'].includes(error.code))
         throw error;

@@ -79,6 +79,7 @@ beforeEach(() => {
       raft: () => '',
     },
     stopCheck: { state: 'running' },
+    archiveSync: { condition: '', copies: { checkTarget: (target: number | null) => target } },
     faults: { condition: '' },
     isDiskHanging: () => false,
     driver: {

@@ -17,6 +17,7 @@ import { type DelayedMessages } from '../../leader/query/delayed-messages.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
 import { type Scrub } from '../../maintenance/scrub.js';
+import { type ArchiveSync } from '../../maintenance/archive/archive-sync.js';
 import { type LossAcceptance } from '../../maintenance/loss-acceptance.js';
 import { type StopCheck } from '../../maintenance/stop-check.js';
 import { type StorageFaults } from '../../maintenance/storage-faults.js';
@@ -53,6 +54,7 @@ export interface AdminServices extends ApiServices {
   readonly replicaChanges: ReplicaChanges;
   readonly pairChanges: PairChanges;
   readonly losses: LossAcceptance;
+  readonly archiveSync: ArchiveSync;
   readonly stopCheck: StopCheck;
   readonly scrub: Scrub;
   readonly faults: Pick<StorageFaults, 'condition' | 'notices'>;

@@ -19,7 +19,7 @@ export const REPLICA_OPERATIONS = operations({
       resource: 'Cluster',
       details: { target: target < 0 ? undefined : target },
     }),
-    handle: async ({ settings, driver, addresses }, { target }) => {
+    handle: async ({ settings, driver, addresses, archiveSync }, { target }) => {
       if (target !== settings.nodeId && driver.status().slaveId !== null)
         throw new MqError(
           'PRECONDITION_FAILED',
@@ -32,7 +32,9 @@ export const REPLICA_OPERATIONS = operations({
         );
       }
       if (target === settings.nodeId) return;
-      await driver.transferLeadership(target < 0 ? null : target);
+      await driver.transferLeadership(
+        await archiveSync.copies.checkTarget(target < 0 ? null : target),
+      );
     },
   },
   ChangeReplicas: {
@@ -41,7 +43,12 @@ export const REPLICA_OPERATIONS = operations({
     permission: () => [SUPER_USER],
     audit: ({ kind, replica }, response) => ({
       resource: 'Cluster',
-      details: { change: kind, replica, stage: response?.stage },
+      details: {
+        change: kind,
+        replica,
+        stage: response?.stage,
+        warning: response?.warning || undefined,
+      },
       repeats: 'operation',
     }),
     handle: ({ replicaChanges }, request) => replicaChanges.advance(request),
@@ -60,10 +67,11 @@ export const REPLICA_OPERATIONS = operations({
     permission: () => [SUPER_USER],
     // A broker group with a lost entry may be unable to elect a leader.
     isDiagnostic: true,
-    audit: ({ brokerGroup, entries }, response) => ({
+    audit: ({ brokerGroup, entries, archiveFiles }, response) => ({
       resource: `BrokerGroup:${brokerGroup}`,
       details: {
         entries,
+        archiveFiles: archiveFiles.join() || undefined,
         offsets: response?.queues
           .map((one) => `${one.topic}/${one.queueId}:${one.fromOffset}-${one.endOffset - 1}`)
           .join(),
@@ -74,7 +82,16 @@ export const REPLICA_OPERATIONS = operations({
 });
 
 async function raftStatus(
-  { settings, driver, state, addresses, stopCheck, faults, isDiskHanging }: AdminServices,
+  {
+    settings,
+    driver,
+    state,
+    addresses,
+    stopCheck,
+    faults,
+    archiveSync,
+    isDiskHanging,
+  }: AdminServices,
   { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
 ): Promise<adminProto.RaftStatusResponse> {
   const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
@@ -104,7 +121,7 @@ async function raftStatus(
       grpcAddress: formatHostPort(host, port),
       raftAddress: addresses.raft(nodeId),
     })),
-    storageCondition: faults.condition,
+    storageCondition: faults.condition || archiveSync.condition,
     isDiskHanging: isDiskHanging(),
     stopState: stopCheck.state,
     stopObstacle: stopObstacle ?? '',

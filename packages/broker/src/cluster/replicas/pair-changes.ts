@@ -26,6 +26,8 @@ export interface PairChangesOptions {
   readonly addresses: GroupAddresses;
   readonly offsets: Pick<ClientManagedOffsets, 'commitFromSlave' | 'promoted'>;
   readonly tables: Pick<Tables, 'shared' | 'metadata'>;
+  /** The number of archive files that this replica has yet to fetch or repair. */
+  readonly missingArchiveFiles: () => number;
   readonly channel: (address: string) => RpcChannel;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -126,6 +128,7 @@ export class PairChanges {
       lastIndex,
       lastStoredAtMs: log.lastStoreTimestampMs,
       logUnverified: recovery === 'log-unverified',
+      missingArchiveFiles: this.#options.missingArchiveFiles(),
     };
     this.#check(driver.promote(dryRun));
     if (dryRun) return promotion;

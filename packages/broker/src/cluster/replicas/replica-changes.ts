@@ -32,6 +32,7 @@ interface ChangeProgress {
   readonly stage: Stage;
   readonly entriesBehind: number;
   readonly voters: readonly number[];
+  readonly warning: string;
 }
 
 export interface ReplicaChangesOptions {
@@ -40,6 +41,11 @@ export interface ReplicaChangesOptions {
   readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
   readonly formatVersion: () => number;
   readonly removed: () => readonly number[];
+  /** See `ArchiveCopies`. */
+  readonly copies: {
+    checkRemoval(nodeId: number): Promise<string>;
+    successor(): Promise<number | null>;
+  };
   readonly addresses: GroupAddresses;
   readonly channel: (address: string) => RpcChannel;
   /** The Raft driver's clock. */
@@ -80,13 +86,14 @@ export class ReplicaChanges {
   }
 
   async #remove(id: number): Promise<ChangeProgress> {
-    const { driver, settings, removed } = this.#options;
+    const { driver, settings, removed, copies } = this.#options;
     if (removed().includes(id))
       return this.#progress(driver.status().membersCommitted ? 'done' : 'committing');
     if (id !== settings.nodeId) return this.#begin({ kind: 'remove', id }, 'committing');
     if (this.#options.addresses.voters.length === 1)
       throw refused(`replica ${id} is the last one of its group: add another one first`);
-    await driver.transferLeadership(null);
+    await copies.checkRemoval(id);
+    await driver.transferLeadership(await copies.successor());
     return this.#progress('waiting');
   }
 
@@ -119,9 +126,10 @@ export class ReplicaChanges {
   }
 
   async #begin(change: MemberChange, then: Stage): Promise<ChangeProgress> {
-    const { driver } = this.#options;
+    const { driver, copies } = this.#options;
+    const warning = change.kind === 'add' ? '' : await copies.checkRemoval(change.id);
     const refusal = driver.changeMembers(change, await this.#knownAddresses(change));
-    if (refusal === null) return this.#progress(then);
+    if (refusal === null) return { ...this.#progress(then), warning };
     const { membersCommitted, peersConnected } = driver.status();
     const isTemporary =
       refusal === 'not-ready' ||
@@ -194,7 +202,7 @@ export class ReplicaChanges {
   }
 
   #progress(stage: Stage, entriesBehind = 0): ChangeProgress {
-    return { stage, entriesBehind, voters: this.#options.addresses.voters };
+    return { stage, entriesBehind, voters: this.#options.addresses.voters, warning: '' };
   }
 
   #refusal(refusal: Exclude<ChangeRefusal, 'not-ready'>, id: number): MqError {

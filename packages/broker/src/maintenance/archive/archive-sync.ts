@@ -22,6 +22,7 @@ import {
   type PartRequest,
   type SyncContext,
 } from './options.js';
+import { PartServer } from './part-server.js';
 import { Segments } from './segments.js';
 
 /** What a replica lacks of the listed files. */
@@ -38,6 +39,8 @@ export interface ArchiveProgress {
 
 /** Combines the changes of the catalog that follow each other closely. */
 const WAKE_DELAY_MS = 20;
+/** The archiver waits up to 15 minutes to fill a file, and leaves a little log without messages. */
+const [ARCHIVE_GRACE_MS, ARCHIVE_REST_BYTES] = [30 * 60_000, 2 * 1024 * 1024];
 const PROGRESS_INTERVAL_MS = 30_000;
 
 export class ArchiveSync {
@@ -46,6 +49,9 @@ export class ArchiveSync {
   readonly #segments: Segments;
   readonly #fetcher: Fetcher;
   readonly #cleaner: Cleaner;
+  readonly #server: PartServer;
+  /** An earlier end of the log that is not archived yet, with its monotonic time. */
+  #unarchived = { position: 0, atMs: Infinity };
   /** By the start of a file, which its replacements share. In monotonic time. */
   #lackedSinceMs = new Map<number, number>();
   /** null while no file is missing. */
@@ -62,7 +68,12 @@ export class ArchiveSync {
       ...options,
       limits: { ...SYNC_LIMITS, ...options.limits },
       isInUse: (name) => this.#fetcher.isFetching(name) || options.isInUse(name),
+      onRepaired: () => {
+        this.#server.reset();
+        options.onRepaired?.();
+      },
     };
+    this.#server = new PartServer(this.#context);
     this.copies = new ArchiveCopies(this.#context);
     this.#segments = new Segments(this.#context);
     this.#fetcher = new Fetcher(this.#context, this.#wake);
@@ -111,10 +122,8 @@ export class ArchiveSync {
   }
 
   /** Reads for another replica; null unless the part is held intact. */
-  async serve({ name, part, at, bytesMax }: PartRequest): Promise<Buffer | null> {
-    const { archive, limits } = this.#context;
-    if (at < 0 || bytesMax <= 0 || !archive.holds(name, part)) return null;
-    return archive.readPart(name, part, at, Math.min(bytesMax, limits.chunkBytes));
+  serve(request: PartRequest): Promise<Buffer | null> {
+    return this.#server.read(request);
   }
 
   /** The positions that this replica cannot read, in order. The last range follows its log. */
@@ -124,6 +133,20 @@ export class ArchiveSync {
 
   progress(): ArchiveProgress {
     return this.#summarize(lackedFiles(this.#context));
+  }
+
+  /** What other replicas need to know before they stop, or transfer leadership to this one. */
+  get condition(): StorageCondition {
+    const { damagedFiles, missingFiles } = this.progress();
+    if (damagedFiles > 0) return 'damaged';
+    return missingFiles > 0 ? 'rebuilding' : '';
+  }
+
+  /** A lower bound on how far archiving is behind `archiveAfterMs`; 0 while the delay is normal. */
+  get overdueMs(): number {
+    const { clock, settings } = this.#context;
+    const lateMs = clock.monotonicMs() - this.#unarchived.atMs - settings.archiveAfterMs;
+    return lateMs > ARCHIVE_GRACE_MS ? Math.round(lateMs) : 0;
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {
@@ -147,6 +170,11 @@ export class ArchiveSync {
         'raftmq_archive_under_replicated_files',
         'New archive files that this replica has lacked for over a minute. It keeps the data that they replace.',
         () => this.#progress.overdueFiles,
+      ),
+      gauge(
+        'raftmq_archive_overdue_seconds',
+        'How far archiving is behind archiveAfterMs; 0 if by less than 30 minutes.',
+        () => this.overdueMs / 1000,
       ),
       counter(
         'raftmq_archive_fetched_bytes_total',
@@ -177,7 +205,11 @@ export class ArchiveSync {
 
   async #pass(): Promise<void> {
     this.#isWoken = false;
-    const nowMs = this.#context.clock.monotonicMs();
+    const { clock, state, log } = this.#context;
+    const nowMs = clock.monotonicMs();
+    const restBytes = this.#unarchived.position - state.tables.archive.catalog.endPosition;
+    if (restBytes <= ARCHIVE_REST_BYTES || !this.#segments.areArchived)
+      this.#unarchived = { position: log.endPosition, atMs: nowMs };
     const lacked = lackedFiles(this.#context);
     const before = this.#lackedSinceMs;
     this.#lackedSinceMs = new Map();
@@ -225,13 +257,4 @@ export class ArchiveSync {
       logger.info({ missingFiles, missingBytes }, 'fetching missing archive files');
     }
   }
-}
-
-/** What other replicas need to know before they stop, or transfer leadership to this one. */
-export function archiveCondition({
-  damagedFiles,
-  missingFiles,
-}: ArchiveProgress): StorageCondition {
-  if (damagedFiles > 0) return 'damaged';
-  return missingFiles > 0 ? 'rebuilding' : '';
 }

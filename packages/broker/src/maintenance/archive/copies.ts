@@ -1,9 +1,15 @@
-import { errorText } from '@raftmq/base';
+import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
 import { lackedFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
+
+interface Unreadable {
+  readonly files: readonly ArchiveFileInfo[];
+  /** The replicas that did not respond. */
+  readonly silent: readonly NodeId[];
+}
 
 /** Finds out which replicas can read which archived messages, and moves the leadership to them. */
 export class ArchiveCopies {
@@ -32,9 +38,7 @@ export class ArchiveCopies {
   }
 
   /** The listed files that none of these replicas can read, apart from those that do not respond. */
-  async unreadableAt(
-    nodeIds: readonly NodeId[],
-  ): Promise<{ files: ArchiveFileInfo[]; silent: NodeId[] }> {
+  async unreadableAt(nodeIds: readonly NodeId[]): Promise<Unreadable> {
     const { driver, peers, state } = this.#context;
     const { files } = state.tables.archive.catalog;
     if (files.length === 0) return { files: [], silent: [] };
@@ -46,6 +50,53 @@ export class ArchiveCopies {
       files: files.filter((file) => all.every((gaps) => gaps === null || overlaps(gaps, file))),
       silent: nodeIds.filter((_, i) => all[i] === null),
     };
+  }
+
+  /** The files that neither the bucket nor a responding member other than `nodeId` can provide. */
+  async lostWithout(nodeId: NodeId | null): Promise<Unreadable> {
+    const { id: ownId, members } = this.#context.driver.status();
+    const isComplete = ownId !== nodeId && (await this.unreadableAt([ownId])).files.length === 0;
+    if (isComplete) return { files: [], silent: [] };
+    const ids = members.map(({ id }) => id).filter((id) => id !== nodeId);
+    const { files, silent } = await this.unreadableAt(ids);
+    return { files: files.filter(({ location }) => location === ''), silent };
+  }
+
+  /**
+   * The target for a transfer of leadership; null lets Raft choose.
+   * @throws MqError PRECONDITION_FAILED if the target would hand the leadership back
+   */
+  async checkTarget(requested: NodeId | null): Promise<NodeId | null> {
+    const target = requested ?? (await this.successor());
+    if (target === null) return null;
+    const { files, silent } = await this.unreadableAt([target]);
+    const own = await this.unreadableAt([this.#context.driver.status().id]);
+    if (silent.length > 0 || files.length <= own.files.length) return target;
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `replica ${target} cannot read ${files.length} of the archive files yet: choose another replica, or wait until "raftmq doctor" no longer reports them`,
+    );
+  }
+
+  /**
+   * Call it before a replica is removed or replaced. One that does not respond may be lost, so its
+   * removal must remain possible.
+   * @returns a warning for the operator, or ''
+   * @throws MqError PRECONDITION_FAILED if the replica has the only copy of a file
+   */
+  async checkRemoval(nodeId: NodeId): Promise<string> {
+    const { files } = await this.lostWithout(nodeId);
+    if (files.length === 0) return '';
+    const there = await this.unreadableAt([nodeId]);
+    if (there.silent.length > 0)
+      return `replica ${nodeId} may have the only intact copy of ${files.length} of the archive files: keep its "archive" directory, and run "raftmq doctor"`;
+    const alsoLost = new Set(there.files);
+    const count = files.filter((file) => !alsoLost.has(file)).length;
+    if (count === 0) return '';
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `replica ${nodeId} has the only intact copy of ${count} of the archive files: wait until "raftmq doctor" shows that the other replicas have fetched them`,
+    );
   }
 
   /** The follower that lacks the fewest files; null if they do not differ, so that Raft may choose. */

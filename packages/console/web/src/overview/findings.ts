@@ -17,6 +17,10 @@ const FEWER_TOPICS = [
   'Delete unused topics and consumer groups, or raise maxTopics on the NameServers and brokers.',
   '请删除不再使用的主题和消费者分组，或调高 NameServer 和 Broker 的 maxTopics。',
 ] as const;
+const KEEP_OTHERS = [
+  'Keep the other replicas of the broker group running, and start those that are down.',
+  '请保持该 Broker 组的其他副本运行，并启动已停止的副本。',
+] as const;
 const CHECK_DISK = [
   'Check the kernel log and the health of the disk, and replace it if this recurs.',
   '请检查内核日志和磁盘的健康状况；如果再次发生，请更换磁盘。',
@@ -90,6 +94,30 @@ const PROBLEMS: Texts = {
   rebuilding: [
     'The replica is rebuilding its “{{store}}” directory after damage.',
     '副本的“{{store}}”目录已损坏，正在重建。',
+  ],
+  'archive-missing': [
+    'Archive files that the replica has yet to fetch: {{count}} ({{size}}).',
+    '副本尚有 {{count}} 个归档文件（{{size}}）未获取。',
+  ],
+  'archive-damaged': [
+    'Damaged archive files that are not repaired yet: {{count}}.',
+    '{{count}} 个归档文件已损坏，尚未修复。',
+  ],
+  'archive-lost': [
+    'Archive files of which no replica has an intact copy: {{count}}. The first is {{file}}.',
+    '{{count}} 个归档文件在所有副本上均无完好拷贝，第一个是 {{file}}。',
+  ],
+  'archive-under-replicated': [
+    'New archive files that the replica has lacked for over a minute: {{count}}. It keeps its log and older files instead.',
+    '副本缺少 {{count}} 个新归档文件已超过一分钟，因此仍保留日志和旧文件。',
+  ],
+  'archive-failing': [
+    'An archive file cannot be written, so disk space is not freed. Cause: {{reason}}',
+    '无法写入归档文件，磁盘空间因此无法释放。原因：{{reason}}',
+  ],
+  'archive-overdue': [
+    'Archiving is at least {{age}} behind archiveAfterMs, so the log grows.',
+    '归档比 archiveAfterMs 至少滞后 {{age}}，日志因此持续增长。',
   ],
   'damage-resolved': [
     'Damage in the “{{store}}” directory was resolved at {{time}}.',
@@ -321,9 +349,24 @@ const REMEDIES: Texts = {
     'Start the other replicas of the broker group, and the replica rebuilds the store. If there are none, restore a backup.',
     '请启动该 Broker 组的其他副本，该副本随后会自动重建状态存储。如果没有其他副本，请从备份恢复。',
   ],
-  rebuilding: [
-    'Keep the other replicas of the broker group running, and start those that are down.',
-    '请保持该 Broker 组的其他副本运行，并启动已停止的副本。',
+  rebuilding: KEEP_OTHERS,
+  'archive-missing': KEEP_OTHERS,
+  'archive-damaged': KEEP_OTHERS,
+  'archive-lost': [
+    'Run “raftmq raft accept-loss” to see which messages are lost, and to continue without them.',
+    '请运行“raftmq raft accept-loss”查看丢失的消息，并在放弃这些消息后继续运行。',
+  ],
+  'archive-under-replicated': [
+    'Check its free disk space, and that it reaches the gRPC ports of the other replicas.',
+    '请检查该副本的可用磁盘空间，以及能否访问其他副本的 gRPC 端口。',
+  ],
+  'archive-failing': [
+    'Remove the cause, or transfer the leadership to another replica.',
+    '请排除故障原因，或将 Leader 转移到其他副本。',
+  ],
+  'archive-overdue': [
+    'Read the broker’s log for failed archive jobs. If there are none, give it more CPU or a faster disk.',
+    '请在 Broker 日志中查找失败的归档任务。如果没有，请增加 CPU 或使用更快的磁盘。',
   ],
   'damage-resolved': CHECK_DISK,
   'loss-accepted': [

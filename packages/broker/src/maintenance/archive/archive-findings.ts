@@ -1,0 +1,93 @@
+import { formatBytes, formatDuration } from '@raftmq/base';
+import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type ArchiverFailure } from '../../leader/archive/failures.js';
+import { type ArchiveProgress, type ArchiveSync } from './archive-sync.js';
+
+interface ArchiveVitals {
+  readonly brokerGroup: string;
+  readonly isLeader: boolean;
+  readonly failures: readonly ArchiverFailure[];
+}
+
+/** A job may fail once or twice because its inputs changed. */
+const FAILURES_MIN = 3;
+const KEEP_OTHERS =
+  'keep the other replicas of its broker group running, and start those that are down';
+
+/** What `raftmq doctor` reports about the archive of one replica. */
+export async function archiveFindings(
+  sync: ArchiveSync,
+  vitals: ArchiveVitals,
+): Promise<HealthFinding[]> {
+  const { brokerGroup, isLeader } = vitals;
+  const progress = sync.progress();
+  const findings = [...lackFindings(progress, isLeader)];
+  if (!isLeader) return findings;
+  findings.push(...jobFindings(vitals.failures, sync.overdueMs));
+  const { files, silent } = await sync.copies.lostWithout(null);
+  if (files.length === 0 || silent.length > 0) return findings;
+  const [count, file] = [files.length, files[0]!.name];
+  const lost = finding(
+    'archive-lost',
+    { count, file },
+    `no replica has an intact copy of ${filesText(count)} (the first is ${file})`,
+    `run "raftmq raft accept-loss ${brokerGroup}" to see which messages are lost, and to continue without them`,
+    true,
+  );
+  return [lost, ...findings];
+}
+
+function* lackFindings(progress: ArchiveProgress, isLeader: boolean): Iterable<HealthFinding> {
+  const { missingFiles, damagedFiles, overdueFiles, failure } = progress;
+  const cause = failure === '' ? '' : ` (${failure})`;
+  const size = formatBytes(progress.missingBytes);
+  if (missingFiles > 0)
+    yield finding(
+      'archive-missing',
+      { count: missingFiles, size },
+      `it has yet to fetch ${filesText(missingFiles)} of ${size}${cause}`,
+      `${KEEP_OTHERS}; to fetch faster, raise archiveFetchBytesPerSecond`,
+      isLeader,
+    );
+  if (damagedFiles > 0)
+    yield finding(
+      'archive-damaged',
+      { count: damagedFiles },
+      `damage in ${filesText(damagedFiles)} is not repaired yet${cause}`,
+      KEEP_OTHERS,
+      isLeader,
+    );
+  if (overdueFiles > 0)
+    yield finding(
+      'archive-under-replicated',
+      { count: overdueFiles },
+      `it has lacked ${filesText(overdueFiles)} for over a minute, and keeps its log and older files instead${cause}`,
+      'check its free disk space, and that it reaches the gRPC ports of the other replicas',
+    );
+}
+
+function* jobFindings(
+  failures: readonly ArchiverFailure[],
+  overdueMs: number,
+): Iterable<HealthFinding> {
+  const reason = failures.find(({ count }) => count >= FAILURES_MIN)?.error;
+  if (reason !== undefined)
+    yield finding(
+      'archive-failing',
+      { reason },
+      `it cannot write an archive file, so disk space is not freed (${reason})`,
+      'remove the cause, or move the leadership with "raftmq raft transfer"',
+    );
+  const age = formatDuration(overdueMs);
+  if (overdueMs > 0)
+    yield finding(
+      'archive-overdue',
+      { age },
+      `archiving is at least ${age} behind archiveAfterMs, so the log grows`,
+      'read its log for failed archive jobs; if there are none, give it more CPU or a faster disk',
+    );
+}
+
+function filesText(count: number): string {
+  return `${count} archive ${count === 1 ? 'file' : 'files'}`;
+}
