@@ -22,7 +22,12 @@ tests:
       - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 41000x800 }
       - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 41000x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
-      - { series: 'raftmq_store_log_held{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_archive_missing_files{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_archive_missing_bytes{instance="a-0"}', values: 900x800 }
+      - { series: 'raftmq_archive_damaged_files{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_archive_under_replicated_files{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_archive_job_failures_total{instance="a-0"}', values: 0+1x800 }
+      - { series: 'raftmq_archive_overdue_seconds{instance="a-0"}', values: 2000x800 }
       - { series: 'raftmq_scrub_overdue{instance="a-0"}', values: 1x800 }
       - {
           series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}',
@@ -53,7 +58,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 35 }]
+        exp_samples: [{ value: 39 }]
   - name: all is well
     interval: 1m
     input_series:
@@ -78,7 +83,12 @@ tests:
       - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 600x800 }
       - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
-      - { series: 'raftmq_store_log_held{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_archive_missing_files{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_archive_missing_bytes{instance="a-0"}', values: 900-1x800 }
+      - { series: 'raftmq_archive_damaged_files{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_archive_under_replicated_files{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_archive_job_failures_total{instance="a-0"}', values: 3x800 }
+      - { series: 'raftmq_archive_overdue_seconds{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_scrub_overdue{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_raft_follower_lag_entries{instance="a-0",replica="1"}', values: 12x800 }
       - {

@@ -109,13 +109,41 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} refuses sends for lack of memory'
           description: Producers have more data in flight than the broker can hold. Reduce the send rate, or give the broker more memory.
-      - alert: RaftmqOldFilesHeld
-        expr: raftmq_store_log_held == 1
-        for: 6h
+      - alert: RaftmqArchiveIncomplete
+        expr: raftmq_archive_missing_files > 0 and delta(raftmq_archive_missing_bytes[10m]) >= 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} lacks archive files and does not get them'
+          description: Start the other replicas, and check its free disk space. `raftmq doctor` shows the cause.
+      - alert: RaftmqArchiveDamaged
+        expr: raftmq_archive_damaged_files > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has damaged archive files'
+          description: Start the other replicas. `raftmq doctor` says whether an intact copy exists.
+      - alert: RaftmqArchiveUnderReplicated
+        expr: raftmq_archive_under_replicated_files > 0
+        for: 10m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} keeps old log files for messages that wait for their next attempt'
-          description: Its log names a consumer group that has some. Start its consumers, or delete the group.
+          summary: '{{ $labels.instance }} does not get new archive files, so its log grows'
+          description: Check its free disk space, and that it reaches the gRPC ports of the other replicas.
+      - alert: RaftmqArchivingFails
+        expr: increase(raftmq_archive_job_failures_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot write archive files'
+          description: Disk space is not freed. `raftmq doctor` shows the error.
+      - alert: RaftmqArchivingOverdue
+        expr: raftmq_archive_overdue_seconds > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has log that should have been archived'
+          description: Read the log of the leader for failed jobs. If there are none, give it more CPU or a faster disk.
       - alert: RaftmqScrubOverdue
         expr: raftmq_scrub_overdue == 1
         for: 1h

@@ -20,7 +20,6 @@ const UNRELATED: readonly string[] = [
   'client-would-be-refused',
   'transactions-parked',
   'subscriptions-differ',
-  'log-held',
   // S3 outages overlap the faults.
   's3-backlog',
   's3-failing',

@@ -1,7 +1,7 @@
 /*
  * @raftmq/broker-store: the storage engine for the data directory of one broker.
  *
- *   commitlog/         the CommitLog, which is also the Raft log; crash recovery; retention
+ *   commitlog/         the CommitLog, which is also the Raft log; crash recovery
  *   archive/           compressed, immutable files with the older messages
  *   consumequeue/      the ConsumeQueue, which maps queue offsets to log positions
  *   messageindex/      lookup by message ID and key (RocketMQ's IndexFile)
@@ -118,6 +118,6 @@ export {
   supersededDirectory,
 } from './superseded.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
-export { type RetentionRequest, type SegmentRange } from './commitlog/retention.js';
+export { type SegmentRange } from './commitlog/segment-list.js';
 export { TermHash } from './messageindex/term-hash.js';
 export { directoryFormatVersion } from './install/stored-format.js';

@@ -25,6 +25,7 @@ export { producerGroupOf, type ProducerLink } from './leader/transactions/produc
 export { type DeliveryGrant, type DeliveryOutcome } from './state/deliveries/delivery.js';
 export { ArchiveSync } from './maintenance/archive/archive-sync.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
+export { RetentionGuard } from './maintenance/retention-guard.js';
 export { StorageFaults } from './maintenance/storage-faults.js';
 export { Checkpoints } from './state/checkpoints.js';
 export {

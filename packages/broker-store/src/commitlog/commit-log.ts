@@ -4,7 +4,6 @@
  *
  *   log-writer.ts   group commit, fsync (SYNC_FLUSH, ASYNC_FLUSH), segment roll, log truncation
  *   recovery.ts     crash recovery: tells a torn write from corruption
- *   retention.ts    retention by age and size
  *   frame-cache.ts  the cache of recent entries
  *   cold-reader.ts  reads from disk, with checksum verification
  *   sidecar.ts      the position index of a finished segment
@@ -55,17 +54,11 @@ import { readOrZeros } from './media-errors.js';
 import { BlockCache, PositionIndex } from './position-index.js';
 import { keepDamagedBytes } from './quarantine.js';
 import { resetLog, recoverLog, type RecoveredLog } from './recovery.js';
-import {
-  RetentionGuard,
-  type RetentionReason,
-  type RetentionRequest,
-  type SegmentRange,
-} from './retention.js';
 import { Segment } from './segment.js';
 import { SegmentCopy, unlinkIfPresent } from './segment-copy.js';
 import { type PeerRecovery } from './segment-files.js';
 import { isHeadIntact, SEGMENT_HEAD_SIZE_BYTES, segmentFileName } from './segment-head.js';
-import { SegmentList, type SegmentExtent } from './segment-list.js';
+import { SegmentList, type SegmentExtent, type SegmentRange } from './segment-list.js';
 import { type CommitLogConfig } from './settings.js';
 import { sidecarPath } from './sidecar.js';
 import { type TermRanges } from './term-ranges.js';
@@ -134,12 +127,10 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
   readonly #hot: FrameCache;
   readonly #cold: ColdReader;
   readonly #writer: LogWriter;
-  readonly #guard: RetentionGuard;
   readonly #damage: LogDamage;
   #damageChanged = (): void => undefined;
   #writtenThroughIndex: number;
   #epoch = 0;
-  #holdsOldFiles = false;
   /** Deletions by retention and restorations of files, one at a time. */
   #compaction: Promise<void> = Promise.resolve();
   #closing: Promise<void> | null = null;
@@ -191,7 +182,6 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
       (segment, index) => this.#damage.found(segment, index),
     );
     this.#writtenThroughIndex = this.lastIndex;
-    this.#guard = new RetentionGuard(this.lastStoreTimestampMs, clock.monotonicMs());
     this.#writer = new LogWriter({
       ...options,
       terms,
@@ -251,14 +241,8 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     return this.#writer.failure;
   }
 
-  /** Whether {@link RetentionRequest.isNeeded} blocked the last deletion by retention. */
-  get holdsOldFiles(): boolean {
-    return this.#holdsOldFiles;
-  }
-
-  /** The next candidate for retention. It may be the active segment. */
-  get oldestSegment(): SegmentRange &
-    Pick<Segment, 'firstStoreTimestampMs' | 'lastStoreTimestampMs'> {
+  /** The next segment to be deleted. It may be the active one. */
+  get oldestSegment(): SegmentRange {
     return this.#segments.oldest;
   }
 
@@ -560,32 +544,6 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
     return this.#removeFiles(dropped);
   }
 
-  /**
-   * Retention: deletes the oldest segment if it is older than `maxAgeMs`, or if the log exceeds
-   * `maxTotalBytes`. Deletes at most one segment per call, and never the active segment or entries
-   * from `keepFromIndex` on.
-   * @returns why a segment was deleted, or null if none was
-   */
-  async retain(request: RetentionRequest): Promise<RetentionReason | null> {
-    this.#holdsOldFiles = false;
-    if (!this.#oldestIsFinished()) return null;
-    const oldest = this.#segments.oldest;
-    const reason =
-      this.#guard.reasonToDelete(oldest, this.endPosition - this.firstPosition, request) ??
-      (oldest.lastIndex < request.keepFromIndex ? request.earlyReason?.(oldest) : null) ??
-      null;
-    if (reason === null) return null;
-    this.#holdsOldFiles = await request.isNeeded(oldest.end, this.#guard.activeTimeMs(request));
-    if (this.#holdsOldFiles || this.#segments.oldest !== oldest) return null;
-    const { logger } = this.#options;
-    logger.info(
-      { file: oldest.path, throughIndex: oldest.lastIndex, reason },
-      'old commit log segment deleted',
-    );
-    await this.#removeFiles([this.#forgetOldest()]);
-    return reason;
-  }
-
   /** Returns the size of the log and the usage of its file system. */
   async usage(): Promise<CommitLogUsage> {
     const disk = await this.#options.disk.usage(this.#options.directory);
@@ -610,11 +568,6 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
         'raftmq_store_log_bytes',
         'Bytes of commit log held.',
         () => this.endPosition - this.firstPosition,
-      ),
-      gauge(
-        'raftmq_store_log_held',
-        '1 while old files of the log are kept for messages that wait for their next attempt.',
-        () => (this.holdsOldFiles ? 1 : 0),
       ),
       ...this.#damage.metrics(),
       gauge(

@@ -1,5 +1,10 @@
 import { type Segment } from './segment.js';
 
+/** The positions, the last index and the store timestamps of a segment. */
+export type SegmentRange = Readonly<
+  Pick<Segment, 'start' | 'end' | 'lastIndex' | 'firstStoreTimestampMs' | 'lastStoreTimestampMs'>
+>;
+
 export type SegmentExtent = Pick<Segment, 'path' | 'start' | 'end'> & { isActive: boolean };
 
 /** The segments of a log, oldest first, never empty. The last one is the one that grows. */

@@ -6,14 +6,14 @@ const GIB = 1024 ** 3;
 /** Settings of the CommitLog. */
 export const commitLogSettings = subject('CommitLog', {
   segmentSizeBytes: bytes({
-    default: GIB,
+    default: 64 * MIB,
     min: 64 * 1024,
     max: 2 * GIB,
     scope: 'cluster',
     doc:
       'Size at which the commit log rolls to a new segment file. A larger entry gets its ' +
       'own file. A segment is closed earlier at 1/32 of the disk, 1/8 of retentionBytes, or ' +
-      '1/20 of retentionMs.',
+      'half of archiveAfterMs.',
   }),
   flushDiskType: choice({
     default: 'SYNC_FLUSH',

@@ -22,7 +22,6 @@ const healthy: Vitals = {
   unregistered: [],
   omittedTopics: 0,
   topicLimit: null,
-  holdsOldFiles: false,
   overdueScrubAgeMs: null,
   parkedTransactions: 0,
   inconsistentGroup: null,
@@ -59,7 +58,6 @@ test.each<[string, Partial<Vitals>]>([
   ['log-damaged', { raft: repairing(null) }],
   ['log-damaged', { raft: repairing([2], true), unready: [{ reason: 'no-leader', detail: '' }] }],
   ['log-lost!', { raft: repairing([]) }],
-  ['log-held', { holdsOldFiles: true }],
   ['scrub-overdue', { overdueScrubAgeMs: 4 * 86_400_000 }],
   ['transactions-parked', { parkedTransactions: 1 }],
 ])('finds "%s" (! = failing)', (expected, vitals) => {

@@ -41,7 +41,6 @@ export interface Vitals {
   readonly omittedTopics: number;
   /** Describes the limit on topics if it has stopped automatic creation. */
   readonly topicLimit: string | null;
-  readonly holdsOldFiles: boolean;
   /** The time since the last complete scrub, if the next one is overdue. */
   readonly overdueScrubAgeMs: number | null;
   readonly parkedTransactions: number;
@@ -268,13 +267,6 @@ function* ofLeader(vitals: Vitals): Iterable<HealthFinding> {
         'if the lag grows, check its disk and its network',
       );
   }
-  if (vitals.holdsOldFiles)
-    yield finding(
-      'log-held',
-      {},
-      'old log files are kept for messages that wait for their next attempt',
-      'start or delete the consumer group that its log names',
-    );
   if (parkedTransactions > 0)
     yield finding(
       'transactions-parked',

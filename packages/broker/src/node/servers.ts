@@ -521,7 +521,6 @@ export class Servers {
       unregistered: this.#parts.unregistered(),
       omittedTopics: this.#parts.omittedTopics(),
       topicLimit: messaging.metadata.topicLimit.reached,
-      holdsOldFiles: replica.log.holdsOldFiles,
       overdueScrubAgeMs: scrub.isOverdue ? scrub.ageMs : null,
       parkedTransactions: messaging.transactions.parkedCount,
       refusesTransactions: messaging.transactions.isFull,

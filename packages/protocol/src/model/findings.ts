@@ -61,7 +61,6 @@ export const FINDING_PARAMETERS = {
   'superseded-data': ['directory'],
   'log-damaged': ['count', 'fromIndex'],
   'log-lost': ['count', 'fromIndex'],
-  'log-held': [],
   'scrub-overdue': ['age'],
   'transactions-parked': ['count'],
   'subscriptions-differ': ['group'],

@@ -209,10 +209,6 @@ const PROBLEMS: Texts = {
     'Damaged log entries of which no replica has an intact copy: {{count}}, from index {{fromIndex}} on.',
     '从索引 {{fromIndex}} 起有 {{count}} 个日志条目已损坏，且所有副本都没有完好的数据。',
   ],
-  'log-held': [
-    'Old log files are kept for messages that wait for a retry.',
-    '有消息在等待重试，旧日志文件因此无法删除。',
-  ],
   'scrub-overdue': [
     'The stored data has not been verified completely for {{age}}.',
     '存储的数据已有 {{age}} 未完成完整校验。',
@@ -445,10 +441,6 @@ const REMEDIES: Texts = {
   'log-lost': [
     'Run “raftmq raft accept-loss {{brokerGroup}}” to see which messages are lost, and to continue without them.',
     '请运行“raftmq raft accept-loss {{brokerGroup}}”查看丢失了哪些消息，并在确认后继续运行。',
-  ],
-  'log-held': [
-    'Start or delete the consumer group that the broker’s log names.',
-    '请启动或删除 Broker 日志中指出的消费者分组。',
   ],
   'scrub-overdue': [
     'Run "raftmq raft scrub". If that fails, read the broker’s log.',

@@ -1,4 +1,5 @@
-import { errorText, silentLogger, type Clock, type Disk, type Prng } from '@raftmq/base';
+import { errorText, silentLogger, type Disk, type Prng } from '@raftmq/base';
+import { RetentionGuard } from '@raftmq/broker/internal';
 import { type CommitLog, InstallInbox, SavedStateSource } from '@raftmq/broker-store';
 import {
   BootManifest,
@@ -80,7 +81,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #driver: RaftDriver | null = null;
   #log: CommitLog | null = null;
   #application: A | null = null;
-  #clocks: readonly [group: Clock, machine: Clock] | null = null;
+  #cutoffMs: ((maxAgeMs: number) => number) | null = null;
   #firstLogIndex = 1;
   #manifest: BootManifest | null = null;
   #peerRegistry: PeerRegistry | null = null;
@@ -385,17 +386,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   async #expire(log: CommitLog, throughIndex: number, maxAgeMs: number): Promise<void> {
-    const [group, machine] = this.#clocks!;
-    const reason = await log.retain({
-      maxAgeMs,
-      maxTotalBytes: 0,
-      nowWallMs: group.wallMs(),
-      machineWallMs: machine.wallMs(),
-      nowMonotonicMs: group.monotonicMs(),
-      keepFromIndex: throughIndex + 1,
-      isNeeded: async () => false,
-    });
-    if (reason === null) return;
+    const { lastIndex, lastStoreTimestampMs } = log.oldestSegment;
+    if (lastStoreTimestampMs >= this.#cutoffMs!(maxAgeMs) || lastIndex > throughIndex) return;
+    const { firstIndex } = log;
+    await log.compactThrough(lastIndex);
+    if (log.firstIndex === firstIndex) return;
     for (const invariant of this.invariants) invariant.expired?.(this, log.firstIndex - 1);
   }
 
@@ -411,7 +406,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const logger = silentLogger;
     const groupClock = new GroupClock(machineClock, logger);
     const clock = mutation === 'time-jumps' ? machineClock : groupClock;
-    this.#clocks = [clock, machineClock];
     this.hasFollowed = false;
     const manifest = await this.#openManifest(disk);
     const installDirectory = `${this.#directory}/install`;
@@ -544,6 +538,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     // The checks keep what they know of the last process until the log is repaired.
     if (!log.isIncomplete) for (const invariant of this.invariants) invariant.opened?.(this, log);
     this.#log = log;
+    const guard = new RetentionGuard(log.lastStoreTimestampMs, machineClock);
+    this.#cutoffMs = (maxAgeMs) => guard.read(clock.wallMs()).cutoffMs(maxAgeMs);
     this.starts++;
     if (log.isIncomplete) return world.note(this.id, 'repairs its log before it takes part');
     const entries = this.read(log.firstIndex, log.lastIndex);
