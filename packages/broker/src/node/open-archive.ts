@@ -1,4 +1,5 @@
 import { nodeDisk, type Clock, type Lifecycle, type Logger, type ProbedMetric } from '@raftmq/base';
+import { type HealthFinding } from '@raftmq/protocol';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { Archiver } from '../leader/archive/archiver.js';
@@ -35,6 +36,7 @@ export interface ArchiveLoops {
   readonly s3: S3Tier;
   /** Call it when Raft is running. The lifecycle stops the loops. */
   start(): void;
+  findings(): Promise<HealthFinding[]>;
   metrics(brokerGroup: string): ProbedMetric[];
 }
 
@@ -53,9 +55,10 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     tier: s3.tier,
     countUnread: (topic, offsets) => messaging.retention.unread.commandsFor(topic, offsets),
   });
+  const peers = archivePeers(parts.peers);
   const sync = new ArchiveSync({
     ...common,
-    peers: archivePeers(parts.peers),
+    peers,
     disk: parts.disk,
     isInUse: (name) => archiver.isInUse(name),
     mayDeleteUnarchived: async (segment) =>
@@ -67,7 +70,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     sync,
     archiver,
     s3,
-    loss: new ArchiveLoss({ ...common, copies: sync.copies, archiver }),
+    loss: new ArchiveLoss({ ...common, copies: sync.copies, archiver, peers, remote: s3.remote }),
     start: () => {
       sync.start();
       lifecycle.opened('archive sync', () => sync.close());
@@ -76,6 +79,14 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
         await Promise.all([archiver.close(), thread.close()]);
       });
       s3.start();
+    },
+    findings: async () => {
+      const vitals = {
+        ...archiver.status(),
+        brokerGroup: settings.brokerGroup,
+        isLeader: messaging.role.writable,
+      };
+      return [...(await archiveFindings(sync, vitals)), ...s3.findings()];
     },
     metrics: (brokerGroup) => [sync, s3, archiver].flatMap((loop) => loop.metrics(brokerGroup)),
   };

@@ -481,7 +481,7 @@ export class Servers {
         ...(parts.messaging.role.writable ? parts.namesrvFindings() : []),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
-        ...parts.archive.s3.findings(),
+        ...(await parts.archive.findings()),
         ...shareFindings(this.#userShares()),
         ...this.#parts.services.quotas.writes.findings(),
         ...userFindings(users.store, settings),

@@ -82,7 +82,8 @@ function idOf(replica: string): string {
 /** Prints a line for each stage, and repeats it every few seconds while the stage lasts. */
 function progressNotes(output: Output): (replica: string, progress: ReplicaProgress) => void {
   let last = { what: '', atMs: 0 };
-  return (replica, { stage, entriesBehind }) => {
+  return (replica, { stage, entriesBehind, warning }) => {
+    if (warning !== undefined) output.note(`warning: ${warning}`);
     const now = { what: `${replica} ${stage}`, atMs: performance.now() };
     if (now.what === last.what && now.atMs - last.atMs < NOTE_INTERVAL_MS) return;
     last = now;

@@ -13,6 +13,8 @@ const DEAD_SHARE = 1 / 4;
 const BATCH_WAIT_SHARE = 3 / 4;
 /** The rest of a closed segment is archived early if it is at most this share of the segment. */
 const SEGMENT_REST_SHARE = 1 / 4;
+/** An idle replica may keep this much log that is archived. */
+const IDLE_MIN_BYTES = 1024 * 1024;
 
 /** Decides how much of the log to archive. */
 export class LogPlanner {
@@ -24,6 +26,8 @@ export class LogPlanner {
   #oldest: { position: number; atMs: number | null } = { position: 0, atMs: null };
   /** The entry that completes a full job. */
   #full = { position: 0, atMs: 0 };
+  /** The start of the range, since when it is there, and where the last idle period left it. */
+  #idle = { position: -1, sinceMs: 0, lastEnd: Infinity };
   #sampled = { version: -1, atMs: -Infinity };
 
   constructor(options: ArchiverOptions, liveness: Liveness) {
@@ -39,6 +43,7 @@ export class LogPlanner {
   async plan(range: PositionRange, conditions: Conditions): Promise<number> {
     const { fromPosition, endPosition } = range;
     const { log } = this.#options;
+    this.#idle.lastEnd = Math.min(this.#idle.lastEnd, fromPosition);
     if (fromPosition >= endPosition) return fromPosition;
     if (this.#duePosition <= fromPosition)
       this.#duePosition =
@@ -46,6 +51,7 @@ export class LogPlanner {
         (await this.#dueAsDead(range, conditions)) ??
         (await this.#dueByAge(range, conditions)) ??
         this.#dueAsRest(range, conditions) ??
+        this.#dueAsIdle(range, conditions) ??
         fromPosition;
     if (this.#duePosition <= fromPosition) return fromPosition;
     const limit = Math.min(
@@ -137,6 +143,23 @@ export class LogPlanner {
     // The segments of followers can end a little later.
     const limit = fromPosition + (end - start) * SEGMENT_REST_SHARE;
     return [endPosition, end].find((position) => position <= limit) ?? null;
+  }
+
+  /**
+   * Each replica closes its segments at positions of its own, so its last large one can end with the
+   * entries that follow the last message. They are archived once, after all replicas have closed it.
+   */
+  #dueAsIdle(
+    { fromPosition, endPosition }: PositionRange,
+    { limits, nowMs }: Conditions,
+  ): number | null {
+    const idle = this.#idle;
+    if (idle.position !== fromPosition) [idle.position, idle.sinceMs] = [fromPosition, nowMs];
+    const isDue =
+      this.#oldest.atMs === null &&
+      fromPosition - idle.lastEnd >= IDLE_MIN_BYTES &&
+      nowMs - idle.sinceMs >= limits.intervalMs;
+    return isDue ? (idle.lastEnd = endPosition) : null;
   }
 
   async #entryAt(position: number): Promise<Entry> {

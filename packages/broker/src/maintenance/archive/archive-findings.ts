@@ -1,4 +1,4 @@
-import { formatBytes, formatDuration } from '@raftmq/base';
+import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type ArchiverFailure } from '../../leader/archive/failures.js';
 import { type ArchiveProgress, type ArchiveSync } from './archive-sync.js';
@@ -40,7 +40,7 @@ export async function archiveFindings(
 function* lackFindings(progress: ArchiveProgress, isLeader: boolean): Iterable<HealthFinding> {
   const { missingFiles, damagedFiles, overdueFiles, failure } = progress;
   const cause = failure === '' ? '' : ` (${failure})`;
-  const size = formatBytes(progress.missingBytes);
+  const size = `${Math.ceil(progress.missingBytes / 1024 ** 2)} MiB`;
   if (missingFiles > 0)
     yield finding(
       'archive-missing',

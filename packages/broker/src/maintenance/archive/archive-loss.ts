@@ -5,9 +5,11 @@ import { type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
 import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { type Archiver } from '../../leader/archive/archiver.js';
+import { type RemoteArchive } from '../../leader/tier/remote-archive.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { refusal } from '../loss-plan.js';
 import { type ArchiveCopies } from './copies.js';
+import { type ArchivePeers } from './options.js';
 
 interface ArchiveLossOptions {
   readonly settings: { readonly brokerGroup: string };
@@ -16,6 +18,8 @@ interface ArchiveLossOptions {
   readonly driver: Pick<RaftDriver, 'status'>;
   readonly copies: Pick<ArchiveCopies, 'lostWithout'>;
   readonly archiver: Pick<Archiver, 'salvage'>;
+  readonly remote: Pick<RemoteArchive, 'isMissing'>;
+  readonly peers: ArchivePeers;
   readonly faults: { readonly lossAccepted: () => void };
   readonly logger: Logger;
 }
@@ -37,7 +41,8 @@ export class ArchiveLoss {
   async find(): Promise<Loss> {
     const { settings, archive, driver, copies } = this.#options;
     const lost = await copies.lostWithout(null);
-    const files = lost.files.slice(0, FILES_MAX);
+    const files =
+      lost.files.length > 0 ? lost.files.slice(0, FILES_MAX) : await this.#lostInBucket();
     if (files.length > 0 && lost.silent.length > 0)
       throw refusal(
         `replica ${lost.silent.join(', ')} of ${settings.brokerGroup} does not respond, and may have an intact copy. Start it; if its disk is gone, start it with an empty data directory`,
@@ -68,6 +73,30 @@ export class ArchiveLoss {
       );
       faults.lossAccepted();
     }
+  }
+
+  /** Only an object that the bucket reports as missing is lost. An outage loses nothing. */
+  async #lostInBucket(): Promise<ArchiveFileInfo[]> {
+    const { settings, archive, state, driver, remote, peers } = this.#options;
+    const { id: ownId, members } = driver.status();
+    const lost: ArchiveFileInfo[] = [];
+    for (const file of state.tables.archive.catalog.files) {
+      const { name } = file;
+      const part = (['data', 'index'] as const).find(
+        (one) => remote.isMissing(file, one) && !archive.holds(name, one),
+      );
+      if (part === undefined) continue;
+      for (const { id } of members)
+        if (
+          id !== ownId &&
+          (await peers.read(id, { name, part, at: 0, bytesMax: 1 }))?.length !== 0
+        )
+          throw refusal(
+            `replica ${id} may have archive file ${name}: run "raftmq raft transfer ${settings.brokerGroup} --to ${id}", so that it uploads the file again`,
+          );
+      if (lost.push(file) === FILES_MAX) break;
+    }
+    return lost;
   }
 
   /** For each queue, one range with its live messages in these files. */

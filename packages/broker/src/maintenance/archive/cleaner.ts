@@ -37,6 +37,7 @@ export class Cleaner {
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   /** A restart loads this catalog or a later one. */
   #durable: ArchiveCatalog | null = null;
+  #deletingUploaded: Promise<void> | null = null;
   #isClosed = false;
 
   constructor(context: SyncContext, segments: Segments) {
@@ -92,8 +93,16 @@ export class Cleaner {
         !this.#segments.isInDedupWindow(segment),
     );
     await this.#deleteUnlisted(catalog);
-    for (const file of catalog.files)
-      if (isRemote(archive, file) && this.#hasData(file)) await this.#deleteUploaded(file);
+    // An S3 outage must not delay the next pass.
+    this.#deletingUploaded ??= this.#deleteAllUploaded(catalog)
+      .catch(this.#context.onFatal)
+      .finally(() => (this.#deletingUploaded = null));
+  }
+
+  async #deleteAllUploaded({ files }: ArchiveCatalog): Promise<void> {
+    for (const file of files)
+      if (!this.#isClosed && isRemote(this.#context.archive, file) && this.#hasData(file))
+        await this.#deleteUploaded(file);
   }
 
   /**

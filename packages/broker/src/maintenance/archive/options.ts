@@ -21,7 +21,7 @@ export interface PartRequest {
 
 /** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
 export interface ArchivePeers {
-  /** Calls `ArchiveSync.serve`. */
+  /** Calls `ArchiveSync.serve`. The result is empty if the replica has no intact copy. */
   read(nodeId: NodeId, request: PartRequest): Promise<Buffer | null>;
   /** Calls `ArchiveSync.gaps`. */
   gaps(nodeId: NodeId): Promise<readonly PositionRange[] | null>;

@@ -1,0 +1,268 @@
+import { expect, test } from '@jest/globals';
+import { crc32, defaultsOf, formatVersionOf, silentLogger } from '@raftmq/base';
+import { type ArchiveFileInfo, type ArchivePart, type PositionRange } from '@raftmq/broker-store';
+import { brokerSettings } from '../../config/settings.js';
+import { ArchiveTable } from '../../state/tables/archive-table.js';
+import { ManualClock } from '../../testing/single-node.js';
+import { archiveFindings } from './archive-findings.js';
+import { ArchiveSync } from './archive-sync.js';
+import { type ArchiveSyncOptions, type PartRequest } from './options.js';
+
+const CONTENT = Buffer.alloc(1_000);
+
+function fileOf(
+  name: string,
+  fromPosition: number,
+  endPosition: number,
+  location = '',
+): ArchiveFileInfo {
+  const part = { sizeBytes: CONTENT.length, checksum: crc32(CONTENT) };
+  const rest = { fromMs: 0, throughMs: 0, data: part, index: part, hasLoss: false };
+  return { name, fromPosition, endPosition, location, ...rest };
+}
+
+class FakeArchive {
+  /** By `NAME.PART`, in the order of arrival. */
+  readonly parts = new Map<string, ArchiveFileInfo>();
+  readonly damaged = new Set<string>();
+  readRemote: (() => Promise<Buffer>) | null = null;
+  content = CONTENT;
+  local = () => [...new Set(this.parts.values())].map((info) => ({ name: info.name, info }));
+  holds = (name: string, part: string) =>
+    this.parts.has(`${name}.${part}`) && !this.damaged.has(name);
+  isDamaged = (name: string) => this.damaged.has(name);
+  markDamaged = (name: string) => this.damaged.add(name);
+  readPart = async (_: string, _part: string, at: number, size: number) =>
+    this.content.subarray(at, at + size);
+  sourcesOf = () => this.local().map(({ info }) => info);
+
+  add(file: ArchiveFileInfo): ArchiveFileInfo {
+    for (const part of ['index', 'data']) this.parts.set(`${file.name}.${part}`, file);
+    return file;
+  }
+
+  async receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>) {
+    for await (const _ of chunks);
+    this.damaged.delete(file.name);
+    this.parts.set(`${file.name}.${part}`, file);
+  }
+
+  async remove(name: string, only?: ArchivePart) {
+    for (const part of only ? [only] : ['index', 'data']) this.parts.delete(`${name}.${part}`);
+  }
+}
+
+/** Entries have one byte, and segments have 100. */
+class FakeLog {
+  firstPosition = 0;
+  endPosition = 1_000;
+  lastIndex = 1_000;
+  storedAtMs = 0;
+  damage: PositionRange[] = [];
+  activeSegment = { start: 900, sizeBytes: 100, firstStoreTimestampMs: Infinity };
+  termAt = () => 1;
+  roll = async () => Object.assign(this.activeSegment, { start: 1_000, sizeBytes: 0 });
+  compactThrough = async (index: number) => (this.firstPosition = index);
+
+  get firstIndex() {
+    return this.firstPosition + 1;
+  }
+
+  get oldestSegment() {
+    const end = this.firstPosition + 100;
+    return { start: end - 100, end, lastIndex: end, lastStoreTimestampMs: this.storedAtMs };
+  }
+}
+
+function start() {
+  const [clock, archive, log] = [new ManualClock(), new FakeArchive(), new FakeLog()];
+  const table = new ArchiveTable({ changed: () => undefined, dropped: () => undefined });
+  const world = { saves: true, sources: [2], inUse: '', expiredEnd: 0, leaderId: 0, fatal: 0 };
+  const gaps = new Map<number, PositionRange[]>();
+  const peerOf = (id: number) => ({
+    id,
+    state: 'replicate',
+    recovery: 'none',
+    matchIndex: 1_000,
+    contactMs: clock.monotonicMs(),
+  });
+  const status = {
+    ...{ id: 0, term: 1, leaderId: 0, writable: true, commitIndex: 1_000, peersConnected: [1, 2] },
+    members: [0, 1, 2].map((id) => ({ id, voter: true })),
+    peers: [1, 2].map(peerOf),
+  };
+  const shared = { formatVersion: Number(formatVersionOf.archive) };
+  const state = { tables: { archive: table, shared }, appliedIndex: 1_000, filling: false };
+  const checkpoints = {
+    savedIndex: 0,
+    saveDurably: async () => void (world.saves && (checkpoints.savedIndex = state.appliedIndex)),
+  };
+  const options = {
+    ...{ clock, archive, log, state, checkpoints, logger: silentLogger },
+    settings: { ...defaultsOf(brokerSettings) },
+    disk: { totalBytes: 1e9, freeBytes: 1e9, check: async () => undefined },
+    stateSource: { keepFromIndex: Infinity },
+    driver: {
+      status: () => status,
+      transferLeadership: async (id: number) => (world.leaderId = id),
+    },
+    peers: {
+      read: async (id: number, { at }: PartRequest) =>
+        world.sources.includes(id) ? CONTENT.subarray(at) : null,
+      gaps: async (id: number) => gaps.get(id) ?? null,
+    },
+    isInUse: (name: string) => name === world.inUse,
+    mayDeleteUnarchived: async ({ end }: { end: number }) => end <= world.expiredEnd,
+    onFatal: () => world.fatal++,
+  };
+  const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
+  sync.start();
+  return {
+    ...{ ...options, sync, world, status, gaps },
+    list: (file: ArchiveFileInfo, ...remove: string[]) => table.replace(remove, file, 0),
+    /** Lets time pass, and returns the start of the log and the local files. */
+    after: async (durationMs = 1_000) => {
+      await clock.advance(durationMs);
+      return [log.firstPosition, ...archive.local().map(({ name }) => name)].join(' ');
+    },
+    codes: async (count = 0) => {
+      const failures = [{ file: '', error: 'EIO', count, sinceMs: 0 }];
+      const findings = await archiveFindings(sync, { brokerGroup: 'a', isLeader: true, failures });
+      return findings.map(({ code }) => code).join(' ');
+    },
+  };
+}
+
+test('keeps segments and older files until it holds their replacement intact', async () => {
+  const { archive, world, list, after, codes, sync } = start();
+  world.sources = [];
+  list(archive.add(fileOf('a', 0, 250)));
+  expect(await after()).toBe('200 a');
+  const replacement = fileOf('b', 0, 500);
+  list(replacement, 'a');
+  expect([await after(), await codes(), sync.condition]).toEqual(['200 a', '', '']);
+  expect([await after(60_000), await codes()]).toEqual(['200 a', 'archive-under-replicated']);
+  archive.markDamaged(archive.add(replacement).name);
+  expect([await after(), await codes()]).toEqual(['200 a b', 'archive-damaged']);
+  world.sources = [2];
+  expect([await after(6_000), await codes()]).toEqual(['500 b', '']);
+});
+
+test('keeps what the next start and the slowest follower need', async () => {
+  const { archive, world, status, stateSource, settings, list, after } = start();
+  archive.add(fileOf('old', 0, 100));
+  list(archive.add(fileOf('a', 0, 1_000)));
+  world.saves = false;
+  expect(await after()).toBe('0 old a');
+  [world.saves, stateSource.keepFromIndex, status.peers[0]!.matchIndex] = [true, 200, 399];
+  expect(await after()).toBe('100 a');
+  [stateSource.keepFromIndex, settings.absentReplicaMs] = [Infinity, 20_000];
+  expect(await after(15_000)).toBe('300 a');
+  expect(await after(5_000)).toBe('1000 a');
+});
+
+test.each<[string, (f: ReturnType<typeof start>) => unknown, boolean]>([
+  ['nothing needs it', () => null, false],
+  ['a job uses it', (f) => (f.world.inUse = 'a'), true],
+  ['its proposal is undecided', (f) => f.status.term++, true],
+  ['the log lacks its range', (f) => (f.log.firstPosition = 100), true],
+  ['the log is damaged', (f) => f.log.damage.push(fileOf('', 5, 6)), true],
+  ['a snapshot is incomplete', (f) => (f.state.filling = true), true],
+])('an unlisted file while %s', async (_, change, isKept) => {
+  const f = start();
+  f.archive.add(fileOf('a', 0, 300));
+  change(f);
+  expect((await f.after()).endsWith('a')).toBe(isKept);
+});
+
+test.each(['time', 'disk'])('a hold and the deduplication window end with the %s', async (end) => {
+  const { archive, log, disk, clock, sync, list, after } = start();
+  log.storedAtMs = clock.wallMs() - 115_000;
+  sync.hold(
+    'backup',
+    { files: new Set([archive.add(fileOf('old', 0, 9)).name]), fromIndex: 300 },
+    9_000,
+  );
+  list(archive.add(fileOf('a', 0, 500)));
+  expect(await after()).toBe('0 old a');
+  if (end === 'disk') disk.freeBytes = 0.14e9;
+  else expect(await after(5_000)).toBe('200 old a');
+  expect(await after(end === 'disk' ? 1_000 : 4_000)).toBe('500 a');
+});
+
+test('a rebuild is limited, starts with the indexes, and does not delay new files', async () => {
+  const { archive, log, settings, sync, list, after } = start();
+  [log.firstPosition, settings.archiveFetchBytesPerSecond] = [200, 500];
+  for (const file of [fileOf('a', 0, 100), fileOf('b', 100, 200)]) list(file);
+  expect([await after(), sync.condition]).toEqual(['200', 'rebuilding']);
+  list(fileOf('c', 200, 300));
+  expect([await after(100), sync.progress().missingBytes]).toEqual(['300 c', 4_000]);
+  await after(7_000);
+  expect([...archive.parts.keys()].join()).toBe('c.index,c.data,b.index,a.index,b.data,a.data');
+});
+
+test('a full follower fetches only the files that free space', async () => {
+  const { log, disk, sync, list, after } = start();
+  [log.firstPosition, disk.freeBytes] = [100, 0.001e9];
+  for (const file of [fileOf('a', 0, 100), fileOf('b', 100, 200)]) list(file);
+  expect([await after(), sync.progress().failure]).toEqual(['100', expect.stringMatching('space')]);
+  disk.freeBytes = 0.01e9;
+  expect(await after(6_000)).toBe('200 b');
+});
+
+test('a hanging bucket keeps the uploaded data, and delays nothing else', async () => {
+  const { archive, list, after } = start();
+  let respond = (_: Buffer): void => undefined;
+  archive.readRemote = () => new Promise((resolve) => (respond = resolve));
+  list(archive.add(fileOf('a', 0, 100, 's3://bucket/a')));
+  await after();
+  list(fileOf('b', 100, 200));
+  expect([await after(), archive.holds('a', 'data')]).toEqual(['200 a b', true]);
+  respond(CONTENT);
+  expect([await after(), archive.holds('a', 'data')]).toEqual(['200 a b', false]);
+});
+
+test('a leader that lacks a file finds the replica with the only copy', async () => {
+  const { log, world, gaps, sync, list, after, codes } = start();
+  const file = fileOf('a', 0, 100);
+  [log.firstPosition, world.sources] = [100, []];
+  list(file);
+  gaps.set(1, [file]);
+  expect(await codes()).toBe('archive-missing');
+  expect(await sync.copies.checkRemoval(2)).toMatch('may have the only intact copy');
+  gaps.set(2, [file]);
+  await after(6_000);
+  expect([world.leaderId, await codes()]).toEqual([0, 'archive-lost archive-missing']);
+  gaps.set(2, []);
+  await after(6_000);
+  expect([world.leaderId, await sync.copies.checkRemoval(1)]).toEqual([2, '']);
+  await expect(sync.copies.checkRemoval(2)).rejects.toThrow('has the only intact copy');
+});
+
+test.each([0, 1])('a replica verifies the part that it serves (%d damaged)', async (count) => {
+  const { archive, sync, list } = start();
+  list(archive.add(fileOf('a', 0, 100)));
+  archive.content = Buffer.from(CONTENT).fill(count, 0, 1);
+  for (const at of [0, 600]) await sync.serve({ name: 'a', part: 'data', at, bytesMax: 600 });
+  expect(archive.damaged.size).toBe(count);
+});
+
+test('reports archiving that keeps failing or is overdue', async () => {
+  const { log, clock, after, codes } = start();
+  log.endPosition = 1e7;
+  await after();
+  clock.nowMs += 89 * 60_000;
+  expect(await codes(2)).toBe('');
+  clock.nowMs += 2 * 60_000;
+  expect(await codes(3)).toBe('archive-failing archive-overdue');
+});
+
+test('retention decides below format version 5, and a failed deletion is fatal', async () => {
+  const { state, log, world, after } = start();
+  world.expiredEnd = 300;
+  expect(await after()).toBe('0');
+  state.tables.shared.formatVersion--;
+  expect(await after()).toBe('300');
+  [world.expiredEnd, log.compactThrough] = [400, () => Promise.reject(new Error('EIO'))];
+  expect([await after(5_000), world.fatal]).toEqual(['300', 1]);
+});
