@@ -4,6 +4,7 @@ export declare namespace adminProto {
     readonly brokerGroup: string;
     /** Only reports the loss. Any replica does that; only the one in `writer_id` accepts it. */ readonly dryRun: boolean;
     /** The `entries` that a dry run returned. The request is refused if they have changed. */ readonly entries: string;
+    /** Likewise, the names of the `archive_files`. */ readonly archiveFiles: readonly string[];
   }
   interface AcceptLossResponse {
     readonly result: AdminResult | null;
@@ -14,6 +15,7 @@ export declare namespace adminProto {
     /** The replicas that were asked for a copy. */ readonly nodeIds: readonly number[];
     /** The node ID of the replica that accepts the loss. */ readonly writerId: number;
     /** Whether `queues` may lack offsets that a rebuild of the ConsumeQueues has not reached. */ readonly isRebuildingQueues: boolean;
+    /** Only if `entries` is empty: up to 200 lost archive files. `queues` then spans their messages, of which intact blocks are kept. */ readonly archiveFiles: readonly LostArchiveFile[];
   }
   interface AccessChange {
     readonly result: AdminResult | null;
@@ -167,6 +169,7 @@ export declare namespace adminProto {
     /** waiting, connecting, installing, learning, committing, done. */ readonly stage: string;
     /** While learning. */ readonly entriesBehind: number;
     readonly voters: readonly number[];
+    /** In the response that starts the change: a risk that the operator must know of. Otherwise empty. */ readonly warning: string;
   }
   interface CheckAccessRequest {
     readonly user: string;
@@ -612,6 +615,13 @@ export declare namespace adminProto {
     /** The store time of the newest message, or the creation time, in Unix milliseconds. */ readonly lastActiveMs: number;
     readonly subscribers: number;
   }
+  /** An archive file of which no replica has an intact copy. */
+  interface LostArchiveFile {
+    /** The file name, without `.data` or `.index`. */ readonly name: string;
+    /** The store time of its first log entry, in Unix milliseconds. */ readonly fromMs: number;
+    /** The store time of its last log entry, in Unix milliseconds. */ readonly throughMs: number;
+    /** Whether its index is intact. Otherwise its offsets are unknown. */ readonly hasIndex: boolean;
+  }
   interface LostOffsets {
     readonly topic: string;
     readonly queueId: number;
@@ -700,6 +710,7 @@ export declare namespace adminProto {
     /** The index of the last log entry that the slave received. */ readonly lastIndex: number;
     /** The store time of that entry, in Unix milliseconds. */ readonly lastStoredAtMs: number;
     /** Whether a power loss may have cut off the end of the slave's log. */ readonly logUnverified: boolean;
+    /** The number of archive files of which only the old master may have an intact copy. */ readonly missingArchiveFiles: number;
   }
   interface PurgeTopicRequest {
     readonly topic: string;
@@ -728,8 +739,8 @@ export declare namespace adminProto {
   }
   interface PutTopicRetentionRequest {
     readonly topic: string;
-    /** 0 = no limit of its own; bytes count on each broker group. */ readonly retentionMs: number;
-    readonly retentionBytes: number;
+    /** 0 = the broker's retentionMs; 9007199254740991 = unlimited. */ readonly retentionMs: number;
+    /** On each broker group; 0 = no limit of its own. */ readonly retentionBytes: number;
   }
   /** In an update, an empty field keeps its value. */
   interface PutUserRequest {
@@ -811,7 +822,7 @@ export declare namespace adminProto {
     /** The version of the build. */ readonly version: string;
     /** The format version of the broker group, as of applied_index. */ readonly formatVersion: number;
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
-    /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage), or empty. */ readonly storageCondition: string;
+    /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage, or archive files are missing), or empty. */ readonly storageCondition: string;
     /** A write or sync has not returned for 5 s, so the replica acknowledges no entries. */ readonly isDiskHanging: boolean;
   }
   interface ReadRecordsRequest {

@@ -428,6 +428,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       peers: {
         hasPeers: (membership, hasLostEnd) => {
           if (this.nodeConfig.forgetPeers) return false;
+          const guard = new RetentionGuard(log.lastStoreTimestampMs, machineClock);
+          this.#cutoffMs = (maxAgeMs) => guard.read(clock.wallMs()).cutoffMs(maxAgeMs);
           const members = namedMembers(membership);
           if (members === null) return this.nodeConfig.voters.length > 1;
           return canRecoverLog(this.id, members, hasLostEnd);
@@ -538,8 +540,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     // The checks keep what they know of the last process until the log is repaired.
     if (!log.isIncomplete) for (const invariant of this.invariants) invariant.opened?.(this, log);
     this.#log = log;
-    const guard = new RetentionGuard(log.lastStoreTimestampMs, machineClock);
-    this.#cutoffMs = (maxAgeMs) => guard.read(clock.wallMs()).cutoffMs(maxAgeMs);
     this.starts++;
     if (log.isIncomplete) return world.note(this.id, 'repairs its log before it takes part');
     const entries = this.read(log.firstIndex, log.lastIndex);
