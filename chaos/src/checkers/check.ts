@@ -13,7 +13,7 @@ import { checkMessage } from './messages.js';
 import { checkOffsets } from './offsets.js';
 import { checkMessageGroups, checkQueues } from './order.js';
 import { type Finding, type Guarantees } from './rules.js';
-import { checkSmallDisks, checkStorage, type StorageFigures } from './small-disks.js';
+import { checkSmallDisks, checkStorage, type StorageFigures } from './storage.js';
 import { activeView, standbyView } from './switchover.js';
 
 export interface Verdict {

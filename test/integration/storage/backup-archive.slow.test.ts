@@ -14,7 +14,7 @@ async function bodiesOf({ admin }: Cluster, topic: string): Promise<string[]> {
   const { messages } = await admin.messages.list({
     topic,
     start: { kind: 'offset', value: 0 },
-    count: 500,
+    count: 64,
   });
   return messages.map(({ queueId, body }) => `${queueId} ${body.toString().trimEnd()}`).sort();
 }
@@ -25,10 +25,10 @@ test('a backup restores the archived and the recent messages of a topic, and of 
   const producer = await old.producer();
   const send = async (topic: string, name: string, count: number): Promise<void> => {
     for (let n = 0; n < count; n++)
-      await producer.send({ topic, body: `${name} ${n}`.padEnd(20_000) });
+      await producer.send({ topic, body: `${name} ${n}`.padEnd(30_000) });
   };
   for (const topic of ['orders', 'purged', 'recreated']) await old.createTopic(topic, 'NORMAL', 3);
-  await send('orders', 'archived', 80);
+  await send('orders', 'archived', 60);
   for (const topic of ['purged', 'recreated']) await send(topic, 'deleted', 1);
   await archiveLog(old);
   await old.run('backup', '--to', backup);
@@ -41,7 +41,7 @@ test('a backup restores the archived and the recent messages of a topic, and of 
   await old.run('backup', '--to', backup, '--keep', '1');
   expect(readdirSync(join(backup, 'broker-a/archive'))).toContain(copies[0]);
   const orders = await bodiesOf(old, 'orders');
-  expect(orders).toHaveLength(83);
+  expect(orders).toHaveLength(63);
   for (const topic of ['orders', 'purged', 'recreated']) {
     await old.run('restore', 'topic', topic, '--from', backup, '--as', `${topic}-copy`);
     expect(await bodiesOf(old, `${topic}-copy`)).toEqual(await bodiesOf(old, topic));
