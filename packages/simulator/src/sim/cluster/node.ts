@@ -428,8 +428,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       peers: {
         hasPeers: (membership, hasLostEnd) => {
           if (this.nodeConfig.forgetPeers) return false;
-          const guard = new RetentionGuard(log.lastStoreTimestampMs, machineClock);
-          this.#cutoffMs = (maxAgeMs) => guard.read(clock.wallMs()).cutoffMs(maxAgeMs);
           const members = namedMembers(membership);
           if (members === null) return this.nodeConfig.voters.length > 1;
           return canRecoverLog(this.id, members, hasLostEnd);
@@ -437,6 +435,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         tailLost: (last) => manifest.markLogUnverified(last),
       },
     });
+    const guard = new RetentionGuard(log.lastStoreTimestampMs, machineClock);
+    this.#cutoffMs = (maxAgeMs) => guard.read(clock.wallMs()).cutoffMs(maxAgeMs);
     const hardState = new FileHardStateStore({
       disk,
       directory: `${this.#directory}/raft`,
