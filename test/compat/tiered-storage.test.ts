@@ -1,0 +1,130 @@
+/* The S3 tier on real servers. The tests of each server build on each other. */
+import { randomBytes } from 'node:crypto';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import * as s3 from '@aws-sdk/client-s3';
+import { afterEach, beforeAll, expect, test } from '@jest/globals';
+import {
+  createCluster,
+  onCleanup,
+  raftmq,
+  type Cluster,
+  type ClusterNode,
+} from '../harness/index.js';
+import { messagingClient } from '../harness/messaging.js';
+import { startS3Server, type S3Server } from '../s3/servers.js';
+import { describeWith } from '../with-tools.js';
+
+const filesOf = ({ dataDir }: ClusterNode, part: string): string[] =>
+  readdirSync(join(dataDir, 'archive')).filter((name) => name.endsWith(`.${part}`));
+
+for (const kind of ['minio', 'garage'] as const)
+  describeWith(kind)(`tiered storage in ${kind}`, () => {
+    // Together, they need a multipart upload.
+    const bodies = Array.from({ length: 16 }, () => randomBytes(384 * 1024).toString('base64'));
+    let server: S3Server;
+    let cluster: Cluster;
+
+    beforeAll(async () => {
+      server = await startS3Server(kind);
+      onCleanup(() => server.stop());
+      server.setOutage('reset');
+      cluster = await createCluster({
+        replicas: 3,
+        processes: true,
+        variables: server.variables,
+        settings: {
+          archiveBucket: `s3://${server.bucket}/mq`,
+          localRetentionMs: 0,
+          segmentSizeBytes: '1MiB',
+          sendDedupWindowMs: 0,
+        },
+      });
+      await cluster.start();
+      for (const topic of ['old', 'new']) await cluster.createTopic(topic);
+    });
+
+    afterEach(() => server.setOutage(null));
+
+    const untilFinding = (code: string, isPresent = true) =>
+      cluster.eventually(`the finding ${code} is ${isPresent ? 'present' : 'absent'}`, async () => {
+        const { findings } = await cluster.admin.cluster.diagnose();
+        return findings.some((one) => one.code === code) === isPresent;
+      });
+
+    async function expectAllMessages(group: string): Promise<void> {
+      const received = await messagingClient(cluster, 'gRPC').consume('old', bodies.length, {
+        group,
+      });
+      expect(received.map((body) => bodies.indexOf(body))).toEqual([...bodies.keys()]);
+    }
+
+    test('an unusable bucket is reported at the start, and the data leaves the disks once it works', async () => {
+      await untilFinding('s3-failing');
+      server.setOutage(null);
+      const producer = await cluster.producer();
+      for (const body of bodies) await producer.send({ topic: 'old', body });
+      await cluster.run('config', 'set', 'archiveAfterMs', '1s');
+      await cluster.eventually('only the indexes are local', () =>
+        cluster
+          .brokers()
+          .every(
+            (node) =>
+              filesOf(node, 'index').length > 0 &&
+              filesOf(node, 'data').length === 0 &&
+              !readdirSync(join(node.dataDir, 'commitlog')).includes('0'.repeat(20)),
+          ),
+      );
+      await cluster.run('config', 'set', 'archiveAfterMs', '1h');
+      await untilFinding('s3-failing', false);
+    });
+
+    test('an outage delays only old messages, and skips none', async () => {
+      server.setOutage('reset');
+      await expect(expectAllMessages('delayed')).rejects.toThrow('S3 cannot be read now');
+      await untilFinding('s3-failing');
+      const client = messagingClient(cluster, 'gRPC');
+      await client.send('new', { body: 'recent' });
+      expect(await client.consume('new', 1)).toEqual(['recent']);
+      server.setOutage(null);
+      await untilFinding('s3-failing', false);
+      await expectAllMessages('delayed');
+    });
+
+    test('all replicas rebuild their indexes from the bucket, also without archiveBucket', async () => {
+      const isUploaded = (node: ClusterNode): boolean => filesOf(node, 'data').length === 0;
+      await cluster.eventually('all files are in S3', () => cluster.brokers().every(isUploaded));
+      await Promise.all(cluster.brokers().map((node) => node.stop('SIGKILL')));
+      for (const { dataDir } of cluster.brokers())
+        rmSync(join(dataDir, 'archive'), { recursive: true });
+      await Promise.all(cluster.brokers().map((node) => node.start({ archiveBucket: undefined })));
+      await cluster.ready();
+      await cluster.eventually('every replica has an index', () =>
+        cluster.brokers().every((node) => filesOf(node, 'index').length > 0),
+      );
+      await cluster.eventually(
+        'the leader has opened all indexes',
+        async () => (await cluster.metricSum(/^raftmq_archive_missing_files/)) === 0,
+      );
+      await expectAllMessages('rebuilt');
+    });
+
+    test('a backup to the same server aborts an abandoned upload', async () => {
+      const { bucket: Bucket, client, variables } = server;
+      const Key = 'backup/broker-a/state-20200101T000000.000Z';
+      await client.send(new s3.CreateMultipartUploadCommand({ Bucket, Key }));
+      const words = ['backup', '--to', `s3://${Bucket}/backup`, '--endpoints', cluster.endpoints];
+      expect(await raftmq(words, variables)).toEqual(expect.objectContaining({ code: 0 }));
+      const { Uploads = [] } = await client.send(
+        new s3.ListMultipartUploadsCommand({ Bucket, Prefix: Key }),
+      );
+      expect(Uploads).toEqual([]);
+    });
+
+    test('the scrub finds a deleted object', async () => {
+      const Key = (await server.keys()).find((key) => /^mq\/broker-a-.*\.data$/.test(key));
+      await server.client.send(new s3.DeleteObjectCommand({ Bucket: server.bucket, Key }));
+      expect(await cluster.transcript('raft scrub --timeout 1s')).toMatch(/^1 .*damaged.*s3/s);
+      await untilFinding('s3-object-missing');
+    });
+  });
