@@ -31,7 +31,6 @@ export {
   type LiveTopic,
   type PositionRange,
   type RunArchiveJob,
-  type SelectRecords,
 } from './archive/ports.js';
 export { PartialRunError } from './archive/archive-reads.js';
 export { ArchiveStore } from './archive/archive-store.js';

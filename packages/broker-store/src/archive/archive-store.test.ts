@@ -251,6 +251,19 @@ describe('the store', () => {
     expect(await metric('block_reads_total')).toEqual([0, 3]);
   });
 
+  test('reads ahead on the disk, and finds damage in a block that it read ahead', async () => {
+    f.limits = {};
+    const records = f.append(
+      [1, 2, 3].map((n) => ({ topic: 't', queueId: 0, body: Buffer.alloc(40_000, n) })),
+    );
+    const file = await f.archive();
+    f.flipBit(f.path(file, 'data'), file.data.sizeBytes - 1);
+    await expectReadable(records.slice(0, 2));
+    expect(await metric('block_reads_total')).toEqual([1, 0]);
+    await expect(read(records[2]!)).rejects.toMatchObject(UNAVAILABLE);
+    expect(f.store.isDamaged(file.name)).toBe(true);
+  });
+
   test('limits its caches', async () => {
     const records = send(300);
     await f.archive();

@@ -16,10 +16,16 @@ export interface BlockLimits {
   readonly readAheadBytes: number;
 }
 
+/** A call to the thread pool costs more than decompressing a block. */
+const LOCAL_READ_BYTES = 120 * 1024;
 const READ_AHEAD_BLOCKS_MAX = 64;
+const READ_AHEAD_RECORD_BYTES_MAX = 1024 * 1024;
 /** The records of the local reads in flight. It bounds the decompression in one turn of the event loop. */
 const LOADING_BYTES_MAX = 512 * 1024;
-const LOAD_COST_BYTES_MIN = 32 * 1024;
+/** A smaller block is usually the last of its queue. */
+const SMALL_BLOCK_BYTES = 32 * 1024;
+
+type ReadRange = (at: number, sizeBytes: number) => Promise<Buffer>;
 
 /** By block number. */
 interface FileBlocks {
@@ -91,26 +97,56 @@ export class BlockReader {
       return this.#blocksOf(tables).loaded.set(blockNumber, loaded, sizeBytes);
     } catch (error) {
       if (isUnavailable(error)) throw error;
-      throw unavailable(`cannot read archive file ${info.name}: ${errorText(error)}`);
+      throw unavailable(
+        `cannot read archive file ${info.name}${info.location && ` at ${info.location}`}: ${errorText(error)}`,
+      );
     }
   }
 
-  async #readStored(source: Source, block: Block, blockNumber: number): Promise<Buffer> {
-    const { info, file, tables } = source;
+  async #readStored(
+    { info, file, tables }: Source,
+    block: Block,
+    blockNumber: number,
+  ): Promise<Buffer> {
+    const { data } = file;
     try {
-      if (file.data !== null) return await this.#readLocal(file.data, block);
+      if (data !== null) {
+        const read: ReadRange = (at, sizeBytes) => this.#readLocal(data, at, sizeBytes, block);
+        const readAlone = async (): Promise<Buffer> =>
+          verified(await read(block.at, block.sizeBytes), block, data);
+        if (block.recordBytes < SMALL_BLOCK_BYTES) return await readAlone();
+        // The failure may come from another block, or from a copy that was replaced since.
+        return await this.#readAhead(tables, blockNumber, read, LOCAL_READ_BYTES).catch(readAlone);
+      }
     } catch (error) {
       if (info.location === '') throw error;
     }
     if (info.location === '') throw new Error('this replica lacks its data part');
+    const { readRemote } = this.#remote;
+    if (readRemote === null) throw new Error('archiveBucket is not set');
+    const read: ReadRange = (at, sizeBytes) => {
+      this.reads.bucket++;
+      return readRemote(info, 'data', at, sizeBytes);
+    };
+    return this.#readAhead(tables, blockNumber, read, this.#limits.readAheadBytes);
+  }
+
+  /** Returns a verified block, from an earlier read or from a new one that includes the next blocks. */
+  async #readAhead(
+    tables: FileIndex,
+    blockNumber: number,
+    read: ReadRange,
+    bytesMax: number,
+  ): Promise<Buffer> {
     const { fetched } = this.#blocksOf(tables);
     try {
-      const stored = await (fetched.get(blockNumber) ?? this.#fetch(source, blockNumber));
-      return verified(stored, block, {
-        damaged: (problem) => new Error(`${problem} of the copy at ${info.location}`),
+      const stored = await (fetched.get(blockNumber) ??
+        this.#fetch(tables, blockNumber, read, bytesMax));
+      return verified(stored, tables.block(blockNumber), {
+        damaged: (problem) => new Error(problem),
       });
     } catch (error) {
-      // The other blocks of the response may be wrong too.
+      // The other blocks of the read may be wrong too.
       fetched.clear();
       throw error;
     } finally {
@@ -118,8 +154,8 @@ export class BlockReader {
     }
   }
 
-  async #readLocal(part: LocalPart, block: Block): Promise<Buffer> {
-    const costBytes = Math.max(LOAD_COST_BYTES_MIN, block.recordBytes);
+  async #readLocal(part: LocalPart, at: number, sizeBytes: number, block: Block): Promise<Buffer> {
+    const costBytes = Math.max(SMALL_BLOCK_BYTES, block.recordBytes);
     await new Promise<void>((resolve) => {
       this.#waiting.push(() => {
         this.#loadingBytes += costBytes;
@@ -129,7 +165,7 @@ export class BlockReader {
     });
     try {
       this.reads.disk++;
-      return verified(await part.read(block.at, block.sizeBytes), block, part);
+      return await part.read(at, sizeBytes);
     } finally {
       this.#loadingBytes -= costBytes;
       this.#admit();
@@ -141,25 +177,25 @@ export class BlockReader {
       this.#waiting.shift()!();
   }
 
-  /** Requests a block from the bucket, together with the adjacent blocks that follow it. */
-  #fetch({ info, tables }: Source, blockNumber: number): Promise<Buffer> {
-    const { readRemote } = this.#remote;
-    if (readRemote === null)
-      throw new Error(`its data is at ${info.location}, but archiveBucket is not set`);
+  #fetch(
+    tables: FileIndex,
+    blockNumber: number,
+    read: ReadRange,
+    bytesMax: number,
+  ): Promise<Buffer> {
     const { fetched } = this.#blocksOf(tables);
     const blocks = [tables.block(blockNumber)];
     const from = blocks[0]!.at;
-    let sizeBytes = blocks[0]!.sizeBytes;
+    let { sizeBytes, recordBytes } = blocks[0]!;
     const end = Math.min(tables.blockCount, blockNumber + READ_AHEAD_BLOCKS_MAX);
     for (let i = blockNumber + 1; i < end && fetched.get(i) === undefined; i++) {
       const next = tables.block(i);
-      if (next.at !== from + sizeBytes || sizeBytes + next.sizeBytes > this.#limits.readAheadBytes)
-        break;
+      if (next.at !== from + sizeBytes || sizeBytes + next.sizeBytes > bytesMax) break;
+      if ((recordBytes += next.recordBytes) > READ_AHEAD_RECORD_BYTES_MAX) break;
       blocks.push(next);
       sizeBytes += next.sizeBytes;
     }
-    this.reads.bucket++;
-    const response = readRemote(info, 'data', from, sizeBytes);
+    const response = read(from, sizeBytes);
     return blocks.map((block, i) => {
       // A copy does not keep the whole response in memory.
       const stored = response.then((bytes) =>
