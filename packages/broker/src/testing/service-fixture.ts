@@ -1,4 +1,5 @@
 import { defaultsOf, FORMAT_VERSION_MAX, isMqError, silentLogger } from '@raftmq/base';
+import { type ArchiveReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, storedBody } from '@raftmq/protocol';
 import { type PublishMessage, type ReceiveRequest } from '../messaging.js';
 import { openBrokerState } from '../state/recovery.js';
@@ -31,6 +32,8 @@ const settings: MessagingServiceSettings = {
   maxRenewClients: 1_000,
 };
 
+type Overrides = Partial<MessagingServiceSettings & { archive: ArchiveReader }>;
+
 /** A message as a test looks at it. */
 export interface SeenMessage {
   readonly body: string;
@@ -53,7 +56,7 @@ export class ServiceFixture {
     node: SingleNode,
     consumeQueues: MemoryConsumeQueueStore,
     state: BrokerStateMachine,
-    overrides: Partial<MessagingServiceSettings>,
+    { archive, ...overrides }: Overrides,
   ) {
     this.clock = clock;
     this.node = node;
@@ -64,6 +67,7 @@ export class ServiceFixture {
       proposer: node,
       consumeQueues,
       log: node.log,
+      ...(archive && { archive }),
       clock,
       logger: silentLogger,
       settings: { ...settings, ...overrides },
@@ -77,9 +81,7 @@ export class ServiceFixture {
   static async start({
     initialFormatVersion = FORMAT_VERSION_MAX,
     ...overrides
-  }: Partial<
-    MessagingServiceSettings & { initialFormatVersion: number }
-  > = {}): Promise<ServiceFixture> {
+  }: Partial<Overrides & { initialFormatVersion: number }> = {}): Promise<ServiceFixture> {
     const clock = new ManualClock();
     const node = new SingleNode(clock);
     const consumeQueues = new MemoryConsumeQueueStore();

@@ -282,7 +282,7 @@ export class MemoryLog {
     return this.entries[this.entries.length - 1]?.storeTimestampMs ?? 0;
   }
 
-  readonly firstPosition = 0;
+  firstPosition = 0;
   readonly membership = null;
 
   makeDurable(): Promise<void> {
@@ -323,6 +323,7 @@ export class MemoryLog {
   }
 
   entryAt(position: number): Promise<Entry | null> {
+    if (position < this.firstPosition) return Promise.resolve(null);
     return Promise.resolve(this.entries[this.indexAt(position) - 1] ?? null);
   }
 
@@ -336,6 +337,7 @@ export class MemoryLog {
   }
 
   #record(position: number, sizeBytes: number): Buffer | null {
+    if (position < this.firstPosition) return null;
     const entry = this.entries.find((e) => position >= e.position && position < entryEnd(e));
     return (
       entry?.frame.subarray(position - entry.position, position - entry.position + sizeBytes) ??

@@ -409,9 +409,10 @@ function show(
   for (const line of messageLines(message)) output.data(line);
   output.data('');
   const { bornTimestamp, bornHost, storeTimestamp, storeHost, entryTerm } = message;
+  const role = entryTerm === 0 ? '' : `, leader of term ${entryTerm}`;
   const rows = [
     [timeText(bornTimestamp), 'BORN', '', '', `at ${printable(bornHost)}`],
-    [timeText(storeTimestamp), 'STORED', '', '', `by ${storeHost}, leader of term ${entryTerm}`],
+    [timeText(storeTimestamp), 'STORED', '', '', `by ${storeHost}${role}`],
     ...events.map((event) => [
       timeText(event.timestamp),
       printable(event.what),

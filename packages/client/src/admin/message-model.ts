@@ -49,9 +49,9 @@ export interface FoundMessage {
   readonly body: Buffer;
   /** Whether `body` is the whole body. */
   readonly bodyComplete: boolean;
-  /** The index of the Raft log entry that contains the message. */
+  /** The index of the Raft log entry that contains the message; 0 if the message is archived. */
   readonly entryIndex: number;
-  /** The term of that log entry. */
+  /** The term of that log entry; 0 if the message is archived. */
   readonly entryTerm: number;
 }
 

@@ -351,7 +351,7 @@ export declare namespace adminProto {
     /** Of the whole body: decompressed if `body` is, otherwise as stored. */ readonly bodySize: number;
     /** The decompressed body, truncated to body_size_max. Compressed bodies are omitted after a response has decompressed 32 MiB. */ readonly body: Buffer;
     /** Whether `body` is still compressed. */ readonly gzip: boolean;
-    /** The Raft log entry that contains the message. */ readonly entryIndex: number;
+    /** The Raft log entry that contains the message; 0 if the message is archived. */ readonly entryIndex: number;
     readonly entryTerm: number;
   }
   interface GetDebugInfoRequest {

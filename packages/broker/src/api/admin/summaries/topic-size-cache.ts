@@ -2,6 +2,7 @@ import { type Pacer } from '@raftmq/base';
 import { TopicSizes } from '../../../leader/retention/topic-sizes.js';
 import { type TopicRow } from '../../../state/tables/tables.js';
 import { type ReadableQueues } from '../../../state/trimmed-queues.js';
+import { nullIfUnavailable } from '../../../state/combined-log.js';
 
 /** The time that one list may spend on topics without a size, and on topics that changed. */
 const FIRST_BUDGET_MS = 500;
@@ -12,7 +13,7 @@ const REFRESH_INTERVAL_MS = 60_000;
 
 interface TopicSize {
   readonly messages: number;
-  /** -1 = not measured yet. */
+  /** -1 = not measured yet, or an archive file is unavailable. */
   readonly sizeBytes: number;
   readonly sizeEstimated: boolean;
 }
@@ -63,7 +64,9 @@ export class TopicSizeCache {
       const sizeBytes = Math.round((last.sizeBytes / last.messages) * messages);
       return { messages, sizeBytes, sizeEstimated: true };
     }
-    const size = { ...(await pacer.run(this.#sizes.estimate(topic))), messages, written, atMs };
+    const estimate = await pacer.run(this.#sizes.estimate(topic)).catch(nullIfUnavailable);
+    if (estimate === null) return { messages, sizeBytes: -1, sizeEstimated: true };
+    const size = { ...estimate, messages, written, atMs };
     this.#measured.set(topic, size);
     budget[last === undefined ? 'firstMs' : 'refreshMs'] -= performance.now() - atMs;
     return size;
