@@ -30,7 +30,8 @@ interface Backoff {
   readonly untilMs: number;
 }
 
-const BACKOFF_MS = { first: 100, max: 3_200 };
+/** One reader can have 100,000 lite topics, so those wait longer. */
+const BACKOFF_MS = { first: 100, max: 3_200, liteMax: 25_600 };
 
 /** The messages that the calls of a pending proposal take from a queue. */
 interface OpenDelivery extends TakenBefore {
@@ -113,7 +114,10 @@ export function newLock(queueId: number, lite: boolean): QueueLock {
 /** Has scans skip the queue for a while. @throws `error`, unless it is ARCHIVE_UNAVAILABLE */
 export function backOff(lock: QueueLock, error: unknown, clock: Clock): void {
   if (!isArchiveUnavailable(error)) throw error;
+  const maxMs = lock.lite ? BACKOFF_MS.liteMax : BACKOFF_MS.max;
   const waitMs =
-    lock.backoff === null ? BACKOFF_MS.first : Math.min(2 * lock.backoff.waitMs, BACKOFF_MS.max);
-  lock.backoff = { error, waitMs, untilMs: clock.monotonicMs() + waitMs };
+    lock.backoff === null ? BACKOFF_MS.first : Math.min(2 * lock.backoff.waitMs, maxMs);
+  // Rounded, so that one scan retries many queues.
+  const untilMs = (Math.round(clock.monotonicMs() / waitMs) + 1) * waitMs;
+  lock.backoff = { error, waitMs, untilMs };
 }
