@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import {
   ALL_CELLS,
   DIMENSIONS,
+  LOCAL_CELLS,
   pairwiseCells,
   refusalOf,
   REFUSALS,
@@ -50,7 +51,7 @@ test('CI runs every possible pair of values in a cell whose sends are accepted',
   const pairsIn = (cells: readonly Cell[]) =>
     pairs.filter((pair) => cells.some((cell) => selects(pair, cell)));
   expect(pairsIn(IN_CI.filter((cell) => refusalOf(cell) === undefined))).toEqual(
-    pairsIn(ALL_CELLS),
+    pairsIn(LOCAL_CELLS),
   );
 });
 

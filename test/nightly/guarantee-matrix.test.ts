@@ -1,4 +1,5 @@
-import { ALL_CELLS } from '../integration/guarantees/cells.js';
+import { ALL_CELLS, LOCAL_CELLS } from '../integration/guarantees/cells.js';
 import { describeCells } from '../integration/guarantees/matrix.js';
+import { hasTools } from '../tools.js';
 
-describeCells(ALL_CELLS);
+describeCells(hasTools(['minio']) ? ALL_CELLS : LOCAL_CELLS);

@@ -4,7 +4,7 @@ import { TOPOLOGIES, type Topology } from '../../harness/topologies.js';
 
 export const DIMENSIONS = {
   topology: Object.keys(TOPOLOGIES) as Topology[],
-  event: ['restart', 'failover', 'promotion', 'retention', 'restore'],
+  event: ['restart', 'failover', 'promotion', 'retention', 'restore', 'archived', 'in S3'],
   type: ['normal', 'FIFO', 'delayed', 'transactional', 'lite', 'priority'],
   sending: ['single', 'batch'],
   protocol: PROTOCOLS,
@@ -63,8 +63,11 @@ export const ALL_CELLS: readonly Cell[] = Object.entries(DIMENSIONS)
   )
   .filter((cell) => !IMPOSSIBLE.some((selector) => selects(selector, cell)));
 
+/** The cells that need no S3 server. */
+export const LOCAL_CELLS = ALL_CELLS.filter(({ event }) => event !== 'in S3');
+
 /**
- * Few cells that together have every pair of values, and every kind of send. A cell whose sends are
+ * Few local cells that together have every pair of values, and every kind of send. A cell whose sends are
  * refused checks no guarantee, so it covers no pair.
  */
 export function pairwiseCells(): Cell[] {
@@ -73,17 +76,17 @@ export function pairwiseCells(): Cell[] {
     const pairs = values.flatMap((a, i) => values.slice(i + 1).map((b) => `${a}, ${b}`));
     return [...pairs, sendOf(cell)];
   };
-  const missing = new Set(ALL_CELLS.flatMap(combinationsOf));
+  const missing = new Set(LOCAL_CELLS.flatMap(combinationsOf));
   const chosen = new Set<Cell>();
   while (missing.size > 0) {
-    const gains = ALL_CELLS.map(
+    const gains = LOCAL_CELLS.map(
       (cell) => combinationsOf(cell).filter((c) => missing.has(c)).length,
     );
-    const best = ALL_CELLS[gains.indexOf(Math.max(...gains))]!;
+    const best = LOCAL_CELLS[gains.indexOf(Math.max(...gains))]!;
     chosen.add(best);
     for (const combination of combinationsOf(best)) missing.delete(combination);
   }
-  return ALL_CELLS.filter((cell) => chosen.has(cell));
+  return LOCAL_CELLS.filter((cell) => chosen.has(cell));
 }
 
 /** Names a cell among those that share a cluster. */

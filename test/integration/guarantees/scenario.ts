@@ -1,9 +1,12 @@
 /* One cluster of the guarantee matrix, and the event that happens to it. */
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { expect, jest } from '@jest/globals';
+import { archiveLog } from '../../harness/archive.js';
 import { suspendedClock } from '../../harness/clocks.js';
-import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { onCleanup, startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { TOPOLOGIES } from '../../harness/topologies.js';
+import { startS3Server } from '../../s3/servers.js';
 import { type Cell } from './cells.js';
 
 /**
@@ -91,7 +94,31 @@ const EVENTS: Record<Cell['event'], Partial<Record<Stage, Action>>> = {
       }
     },
   },
+  archived: { after: archiveLog },
+  'in S3': {
+    async after(cluster) {
+      await archiveLog(cluster);
+      const files = () =>
+        cluster.brokers().flatMap(({ dataDir }) => readdirSync(join(dataDir, 'archive')));
+      await cluster.eventually(
+        'the records are only in S3',
+        () => !files().some((name) => name.endsWith('.data')),
+      );
+    },
+    async later(cluster) {
+      const reads = await cluster.metricSum(/^raftmq_archive_block_reads_total.*"bucket"/);
+      expect(reads).toBeGreaterThan(0);
+    },
+  },
 };
+
+/** Starts an S3 server for the brokers of this process, and returns their settings. */
+async function startBucket(): Promise<Record<string, string>> {
+  const server = await startS3Server('minio');
+  const env = jest.replaceProperty(process, 'env', { ...process.env, ...server.variables });
+  onCleanup(() => server.stop().finally(() => env.restore()));
+  return { archiveBucket: `s3://${server.bucket}/matrix`, localRetentionMs: '0' };
+}
 
 export class Scenario {
   readonly cluster: Cluster;
@@ -111,7 +138,7 @@ export class Scenario {
       ...TOPOLOGIES[topology],
       ...(event === 'failover' && TOPOLOGIES['three replicas']),
       ...(event === 'promotion' && TOPOLOGIES['a pair']),
-      settings: SETTINGS,
+      settings: { ...SETTINGS, ...(event === 'in S3' && (await startBucket())) },
       inject: { clock },
     });
     return new Scenario(cluster, clock, event);
