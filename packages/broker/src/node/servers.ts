@@ -387,6 +387,7 @@ export class Servers {
       parts.replica.diskLatency,
       parts.memory,
       parts.scrub,
+      parts.replica.archive,
       parts.archive,
       parts.drain,
       parts.tls,
