@@ -174,7 +174,7 @@ export function readOptions(argv: readonly string[]): Options | string {
   if (values.time !== undefined && values.rounds !== undefined)
     throw new Error('give --time or --rounds, not both');
 
-  const rate = number('rate', valueOf('rate'), count, 10, 20_000);
+  const rate = number('rate', valueOf('rate'), count, 1, 20_000);
   const timeMs =
     values.rounds === undefined
       ? number('time', values.time ?? COMMAND.options.time.default, ms, 5_000, 86_400_000)

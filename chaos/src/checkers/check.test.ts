@@ -370,7 +370,7 @@ describe('on small disks', () => {
     ['a refusal while a fault fills the disk', [], [refusal, fault('disk-nearly-full')]],
     ['growing memory', ['grown'], hour('residentMiB')],
     ['a growing number of open files', ['grown'], hour('openFiles')],
-    ['too few bytes', ['stuck'], [{ ...totals, diskBytes: 16 * 1024 }]],
+    ['too few bytes', ['stuck'], [{ ...totals, diskBytes: 64 * 1024 }]],
     ['an unused bucket', ['stuck'], [{ ...totals, uploads: 0 }, outage, outage]],
   ])('%s', (_, rules, events) => {
     expect(broken([...events, ...bulk, ...hour(), totals])).toEqual(rules);

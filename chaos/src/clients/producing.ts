@@ -10,7 +10,7 @@ const MESSAGE_GROUPS = 8;
 const IN_FLIGHT_MAX = 2_000;
 /** A remoting send occupies a thread. */
 const REMOTING_IN_FLIGHT_MAX = 64;
-const BULK_IN_FLIGHT_MAX = 32;
+const BULK_IN_FLIGHT_MAX = 16;
 const TRANSACTION_MS_MAX = 300;
 
 /** Sends at a steady rate, round-robin over the workloads, without waiting for responses. */

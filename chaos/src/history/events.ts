@@ -19,7 +19,7 @@ export const WORKLOADS = [
 /** The additional workloads of a run on small disks. Only `@raftmq/client` runs them. */
 export const STORAGE_WORKLOADS = ['bulk', 'dead'] as const;
 /** The incompressible bytes in each message of the `bulk` workload. */
-export const BULK_BYTES = 128 * 1024;
+export const BULK_BYTES = 512 * 1024;
 /** Each workload has its own topic and consumer group. */
 export type Workload = (typeof WORKLOADS | typeof STORAGE_WORKLOADS)[number];
 

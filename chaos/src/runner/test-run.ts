@@ -40,7 +40,8 @@ const SWITCHOVER_SEND_MS = 3_000;
 /** The longest pause between two faults. */
 const QUIET_MS_MAX = 1_000;
 /** The same on small disks, so that archive jobs and uploads also complete without a fault. */
-const SMALL_DISKS_QUIET_MS_MAX = 10_000;
+const SMALL_DISKS_QUIET_MS_MAX = 40_000;
+const SMALL_DISKS_WATCH_EVERY_MS = 5_000;
 /** A timer that is this late means that the machine was suspended, not merely busy. */
 const STALL_MS_MIN = 5_000;
 /** With a shorter `--hold`, faults end on time, and `raftmq doctor` is not checked. */
@@ -365,7 +366,7 @@ export class TestRun {
       const leader = await this.#cluster.leader().catch(() => null);
       if (leader !== null)
         this.#env.history.add({ op: 'node', atMs, node: leader.name, state: 'leader' });
-      await sleep(WATCH_EVERY_MS);
+      await sleep(this.#cluster.smallDisks ? SMALL_DISKS_WATCH_EVERY_MS : WATCH_EVERY_MS);
     }
   }
 
