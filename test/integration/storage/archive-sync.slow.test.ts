@@ -53,8 +53,8 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
     async () => (await cluster.leader()) === other,
   );
   await prints(cluster, `raft remove broker-a ${other.id}`, /has the only intact copy/);
-  await cluster.run('config', 'set', 'archiveFetchBytesPerSecond', '64MiB');
   await (await leader.start()).ready();
+  await rebuilt.restart({ archiveFetchBytesPerSecond: '64MiB' });
   await prints(cluster, `raft transfer broker-a --to ${rebuilt.id}`, /^0 /);
   expect(await consume('rebuilt', BODIES.length)).toEqual([...BODIES.keys()]);
 

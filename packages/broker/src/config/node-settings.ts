@@ -291,7 +291,6 @@ export const nodeSettings = {
       default: 64 * 1024 ** 2,
       min: 64 * 1024,
       max: 16 * 1024 ** 3,
-      live: true,
       advanced: true,
       doc: 'Maximum rate at which a new or rebuilt replica fetches the archive files that it lacks. New files and repairs have no limit.',
     }),

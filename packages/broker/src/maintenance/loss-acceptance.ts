@@ -12,7 +12,6 @@
 import { type Logger } from '@raftmq/base';
 import { type adminProto, type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
-import { type ArchiveLoss } from './archive/archive-loss.js';
 import { planLoss, refusal, type LossPlan } from './loss-plan.js';
 import { lossReport, type DamagedReplica, type LossReport } from './loss-report.js';
 
@@ -21,12 +20,13 @@ const REPORT_TIMEOUT_MS = 120_000;
 const RETRY_TIMEOUT_MS = 1_000;
 
 type Loss = Omit<adminProto.AcceptLossResponse, 'result'>;
+export type LostFiles = Pick<Loss, 'archiveFiles' | 'queues'>;
 
 export interface LossAcceptanceOptions {
   readonly brokerGroup: string;
   readonly replica: DamagedReplica;
   readonly peers: Pick<PeerCalls, 'nodeId' | 'ask' | 'askOthers'>;
-  readonly archiveLoss: ArchiveLoss;
+  readonly archiveLoss: { find(): Promise<LostFiles>; accept(loss: LostFiles): Promise<void> };
   readonly logger: Logger;
 }
 

@@ -6,7 +6,6 @@ import {
   type Verifiable,
   type VerifiedSlice,
 } from '@raftmq/broker-store';
-import { type ArchiveSync } from './archive/archive-sync.js';
 import { type ScrubTarget } from './scrub.js';
 import { type StorageFaults } from './storage-faults.js';
 
@@ -38,7 +37,7 @@ const RANGE_BYTES = 64 * 1024 * 1024;
  * What a pass verifies, in order, by the name of its directory. The log is first, because the
  * derived stores are rebuilt from it.
  */
-export function scrubTargets(stores: Stores, sync: Pick<ArchiveSync, 'progress'>): ScrubTarget[] {
+export function scrubTargets(stores: Stores, lackedArchiveFiles: () => number): ScrubTarget[] {
   const { log, archive, stateStore, consumeQueues, messageIndex, faults } = stores;
   return [
     {
@@ -70,10 +69,7 @@ export function scrubTargets(stores: Stores, sync: Pick<ArchiveSync, 'progress'>
       name: 'archive',
       sizeBytes: () => archive.sizeBytes,
       verify: (cursor, bytesMax) => archive.verify(cursor, bytesMax),
-      unrepaired: () => {
-        const { damagedFiles, missingFiles } = sync.progress();
-        return damagedFiles + missingFiles;
-      },
+      unrepaired: lackedArchiveFiles,
     },
   ];
 }

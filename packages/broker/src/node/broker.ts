@@ -476,10 +476,7 @@ export class Broker {
       ...this.#common,
       channel,
       offsets: this.#messaging.keptOffsets,
-      missingArchiveFiles: () => {
-        const { missingFiles, damagedFiles } = this.#archive.sync.progress();
-        return missingFiles + damagedFiles;
-      },
+      missingArchiveFiles: this.#archive.sync.missingOrDamaged,
       tables: this.#replica.state.tables,
     });
     this.#pair = new PairSupervisor({
@@ -547,7 +544,10 @@ export class Broker {
   async #openScrub(): Promise<Scrub> {
     const logger = this.#logger;
     const scrub = await Scrub.open({
-      targets: [...scrubTargets(this.#replica, this.#archive.sync), this.#archive.s3.scrubTarget],
+      targets: [
+        ...scrubTargets(this.#replica, this.#archive.sync.missingOrDamaged),
+        this.#archive.s3.scrubTarget,
+      ],
       file: new ScrubFile({ disk: nodeDisk, directory: this.#settings.dataDir, logger }),
       settings: this.#settings,
       clock: this.#groupClock,

@@ -25,7 +25,7 @@ export interface ScrubOptions {
 
 /** Damage in one kind of data of a replica. */
 export interface ScrubDamage {
-  /** The directory of the data: `commitlog`, `state`, `queues` or `index`. */
+  /** The kind of data: `commitlog`, `state`, `queues`, `index`, `raft`, `archive` or `s3`. */
   readonly target: string;
   /** The number of damaged places that the pass found. */
   readonly found: number;

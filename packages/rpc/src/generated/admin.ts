@@ -930,7 +930,7 @@ export declare namespace adminProto {
     readonly remaining: number;
   }
   interface ScrubDamage {
-    /** "commitlog", "state", "queues" or "index". */ readonly target: string;
+    /** "commitlog", "state", "queues", "index", "raft", "archive" or "s3". */ readonly target: string;
     /** The number of damaged places; at least 1. */ readonly count: number;
   }
   interface ScrubPass {

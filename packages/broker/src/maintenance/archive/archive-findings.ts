@@ -46,7 +46,7 @@ function* lackFindings(progress: ArchiveProgress, isLeader: boolean): Iterable<H
       'archive-missing',
       { count: missingFiles, size },
       `it has yet to fetch ${filesText(missingFiles)} of ${size}${cause}`,
-      `${KEEP_OTHERS}; to fetch faster, raise archiveFetchBytesPerSecond`,
+      KEEP_OTHERS,
       isLeader,
     );
   if (damagedFiles > 0)

@@ -7,6 +7,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { type Archiver } from '../../leader/archive/archiver.js';
 import { type RemoteArchive } from '../../leader/tier/remote-archive.js';
 import { type Tables } from '../../state/tables/tables.js';
+import { type LostFiles } from '../loss-acceptance.js';
 import { refusal } from '../loss-plan.js';
 import { type ArchiveCopies } from './copies.js';
 import { type ArchivePeers } from './options.js';
@@ -24,8 +25,6 @@ interface ArchiveLossOptions {
   readonly logger: Logger;
 }
 
-type Loss = Pick<adminProto.AcceptLossResponse, 'archiveFiles' | 'queues'>;
-
 /** Further files need another request, so that each ends within its deadline. */
 const FILES_MAX = 200;
 const EXTENTS_PER_STEP = 256;
@@ -38,7 +37,7 @@ export class ArchiveLoss {
   }
 
   /** @throws MqError PRECONDITION_FAILED if a replica may have a copy, or this one does not lead */
-  async find(): Promise<Loss> {
+  async find(): Promise<LostFiles> {
     const { settings, archive, driver, copies } = this.#options;
     const lost = await copies.lostWithout(null);
     const files =
@@ -63,7 +62,7 @@ export class ArchiveLoss {
   }
 
   /** Replaces each file with what this replica can still read of it. */
-  async accept({ archiveFiles }: Loss): Promise<void> {
+  async accept({ archiveFiles }: LostFiles): Promise<void> {
     const { archiver, faults, logger } = this.#options;
     for (const { name, fromMs, throughMs } of archiveFiles) {
       await archiver.salvage(name);

@@ -135,6 +135,12 @@ export class ArchiveSync {
     return this.#summarize(lackedFiles(this.#context));
   }
 
+  /** The number of files that this replica has yet to fetch or repair. */
+  readonly missingOrDamaged = (): number => {
+    const { missingFiles, damagedFiles } = this.progress();
+    return missingFiles + damagedFiles;
+  };
+
   /** What other replicas need to know before they stop, or transfer leadership to this one. */
   get condition(): StorageCondition {
     const { damagedFiles, missingFiles } = this.progress();

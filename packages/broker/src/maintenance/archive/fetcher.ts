@@ -167,9 +167,7 @@ export class Fetcher {
     const { file, part } = fetch;
     for (let at = 0; at < file[part].sizeBytes;) {
       if (!this.#isWanted(fetch)) throw new Error('the file is no longer needed');
-      // Each pause lasts at most a second, so that a new rate takes effect soon.
-      const rateBytes = isRebuild ? settings.archiveFetchBytesPerSecond : Infinity;
-      const bytesMax = Math.min(limits.chunkBytes, rateBytes, file[part].sizeBytes - at);
+      const bytesMax = Math.min(limits.chunkBytes, file[part].sizeBytes - at);
       // The log and the other queue use the same disk.
       if (!this.#hasSpace(bytesMax, isRebuild)) throw new Error('the local disk is full');
       const startedAtMs = clock.monotonicMs();
