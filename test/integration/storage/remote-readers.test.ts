@@ -61,7 +61,8 @@ test('a broker group that is down holds the messages until it is forgotten, and 
   await filler.finding('disk-full');
   const client = cluster.remoting(broker);
   await client.ok('DELETE_EXPIRED_COMMITLOG', {});
-  expect(await filler.minOffset()).toBe(0);
+  const minOffset = async () => Number((await client.ok('GET_MIN_OFFSET', QUEUE)).fields['offset']);
+  expect(await minOffset()).toBe(0);
   expect((await filler.finding('readers-unknown')).remedy).toContain('cluster forget');
   await cluster.eventually('the refusal names the broker group', async () => {
     const { remark } = await client.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(1));
@@ -69,5 +70,5 @@ test('a broker group that is down holds the messages until it is forgotten, and 
   });
   await cluster.admin.brokerGroups.forget('broker-b');
   clock.aheadMs += 5_000;
-  await cluster.eventually('messages are trimmed', async () => (await filler.minOffset()) > 1);
+  await cluster.eventually('messages are trimmed', async () => (await minOffset()) > 1);
 });
