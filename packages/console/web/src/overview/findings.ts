@@ -124,8 +124,8 @@ const PROBLEMS: Texts = {
     '“{{store}}”目录中的损坏已于 {{time}} 处理完毕。',
   ],
   'loss-accepted': [
-    'Lost log entries were given up at {{time}}, because an operator accepted the loss.',
-    '运维人员已接受数据丢失，丢失的日志条目已于 {{time}} 被放弃。',
+    'Lost log entries or archive files were given up at {{time}}, because an operator accepted the loss.',
+    '运维人员已接受数据丢失，丢失的日志条目或归档文件已于 {{time}} 被放弃。',
   ],
   's3-failing': [
     'Requests to S3 fail, so uploads or reads of old messages wait: {{reason}}',

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
-import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
-import { messagingClient } from '../../harness/messaging.js';
+import { startCluster, type Cluster, type ClusterNode } from '../harness/index.js';
+import { messagingClient } from '../harness/messaging.js';
 
 const settings = { archiveAfterMs: '1s', archiveFetchBytesPerSecond: '64KiB' };
 /** Each fills a block. At the lowest rate, a rebuild takes longer than the test. */
