@@ -121,10 +121,12 @@ for (const kind of ['minio', 'garage'] as const)
       expect(Uploads).toEqual([]);
     });
 
-    test('the scrub finds a deleted object', async () => {
+    test('the scrub finds a deleted object, and an operator can give it up', async () => {
       const Key = (await server.keys()).find((key) => /^mq\/broker-a-.*\.data$/.test(key));
       await server.client.send(new s3.DeleteObjectCommand({ Bucket: server.bucket, Key }));
       expect(await cluster.transcript('raft scrub --timeout 1s')).toMatch(/^1 .*damaged.*s3/s);
       await untilFinding('s3-object-missing');
+      await cluster.run('raft', 'accept-loss', 'broker-a', '--yes');
+      await untilFinding('s3-object-missing', false);
     });
   });

@@ -38,14 +38,14 @@ interface FileBlocks {
 export class BlockReader {
   readonly reads = { disk: 0, bucket: 0 };
   readonly #limits: BlockLimits;
-  readonly #remote: Pick<ArchiveFiles, 'readRemote'>;
+  readonly #remote: Pick<ArchiveFiles, 'readRemote' | 'onRemoteDamage'>;
   readonly #loaded: CacheBudget;
   readonly #fetched: CacheBudget;
   readonly #files = new WeakMap<FileIndex, FileBlocks>();
   readonly #waiting: (() => void)[] = [];
   #loadingBytes = 0;
 
-  constructor(limits: BlockLimits, remote: Pick<ArchiveFiles, 'readRemote'>) {
+  constructor(limits: BlockLimits, remote: Pick<ArchiveFiles, 'readRemote' | 'onRemoteDamage'>) {
     this.#limits = limits;
     this.#remote = remote;
     this.#loaded = new CacheBudget(limits.blockCacheBytes);
@@ -128,7 +128,9 @@ export class BlockReader {
       this.reads.bucket++;
       return readRemote(info, 'data', at, sizeBytes);
     };
-    return this.#readAhead(tables, blockNumber, read, this.#limits.readAheadBytes);
+    return this.#readAhead(tables, blockNumber, read, this.#limits.readAheadBytes, () =>
+      this.#remote.onRemoteDamage?.(info, block),
+    );
   }
 
   /** Returns a verified block, from an earlier read or from a new one that includes the next blocks. */
@@ -137,13 +139,17 @@ export class BlockReader {
     blockNumber: number,
     read: ReadRange,
     bytesMax: number,
+    onDamage?: () => void,
   ): Promise<Buffer> {
     const { fetched } = this.#blocksOf(tables);
     try {
       const stored = await (fetched.get(blockNumber) ??
         this.#fetch(tables, blockNumber, read, bytesMax));
       return verified(stored, tables.block(blockNumber), {
-        damaged: (problem) => new Error(problem),
+        damaged: (problem) => {
+          onDamage?.();
+          return new Error(problem);
+        },
       });
     } catch (error) {
       // The other blocks of the read may be wrong too.

@@ -152,7 +152,7 @@ export const BROKER_KEYS: KeyRules = new Map([
   ),
   ...fixed(
     '',
-    'RaftMQ has no store plugins and no tiered storage; copy old messages with "raftmq backup"',
+    'RaftMQ has no store plugins; for tiered storage, set archiveBucket',
     'messageStorePlugIn',
   ),
   ...fixed('', 'a broker has one data directory, storePathRootDir', 'readOnlyCommitLogStorePaths'),

@@ -11,6 +11,7 @@
  * - subscriptions/: consumer groups whose members subscribe differently
  * - retention/: per-topic retention and purge
  * - archive/: moves the log into archive files; node/ creates it separately
+ * - tier/: moves archive files to S3; node/ creates it separately
  * - metadata/: topics and consumer groups
  * - placement/, reassignment/: FIFO message groups across broker groups
  * - lite/: lite topic subscriptions

@@ -46,6 +46,7 @@ export function openTier(parts: TierParts): S3Tier {
   const common = { bucket, table: () => tables.archive, settings, clock, logger };
   const remote = new RemoteArchive({ ...common, replicaId: identity.incarnation.split('/')[0]! });
   archive.readRemote = remote.read;
+  archive.onRemoteDamage = remote.noteDamage;
   const proposer = new RecordsProposer(driver, new NextOffsets(tables), tables);
   const tier = new ArchiveTier({
     ...common,

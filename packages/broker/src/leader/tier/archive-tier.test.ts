@@ -285,3 +285,16 @@ test('the scrub finds missing objects; an index is uploaded again, and data stay
   await f.after();
   expect(f.findings).toEqual([]);
 });
+
+test('a damaged block is reported until it is intact', async () => {
+  await f.add('a');
+  f.local.delete('a.data');
+  const block = f.objects.get(`${f.file('a').location}.data`)!.subarray(10, 20);
+  f.remote.noteDamage(f.file('a'), { at: 10, sizeBytes: 10, checksum: crc32(block) });
+  block[0]! ^= 1;
+  await f.after(HOUR_MS);
+  expect(f.findings).toEqual(['s3-object-missing']);
+  block[0]! ^= 1;
+  await f.after();
+  expect(f.findings).toEqual([]);
+});

@@ -1,4 +1,4 @@
-import { errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { crc32, errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
   type ArchiveBucket,
   type ArchiveFileInfo,
@@ -32,9 +32,16 @@ export interface RemoteArchiveOptions {
   readonly limits?: Partial<typeof LIMITS>;
 }
 
+interface Block {
+  readonly at: number;
+  readonly sizeBytes: number;
+  readonly checksum: number;
+}
+
 interface StoredPart {
   readonly file: ArchiveFileInfo;
   readonly part: ArchivePart;
+  readonly damaged?: Block;
 }
 
 /**
@@ -71,7 +78,7 @@ export class RemoteArchive implements Verifiable {
     return null;
   }
 
-  /** The objects of listed files that were not found. */
+  /** The objects of listed files that were not found, or are damaged. */
   get missing(): string[] {
     return [...this.#missing].flatMap(([path, { file }]) => (this.#isListed(file) ? [path] : []));
   }
@@ -118,6 +125,14 @@ export class RemoteArchive implements Verifiable {
         `messages in S3 cannot be read now: ${errorText(error)}`,
       );
     }
+  };
+
+  /** For `ArchiveFiles.onRemoteDamage`. The object counts as missing until the block is intact. */
+  readonly noteDamage = (file: ArchiveFileInfo, damaged: Block): void => {
+    const path = objectOf(file.location, 'data');
+    if (!this.#missing.has(path))
+      this.#options.logger.error({ path }, 'an object of the archive is damaged in S3');
+    this.#missing.set(path, { file, part: 'data', damaged });
   };
 
   /** Checks that both objects of one file exist with their full size. The cursor is a position. */
@@ -175,8 +190,6 @@ export class RemoteArchive implements Verifiable {
         logger.error({ path }, 'an object of the archive is missing in S3');
         this.#missing.set(path, { file, part });
       }
-      // The start of a truncated object can still be read.
-      if (bytes !== null && at + sizeBytes === file[part].sizeBytes) this.#missing.delete(path);
       return bytes;
     } catch (error) {
       if (!this.#failures.has(name) && !this.#calls.isClosed)
@@ -186,10 +199,16 @@ export class RemoteArchive implements Verifiable {
     }
   }
 
+  /** Reads the damaged block, or else the last byte. */
+  async #isIntact(one: StoredPart): Promise<boolean> {
+    const { file, part, damaged } = one;
+    const { at, sizeBytes } = damaged ?? { at: file[part].sizeBytes - 1, sizeBytes: 1 };
+    const bytes = await this.#request(one, at, sizeBytes).catch(() => null);
+    return bytes !== null && (damaged === undefined || crc32(bytes) === damaged.checksum);
+  }
+
   /** Repeats the failed reads, and regularly reads from the newest file in each bucket. */
   async #checkReads(): Promise<void> {
-    const check = (one: StoredPart): Promise<unknown> =>
-      this.#request(one, one.file[one.part].sizeBytes - 1, 1).catch(() => null);
     for (const known of [this.#failures, this.#missing])
       for (const [key, { file }] of known) if (!this.#isListed(file)) known.delete(key);
     const due = new Map<string, StoredPart>();
@@ -199,11 +218,12 @@ export class RemoteArchive implements Verifiable {
       if (due.size > 0) this.#nextReadCheckMs = nowMs + this.#limits.readCheckIntervalMs;
     }
     for (const [name, failed] of this.#failures) due.set(name, failed);
-    await Promise.all([...due.values()].map(check));
+    await Promise.all([...due.values()].map((one) => this.#isIntact(one)));
     for (const [path, one] of this.#missing) {
       this.#missing.delete(path);
       this.#missing.set(path, one);
-      if ((await check(one)) === null) break;
+      if (!(await this.#isIntact(one))) break;
+      this.#missing.delete(path);
     }
   }
 

@@ -26,7 +26,7 @@ export function* tierFindings(tier: ArchiveTier, remote: RemoteArchive): Iterabl
     yield finding(
       's3-object-missing',
       { count: missing.length, path: missing[0]! },
-      `objects of the archive that are missing in S3: ${missing.length}, such as ${missing[0]}`,
+      `objects of the archive that are missing or damaged in S3: ${missing.length}, such as ${missing[0]}`,
       'check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back; if no copy exists, see "raftmq raft accept-loss"',
       true,
     );
@@ -52,7 +52,7 @@ export function tierMetrics(
     ),
     gauge(
       'raftmq_s3_missing_objects',
-      'Objects of the archive that this replica did not find in S3.',
+      'Objects of the archive that this replica found missing or damaged in S3.',
       () => remote.missing.length,
     ),
     gauge(

@@ -132,8 +132,8 @@ const PROBLEMS: Texts = {
     '对 S3 的请求失败，上传或旧消息的读取正在等待：{{reason}}',
   ],
   's3-object-missing': [
-    'Objects of the archive that are missing in S3: {{count}}, such as {{path}}.',
-    'S3 中缺少 {{count}} 个归档对象，例如 {{path}}。',
+    'Objects of the archive that are missing or damaged in S3: {{count}}, such as {{path}}.',
+    'S3 中有 {{count}} 个归档对象缺失或损坏，例如 {{path}}。',
   ],
   's3-backlog': [
     'Archive files that wait for their upload to S3: {{count}}, the first for {{age}}.',
