@@ -35,6 +35,7 @@ export class PartialRunError extends MqError {}
 /** The read side of the store. */
 export class ArchiveReads implements ArchiveReader {
   readRemote: ArchiveFiles['readRemote'] = null;
+  onRemoteDamage?: NonNullable<ArchiveFiles['onRemoteDamage']>;
   protected readonly blocks: BlockReader;
   protected failedReads = 0;
   readonly #options: ArchiveReadsOptions;

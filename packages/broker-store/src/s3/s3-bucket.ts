@@ -3,7 +3,7 @@ import { s3OptionsFromEnvironment } from './config.js';
 import { S3Store, type S3Profile } from './s3-store.js';
 
 const BROKER_PROFILE: S3Profile = {
-  // The minimum of S3. The AWS client hashes a part in one turn of the event loop.
+  // The minimum of S3.
   partSizeBytes: 5 * 1024 ** 2,
   attempts: 2,
   idleTimeoutMs: 15_000,

@@ -31,6 +31,9 @@ const COMMAND_PROFILE: S3Profile = {
     'Check --s3-endpoint and --s3-region. Most self-hosted servers need --s3-path-style.',
 };
 
+/** The SHA-256 of each part, for the signature of its request. */
+const payloadHashes = new WeakMap<Buffer, string>();
+
 type Chunks = AsyncIterable<Buffer> | Iterable<Buffer>;
 
 interface ObjectName {
@@ -75,6 +78,15 @@ export class S3Store implements BackupStore {
         socketTimeout: profile.idleTimeoutMs,
       },
     });
+    client.middlewareStack.add(
+      (next) => (args) => {
+        const { body, headers } = args.request as { body: Buffer; headers: Record<string, string> };
+        const hash = payloadHashes.get(body);
+        if (hash !== undefined) headers['x-amz-content-sha256'] = hash;
+        return next(args);
+      },
+      { step: 'build' },
+    );
     return new S3Store(aws, client, profile);
   }
 
@@ -279,18 +291,41 @@ async function* inParts(
   chunks: Chunks,
   sizeBytes: number,
 ): AsyncGenerator<{ Body: Buffer; ContentMD5: string }> {
-  let [part, filled, md5] = [Buffer.allocUnsafe(sizeBytes), 0, createHash('md5')];
+  let part = new Part(sizeBytes);
   for await (const chunk of chunks)
     for (let at = 0; at < chunk.length;) {
-      const copied = chunk.copy(part, filled, at);
-      md5.update(chunk.subarray(at, at + copied));
-      at += copied;
-      filled += copied;
-      if (filled < sizeBytes) continue;
-      yield { Body: part, ContentMD5: md5.digest('base64') };
-      [part, filled, md5] = [Buffer.allocUnsafe(sizeBytes), 0, createHash('md5')];
+      at += part.append(chunk.subarray(at));
+      if (part.filledBytes < sizeBytes) continue;
+      yield part.finish();
+      part = new Part(sizeBytes);
     }
-  yield { Body: part.subarray(0, filled), ContentMD5: md5.digest('base64') };
+  yield part.finish();
+}
+
+/** The body of one request. It is hashed as it grows, so that no turn hashes all of it. */
+class Part {
+  filledBytes = 0;
+  readonly #bytes: Buffer;
+  readonly #md5 = createHash('md5');
+  readonly #sha256 = createHash('sha256');
+
+  constructor(sizeBytes: number) {
+    this.#bytes = Buffer.allocUnsafe(sizeBytes);
+  }
+
+  /** @returns the number of bytes that fit */
+  append(chunk: Buffer): number {
+    const copied = chunk.copy(this.#bytes, this.filledBytes);
+    for (const hash of [this.#md5, this.#sha256]) hash.update(chunk.subarray(0, copied));
+    this.filledBytes += copied;
+    return copied;
+  }
+
+  finish(): { Body: Buffer; ContentMD5: string } {
+    const Body = this.#bytes.subarray(0, this.filledBytes);
+    payloadHashes.set(Body, this.#sha256.digest('hex'));
+    return { Body, ContentMD5: this.#md5.digest('base64') };
+  }
 }
 
 function remedyFor({ name, code = '', $metadata }: AwsError): string | null {

@@ -37,6 +37,8 @@ const LIMITS = {
   chunkBytes: 2 * 1024 ** 2,
 };
 const SMALL_FILE_FACTOR = 4;
+/** The S3 client hashes each chunk of an upload twice, in one turn of the event loop. */
+const HASHED_BYTES_MAX = 512 * 1024;
 const DELETIONS_PER_PASS = 32;
 
 export interface ArchiveTierOptions {
@@ -289,7 +291,7 @@ export class ArchiveTier {
     const path = objectOf(location, part);
     const chunks = verified(`archive file ${file.name}.${part}`, (at, length) =>
       file.location === '' || files.holds(file.name, part)
-        ? files.readPart(file.name, part, at, length)
+        ? files.readPart(file.name, part, at, Math.min(length, HASHED_BYTES_MAX))
         : remote.read(file, part, at, length),
     );
     await calls.run(path, sizeBytes, (signal) => bucket.write(path, chunks, signal));
