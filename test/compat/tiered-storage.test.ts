@@ -1,9 +1,10 @@
 /* The S3 tier on real servers. The tests of each server build on each other. */
 import { randomBytes } from 'node:crypto';
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as s3 from '@aws-sdk/client-s3';
 import { afterEach, beforeAll, expect, test } from '@jest/globals';
+import { hasRecords } from '@raftmq/broker-store';
 import {
   createCluster,
   onCleanup,
@@ -15,12 +16,20 @@ import { messagingClient } from '../harness/messaging.js';
 import { startS3Server, type S3Server } from '../s3/servers.js';
 import { describeWith } from '../with-tools.js';
 
-const filesOf = ({ dataDir }: ClusterNode, part: string): string[] =>
-  readdirSync(join(dataDir, 'archive')).filter((name) => name.endsWith(`.${part}`));
+/** The paths of the local parts, apart from files without records, which are never uploaded. */
+function filesOf({ dataDir }: ClusterNode, part: string): string[] {
+  const isEmpty = (path: string): boolean => {
+    const data = statSync(path.replace(/index$/, 'data'), { throwIfNoEntry: false });
+    return data !== undefined && !hasRecords({ data: { sizeBytes: data.size } });
+  };
+  return readdirSync(join(dataDir, 'archive'))
+    .map((name) => join(dataDir, 'archive', name))
+    .filter((path) => path.endsWith(`.${part}`) && !isEmpty(path));
+}
 
 for (const kind of ['minio', 'garage'] as const)
   describeWith(kind)(`tiered storage in ${kind}`, () => {
-    // Together, they need a multipart upload.
+    // In one file, they need a multipart upload.
     const bodies = Array.from({ length: 16 }, () => randomBytes(384 * 1024).toString('base64'));
     let server: S3Server;
     let cluster: Cluster;
@@ -95,8 +104,7 @@ for (const kind of ['minio', 'garage'] as const)
       const isUploaded = (node: ClusterNode): boolean => filesOf(node, 'data').length === 0;
       await cluster.eventually('all files are in S3', () => cluster.brokers().every(isUploaded));
       await Promise.all(cluster.brokers().map((node) => node.stop('SIGKILL')));
-      for (const { dataDir } of cluster.brokers())
-        rmSync(join(dataDir, 'archive'), { recursive: true });
+      for (const node of cluster.brokers()) for (const path of filesOf(node, 'index')) rmSync(path);
       await Promise.all(cluster.brokers().map((node) => node.start({ archiveBucket: undefined })));
       await cluster.ready();
       await cluster.eventually('every replica has an index', () =>
