@@ -71,8 +71,9 @@ test('retention frees only what every group has consumed, and keeps what waits',
   const [fast, slow] = [await filler.consumer('fast'), await filler.consumer('slow')];
   await filler.send();
   await consume(slow, 1);
+  await consume(fast, 1);
   await filler.fill();
-  await consume(fast, filler.sent);
+  await consume(fast, filler.sent - 1);
   await waitFor(
     async () =>
       (await filler.finding('disk-held', 'topic-refused')).parameters['groups'] === 'slow',
