@@ -20,11 +20,11 @@ export interface TopicLimits {
  */
 export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buffer {
   const writer = new BinaryWriter();
-  for (const limit of [retentionMs, retentionBytes]) {
+  for (const [name, limit] of Object.entries({ retentionMs, retentionBytes })) {
     if (!Number.isSafeInteger(limit) || limit < 0)
       throw new MqError(
         'BAD_REQUEST',
-        `invalid retention limit ${limit}; use a positive integer, or 0 for no limit`,
+        `invalid ${name} ${limit}; use a positive integer, or 0 for the broker's setting`,
       );
     writer.varint(limit);
   }
