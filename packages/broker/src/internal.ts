@@ -17,6 +17,7 @@ export { MetadataSync } from './cluster/metadata/metadata-sync.js';
 export { ownersOf, type PlacementSources } from './api/common/message-owners.js';
 export { ArchiveTier } from './leader/tier/archive-tier.js';
 export { RemoteArchive } from './leader/tier/remote-archive.js';
+export { NextOffsets, RecordsProposer } from './leader/common/proposals.js';
 export { Archiver } from './leader/archive/archiver.js';
 export { selectRecords } from './leader/archive/select-records.js';
 export { MessagingService } from './leader/messaging-service.js';

@@ -7,6 +7,7 @@
  * bundle import it.
  */
 export { mutationSeeds, type Mutation } from './sim/cluster/mutations.js';
+export { ARCHIVE_EVENTS, ARCHIVE_STEPS } from './sim/archive/steps.js';
 export { BrokerChecker, type SeenDelivery } from './model/broker-checker.js';
 export { type LoggedMessage } from './model/logged-message.js';
 export { failureReport } from './sim/run/report.js';

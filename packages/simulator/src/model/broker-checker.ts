@@ -80,7 +80,9 @@ export class BrokerChecker {
     this.#options = options;
     this.resetGroups = options.resetGroups ?? new Set();
     const wants = (group: string, message: LoggedMessage): boolean =>
-      options.wants(group, message) && options.wasDeferred?.(group, message) !== true;
+      options.wants(group, message) &&
+      this.oracle.deletedAt(message) === Infinity &&
+      options.wasDeferred?.(group, message) !== true;
     this.oracle = new LogOracle({
       ...options,
       wants,
@@ -278,6 +280,7 @@ export class BrokerChecker {
     for (const logged of queue.slice(fromOffset, nextOffset)) {
       const wanted = this.#options.wants(group, logged) ? logged.messageId : undefined;
       const actual = offsets.get(logged.queueOffset);
+      if (actual === undefined && this.oracle.deletedAt(logged) < Infinity) continue;
       if (actual !== wanted && records.length > 0)
         this.#violate(
           'no-uncommitted-read',

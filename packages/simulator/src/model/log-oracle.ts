@@ -90,6 +90,8 @@ export class LogOracle {
   readonly #resetIndexes = new Map<string, number>();
   /** During {@link rewind}: the known messages by position, which other checkers refer to. */
   readonly #replayed = new Map<number, LoggedMessage>();
+  /** The entry that trimmed a message, or deleted its topic. */
+  readonly #deletedAt = new Map<LoggedMessage, number>();
   #lastIndex = 0;
 
   constructor(options: OracleOptions) {
@@ -104,7 +106,7 @@ export class LogOracle {
     const options = this.#options;
     const { violate, wants } = options;
     for (const one of [...this.#places.values()].flat()) this.#replayed.set(one.position, one);
-    for (const map of [this.topics, this.groups, this.#places]) map.clear();
+    for (const map of [this.topics, this.groups, this.#places, this.#deletedAt]) map.clear();
     for (const map of [this.#grants, this.#consumed, this.#resetIndexes]) map.clear();
     this.deletions.length = this.#lastIndex = 0;
     this.timers = new TimerLedger(violate);
@@ -137,6 +139,11 @@ export class LogOracle {
 
   message(topic: string, queueId: number, queueOffset: number): LoggedMessage | null {
     return this.topics.get(topic)?.queues[queueId]?.[queueOffset] ?? null;
+  }
+
+  /** The entry that trimmed the message or deleted its topic; Infinity while it is live. */
+  deletedAt(message: LoggedMessage): number {
+    return this.#deletedAt.get(message) ?? Infinity;
   }
 
   /** The queues that deliveries know: those of the topic, or its lite topics. */
@@ -264,6 +271,8 @@ export class LogOracle {
         return this.#topicPut(entry, command);
       case 'delete-topic':
         return this.#topicDeleted(command.name);
+      case 'trim-topic':
+        return this.#topicTrimmed(command);
       case 'put-group': {
         const { name, fifo, maxAttempts } = command.group;
         const paused = command.group.consumeEnabled === false;
@@ -364,7 +373,26 @@ export class LogOracle {
     if (lite) this.lites.topicPut(name);
   }
 
+  #topicTrimmed({ topic, topicEpoch, startOffsets }: CommandOf<'trim-topic'>): void {
+    const model = this.topics.get(topic);
+    if (model?.epoch !== topicEpoch) return;
+    model.queues.forEach((queue, queueId) => {
+      const trimmed = queue.slice(0, startOffsets[queueId] ?? 0);
+      if (!this.#delete(trimmed)) return;
+      for (const { fifo, deliveries } of this.groups.values())
+        if (fifo) deliveries.get(`${topic}/${queueId}`)?.skipTo(trimmed.length);
+    });
+  }
+
+  /** @returns whether any of the messages was live */
+  #delete(messages: readonly LoggedMessage[]): boolean {
+    const live = messages.filter((message) => !this.#deletedAt.has(message));
+    for (const message of live) this.#deletedAt.set(message, this.#lastIndex);
+    return live.length > 0;
+  }
+
   #topicDeleted(name: string): void {
+    this.#delete(this.topics.get(name)?.queues.flat() ?? []);
     if (this.topics.delete(name))
       this.deletions.push({ kind: 'topic', name, index: this.#lastIndex });
     this.transactions.topicDeleted(name);

@@ -46,6 +46,11 @@ export class SimDisk {
   #planned: DiskError | null = null;
   /** Called when an injected error is reported to the process. */
   onError: (simProcess: SimProcess, label: string, error: Error) => void = () => undefined;
+  /** Runs the effect of an operation, or returns the error with which the operation fails. */
+  perform = (_label: string, effect: () => void): DiskError['code'] | null => {
+    effect();
+    return null;
+  };
 
   constructor(world: World, random: Prng, times: DiskTimes) {
     this.#world = world;
@@ -172,7 +177,7 @@ export class SimDisk {
     return this.#directory;
   }
 
-  #takePlanned(kind: 'write' | 'sync', label: string): Error | null {
+  #takePlanned(kind: 'write' | 'sync', label: string): DiskError['code'] | null {
     const planned = this.#planned;
     // Never fail the log's index files, which may be lost, nor reads, nor directory operations: a
     // file system whose journal fails accepts nothing until a reboot, and power loss models that.
@@ -180,7 +185,7 @@ export class SimDisk {
     if (planned?.operation !== kind || !pattern.test(label) || label.includes('.idx')) return null;
     if (planned.where?.test(label) === false) return null;
     this.#planned = null;
-    return failure(planned, label);
+    return planned.code;
   }
 
   /**
@@ -205,9 +210,9 @@ export class SimDisk {
       this.#pending.add(pending);
       this.#world.schedule(startMs + latencyMs, null, label, () => {
         if (!this.#pending.delete(pending)) return;
-        const error = this.#takePlanned(kind, label);
-        if (error === null) effect();
-        else failed();
+        const code = this.#takePlanned(kind, label) ?? this.perform(label, effect);
+        const error = code === null ? null : failure({ operation: kind, code }, label);
+        if (error !== null) failed();
         const respond = (): void => {
           if (error === null) return resolve();
           this.onError(simProcess, label, error);

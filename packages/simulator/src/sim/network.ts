@@ -112,6 +112,11 @@ export class SimNetwork {
     }
   }
 
+  /** Whether a message would get through now. */
+  carries(from: NodeId, to: NodeId): boolean {
+    return this.#link(from, to).mode === 'open';
+  }
+
   setMode(from: NodeId, to: NodeId, mode: LinkMode): void {
     const link = this.#link(from, to);
     link.mode = mode;

@@ -3,6 +3,7 @@ import {
   FileConsumeQueueStore,
   KvStateStore,
   ReadFailure,
+  type ArchiveReader,
   type JournalLimits,
   type PortableState,
   type StateStore,
@@ -74,6 +75,21 @@ export interface RemotingServer {
   stop(): void;
 }
 
+/** What the archive of a process is built on. */
+export interface ArchiveParts extends Pick<Parts, 'state' | 'checkpoints' | 'consumeQueues'> {
+  readonly context: ApplicationContext;
+}
+
+/** The archive of a process, with its loops. */
+export interface OpenedArchive {
+  readonly store: ArchiveReader;
+  /** Called after the driver is created. */
+  attach(application: BrokerApplication): void;
+  start(): void;
+  stop(): void;
+  close(): Promise<void>;
+}
+
 /** The broker state of one machine that outlives its processes, other than the log. */
 export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly setup: BrokerSetup;
@@ -83,6 +99,9 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
   readonly neighbors: Neighbors | null;
   /** Null if all clients use gRPC. */
   openRemoting: ((parts: RemotingParts) => RemotingServer) | null = null;
+  /** Null if nothing is archived. */
+  openArchive: ((parts: ArchiveParts) => Promise<OpenedArchive>) | null = null;
+  allowDiskLoss = (): boolean => true;
   /** Null if no read fails in this run. */
   failingReads: FailingReads | null = null;
   /** The number of processes that have opened the ConsumeQueues. */
@@ -131,6 +150,7 @@ interface Parts {
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
   readonly faults: StorageFaults | null;
+  readonly archive: OpenedArchive | null;
 }
 
 /**
@@ -170,6 +190,7 @@ export class BrokerApplication implements Application {
       confirmLeading: () => this.#proposer!.readIndex(),
       consumeQueues,
       log: context.log,
+      ...(parts.archive !== null && { archive: parts.archive.store }),
       clock: context.clock,
       logger: context.logger,
       settings: host.setup.messaging,
@@ -241,12 +262,18 @@ export class BrokerApplication implements Application {
       settings: setup.state,
       onFatal,
     });
-    const parts = { consumeQueues, stateStore, portableState, state, checkpoints, faults };
+    const archive =
+      host.openArchive && (await host.openArchive({ context, state, checkpoints, consumeQueues }));
+    const parts = { consumeQueues, stateStore, portableState, state, checkpoints, faults, archive };
     return new BrokerApplication(host, context, parts, randomBytes);
   }
 
   get appliedIndex(): number {
     return this.#parts.state.tablesIndex;
+  }
+
+  get archive(): OpenedArchive | null {
+    return this.#parts.archive;
   }
 
   get portableState(): PortableState {
@@ -267,6 +294,7 @@ export class BrokerApplication implements Application {
 
   attach(proposer: Proposer): void {
     this.#proposer = proposer;
+    this.archive?.attach(this);
   }
 
   propose(proposal: Proposal): void {
@@ -288,9 +316,11 @@ export class BrokerApplication implements Application {
     this.#parts.faults?.start();
     this.#parts.checkpoints.start();
     this.sync?.start();
+    this.archive?.start();
   }
 
   stopServing(): void {
+    this.archive?.stop();
     this.sync?.stop();
     this.remoting?.stop();
     this.messaging.stop();
@@ -298,6 +328,7 @@ export class BrokerApplication implements Application {
 
   async close(): Promise<void> {
     const { checkpoints, stateStore, consumeQueues } = this.#parts;
+    if (this.archive !== null) await this.archive.close();
     await checkpoints.stop();
     await stateStore.close();
     await consumeQueues.close();

@@ -360,7 +360,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
         this.#world.violate('acked-message-lost', `${id} was acknowledged but is not stored`);
       // Retries are deduplicated while the log holds the first copy. A recreated topic may hold one
       // more copy.
-      const keepsLog = this.#scenario.cluster.compactEveryMs === Infinity;
+      const { compactEveryMs, ownRetention } = this.#scenario.cluster;
+      const keepsLog = compactEveryMs === Infinity && !ownRetention;
       const timers = ownTimers.map(({ topicEpoch }) => topicEpoch ?? 0);
       const topics = new Set([...timers, ...places.map(({ topicEpoch }) => topicEpoch)]).size;
       const once = keepsLog ? Math.max(1, topics) : Infinity;

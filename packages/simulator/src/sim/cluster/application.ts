@@ -67,6 +67,8 @@ export interface ApplicationHost<A extends Application = Application> {
   powerLoss(): void;
   /** Whether the saved state is of no use to another replica, although it exists. */
   readonly isStateDamaged?: boolean;
+  /** Called before a fault replaces the disk. False prevents it: no other replica has the data. */
+  allowDiskLoss?(): boolean;
   /** Removes the saved state while no process runs. */
   wipeState(): void;
 }

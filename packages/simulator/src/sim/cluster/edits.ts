@@ -26,6 +26,12 @@ const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
 const FAULTS = 'broker/src/maintenance/storage-faults.ts';
 const PULLS = 'broker/src/leader/offsets/client-managed-offsets.ts';
+const inArchive = inWorkload('archive');
+const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
+const CATALOG = 'broker/src/state/commands/archive.ts';
+const CLEANER = 'broker/src/maintenance/archive/cleaner.ts';
+const JOBS = 'broker/src/leader/archive/jobs.ts';
+const TIER = 'broker/src/leader/tier/archive-tier.ts';
 
 /** Bugs in the production code. To inject one, the simulator edits a copy of its own bundle. */
 export const sourceMutations = {
@@ -419,6 +425,81 @@ export const sourceMutations = {
     'a promoted slave takes the next term, so its old master does not notice the promotion',
     [core('pair'), 'Math.max(term, replica.term + 1)', 'replica.term + 1'],
   ),
+  'archive-not-synced': inArchive('a part of an archive file is renamed before it is synced', [
+    archive('part'),
+    'await this.#file.sync(); await this.#close();',
+    'await this.#close();',
+  ]),
+  'archive-name-not-synced': inArchive('a file is proposed before its directory is synced', [
+    archive('write-archive-file'),
+    'await disk.syncDirectory(directory);',
+    '',
+  ]),
+  'fetch-unverified': inArchive('a fetched archive file is not verified', [
+    archive('local-files'),
+    '!isSamePart(writer, file[part])',
+    'false',
+  ]),
+  'job-before-checkpoint': inArchive('a job reads entries that no durable checkpoint covers', [
+    JOBS,
+    'checkpoints.savedIndex < appliedIndex',
+    'false',
+  ]),
+  'deleted-before-fetch': inArchive('a replica deletes data before it has the replacement', [
+    'broker/src/maintenance/archive/inventory.ts',
+    'if (!isHeld(archive, files[i])) return false;',
+    '',
+  ]),
+  'catalog-not-saved': inArchive('data is deleted before the catalog is in a durable checkpoint', [
+    CLEANER,
+    'await this.#isDurable(state.appliedIndex)',
+    'true',
+  ]),
+  'undecided-file-deleted': inArchive('a file is deleted while its proposal is undecided', [
+    JOBS,
+    'await this.#propose(term, [{ kind: "replace-files",',
+    'this.#inUse.clear(); await this.#propose(term, [{ kind: "replace-files",',
+  ]),
+  'stale-job-listed': inArchive('the catalog accepts a change from an earlier term', [
+    CATALOG,
+    'term !== command.term ||',
+    '',
+  ]),
+  'unavailable-is-deleted': inArchive('an archived message that cannot be read looks deleted', [
+    archive('archive-reads'),
+    'isSameObject || attempt === ATTEMPTS_MAX) this.#fail(error);',
+    'true) return null;',
+  ]),
+  'jobs-do-not-shrink': inArchive('archive jobs keep their size on a disk that is almost full', [
+    'broker/src/leader/archive/planner.ts',
+    ', freeBytes / 4',
+    '',
+  ]),
+  'archive-error-fatal': inArchive('a disk error stops a replica that fetches an archive file', [
+    'broker/src/maintenance/archive/fetcher.ts',
+    'reasons.push(',
+    'if (error.syscall) throw error; reasons.push(',
+  ]),
+  'upload-unverified': inArchive('a location is listed before its objects were read back', [
+    TIER,
+    '!(await stored.next()).done',
+    'false',
+  ]),
+  'location-reused': inArchive('a second upload of a file overwrites the first', [
+    TIER,
+    '${file.name}-${newId()}',
+    '${file.name}',
+  ]),
+  'abandoned-upload-kept': inArchive('the objects of an abandoned upload are never deleted', [
+    'broker/src/state/tables/bucket-table.ts',
+    'this.release(this.upload, nowMs);',
+    '',
+  ]),
+  'replacement-not-uploaded': inArchive('a file on one disk replaces a file in the bucket', [
+    TIER,
+    '!hasRecords(output)',
+    'true',
+  ]),
 };
 
 /** Assertions are disabled, so that the simulator's own invariants must find the bug. */

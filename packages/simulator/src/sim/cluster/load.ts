@@ -15,6 +15,8 @@ export interface LoadCounts {
   readonly overlaps?: number;
   /** Copies in retry topics that waited for another member. */
   readonly deferrals?: number;
+  /** How often each step of the archive ran, and was hit by each fault. */
+  readonly coverage?: Readonly<Record<string, number>>;
 }
 
 /** A workload: the clients of a cluster, and the checks of what they observe. */

@@ -216,6 +216,21 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'vote-not-synced': 0,
   'votes-twice': 1,
   'window-not-reset': 5,
+  'archive-not-synced': 0,
+  'archive-name-not-synced': 0,
+  'fetch-unverified': 0,
+  'job-before-checkpoint': 0,
+  'deleted-before-fetch': 0,
+  'catalog-not-saved': 0,
+  'undecided-file-deleted': 0,
+  'stale-job-listed': 0,
+  'unavailable-is-deleted': 0,
+  'jobs-do-not-shrink': 0,
+  'archive-error-fatal': 0,
+  'upload-unverified': 0,
+  'location-reused': 0,
+  'abandoned-upload-kept': 0,
+  'replacement-not-uploaded': 0,
 };
 
 export function isMutation(name: string): name is Mutation {

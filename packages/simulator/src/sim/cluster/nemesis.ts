@@ -280,7 +280,10 @@ export class Nemesis {
   #restoreOldCopy(lengthMs: number): void {
     const copies = new Map(this.#nodes.map((node) => [node, node.disk.copy()]));
     this.#loseBehind(lengthMs, (node) => {
-      if (this.#nodes.every((other) => other === node || (other.takesPart && other.hasState)))
+      if (
+        this.#nodes.every((other) => other === node || (other.takesPart && other.hasState)) &&
+        node.allowDiskLoss()
+      )
         node.restore(copies.get(node)!);
     });
   }

@@ -128,9 +128,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       scenario.flushDiskType,
     );
     this.disk.onError = (simProcess, label, error) => {
+      if (label.includes('/archive')) return;
       if (label.includes('/install/incoming') && 'code' in error && error.code === 'ENOSPC') {
-        // A failure to write an incoming snapshot is the only disk error that a process may
-        // survive.
+        // Outside the archive, this is the only disk error that a process may survive.
         this.#diskErrorPlanned = false;
         return;
       }
@@ -181,6 +181,21 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     if (this.#host.isStateDamaged === true) return false;
     if (log === null || application === null) return this.#hadState;
     return application.appliedIndex + 1 >= log.firstIndex;
+  }
+
+  /** See {@link ApplicationHost.allowDiskLoss}. */
+  allowDiskLoss(): boolean {
+    return this.#host.allowDiskLoss?.() ?? true;
+  }
+
+  /** Serves the snapshots of the process that runs. */
+  get stateSource(): SavedStateSource | null {
+    return this.#source;
+  }
+
+  /** Whether the network has a connection to the peer. */
+  reaches(peer: NodeId): boolean {
+    return this.#shared.network.carries(this.id, peer);
   }
 
   /** The number of snapshot installs. */

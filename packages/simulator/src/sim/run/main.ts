@@ -21,6 +21,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'disks',
   'subscriptions',
   'deployments',
+  'archive',
 ];
 
 const COMMAND = {
@@ -32,7 +33,8 @@ const COMMAND = {
         'raft (replication only), broker (messaging and clients on top of it), groups (two ' +
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
         'reads), disks (damaged and slow disks), subscriptions (members that change their filters), ' +
-        'deployments (such members on pairs and on two broker groups), or all',
+        'deployments (such members on pairs and on two broker groups), archive (archive files ' +
+        'and the S3 tier), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

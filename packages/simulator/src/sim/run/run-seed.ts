@@ -6,6 +6,8 @@
  * (main.ts), by mutation testing, and by test/sim.
  */
 import { createPrng, errorText, type Prng } from '@raftmq/base';
+import { ArchiveLoad } from '../archive/archive-load.js';
+import { withArchive } from '../archive/archive-scenario.js';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
@@ -33,10 +35,19 @@ import { type Violation, World } from '../world.js';
  * instead runs the broker with remoting consumers that read from followers. `disks`: storage faults
  * in every seed, under the `raft`, `broker` and `pairs` workloads. `subscriptions`: the broker with
  * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
- * `deployments`: only such members, on a pair, on two broker groups, or on two pairs.
+ * `deployments`: only such members, on a pair, on two broker groups, or on two pairs. `archive`: the
+ * broker with archive files and a bucket.
  */
 export type WorkloadName =
-  'raft' | 'broker' | 'groups' | 'replicas' | 'pairs' | 'disks' | 'subscriptions' | 'deployments';
+  | 'raft'
+  | 'broker'
+  | 'groups'
+  | 'replicas'
+  | 'pairs'
+  | 'disks'
+  | 'subscriptions'
+  | 'deployments'
+  | 'archive';
 
 export interface RunOptions {
   readonly seed: number;
@@ -77,6 +88,7 @@ export interface RunResult {
   readonly overlaps: number;
   readonly deferrals: number;
   readonly promotions: number;
+  readonly coverage: Readonly<Record<string, number>>;
 }
 
 /** The two phases of a run: with faults (safety), then without faults (liveness). */
@@ -116,6 +128,7 @@ const runners: Readonly<
   raft: runRaft,
   broker: runBroker,
   subscriptions: runBroker,
+  archive: runBroker,
   groups: runGroups,
   deployments: (options, world) => (options.seed % 2 === 0 ? runBroker : runGroups)(options, world),
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
@@ -137,6 +150,7 @@ const PAIRS = ['lossy', undefined, 'lossy', 'lossless'] as const;
 function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng): BrokerScenario {
   const scenario = drawBrokerScenario(seed, random.fork('broker scenario'));
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
+  if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
   const changes = random.fork('changing subscriptions');
   const mayChange = workload === 'broker' && remoting === undefined;
   const isDeployment = workload === 'deployments';
@@ -188,6 +202,7 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
   const drawn = brokerScenario(options, random);
   const scenario = { ...drawn, cluster: adapted(options, drawn.cluster) };
   const mutation = options.mutation ?? null;
+  const Load = options.workload === 'archive' ? ArchiveLoad : BrokerLoad;
   let load: BrokerLoad;
   const share =
     scenario.remoting === undefined
@@ -201,7 +216,7 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
     scenario.cluster,
     random,
     mutation,
-    (forLoad, acked) => (load = new BrokerLoad(world, forLoad, scenario, mutation, acked, share)),
+    (forLoad, acked) => (load = new Load(world, forLoad, scenario, mutation, acked, share)),
   );
   return run(options, world, [cluster], cluster);
 }
@@ -254,6 +269,7 @@ async function run(
     overlaps: sum(({ load }) => load.counts.overlaps ?? 0),
     deferrals: sum(({ load }) => load.counts.deferrals ?? 0),
     promotions: sum(({ pairOperator }) => pairOperator?.promotions ?? 0),
+    coverage: clusters[0]!.load.counts.coverage ?? {},
   };
 }
 

@@ -1,0 +1,239 @@
+/*
+ * The invariants of the archive. The checker derives the catalog from the committed log, and what a
+ * replica holds from the bytes on its disk, so it does not depend on what the replica believes.
+ */
+import { crc32, isMqError } from '@raftmq/base';
+import {
+  hasRecords,
+  type ArchiveFileInfo,
+  type ArchiveJob,
+  type ArchivePart,
+} from '@raftmq/broker-store';
+import { decodeCommand, isCommandMagic, type Command } from '@raftmq/broker/internal';
+import { isStoredMessage, storedMessageId } from '@raftmq/protocol';
+import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
+import { type LogOracle } from '../../model/log-oracle.js';
+import { type LoggedMessage } from '../../model/logged-message.js';
+import { type BrokerNode } from '../broker/client-network.js';
+import { type World } from '../world.js';
+
+export const PARTS: readonly ArchivePart[] = ['data', 'index'];
+
+type ReplaceFiles = Extract<Command, { kind: 'replace-files' }>;
+
+export interface CommittedMessage {
+  readonly logged: LoggedMessage;
+  readonly entry: Entry;
+  readonly record: Buffer;
+  /** The files that have it. */
+  readonly files: WrittenFile[];
+}
+
+interface WrittenFile {
+  readonly info: ArchiveFileInfo;
+  readonly writer: BrokerNode;
+  /** The entries that added it to the catalog, and gave it a location; Infinity until then. */
+  listedAt: number;
+  locatedAt: number;
+  /** The nodes whose copy a fault has destroyed, maybe without their knowledge. */
+  readonly destroyedOn: Set<BrokerNode>;
+}
+
+export function partPath(node: BrokerNode, name: string, part: ArchivePart): string {
+  return `/n${node.id}/archive/${name}.${part}`;
+}
+
+export function describeMessage({ logged }: CommittedMessage): string {
+  const { messageId, topic, queueId, queueOffset, position } = logged;
+  return `${messageId} (offset ${queueOffset} of ${topic}/${queueId}, position ${position})`;
+}
+
+export class ArchiveChecker {
+  readonly messages: CommittedMessage[] = [];
+  /** The committed catalog, by name. */
+  readonly listed = new Map<string, ArchiveFileInfo>();
+  /** The commands that changed the catalog. */
+  readonly changes: ReplaceFiles[] = [];
+  /** The topics that an operator has asked to purge. No other topic may be trimmed. */
+  readonly purged = new Set<string>();
+  readonly #world: World;
+  readonly #oracle: LogOracle;
+  readonly #objects: ReadonlyMap<string, Buffer>;
+  readonly #files = new Map<string, WrittenFile>();
+  #endPosition = 0;
+
+  constructor(world: World, oracle: LogOracle, objects: ReadonlyMap<string, Buffer>) {
+    this.#world = world;
+    this.#oracle = oracle;
+    this.#objects = objects;
+  }
+
+  /** The messages that exist after an entry; by default, after the last committed entry. */
+  live(index = this.#oracle.lastIndex): CommittedMessage[] {
+    return this.messages.filter(
+      ({ logged }) => logged.index <= index && index < this.#oracle.deletedAt(logged),
+    );
+  }
+
+  /** Takes the next committed entry, after the oracle. */
+  committed(given: Entry, results: readonly unknown[]): void {
+    if (given.type !== entryType.records) return;
+    const entry = { ...given, frame: Buffer.from(given.frame) };
+    const { frame } = entry;
+    for (let i = 0, at = ENTRY_HEADER_SIZE_BYTES; i < entry.recordCount; i++) {
+      const record = frame.subarray(at, at + frame.readUInt32BE(at));
+      const position = entry.position + at;
+      at += record.length;
+      if (isMqError(results[i])) continue;
+      if (isStoredMessage(record, 0)) {
+        const places = this.#oracle.places(storedMessageId(record)!);
+        const logged = places.find((one) => one.position === position)!;
+        this.messages.push({ logged, entry, record, files: [] });
+      } else if (isCommandMagic(record.readUInt32BE(4))) {
+        const command = decodeCommand(record, 0, record.length);
+        if (command.kind === 'replace-files') this.#replaced(entry, command);
+        if (command.kind === 'trim-topic' && !this.purged.has(command.topic))
+          this.#world.report('keeps-live-messages', `${command.topic} is trimmed without a purge`);
+      }
+    }
+  }
+
+  /** Checks that a job depends only on entries that its replica cannot lose. */
+  jobStarted(node: BrokerNode, job: ArchiveJob): void {
+    const { durableIndex } = node.application!;
+    for (const message of this.#within(job)) {
+      const { logged } = message;
+      const index = keeps(job, logged) ? logged.index : this.#oracle.deletedAt(logged);
+      if (index <= durableIndex) continue;
+      this.#world.report(
+        index === Infinity ? 'keeps-live-messages' : 'checkpoint-comes-first',
+        `what job ${job.name} does with ${describeMessage(message)} depends on entry ${index}, but the durable checkpoint of n${node.id} is at ${durableIndex}`,
+      );
+    }
+  }
+
+  jobEnded(writer: BrokerNode, job: ArchiveJob, info: ArchiveFileInfo): void {
+    if (this.#files.has(info.name))
+      this.#world.report('catalog-current', `the name ${info.name} is used for a second file`);
+    const destroyedOn = new Set<BrokerNode>();
+    const file = { info, writer, listedAt: Infinity, locatedAt: Infinity, destroyedOn };
+    this.#files.set(info.name, file);
+    for (const { logged, files } of this.#within(job)) if (keeps(job, logged)) files.push(file);
+  }
+
+  /** A fault destroys one file of a node, or all its files. */
+  destroyed(node: BrokerNode, name?: string): void {
+    for (const { info, destroyedOn, listedAt } of this.#files.values())
+      if (name === undefined ? listedAt === Infinity : name === info.name) destroyedOn.add(node);
+  }
+
+  /**
+   * Runs a deletion, and checks that the node keeps every live message: both in the committed state,
+   * and in the state to which a power loss would return the node.
+   */
+  checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
+    const views = [
+      ['keeps-live-messages', this.#oracle.lastIndex],
+      ['checkpoint-comes-first', node.application?.durableIndex ?? 0],
+    ] as const;
+    const held = views.map(([, index]) => this.live(index).filter(this.#heldBy(node, index)));
+    effect();
+    views.forEach(([invariant, index], i) => {
+      const holds = this.#heldBy(node, index);
+      const lost = held[i]!.find(
+        (message) => !holds(message) && !message.files.some((file) => file.destroyedOn.has(node)),
+      );
+      if (lost === undefined) return;
+      this.#world.report(
+        invariant,
+        `with "${what}", n${node.id} loses its only copy of ${describeMessage(lost)}, as of entry ${index}`,
+      );
+    });
+  }
+
+  /** Whether the node has every live message that Raft may be unable to replicate again. */
+  isComplete(node: BrokerNode): boolean {
+    const holds = this.#heldBy(node, this.#oracle.lastIndex);
+    return this.live().every((message) => message.files.length === 0 || holds(message));
+  }
+
+  /** Whether the part is intact on the node's disk, and would survive a power loss. */
+  hasPart(node: BrokerNode, file: ArchiveFileInfo, part: ArchivePart): boolean {
+    const path = partPath(node, file.name, part);
+    if (node.disk.directory.inode(path) === null) return false;
+    return isPart(node.disk.durableBytes(path), file, part);
+  }
+
+  #heldBy(node: BrokerNode, index: number): (message: CommittedMessage) => boolean {
+    const known = new Map<WrittenFile, boolean>();
+    const has = (file: WrittenFile): boolean => {
+      if (file.listedAt > index) return false;
+      let isHeld = known.get(file);
+      if (isHeld === undefined) {
+        const parts = file.locatedAt <= index ? (['index'] as const) : PARTS;
+        known.set(file, (isHeld = parts.every((part) => this.hasPart(node, file.info, part))));
+      }
+      return isHeld;
+    };
+    return ({ entry, files }) => files.some(has) || node.durable.holds(entry, true);
+  }
+
+  #within({ fromPosition, endPosition }: ArchiveJob): CommittedMessage[] {
+    return this.messages.filter(
+      ({ logged }) => fromPosition <= logged.position && logged.position < endPosition,
+    );
+  }
+
+  #replaced(entry: Entry, command: ReplaceFiles): void {
+    const { term, remove, add, dropBefore } = command;
+    const what = `entry ${entry.index} replaces [${remove.join()}] with ${add?.name ?? 'nothing'}`;
+    this.#world.note(null, `${what} ${add?.location ?? ''}`);
+    this.changes.push(command);
+    // Followers have no data of a file in the bucket, so only the leader would have its messages.
+    if (
+      add?.location === '' &&
+      hasRecords(add) &&
+      remove.some((name) => this.listed.get(name)?.location)
+    )
+      this.#world.report('listed-file-stored', `${what}, which takes messages out of the bucket`);
+    if (term !== entry.term || !remove.every((name) => this.listed.delete(name)))
+      this.#world.report(
+        'catalog-current',
+        `${what}, which was planned for another catalog or term`,
+      );
+    if (add !== null) this.#added(entry.index, add, what);
+    this.#endPosition = Math.max(this.#endPosition, dropBefore, add?.endPosition ?? 0);
+    for (const message of this.live()) {
+      if (message.logged.position >= this.#endPosition) break;
+      const count = message.files.filter(({ info }) => this.listed.has(info.name)).length;
+      if (count === 1) continue;
+      this.#world.report(
+        'catalog-current',
+        `${what}; ${count} files have ${describeMessage(message)}`,
+      );
+    }
+  }
+
+  #added(index: number, add: ArchiveFileInfo, what: string): void {
+    const file = this.#files.get(add.name)!;
+    this.listed.set(add.name, add);
+    const isStored = (part: ArchivePart): boolean =>
+      add.location === ''
+        ? file.destroyedOn.has(file.writer) || this.hasPart(file.writer, add, part)
+        : isPart(this.#objects.get(`${add.location}.${part}`) ?? null, add, part);
+    if (!PARTS.every(isStored))
+      this.#world.report('listed-file-stored', `${what}, which is not stored durably`);
+    file.listedAt = Math.min(file.listedAt, index);
+    if (add.location !== '') file.locatedAt = Math.min(file.locatedAt, index);
+  }
+}
+
+function keeps({ topics }: ArchiveJob, message: LoggedMessage): boolean {
+  const topic = topics.get(message.topic);
+  if (topic?.epoch !== message.topicEpoch) return false;
+  return message.queueOffset >= (topic.startOffsets[message.queueId] ?? 0);
+}
+
+function isPart(bytes: Buffer | null, file: ArchiveFileInfo, part: ArchivePart): boolean {
+  return bytes?.length === file[part].sizeBytes && crc32(bytes) === file[part].checksum;
+}

@@ -1,0 +1,272 @@
+import { type Prng } from '@raftmq/base';
+import {
+  ArchiveStore,
+  writeArchiveFile,
+  type ArchiveFileInfo,
+  type ArchiveJob,
+} from '@raftmq/broker-store';
+import {
+  Archiver,
+  ArchiveSync,
+  ArchiveTier,
+  NextOffsets,
+  RecordsProposer,
+  RemoteArchive,
+  selectRecords,
+  type ArchivePeers,
+  type ArchiveSyncOptions,
+  type Command,
+} from '@raftmq/broker/internal';
+import {
+  type ArchiveParts,
+  type BrokerApplication,
+  type OpenedArchive,
+} from '../broker/broker-application.js';
+import { type BrokerNode } from '../broker/client-network.js';
+import { type World } from '../world.js';
+import { type ArchiveChecker } from './archive-checker.js';
+import { DISK_BYTES, type ArchiveSetup } from './archive-scenario.js';
+import { type SimBucket } from './sim-bucket.js';
+import { type Step, type StepFaults } from './steps.js';
+
+/** What the archives of all processes share. */
+export interface ArchiveSite {
+  readonly world: World;
+  readonly random: Prng;
+  readonly unitMs: number;
+  readonly setup: ArchiveSetup;
+  readonly faults: StepFaults;
+  readonly checker: ArchiveChecker;
+  readonly bucket: SimBucket;
+  readonly nodes: () => readonly BrokerNode[];
+  readonly freeBytes: (node: BrokerNode) => number;
+}
+
+/** The archive of a node's process; null unless the process serves. */
+export function archiveOf(node: BrokerNode | undefined): ReplicaArchive | null {
+  return node?.serving === true ? (node.application!.archive as ReplicaArchive) : null;
+}
+
+/** The production archive code of one simulated process. */
+export class ReplicaArchive implements OpenedArchive {
+  readonly store: ArchiveStore;
+  /** The name of the file that a job is writing. */
+  jobName: string | null = null;
+  /** These exist once the driver does. */
+  archiver!: Archiver;
+  sync!: ArchiveSync;
+  #remote!: RemoteArchive;
+  #tier!: ArchiveTier;
+  #proposer!: RecordsProposer;
+  readonly #site: ArchiveSite;
+  readonly #node: BrokerNode;
+  readonly #parts: ArchiveParts;
+  #stopped: Promise<unknown> | null = null;
+
+  static async open(site: ArchiveSite, node: BrokerNode, parts: ArchiveParts) {
+    const store = await ArchiveStore.open({
+      ...parts.context,
+      directory: `${parts.context.directory}/archive`,
+      catalog: () => parts.state.tables.archive.catalog,
+      limits: site.setup.store,
+    });
+    return new ReplicaArchive(site, node, parts, store);
+  }
+
+  private constructor(
+    site: ArchiveSite,
+    node: BrokerNode,
+    parts: ArchiveParts,
+    store: ArchiveStore,
+  ) {
+    this.#site = site;
+    this.#node = node;
+    this.#parts = parts;
+    this.store = store;
+  }
+
+  attach(application: BrokerApplication): void {
+    const { setup, bucket, random, freeBytes } = this.#site;
+    const { context, state } = this.#parts;
+    const [node, { tables }] = [this.#node, state];
+    const proposer: ConstructorParameters<typeof RecordsProposer>[0] = {
+      propose: (proposal) => {
+        application.propose(proposal);
+        void this.#after('propose', random.next() * 0.02);
+      },
+      extend: () => false,
+    };
+    const shared = {
+      ...context,
+      ...this.#parts,
+      archive: this.store,
+      bucket: bucket.attach(node),
+      settings: setup.settings,
+      table: () => tables.archive,
+      isDiskShort: () => this.#site.nodes().some((one) => freeBytes(one) < DISK_BYTES),
+    };
+    this.#proposer = new RecordsProposer(proposer, new NextOffsets(tables), tables);
+    this.#remote = new RemoteArchive({ ...shared, replicaId: `n${node.id}`, limits: setup.remote });
+    this.store.readRemote = this.#remote.read;
+    this.#tier = new ArchiveTier({
+      ...shared,
+      remote: this.#remote,
+      files: this.store,
+      role: () => state.role,
+      propose: (command) => this.#proposer.command(command),
+      newId: () => random.integer(0, 2 ** 30).toString(36),
+      limits: setup.tier,
+    });
+    this.archiver = new Archiver({
+      ...shared,
+      proposer,
+      disk: { usage: async () => this.#usage() },
+      tier: this.#tier,
+      runJob: (job) => this.#run(job),
+      countUnread: (...trim) => application.messaging.retention.unread.commandsFor(...trim),
+      limits: setup.archiver,
+    });
+    this.sync = new ArchiveSync({ ...shared, ...this.#syncOptions() });
+    tables.archive.watchers.add(() => void this.#after('apply', 0));
+  }
+
+  start(): void {
+    for (const loop of [this.#remote, this.#tier, this.archiver, this.sync]) loop.start();
+    this.#scrub('');
+  }
+
+  stop(): void {
+    this.#tier.close();
+    this.#remote.close();
+    this.#stopped = Promise.all([this.archiver.close(), this.sync.close()]);
+  }
+
+  async close(): Promise<void> {
+    await this.#stopped;
+    await this.store.close();
+  }
+
+  /** Proposes a change that was planned earlier, and that the state machine must reject. */
+  proposeStale(command: Command): void {
+    this.#site.world.schedule(0, this.#parts.context.simProcess, 'stale proposal', () => {
+      if (this.#stopped !== null) return;
+      this.#site.faults.count('stale proposal');
+      this.#proposer.command(command).catch(() => undefined);
+    });
+  }
+
+  #usage() {
+    const freeBytes = this.#site.freeBytes(this.#node);
+    return { freeBytes, totalBytes: DISK_BYTES, usedBytes: DISK_BYTES - freeBytes };
+  }
+
+  #syncOptions() {
+    const { faults, setup } = this.#site;
+    const [node, driver] = [this.#node, this.#node.driver!];
+    const disk = {
+      ...this.#usage(),
+      check: async (): Promise<void> => void Object.assign(disk, this.#usage()),
+    };
+    return {
+      driver: {
+        status: () => driver.status(),
+        transferLeadership: (target) => {
+          faults.count('handover');
+          return driver.transferLeadership(target);
+        },
+      },
+      stateSource: node.stateSource!,
+      peers: this.#peers(),
+      disk,
+      isInUse: (name) => this.archiver.isInUse(name),
+      mayDeleteUnarchived: async () => false,
+      limits: setup.sync,
+    } satisfies Partial<ArchiveSyncOptions>;
+  }
+
+  /** Ends a step within `delayUnits` election timeouts. It never resolves if the process ends. */
+  #after(step: Step, delayUnits: number): Promise<void> {
+    const { world, faults, unitMs } = this.#site;
+    const { simProcess } = this.#parts.context;
+    return new Promise((resolve) => {
+      world.schedule(delayUnits * unitMs, simProcess, step, () => {
+        faults.after(step, this.#node);
+        world.schedule(0, simProcess, 'next step', resolve);
+      });
+    });
+  }
+
+  async #run(job: ArchiveJob): Promise<ArchiveFileInfo> {
+    const { checker, faults, setup, random, nodes } = this.#site;
+    const { context, state } = this.#parts;
+    const { term } = state.role;
+    checker.jobStarted(this.#node, job);
+    this.#countKind(job);
+    await this.#after('job: start', faults.strikes(0.15) ? 2 * random.next() : 0);
+    this.jobName = job.name;
+    const add = await writeArchiveFile(context.disk, job, selectRecords, setup.write).finally(
+      () => (this.jobName = null),
+    );
+    checker.jobEnded(this.#node, job, add);
+    const successor = nodes().find(({ role }) => role.writable && role.term > term);
+    const remove = job.files.map(({ name }) => name);
+    archiveOf(successor)?.proposeStale({ kind: 'replace-files', term, remove, add, dropBefore: 0 });
+    return add;
+  }
+
+  #countKind({ fromPosition, files, segments }: ArchiveJob): void {
+    const { faults } = this.#site;
+    const table = this.#parts.state.tables.archive;
+    if (fromPosition === table.catalog.endPosition) faults.count('file archived');
+    else if (segments.length > 0 || files.some(({ name }) => table.file(name) === undefined))
+      faults.count('file regenerated');
+    else faults.count(files.length > 1 ? 'files merged' : 'file rewritten');
+    if (files.some(({ name, location }) => location !== '' && this.store.holds(name, 'data')))
+      faults.count('file downloaded');
+  }
+
+  #peers(): ArchivePeers {
+    const { faults } = this.#site;
+    return {
+      gaps: (id) => this.#call(id, async ({ sync }) => sync.gaps()),
+      read: async (id, request) => {
+        const chunk = await this.#call(id, async (peer) => {
+          const bytes = await peer.sync.serve(request).catch(() => null);
+          if (bytes !== null) await peer.#after('peer: serve', 0);
+          return bytes;
+        });
+        if (chunk === null) return null;
+        await this.#after('peer: receive', 0);
+        return faults.strikes(0.01) ? Buffer.alloc(chunk.length) : chunk;
+      },
+    };
+  }
+
+  /** @returns null after a timeout */
+  #call<T>(id: number, run: (peer: ReplicaArchive) => Promise<T>): Promise<T | null> {
+    const { world, random, faults, unitMs, nodes } = this.#site;
+    const { simProcess, clock, onFatal } = this.#parts.context;
+    const [node, other] = [this.#node, nodes()[id]!];
+    const latencyMs = unitMs * 0.02 * random.next();
+    return new Promise((resolve) => {
+      const cancel = clock.setTimer(unitMs, () => resolve(null));
+      const respond = (value: T): void => {
+        if (!other.reaches(node.id) || faults.strikes(0.02)) return;
+        cancel();
+        world.schedule(latencyMs, simProcess, 'peer response', () => resolve(value));
+      };
+      world.schedule(latencyMs, other.simProcess, 'peer call', () => {
+        const peer = archiveOf(other);
+        if (peer !== null && node.reaches(id)) run(peer).then(respond, onFatal);
+      });
+    });
+  }
+
+  #scrub(cursor: string): void {
+    const { clock, onFatal } = this.#parts.context;
+    clock.setTimer(this.#site.unitMs * (cursor === '' ? 4 : 0.1), () => {
+      if (this.#stopped !== null) return;
+      this.store.verify(cursor, 65_536).then(({ next }) => this.#scrub(next ?? ''), onFatal);
+    });
+  }
+}
