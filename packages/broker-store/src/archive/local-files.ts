@@ -103,6 +103,9 @@ export class LocalFiles {
       });
     } catch (error) {
       await writer.discard();
+      // After the rename, nothing else would delete a part that is not registered.
+      if (!this.#isClosed && !this.files.get(file.name)?.[part])
+        await disk.unlink(path).catch(() => {});
       throw error;
     } finally {
       this.#receiving.delete(path);
