@@ -11,7 +11,10 @@ export function segmentStartsOf({ dataDir }: ClusterNode): number[] {
     .map(Number);
 }
 
-/** Lowers `archiveAfterMs` until no replica has any of its present segments. */
+/**
+ * Lowers `archiveAfterMs` until no replica has any of its present segments. An idle broker can keep
+ * a smaller log than 1 MiB, so send more than that first.
+ */
 export async function archiveLog(cluster: Cluster, replicas = cluster.brokers()): Promise<void> {
   const last = Math.max(...replicas.flatMap(segmentStartsOf));
   await cluster.admin.settings.set('archiveAfterMs', '1s');

@@ -26,7 +26,7 @@ testWith('minio')(
     const backup = temporaryDirectory();
     const original = await startCluster(options);
     await original.createTopic('orders');
-    await (await original.producer()).send({ topic: 'orders', body: 'uploaded'.padEnd(100_000) });
+    await (await original.producer()).send({ topic: 'orders', body: 'uploaded'.padEnd(2_000_000) });
     await archiveLog(original);
     await waitFor(() => isUploaded(original), 'only the bucket has the data');
 

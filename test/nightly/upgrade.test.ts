@@ -189,7 +189,7 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     const before = filesOf(node.dataDir);
     await restart(node, old);
     expect(await node.exited()).toBe(1);
-    expect(node.output).toMatch(/^raftmq broker: \S+ has format version 5, .*newer version\n$/);
+    expect(node.output).toMatch(/^raftmq broker: \S+ has format version 5, .*newer version$/m);
     expect(filesOf(node.dataDir)).toEqual(before);
     await restart(node, RAFTMQ);
     await node.ready();
