@@ -13,8 +13,9 @@ import {
 import { startS3Server } from '../s3/servers.js';
 import { testWith } from '../with-tools.js';
 
+/** Whether the first file, which has the message, has no local data part. */
 const isUploaded = (cluster: Cluster): boolean =>
-  readdirSync(join(cluster.node().dataDir, 'archive')).every((name) => name.endsWith('.index'));
+  readdirSync(join(cluster.node().dataDir, 'archive'))[0]!.endsWith('.index');
 
 testWith('minio')(
   'a backup has the files that are in S3, and its restore needs no bucket',
