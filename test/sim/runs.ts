@@ -50,6 +50,22 @@ export async function expectClean(
 }
 
 /**
+ * Runs at least `seedsMin` fresh seeds of the archive, and more until everything wanted has happened.
+ * @returns what has not happened after ten times as many
+ */
+export async function uncoveredInArchive(
+  wanted: readonly string[],
+  seedsMin: number,
+): Promise<readonly string[]> {
+  let left = wanted;
+  for (let i = 0; i < seedsMin * (left.length > 0 ? 10 : 1); i++) {
+    const { coverage } = await expectClean('archive', baseSeed + i);
+    left = left.filter((name) => !(name in coverage));
+  }
+  return left;
+}
+
+/**
  * Runs seeds with an injected bug, starting at its known seed, until an invariant fails.
  * @returns the name of that invariant, or null if no seed detected the bug
  */

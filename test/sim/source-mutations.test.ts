@@ -62,6 +62,12 @@ test.each([
   expect(stdout + stderr).toContain(`violated ${invariant}`);
 });
 
+test('bugs that lose archived messages are found', async () => {
+  const names = ['archive-not-synced', 'deleted-before-fetch', 'catalog-not-saved'];
+  const { stdout, stderr } = await inject(names.join(), 50);
+  expect(stdout + stderr).toContain(`${names.length} of ${names.length} found`);
+});
+
 test('every source mutation matches the bundle, in which the bundler has renamed some names', async () => {
   const { stdout, stderr } = await inject('all', 0);
   expect(stdout + stderr).toMatch(/^0 of \d+ found/m);

@@ -121,6 +121,14 @@ export class ArchiveChecker {
     for (const { logged, files } of this.#within(job)) if (keeps(job, logged)) files.push(file);
   }
 
+  /** Checks a copy that a rename has just given its final name. */
+  checkFetched(node: BrokerNode, label: string): void {
+    const [, name, suffix] = /([\w-]+)\.(\w+)\.tmp$/.exec(label)!;
+    const [{ info }, part] = [this.#files.get(name!)!, suffix as ArchivePart];
+    if (isPart(node.disk.writtenBytes(partPath(node, info.name, part)), info, part)) return;
+    this.#world.report('listed-file-stored', `n${node.id} stores a wrong copy of ${name}.${part}`);
+  }
+
   /** A fault destroys one file of a node, or all its files. */
   destroyed(node: BrokerNode, name?: string): void {
     for (const { info, destroyedOn, listedAt } of this.#files.values())

@@ -111,7 +111,7 @@ export class ArchiveLoad extends BrokerLoad {
 
   #perform(node: BrokerNode, label: string, effect: () => void): DiskError['code'] | null {
     const { faults, checker, freeBytes } = this.#site;
-    const jobName = archiveOf(node)?.jobName ?? null;
+    const jobName = (node.application?.archive as ReplicaArchive | undefined)?.jobName ?? null;
     const step = diskStep(label, jobName);
     if (step?.includes(': write') === true && freeBytes(node) === 0) {
       faults.count('disk full');
@@ -126,6 +126,7 @@ export class ArchiveLoad extends BrokerLoad {
     if (step?.startsWith('delete') === true && !isInstall)
       checker.checkDeletion(node, label, effect);
     else effect();
+    if (step?.startsWith('fetch: rename') === true) checker.checkFetched(node, label);
     if (step !== undefined) faults.after(step, node);
     return null;
   }
@@ -137,7 +138,7 @@ export class ArchiveLoad extends BrokerLoad {
       const leader = this.#nodes.find(({ role }) => role.writable);
       const victim = leader && random.withProbability(0.3) ? leader : random.pick(this.#nodes);
       const untilMs = world.nowMs + unitMs * 5 * random.next();
-      if (faults.strikes(0.02)) bucket.downUntilMs = untilMs;
+      if (faults.strikes(0.04)) bucket.downUntilMs = untilMs;
       if (faults.strikes(0.04)) this.#fullUntilMs.set(victim, untilMs);
       if (faults.strikes(0.08)) this.#damage(victim);
       if (faults.strikes(0.06)) this.#wipe(victim);
@@ -173,7 +174,8 @@ export class ArchiveLoad extends BrokerLoad {
     // After a snapshot install, the ConsumeQueues are incomplete and the replica serves no reads.
     if (stateMachine.appliedIndex < appliedIndex) return;
     const known = checker.live().filter(({ logged }) => logged.index <= appliedIndex);
-    if (known.length > 0) void checkRead(this.#site, node, random.pick(known));
+    for (let i = 0; i < Math.min(2, known.length); i++)
+      void checkRead(this.#site, node, random.pick(known));
   }
 
   /** Whether a fault may destroy one file of a node, or all files. If so, it must. */

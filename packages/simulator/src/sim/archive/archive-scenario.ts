@@ -111,7 +111,7 @@ export function drawArchiveSetup({ unitMs, cluster }: BrokerScenario, random: Pr
       chunkBytes: chunkBytes * 2,
       timeoutMs: unitMs,
       maxPauseMs: unitMs * 2,
-      deleteAfterMs: unitMs * 3,
+      deleteAfterMs: unitMs,
       smallFileBytes: 0,
       minEarlyBytes: 4096,
     },

@@ -1,4 +1,4 @@
-import { type Prng } from '@raftmq/base';
+import { pauseOn, type Prng } from '@raftmq/base';
 import {
   ArchiveStore,
   writeArchiveFile,
@@ -210,7 +210,12 @@ export class ReplicaArchive implements OpenedArchive {
     checker.jobEnded(this.#node, job, add);
     const successor = nodes().find(({ role }) => role.writable && role.term > term);
     const remove = job.files.map(({ name }) => name);
-    archiveOf(successor)?.proposeStale({ kind: 'replace-files', term, remove, add, dropBefore: 0 });
+    const change = { kind: 'replace-files', term, remove, add, dropBefore: 0 } as const;
+    archiveOf(successor)?.proposeStale(change);
+    if (faults.strikes(0.05)) {
+      this.proposeStale({ ...change, term: term - 1 });
+      await pauseOn(context.clock)();
+    }
     return add;
   }
 

@@ -102,7 +102,9 @@ export class StepFaults {
     const [world, random, unitMs] = [this.#world, this.#random, this.#unitMs];
     this.count(step);
     const isDue = this.#targets.has(step) && world.nowMs >= this.#quietUntilMs;
-    if (!isDue || node.simProcess === null || !this.strikes(0.25)) return;
+    // Few uploads and deletions of objects happen before the faults end.
+    const probability = /^bucket: (write|delete)/.test(step) ? 0.8 : 0.25;
+    if (!isDue || node.simProcess === null || !this.strikes(probability)) return;
     const fault = random.pick(['kill', 'power loss', 'power loss', 'stop', 'pause'] as const);
     const lengthMs = unitMs * random.next() * (fault === 'pause' ? 5 : random.pick([0.2, 1, 4]));
     this.#targets.delete(step);

@@ -317,9 +317,9 @@ export const sourceMutations = {
   'retention-by-wall-clock': mutation(
     "retention measures segment age with the machine's wall clock",
     [
-      log('retention'),
-      'Math.min(nowWallMs - lastMs, uptimeMs + beforeMs)',
-      'request.machineWallMs - lastMs',
+      'broker/src/maintenance/retention-guard.ts',
+      'Math.min(nowMs - ageMs, ...passedMs - ageMs))',
+      'this.#clock.wallMs() - ageMs',
     ],
   ),
   'applied-index-apart': inBroker('the applied index is saved in a different batch than its rows', [
@@ -466,9 +466,9 @@ export const sourceMutations = {
     '',
   ]),
   'unavailable-is-deleted': inArchive('an archived message that cannot be read looks deleted', [
-    archive('archive-reads'),
-    'isSameObject || attempt === ATTEMPTS_MAX) this.#fail(error);',
-    'true) return null;',
+    'broker/src/state/combined-log.ts',
+    '?.readRecord(position, sizeBytes)',
+    '?.readRecord(position, sizeBytes).catch(() => null)',
   ]),
   'jobs-do-not-shrink': inArchive('archive jobs keep their size on a disk that is almost full', [
     'broker/src/leader/archive/planner.ts',
