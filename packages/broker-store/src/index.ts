@@ -37,7 +37,7 @@ export { ArchiveStore } from './archive/archive-store.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';
 export { hasRecords } from './archive/layout.js';
-export { diskBackupStore, type BackupFile, type BackupStore } from './backup/backup-store.js';
+export { diskBackupStore, type BackupStore } from './backup/backup-store.js';
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
 export { ElectionFile } from './election-file.js';
