@@ -3,6 +3,7 @@ import { MqError, silentLogger } from '@raftmq/base';
 import { type ArchiveExtent } from '@raftmq/broker-store';
 import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
 import { type BrokerSettings } from '../config/settings.js';
+import { encodeLimits } from '../leader/metadata/retention-limits.js';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
 import { DiskRetention } from './disk-retention.js';
@@ -221,4 +222,21 @@ test('below format version 5, nothing is trimmed, and a segment goes when it is 
   ]);
   await f.receive({ group: 'late' });
   expect(await mayDelete(10)).toBe(false);
+});
+
+test('below format version 5, a long limit from another broker group keeps its segments', async () => {
+  const { trimmed, retention, segment } = await start({ T: 2 }, 4);
+  const limits = encodeLimits({ retentionMs: 700_000, retentionBytes: 0 });
+  await f.service.cluster.put('retention/T', limits);
+  expect([await trimmed(610), await retention.mayDeleteUnarchived(segment)]).toEqual([[0], false]);
+  expect([await trimmed(100), await retention.mayDeleteUnarchived(segment)]).toEqual([[2], true]);
+});
+
+test('retentionBytes spares a topic whose limit is raised after the scan', async () => {
+  const { trimmed, group } = await start({ T: 10 });
+  group.limits.retentionBytes = UNIT_BYTES;
+  jest
+    .spyOn(f.service.retention.unread, 'commandsFor')
+    .mockImplementationOnce(() => keep('T').then(() => []));
+  expect(await trimmed()).toEqual([0]);
 });

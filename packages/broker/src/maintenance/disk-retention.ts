@@ -56,7 +56,7 @@ import { type GroupRetention } from './group-retention.js';
 import { type RemoteReaders } from './remote-readers.js';
 import { findRetained, type RetainedTopic } from './retained-messages.js';
 import { RetentionGuard } from './retention-guard.js';
-import { findPinned, hasWaiting } from './segment-retention.js';
+import { findPinned, hasLongerLimit, hasWaiting } from './segment-retention.js';
 import { UsageMeter, type TopicUsage } from './topic-usage.js';
 
 interface DiskRetentionOptions {
@@ -191,6 +191,7 @@ export class DiskRetention {
       (policy.isDue && segment.lastStoreTimestampMs < policy.cutoffMs(policy.defaultMs));
     const isExpired =
       isOverLimit &&
+      !(await this.#sliced(hasLongerLimit(state.tables, logQueues, segment.end, policy))) &&
       !(await this.#sliced(hasWaiting(state.tables, logQueues, segment.end, policy)));
     const lost = isExpired ? [] : await this.#lostForSpace(segment.end);
     if (lost === null || !(await messaging.retention.unread.beforeDeletion(segment.end)))
@@ -271,7 +272,7 @@ export class DiskRetention {
       : Math.max(FORECAST_INTERVAL_MS, tookMs * SCAN_PAUSE);
     const startedAtMs = clock.monotonicMs();
     if (state.filling || (!isUrgent && startedAtMs - endedAtMs < pauseMs)) return;
-    const { term } = messaging.role;
+    const basis = this.#basis;
     let usages: TopicUsage[] = [];
     if (mayTrim || appliedIndex !== this.#scan.appliedIndex) {
       if (this.#hasArchive) usages = await this.#scanTopics(mayTrim);
@@ -281,8 +282,8 @@ export class DiskRetention {
     Object.assign(this.#scan, { endedAtMs: nowMs, tookMs: nowMs - startedAtMs, appliedIndex });
     this.#forecast.add(startedAtMs, this.#scan.keptBytes);
     if (!mayTrim || !this.#hasArchive) return;
-    const isTrimmed = isPressed && (await this.#freeSpace(usages, term));
-    if (!isTrimmed) await this.#limitSize(usages, term);
+    const isTrimmed = isPressed && (await this.#freeSpace(usages, basis));
+    if (!isTrimmed) await this.#limitSize(usages, basis);
   }
 
   /** @param isComplete false measures only the topics with a backlog */
@@ -300,7 +301,7 @@ export class DiskRetention {
   }
 
   /** @returns whether it has trimmed, so that `usages` are outdated */
-  async #freeSpace(usages: readonly TopicUsage[], term: number): Promise<boolean> {
+  async #freeSpace(usages: readonly TopicUsage[], basis: string): Promise<boolean> {
     const { group, hasBucket, messaging } = this.#options;
     const { diskRetention } = group;
     const totalHeldBytes = totalOf(usages, heldBytes);
@@ -320,17 +321,17 @@ export class DiskRetention {
     const wanted = this.#unreachable.length > 0 ? forced : excess;
     if (wanted === null) return false;
     const steps = consumedTrims(usages, wanted.sizeBytes, smallStoreBytes(wanted.space));
-    const trimmed = await this.#trim(steps, term);
+    const trimmed = await this.#trim(steps, usages, basis);
     const lost = forced && this.#excess(totalHeldBytes, backlogPercent);
     if (lost === null) return trimmed.length > 0;
     this.#noteLoss(
-      await this.#trim(oldestTrims(messaging.queues, holders, lost.sizeBytes, null), term),
+      await this.#trim(oldestTrims(messaging.queues, holders, lost.sizeBytes, null), usages, basis),
     );
     return true;
   }
 
   /** Topics whose own age limit is above the default are exempt from `retentionBytes`. */
-  async #limitSize(usages: readonly TopicUsage[], term: number): Promise<void> {
+  async #limitSize(usages: readonly TopicUsage[], basis: string): Promise<void> {
     const { state, group, messaging } = this.#options;
     const { retentionMs, retentionBytes } = group.limits;
     if (retentionBytes === 0) return;
@@ -348,16 +349,20 @@ export class DiskRetention {
     const sizesBytes = await new Slicer(this.#options.clock).map(limited, freeBytes);
     const excessBytes = totalOf(sizesBytes, Number) - retentionBytes;
     if (excessBytes > 0)
-      await this.#trim(oldestTrims(messaging.queues, limited, excessBytes, waiting), term);
+      await this.#trim(oldestTrims(messaging.queues, limited, excessBytes, waiting), usages, basis);
   }
 
   /** @returns the trims that have deleted messages */
-  async #trim(steps: Steps<Trim[]>, term: number): Promise<Trim[]> {
-    const { messaging, group } = this.#options;
-    const settings = (): string => `${group.diskRetention} ${group.limits.retentionBytes}`;
-    const before = settings();
-    const isCurrent = (): boolean => messaging.role.term === term && settings() === before;
-    const trims = (await this.#sliced(steps)).map((trim) => ({ ...trim, isCurrent }));
+  async #trim(steps: Steps<Trim[]>, usages: readonly TopicUsage[], basis: string): Promise<Trim[]> {
+    const { messaging, state } = this.#options;
+    const agesMs = new Map(usages.map((one) => [one.topic, one.retentionMs]));
+    const trims = (await this.#sliced(steps)).map((trim) => ({
+      ...trim,
+      isCurrent: (): boolean =>
+        this.#basis === basis &&
+        limitsOf(state.tables.metadata, trim.topic.config.name).retentionMs ===
+          agesMs.get(trim.topic),
+    }));
     const counts = await messaging.retention.trimAll(trims);
     return trims.filter((_, i) => counts[i]! > 0);
   }
@@ -454,6 +459,13 @@ export class DiskRetention {
 
   #sliced<T>(steps: Steps<T>): Promise<T> {
     return new Slicer(this.#options.clock).run(steps);
+  }
+
+  /** The term and the settings. A trim is dropped if they have changed since its scan. */
+  get #basis(): string {
+    const { messaging, group } = this.#options;
+    const { retentionMs, retentionBytes } = group.limits;
+    return [messaging.role.term, group.diskRetention, retentionMs, retentionBytes].join();
   }
 
   get #hasArchive(): boolean {

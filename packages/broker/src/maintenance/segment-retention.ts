@@ -4,6 +4,7 @@
  */
 
 import { type Steps } from '@raftmq/base';
+import { limitsOf } from '../leader/metadata/retention-limits.js';
 import { positionOf } from '../leader/retention/offset-at-position.js';
 import { type AgePolicy } from '../leader/retention/topic-retention.js';
 import { findWaiting } from '../leader/retention/waiting-messages.js';
@@ -37,6 +38,27 @@ export function* findPinned(
     if (position < Infinity) found.push({ ...retained, position });
   }
   return found.sort((a, b) => a.position - b.position);
+}
+
+/**
+ * Whether a message before `endPosition` has a longer age limit than the default. A broker group that
+ * has finalized the upgrade accepts such a limit for the whole cluster.
+ */
+export function* hasLongerLimit(
+  tables: Tables,
+  queues: ReadableQueues,
+  endPosition: number,
+  { defaultMs }: AgePolicy,
+): Steps<boolean> {
+  for (const [name, topic] of tables.topics) {
+    yield;
+    if (limitsOf(tables.metadata, name).retentionMs <= defaultMs) continue;
+    for (const queueId of topic.queues.keys()) {
+      if (positionOf(queues, name, queueId, startOf(topic, queueId)) < endPosition) return true;
+      yield;
+    }
+  }
+  return false;
 }
 
 /** Whether a message before `endPosition` is in flight, or waits for a retry. */
