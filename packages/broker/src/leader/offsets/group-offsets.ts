@@ -150,7 +150,7 @@ export class GroupOffsets {
       return places.map(({ queueId: id, offset }) => ({
         queueId: id,
         before: this.committed({ group, topic, queueId: id }) ?? 0,
-        after: offset,
+        after: Math.max(offset, row.queues[id]?.startOffset ?? 0),
       }));
     }
     const placed = await cursors.reset({ kind: 'reset-offsets', group, topic, epoch, places });
@@ -158,7 +158,8 @@ export class GroupOffsets {
     return placed.map(({ queueId: id, before }) => ({
       queueId: id,
       before,
-      after: after.get(id)!,
+      // A trim can precede the reset in the log.
+      after: Math.max(after.get(id)!, row.queues[id]?.startOffset ?? 0),
     }));
   }
 

@@ -149,3 +149,28 @@ test('sizes over many blocks equal a plain sum, and sampled estimates are close'
   const { sizeBytes, sizeEstimated } = atOnce(sizes.estimate(topic));
   expect([Math.round(sizeBytes / 1e9), sizeEstimated]).toEqual([118, true]);
 });
+
+test('a reset that follows a trim in the log reports the new start', async () => {
+  await f.send('a', 'b');
+  await received('g');
+  f.node.hold = true;
+  const purged = purge();
+  const reset = f.service.consumers.resetOffset('g', 'T', 0, { kind: 'beginning' }, false);
+  await settle();
+  f.node.hold = false;
+  f.node.commit();
+  expect([await purged, await reset]).toMatchObject([2, [{ after: 1 }]]);
+});
+
+test('a topic that keeps exceeding its size limit also expires by age', async () => {
+  const { retention } = f.service;
+  const policy = { ...retention.policy()!, defaultMs: 1_000 };
+  retention.policy = () => policy;
+  await f.send(...'abcdefgh');
+  await limit(3_000, (await retention.storage('T')).sizeBytes);
+  for (const body of 'wxyz') {
+    await f.send(body);
+    await pass(2);
+  }
+  expect(await received()).toMatch(/^[w-z]+$/);
+});

@@ -82,6 +82,8 @@ interface Checked extends TopicLimits {
   cutoffMs: number;
   /** The sum of the end offsets at the last check of the size. */
   sizedCount: number;
+  /** Whether the last trim by size displaced one by age, which therefore is next. */
+  isAgeNext?: boolean;
 }
 
 const INTERVAL_MS = 2_000;
@@ -289,20 +291,22 @@ export class TopicRetention {
     slicer: Slicer,
   ): Promise<Trim[]> {
     const checked = this.#checkedOf(topic);
-    const { retentionMs, retentionBytes } = checked;
+    const { retentionMs, retentionBytes, isAgeNext } = checked;
+    checked.isAgeNext = false;
     const isCurrent = (): boolean =>
       this.#checked.get(topic) === checked && this.policy()?.defaultMs === defaultMs;
     if (cutoffMs !== null) checked.cutoffMs = cutoffMs;
     const byAge = cutoffMs === null ? [] : await this.#startsAt(topic, cutoffMs, slicer);
     const keeps = retentionMs > 0 && retentionMs <= defaultMs ? 'nothing' : 'waiting';
     const count = topic.queues.reduce((total, queue) => total + (queue?.endOffset ?? 0), 0);
-    if (retentionBytes > 0 && count !== checked.sizedCount) {
+    if (retentionBytes > 0 && count !== checked.sizedCount && isAgeNext !== true) {
       checked.sizedCount = count;
       const kept = this.#sizes.starts(topic);
       const bySize = await slicer.run(this.#sizes.startsWithin(topic, kept, retentionBytes));
       // Both limits cut the topic at one position, so one of them includes the other.
       const isStricter = keeps === 'waiting' || bySize.some((at, id) => at > (byAge[id] ?? 0));
       if (isStricter && advances(topic, bySize)) {
+        checked.isAgeNext = byAge.some((at, id) => at > (bySize[id] ?? 0));
         if (advances(topic, byAge)) checked.cutoffMs = 0;
         return [{ topic, starts: bySize, keeps: 'nothing', isCurrent }];
       }
