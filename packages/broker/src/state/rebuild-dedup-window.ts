@@ -60,7 +60,9 @@ function readTail(
       entry !== undefined && entry.storeTimestampMs >= sinceMs && entry.position >= sincePosition
     );
   });
-  recent.omittedThroughMs = lastIntact(log, fromIndex - 1)?.storeTimestampMs ?? -Infinity;
+  // Deleted entries can be as recent as the first one that remains.
+  const omittedIndex = fromIndex === 1 ? 0 : Math.max(fromIndex - 1, log.firstIndex);
+  recent.omittedThroughMs = lastIntact(log, omittedIndex)?.storeTimestampMs ?? -Infinity;
   const history = new SendHistory(recent, tables);
   const scratch = Buffer.allocUnsafe(READ_BYTES);
   let damagedEntries = 0;
