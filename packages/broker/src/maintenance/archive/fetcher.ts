@@ -34,6 +34,7 @@ const LOG_INTERVAL_MS = 30_000;
  * local data may use most of it, because that is how a full replica frees space.
  */
 const [REBUILD_RESERVE, REPLACEMENT_RESERVE] = [0.8, 0.05];
+const REPLACEMENT_RESERVE_MAX_BYTES = 256 * 1024 * 1024;
 
 /**
  * Copies parts from other replicas or the bucket. Files that replace local or damaged data have their
@@ -158,7 +159,9 @@ export class Fetcher {
   #hasSpace(sizeBytes: number, isRebuild: boolean): boolean {
     const { disk, settings } = this.#context;
     const spareBytes = disk.totalBytes * (1 - settings.diskRefusePercent / 100);
-    const reserveBytes = spareBytes * (isRebuild ? REBUILD_RESERVE : REPLACEMENT_RESERVE);
+    const reserveBytes = isRebuild
+      ? spareBytes * REBUILD_RESERVE
+      : Math.min(spareBytes * REPLACEMENT_RESERVE, REPLACEMENT_RESERVE_MAX_BYTES);
     return disk.totalBytes === 0 || disk.freeBytes - sizeBytes >= reserveBytes;
   }
 
