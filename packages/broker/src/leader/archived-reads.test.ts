@@ -111,12 +111,12 @@ describe('a queue in two files and the log', () => {
     }
   });
 
-  test('starts at its start offset, or at the log if the archive ends before that', () => {
+  test('starts at its start offset, even if the log has lost its first segment', () => {
     f.state.tables.topics.get('T')!.queues[0]!.startOffset = 1;
     expect(f.service.queues.read('T', 0, 0, 9)).toMatchObject({ fromOffset: 1, count: 5 });
     expect(f.service.queues.minOffset('T', 0)).toBe(1);
     f.node.log.firstPosition++;
-    expect(f.service.queues.minOffset('T', 0)).toBe(4);
+    expect(f.service.queues.minOffset('T', 0)).toBe(1);
   });
 
   test('is received, pulled, filtered, listed and copied', async () => {

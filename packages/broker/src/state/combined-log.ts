@@ -7,7 +7,7 @@
  * - The state machine never uses these views, so that apply does not depend on archive files.
  */
 
-import { isMqError, type MqError } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
   type ArchiveReader,
@@ -54,12 +54,12 @@ export class CombinedLog {
     this.#archive = archive;
   }
 
-  /** null unless the archive has the positions directly before the log. */
+  /** null if the archive has nothing before the log, or has not started yet. */
   get archive(): ArchiveReader | null {
     if (this.#archive === null) return null;
-    const { startPosition, endPosition } = this.#archive.catalog;
+    const { startPosition, files } = this.#archive.catalog;
     const { firstPosition } = this.#log;
-    return startPosition < firstPosition && firstPosition <= endPosition ? this.#archive : null;
+    return startPosition < firstPosition && files.length > 0 ? this.#archive : null;
   }
 
   /** Everything before this position is deleted. */
@@ -108,6 +108,10 @@ export class CombinedLog {
 
   /** @throws MqError ARCHIVE_UNAVAILABLE */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
+    if (position >= (this.archiveOf(position)?.catalog.endPosition ?? Infinity))
+      return Promise.reject(
+        new MqError('ARCHIVE_UNAVAILABLE', `this replica has lost the log at position ${position}`),
+      );
     const archived = (): Promise<Buffer | null> | undefined =>
       this.archiveOf(position)?.readRecord(position, sizeBytes);
     // The segment can be deleted during the read.

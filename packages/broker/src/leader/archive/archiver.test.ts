@@ -12,6 +12,7 @@ import {
   type ArchiveJob,
 } from '@raftmq/broker-store';
 import { type TopicConfig } from '../../messaging.js';
+import { CombinedLog } from '../../state/combined-log.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { Archiver } from './archiver.js';
@@ -217,6 +218,37 @@ test('the catalog begins after a log that was shortened earlier, whose messages 
   expect(await after()).toEqual(['T2+1']);
   expect(catalog().startPosition).toBe(log.firstPosition);
   expect(f.state.tables.topics.get('T')!.queues[0]!.startOffset).toBe(2);
+});
+
+test('a segment that was deleted by hand becomes a missing file, and the archive stays', async () => {
+  await archiveOnly('T');
+  await send('T');
+  const position = log.endPosition - 1;
+  await deleteLog();
+  await send('T');
+  expect(await after()).toEqual(['T0+1']);
+  const combined = new CombinedLog(log, archive);
+  expect(combined.firstPosition).toBe(0);
+  await expect(combined.readRecord(position, 1)).rejects.toMatchObject({
+    code: 'ARCHIVE_UNAVAILABLE',
+  });
+  expect([await after(30_000), errors()]).toEqual([['T0+1', '', 'T2+1'], '']);
+  await archiver.salvage(catalog().files[1]!.name);
+  expect(catalog().files.map(({ hasLoss }) => hasLoss)).toEqual([false, true, false]);
+  expect(f.state.tables.topics.get('T')!.queues[0]!.startOffset).toBe(0);
+});
+
+test('a segment that does not fit leaves free space, and is archived after a purge', async () => {
+  for (let i = 0; i < 400; i++) await send('T', { body: randomBytes(4_000) });
+  const listedBytes = () => catalog().files.reduce((sum, { data }) => sum + data.sizeBytes, 0);
+  Object.defineProperty(disk, 'freeBytes', { get: () => 400_000 - listedBytes() });
+  await after(0);
+  expect(disk.freeBytes).toBeGreaterThan(30_000);
+  expect(errors()).toContain('the rest of a log segment');
+  await purge('T');
+  f.clock.nowMs += 5_000;
+  while (await archiver.runNow());
+  expect([catalog().startPosition > 1_500_000, errors()]).toEqual([true, '']);
 });
 
 test('an output that lacks a message is discarded, and retried after a pause', async () => {

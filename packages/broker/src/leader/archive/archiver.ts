@@ -36,7 +36,7 @@ import { Liveness } from './liveness.js';
 import { endOfEntry, LogPlanner } from './log-planner.js';
 import { archiverLimits, type ArchiverLimits, type ArchiverOptions } from './options.js';
 import { fits, planFiles, type Conditions, type FileFacts } from './planner.js';
-import { isHeld, planRegeneration, planSalvage } from './repairs.js';
+import { isHeld, lostLogFile, planRegeneration, planSalvage } from './repairs.js';
 
 export interface ArchiverStatus {
   /** Empty at a follower. */
@@ -57,12 +57,15 @@ interface Term {
   /** `liveness` is valid for the log through this entry. */
   updated: { readonly index: number; readonly atMs: number };
   deadBytes: number;
+  logLostSinceMs?: number;
 }
 
 /** The key of failures that concern no listed file. */
 const LOG = '';
 /** Without new entries, the topics are read again after this many intervals. */
 const IDLE_INTERVALS = 10;
+/** The files of a segment that does not fit may take this share of the free space. */
+const PARTIAL_SEGMENT_SHARE = 7 / 8;
 
 /** Plans, runs, checks and proposes archive jobs while this replica leads. */
 export class Archiver {
@@ -224,11 +227,8 @@ export class Archiver {
   async #pass(term: Term): Promise<boolean> {
     const { state, log } = this.#options;
     term.failures.expire();
-    if (log.firstPosition > state.tables.archive.catalog.endPosition) {
-      if (!term.failures.mayTry(LOG)) return false;
-      await this.#jobs.begin(term.number);
-      return true;
-    }
+    if (log.firstPosition > state.tables.archive.catalog.endPosition)
+      return term.failures.mayTry(LOG) && this.#reachLog(term);
     let hasChanged = false;
     let conditions = await this.#survey(term);
     for (const step of [
@@ -241,6 +241,21 @@ export class Archiver {
       conditions = await this.#survey(term);
     }
     return hasChanged;
+  }
+
+  /** Extends the catalog to the start of the log. */
+  async #reachLog(term: Term): Promise<boolean> {
+    const { state, log, clock } = this.#options;
+    const lost = lostLogFile(state.tables.archive.catalog, log);
+    if (lost === null) {
+      await this.#jobs.begin(term.number);
+      return true;
+    }
+    // A replica that has the segments takes over meanwhile.
+    term.logLostSinceMs ??= clock.monotonicMs();
+    if (clock.monotonicMs() - term.logLostSinceMs < this.#limits.regenerateAfterMs) return false;
+    await this.#jobs.listMissing(term.number, lost);
+    return true;
   }
 
   async #survey(term: Term): Promise<Conditions> {
@@ -273,6 +288,7 @@ export class Archiver {
     const isDue = endPosition > fromPosition;
     if (isDue) {
       requireSpace(endPosition - fromPosition, conditions);
+      requireSpaceForSegment(this.#options, conditions);
       await this.#run(term, {
         kind: 'archive',
         fromPosition,
@@ -395,6 +411,23 @@ export class Archiver {
       return false;
     }
   }
+}
+
+/** Only a whole segment frees space, so ever smaller jobs would otherwise fill the disk. */
+function requireSpaceForSegment({ state, log }: ArchiverOptions, { freeBytes }: Conditions): void {
+  const { files, endPosition } = state.tables.archive.catalog;
+  const { start, end } = log.segmentsIn(endPosition, endPosition + 1)[0]!;
+  const writtenBytes = files
+    .filter(({ fromPosition, location }) => fromPosition >= start && location === '')
+    .reduce((total, { data, index }) => total + data.sizeBytes + index.sizeBytes, 0);
+  if (writtenBytes <= (writtenBytes + freeBytes) * PARTIAL_SEGMENT_SHARE) return;
+  const restBytes = Math.ceil((writtenBytes * (end - endPosition)) / (endPosition - start));
+  // The estimate is unreliable for tiny files.
+  if (restBytes <= Math.max(freeBytes, archiverLimits.minJobBytes)) return;
+  throw new MqError(
+    'DISK_FULL',
+    `archiving the rest of a log segment needs about ${restBytes} bytes, and ${freeBytes} bytes are free; enlarge the disk, delete other files from it, or purge the largest topics`,
+  );
 }
 
 function requireSpace(sizeBytes: number, conditions: Conditions): void {

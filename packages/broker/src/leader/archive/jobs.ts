@@ -66,7 +66,12 @@ export class Jobs {
         trims.push(await this.#trimBefore(topic, firstPosition, slicer));
       await Promise.all(trims.map((commands) => this.#propose(term, commands)));
     }
-    await this.drop(term, state.tables.archive.catalog.files, firstPosition);
+    await this.drop(term, [], firstPosition);
+  }
+
+  /** Lists a file that nobody has written, so that it is regenerated or reported as lost. */
+  listMissing(term: number, file: ArchiveFileInfo): Promise<void> {
+    return this.#replace(term, [], file, 0);
   }
 
   drop(term: number, files: readonly ArchiveFileInfo[], dropBefore: number): Promise<void> {

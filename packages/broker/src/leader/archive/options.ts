@@ -47,6 +47,7 @@ export interface ArchiverOptions {
     | 'firstPosition'
     | 'endPosition'
     | 'lastIndex'
+    | 'oldestSegment'
     | 'termAt'
     | 'indexAt'
     | 'positionOf'

@@ -1,4 +1,4 @@
-import { type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
+import { type ArchiveCatalog, type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
 import { type JobPlan } from './jobs.js';
 import { type ArchiverOptions } from './options.js';
 
@@ -7,6 +7,29 @@ type Sources = Pick<ArchiverOptions, 'archive' | 'log'>;
 /** Whether this replica has the parts of a file that every replica must have. */
 export function isHeld(archive: ArchiveFiles, { name, location }: ArchiveFileInfo): boolean {
   return archive.holds(name, 'index') && (location !== '' || archive.holds(name, 'data'));
+}
+
+/**
+ * Describes the positions between the last listed file and the log as a file that no replica has.
+ * They exist if this replica lost segments before they were archived; otherwise the result is null.
+ */
+export function lostLogFile(
+  { files }: ArchiveCatalog,
+  log: Pick<Sources['log'], 'firstPosition' | 'oldestSegment'>,
+): ArchiveFileInfo | null {
+  const last = files.at(-1);
+  if (last === undefined || log.firstPosition <= last.endPosition) return null;
+  return {
+    name: `${String(last.endPosition).padStart(16, '0')}-lost-log`,
+    fromPosition: last.endPosition,
+    endPosition: log.firstPosition,
+    fromMs: last.throughMs,
+    throughMs: Math.max(last.throughMs, log.oldestSegment.firstStoreTimestampMs),
+    data: { sizeBytes: log.firstPosition - last.endPosition, checksum: 0 },
+    index: { sizeBytes: 1, checksum: 0 },
+    hasLoss: false,
+    location: '',
+  };
 }
 
 /** Writes a file again from the older files and the log; null if they do not cover its range. */

@@ -153,7 +153,8 @@ export class UnreadCounter {
   /** Whether the log has lost messages that were neither trimmed nor archived. */
   get #reportsLog(): boolean {
     const { tables, log } = this.#options;
-    return log.firstPosition > tables.archive.catalog.endPosition && this.#isActive;
+    const { files, endPosition } = tables.archive.catalog;
+    return files.length === 0 && log.firstPosition > endPosition && this.#isActive;
   }
 
   #before(command: Command): void {

@@ -210,6 +210,26 @@ test('a full follower fetches only the files that free space', async () => {
   expect(await after(6_000)).toBe('200 b');
 });
 
+test('a large full disk reserves little space', async () => {
+  const { disk, list, after } = start();
+  disk.totalBytes = 1e12;
+  list(fileOf('a', 0, 100));
+  expect(await after()).toBe('100 a');
+});
+
+test('a leader that has lost the start of its log reports that, and hands over', async () => {
+  const { archive, log, world, gaps, sync, list, after, codes } = start();
+  list(archive.add(fileOf('a', 0, 100)));
+  log.firstPosition = 200;
+  gaps.set(1, sync.gaps()).set(2, []);
+  await after(2_000);
+  expect([await codes(), sync.condition, world.leaderId]).toEqual([
+    'archive-missing',
+    'rebuilding',
+    2,
+  ]);
+});
+
 test('a hanging bucket keeps the uploaded data, and delays nothing else', async () => {
   const { archive, list, after } = start();
   let respond = (_: Buffer): void => undefined;

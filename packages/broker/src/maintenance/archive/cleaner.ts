@@ -1,7 +1,7 @@
 /*
  * Deletes the segments and the archive files that are redundant.
  *
- * Invariant: a replica never deletes its only copy of a live message. Data is redundant only if it
+ * Invariant: it never deletes the replica's last copy of a live message. Data is redundant only if it
  * precedes the catalog, or other intact local data covers its range, according to a catalog that is
  * in the durable checkpoint.
  */

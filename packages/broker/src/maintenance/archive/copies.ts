@@ -2,7 +2,7 @@ import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
-import { lackedFiles, overlaps } from './inventory.js';
+import { lackedFiles, neededFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
 interface Unreadable {
@@ -31,16 +31,16 @@ export class ArchiveCopies {
     };
     for (const { file, isReadable } of lackedFiles(this.#context))
       if (!isReadable) add(file.fromPosition, file.endPosition);
-    const { endPosition } = state.tables.archive.catalog;
-    if (endPosition < log.firstPosition) add(endPosition, log.firstPosition);
+    const { files, endPosition } = state.tables.archive.catalog;
+    if (files.length === 0 && endPosition < log.firstPosition) add(endPosition, log.firstPosition);
     add(Math.max(endPosition, log.endPosition), Number.MAX_SAFE_INTEGER);
     return gaps;
   }
 
   /** The listed files that none of these replicas can read, apart from those that do not respond. */
   async unreadableAt(nodeIds: readonly NodeId[]): Promise<Unreadable> {
-    const { driver, peers, state } = this.#context;
-    const { files } = state.tables.archive.catalog;
+    const { driver, peers } = this.#context;
+    const files = neededFiles(this.#context);
     if (files.length === 0) return { files: [], silent: [] };
     const ownId = driver.status().id;
     const all = await Promise.all(
@@ -90,8 +90,8 @@ export class ArchiveCopies {
     const there = await this.unreadableAt([nodeId]);
     if (there.silent.length > 0)
       return `replica ${nodeId} may have the only intact copy of ${files.length} of the archive files: keep its "archive" directory, and run "raftmq doctor"`;
-    const alsoLost = new Set(there.files);
-    const count = files.filter((file) => !alsoLost.has(file)).length;
+    const alsoLost = new Set(there.files.map(({ name }) => name));
+    const count = files.filter(({ name }) => !alsoLost.has(name)).length;
     if (count === 0) return '';
     throw new MqError(
       'PRECONDITION_FAILED',

@@ -7,6 +7,7 @@ import {
   type ArchivePart,
   type PositionRange,
 } from '@raftmq/broker-store';
+import { lostLogFile } from '../../leader/archive/repairs.js';
 import { type SyncContext } from './options.js';
 
 /** A listed file of which this replica lacks an intact part. */
@@ -37,11 +38,19 @@ function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
   return !lacksPart(archive, file, 'index') && !lacksPart(archive, file, 'data');
 }
 
+/** The listed files, and one for the segments after them that this replica has lost. */
+export function neededFiles({ state, log }: SyncContext): readonly ArchiveFileInfo[] {
+  const { catalog } = state.tables.archive;
+  const lost = lostLogFile(catalog, log);
+  return lost === null ? catalog.files : [...catalog.files, lost];
+}
+
 /** In log order. */
-export function lackedFiles({ archive, state, log }: SyncContext): LackedFile[] {
+export function lackedFiles(context: SyncContext): LackedFile[] {
+  const { archive, state, log } = context;
   const table = state.tables.archive;
   const { catalog } = table;
-  const lacked = catalog.files.filter((file) => !isHeld(archive, file));
+  const lacked = neededFiles(context).filter((file) => !isHeld(archive, file));
   if (lacked.length === 0) return [];
   const withOlder = new Set<ArchiveFileInfo | undefined>();
   for (const { name, info } of archive.local())
