@@ -198,7 +198,11 @@ const S3 = { endpoint: 'http://s3:8333', pathStyle: true, credentialsSecret: 'aw
 const ALL_VALUES = {
   commonLabels: { owner: 'platform' },
   tls: { mutual: true, existingSecret: 'nodes' },
-  broker: { ...EXTRAS, storage: { size: '80Gi', initialSize: '50Gi' } },
+  broker: {
+    ...EXTRAS,
+    storage: { size: '80Gi', initialSize: '50Gi' },
+    archive: { bucket: 's3://archive/mq', s3: S3 },
+  },
   namesrv: { ...EXTRAS, service: { type: 'LoadBalancer' } },
   console: EXTRAS,
   jobs: EXTRAS,

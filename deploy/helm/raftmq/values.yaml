@@ -101,6 +101,12 @@ broker:
     initialSize: ''
     # Empty = the default of the cluster.
     className: ''
+  # The S3 tier for older messages. Set localRetentionMs and archiveAfterMs in `settings`.
+  archive:
+    # s3://BUCKET/PREFIX. Empty = all messages stay on the volumes.
+    bucket: ''
+    # As in backup.s3.
+    s3: { endpoint: '', region: '', pathStyle: false, credentialsSecret: '' }
   # The Service of each broker group.
   service:
     # LoadBalancer publishes the ports 8081, 10909 and 10911, and needs either access control or sourceRanges.

@@ -30,6 +30,7 @@
 {{- define "raftmq.brokerSpec" -}}
 {{- $broker := .root.Values.broker }}
 {{- $restore := .root.Values.restore }}
+{{- $s3 := include "raftmq.s3" (dig "archive" "s3" dict $broker) | fromYaml }}
 {{- $secrets := include "raftmq.secretVolumes" . | fromYamlArray }}
 {{ include "raftmq.nodeSpec" . }}
 terminationGracePeriodSeconds: {{ add $broker.stopDelaySeconds $broker.maxStopWaitSeconds 60 }}
@@ -69,8 +70,13 @@ containers:
       - name: RAFTMQ_ZONE
         valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
       {{- include "raftmq.brokerEnv" .root | nindent 6 }}
+      {{- with dig "archive" "bucket" "" $broker }}
+      - { name: RAFTMQ_ARCHIVE_BUCKET, value: {{ quote . }} }
+      {{- end }}
+      {{- with $s3.env }}{{ toYaml . | nindent 6 }}{{ end }}
     envFrom:
       - configMapRef: { name: {{ include "raftmq.name" . }} }
+      {{- with $s3.envFrom }}{{ toYaml . | nindent 6 }}{{ end }}
     ports:
       - { name: grpc, containerPort: 8081 }
       - { name: remoting-vip, containerPort: 10909 }
