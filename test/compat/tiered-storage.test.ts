@@ -86,6 +86,9 @@ for (const kind of ['minio', 'garage'] as const)
       );
       await cluster.run('config', 'set', 'archiveAfterMs', '1h');
       await untilFinding('s3-failing', false);
+      expect(await cluster.run('topic', 'describe', 'old')).toMatch(
+        / (Ki)?B in the archive, [\d.]+ MiB in S3/,
+      );
     });
 
     test('an outage delays only old messages, and skips none', async () => {

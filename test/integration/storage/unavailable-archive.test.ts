@@ -19,7 +19,17 @@ test('a broker without its archive files fails only the requests that need them'
   await cluster.remoting().call('POP_MESSAGE', pop);
   await send('old');
   const { physicalOffset: offset } = (await cluster.remoting().pull(topic))[0]!;
+  const tiers = async () => (await cluster.admin.topics.inspect(topic)).tiers;
+  expect(await tiers()).toMatchObject({ archiveBytes: 0, s3Bytes: 0 });
+  expect((await tiers()).logBytes).toBeGreaterThan(0);
+  await cluster.eventually('the metric has the topic', async () =>
+    /^raftmq_topic_stored_bytes.*"orders",tier="log".* [1-9]/m.test(
+      (await node.get('/metrics')).body,
+    ),
+  );
   await archiveLog(cluster);
+  expect(await tiers()).toMatchObject({ logBytes: 0, s3Bytes: 0 });
+  expect((await tiers()).archiveBytes).toBeGreaterThan(0);
   const [archive, aside] = [join(node.dataDir, 'archive'), join(cluster.directory, 'aside')];
   await node.whileDown(() => {
     renameSync(archive, aside);

@@ -19,8 +19,8 @@ export function totalOf<T>(items: readonly T[], amount: (item: T) => number): nu
  * Whether a topic keeps its consumed messages on a full disk. A queue is trimmed from its start, so
  * freeing its local messages would cost all of its history in the bucket.
  */
-export function keepsHistory({ isInBucket, retentionMs }: TopicUsage): boolean {
-  return isInBucket && retentionMs > 0;
+export function keepsHistory({ s3Bytes, retentionMs }: TopicUsage): boolean {
+  return s3Bytes > 0 && retentionMs > 0;
 }
 
 /** The local bytes that trims of consumed messages cannot free. */
@@ -59,8 +59,8 @@ export function* consumedTrims(
   return trims;
 }
 
-function rankOf({ retentionMs, isInBucket }: TopicUsage): number {
-  return retentionMs > 0 ? 2 : Number(isInBucket);
+function rankOf({ retentionMs, s3Bytes }: TopicUsage): number {
+  return retentionMs > 0 ? 2 : Number(s3Bytes > 0);
 }
 
 /** The size to which the largest of `sizesBytes` must shrink to free `wantedBytes`. */

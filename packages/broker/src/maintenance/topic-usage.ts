@@ -18,7 +18,10 @@ export interface TopicUsage extends RetainedTopic {
   localBytes: number;
   /** The unconsumed part of `localBytes`. */
   backlogBytes: number;
-  isInBucket: boolean;
+  /** The part of `localBytes` that is not archived yet. */
+  logBytes: number;
+  /** The compressed messages in the bucket. */
+  s3Bytes: number;
 }
 
 const EXTENTS_PER_STEP = 256;
@@ -46,7 +49,7 @@ export class UsageMeter {
     for (const retained of topics) {
       const { name } = retained.topic.config;
       const { retentionMs } = limitsOf(this.#tables.metadata, name);
-      const empty = { sizeBytes: 0, localBytes: 0, backlogBytes: 0, isInBucket: false };
+      const empty = { sizeBytes: 0, localBytes: 0, backlogBytes: 0, logBytes: 0, s3Bytes: 0 };
       usages.set(name, { ...retained, retentionMs, ...empty });
       yield;
     }
@@ -81,7 +84,7 @@ export class UsageMeter {
       usage.sizeBytes += extent.sizeBytes * live;
       usage.localBytes += localBytes * live;
       usage.backlogBytes += localBytes * Math.min(live, unconsumed);
-      usage.isInBucket ||= isInBucket && live > 0;
+      if (isInBucket) usage.s3Bytes += extent.storedBytes * live;
     }
     // Commands are kept from the oldest message of their topic on.
     for (const [usage, localBytes] of commands) {
@@ -101,6 +104,7 @@ export class UsageMeter {
       const sizeBytes = yield* this.#sizes.queueBytes(topic, queueId, start, SAMPLES_MAX);
       usage.sizeBytes += sizeBytes;
       usage.localBytes += sizeBytes;
+      usage.logBytes += sizeBytes;
       usage.backlogBytes +=
         unconsumed === start
           ? sizeBytes

@@ -294,7 +294,7 @@ export class Broker {
     this.#live.follow(this.#replica.state.tables.metadata);
     this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
-    const { groupDisks, diskRetention, groupRetention, remoteReaders } = openRetention({
+    const { groupDisks, diskRetention, groupRetention, tierBytes, remoteReaders } = openRetention({
       ...this.#common,
       live: this.#live,
       replica: this.#replica,
@@ -333,6 +333,7 @@ export class Broker {
       diskRetention,
       remoteReaders,
       groupRetention,
+      tierBytes,
       memory,
       scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,

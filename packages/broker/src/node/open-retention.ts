@@ -9,6 +9,8 @@ import { type DiskWatermark } from '../maintenance/disk-watermark.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
 import { GroupRetention } from '../maintenance/group-retention.js';
 import { RemoteReaders } from '../maintenance/remote-readers.js';
+import { TierBytes } from '../maintenance/tier-bytes.js';
+import { UsageMeter } from '../maintenance/topic-usage.js';
 import { type Replica } from './replica.js';
 
 interface RetentionOptions {
@@ -29,6 +31,7 @@ interface RetentionParts {
   readonly groupRetention: GroupRetention;
   readonly remoteReaders: RemoteReaders;
   readonly diskRetention: DiskRetention;
+  readonly tierBytes: TierBytes;
 }
 
 const DISK_REPORT_TIMEOUT_MS = 1_000;
@@ -68,7 +71,13 @@ export function openRetention(options: RetentionOptions): RetentionParts {
     group: groupRetention,
     remoteReaders,
   });
+  const tierBytes = new TierBytes({
+    ...common,
+    tables: state.tables,
+    meter: new UsageMeter(state.tables, replica.consumeQueues, replica.archive),
+    isLeader: () => messaging.role.writable,
+  });
   messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
   options.lifecycle.opened('disk retention', () => diskRetention.close());
-  return { groupDisks, groupRetention, remoteReaders, diskRetention };
+  return { groupDisks, groupRetention, remoteReaders, diskRetention, tierBytes };
 }

@@ -65,6 +65,7 @@ import { findings, type Vitals } from '../maintenance/findings.js';
 import { LossAcceptance } from '../maintenance/loss-acceptance.js';
 import { nodeFacts } from '../maintenance/node-facts.js';
 import { Readiness } from '../maintenance/readiness.js';
+import { type TierBytes } from '../maintenance/tier-bytes.js';
 import { ConsumerProgress } from '../api/common/consumer-progress.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
@@ -120,6 +121,7 @@ interface ServedParts {
   readonly disk: DiskWatermark;
   readonly groupDisks: GroupDisks;
   readonly archive: ArchiveLoops;
+  readonly tierBytes: TierBytes;
   readonly diskRetention: DiskRetention;
   readonly groupRetention: GroupRetention;
   readonly remoteReaders: RemoteReaders;
@@ -383,6 +385,7 @@ export class Servers {
       parts.metadataSync,
       parts.disk,
       parts.diskRetention,
+      parts.tierBytes,
       parts.groupDisks,
       parts.replica.diskLatency,
       parts.memory,

@@ -139,7 +139,7 @@ export const topicDescribeCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     const detail = await withAdmin(options, (admin) => admin.topics.inspect(name));
-    const { missing } = detail;
+    const { missing, tiers } = detail;
     warnMissing(output, missing);
     const queues = detail.queues.map(({ brokerGroup, ...queue }) => ({
       group: brokerGroup,
@@ -147,10 +147,14 @@ export const topicDescribeCommand: Command = {
     }));
     const leaving = queues.filter((queue) => queue.leaving).length;
     const { type, permission } = detail.config;
-    if (options.flag('json')) return printJson(output, { name, type, permission, queues, missing });
+    if (options.flag('json'))
+      return printJson(output, { name, type, permission, tiers, queues, missing });
     const rest = leaving === 0 ? '' : `, and ${leaving} to be removed once consumed`;
     const count = `${queues.length - leaving} queues${rest}`;
     output.data(`${name}: ${type}, ${permissionText(permission)}, ${count}`);
+    output.data(
+      `stored: ${sizeText(tiers.logBytes)} in the log, ${sizeText(tiers.archiveBytes)} in the archive, ${sizeText(tiers.s3Bytes)} in S3`,
+    );
     const rows = queues.map((queue) => [
       queue.group,
       queue.queueId,

@@ -124,6 +124,15 @@ export interface TopicDetail extends PartialResult {
     /** Maximum size of the topic on each broker group in bytes; 0 means no limit. */
     readonly retentionBytes: number;
   };
+  /** The estimated space of the retained messages, counting one replica of each broker group. */
+  readonly tiers: {
+    /** Bytes in the commit log. */
+    readonly logBytes: number;
+    /** Compressed bytes in local archive files, with their indexes and traces. */
+    readonly archiveBytes: number;
+    /** Compressed bytes in S3. */
+    readonly s3Bytes: number;
+  };
   /** The queues of all broker groups. */
   readonly queues: readonly {
     /** The broker group. */

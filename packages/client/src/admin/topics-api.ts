@@ -121,10 +121,18 @@ export class TopicsApi {
     if (shares.length === 0) throw noTopic(name);
     const summary = mergeTopic(shares);
     const { topic, retentionMs, retentionBytes } = shares[0]!.row;
+    const tiers = { logBytes: 0, archiveBytes: 0, s3Bytes: 0 };
+    for (const { row } of shares) {
+      // An older broker has only the log.
+      tiers.logBytes += row.tiers?.logBytes ?? Math.max(0, row.sizeBytes);
+      tiers.archiveBytes += row.tiers?.archiveBytes ?? 0;
+      tiers.s3Bytes += row.tiers?.s3Bytes ?? 0;
+    }
     return {
       summary,
       config: { ...topic!, type: summary.type },
       retention: { retentionMs, retentionBytes },
+      tiers,
       queues: shares.flatMap(({ brokerGroup, row }) =>
         row.queues.map((queue) => ({
           brokerGroup,

@@ -1056,11 +1056,14 @@ export declare namespace adminProto {
     readonly inBytesRate: number;
     readonly outRate: number;
     readonly readers: readonly GroupLag[];
-    /** These three only for a single topic. */ readonly queues: readonly QueueStats[];
+    /** These four only for a single topic. */ readonly queues: readonly QueueStats[];
     readonly retentionMs: number;
     readonly retentionBytes: number;
+    readonly tiers: TopicTiers | null;
   }
   interface TopicTags { readonly topic: string; readonly tags: readonly string[]; }
+  /** The estimated space of a topic on one replica, and in the bucket. */
+  interface TopicTiers { readonly logBytes: number; readonly archiveBytes: number; readonly s3Bytes: number; }
   interface TraceEvent {
     readonly timestamp: number;
     /** DELIVERED, ACKED, INVISIBLE_CHANGED, DEAD_LETTERED; COMMITTED, ROLLED_BACK, DISCARDED of a half message. */ readonly what: string;

@@ -237,6 +237,9 @@ function Settings(detail: TopicDetail): ReactNode {
           items={[
             [t('maxAge'), retentionMs === 0 ? t('defaultAge') : age],
             [t('maxSize'), retentionBytes === 0 ? t('noLimit') : format.bytes(retentionBytes)],
+            [t('logBytes'), <Bytes value={detail.tiers.logBytes} />],
+            [t('archiveBytes'), <Bytes value={detail.tiers.archiveBytes} />],
+            [t('s3Bytes'), <Bytes value={detail.tiers.s3Bytes} />],
           ]}
         />
       </Panel>

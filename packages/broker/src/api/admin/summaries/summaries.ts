@@ -18,6 +18,7 @@ import { type Reply } from '../wire/response.js';
 import { type ApiServices } from '../../common/services.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../common/traffic.js';
 import { type PeerCalls } from '../../../cluster/peers/peer-calls.js';
+import { type TierBytes } from '../../../maintenance/tier-bytes.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { limitsOf } from '../../../leader/metadata/retention-limits.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../../state/tables/tables.js';
@@ -81,6 +82,7 @@ interface SummariesOptions {
     readonly peers: PeerCalls;
   };
   readonly progress: ConsumerProgress;
+  readonly tierBytes: TierBytes;
   readonly clock: Clock;
   readonly groupClock: Pick<Clock, 'wallMs'>;
 }
@@ -154,6 +156,7 @@ export class Summaries {
     const details = one && {
       queues: queueStats(this.#tables, this.#options.messaging.queues, name, one.readQueues),
       ...limitsOf(this.#tables.metadata, name),
+      tiers: await this.#options.tierBytes.of(one),
     };
     const matches = nameFilter(filter, one === undefined ? visible.topic : () => true);
     const shown = await pacer.run(selected(topics, ({ topic }) => matches(topic.name)));
@@ -250,6 +253,7 @@ export class Summaries {
         queues: [],
         retentionMs: undefined,
         retentionBytes: undefined,
+        tiers: undefined,
       };
       const last = this.#topicRows.get(topic);
       const isUnchanged =
