@@ -16,6 +16,7 @@ export const liteSettings = subject('Lite topics', {
       'new lite topic fails with LITE_TOPIC_QUOTA_EXCEEDED.',
   }),
   maxLiteSubscriptions: count({
+    advanced: true,
     default: settingsDefaults.liteSubscriptionQuota,
     min: 1,
     max: 1_000_000,

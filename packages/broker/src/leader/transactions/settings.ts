@@ -52,6 +52,7 @@ export const transactionSettings = subject('Transactional messages', {
       'Further ones are kept too, but count toward that limit.',
   }),
   transactionOutcomeMs: ms({
+    advanced: true,
     default: 86_400_000,
     min: 1_000,
     max: 30 * 86_400_000,
