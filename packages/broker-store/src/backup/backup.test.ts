@@ -49,9 +49,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true, force: true }));
 
+const varint = (n: number): number[] =>
+  n < 128 ? [n] : [128 + (n % 128), ...varint(Math.floor(n / 128))];
+
 function fileRow(name: string, number: number, location: string): { key: Buffer; value: Buffer } {
-  const varint = (n: number): number[] =>
-    n < 128 ? [n] : [128 + (n % 128), ...varint(Math.floor(n / 128))];
   const parts = [`${name}.data`, `${name}.index`].flatMap((text) => [
     text.length,
     crc32(Buffer.from(text)),
@@ -74,6 +75,9 @@ function fileRow(name: string, number: number, location: string): { key: Buffer;
 class FakeReplica implements CopiedReplica {
   log: Entry[];
   gone = 0;
+  secret = 1;
+  /** The positions of the divergences. */
+  restoredAt: number[] = [];
   /** Reads that still work. */
   readsLeft = Infinity;
   readonly askedAfter: number[] = [];
@@ -95,12 +99,22 @@ class FakeReplica implements CopiedReplica {
         ? { index: 0, term: 0, endPosition: 0, storeTimestampMs: 0, membership: null }
         : { index: before.index, endPosition, ...at(before), membership: null };
     yield encodeHead({ appliedIndex: last.index, at: at(last), base });
+    const divergences = [
+      1,
+      0,
+      this.restoredAt.length,
+      ...this.restoredAt.flatMap((n) => [n, n, 0]),
+    ];
     yield encodeRows([
-      { key: Buffer.from('r/shared/values'), value: Buffer.of(FORMAT_VERSION_MIN) },
+      { key: Buffer.from('r/shared/divergences'), value: Buffer.from(divergences.flatMap(varint)) },
+      {
+        key: Buffer.from('r/shared/values'),
+        value: Buffer.of(FORMAT_VERSION_MIN, ...varint(last.index), 1, this.secret),
+      },
       { key: Buffer.from('r/topic/T'), value: Buffer.from(`as of ${last.index}`) },
       ...this.archive.map((name, i) => fileRow(name, i, `s3://bucket/${name}`)),
     ]);
-    yield encodeEnd(2 + this.archive.length);
+    yield encodeEnd(3 + this.archive.length);
   }
 
   async archived(name: string, part: string, at: number): Promise<Buffer | null> {
@@ -257,6 +271,22 @@ test('a complete backup is not replaced by one of another history', async () => 
   await expect(backup(replica)).rejects.toThrow(/into an empty folder/);
   expect((await newest())!.index).toBe(1_000);
   await restore('a');
+});
+
+test('another history is also refused if its log starts after the last generation', async () => {
+  const replica = new FakeReplica(makeEntries({ count: 10 }));
+  const { endPosition } = await backup(replica);
+  const before = files();
+  grow(replica, 20);
+  replica.gone = 20;
+  for (const change of [{ secret: 2 }, { secret: 1, restoredAt: [endPosition - 1] }])
+    await expect(backup(Object.assign(replica, change))).rejects.toThrow(/into an empty folder/);
+  expect(files()).toEqual(before);
+  replica.restoredAt = [endPosition];
+  await backup(replica);
+  grow(replica, 20);
+  replica.gone = 40;
+  expect((await backup(replica)).index).toBe(50);
 });
 
 describe('damage is found before anything is written', () => {

@@ -46,6 +46,8 @@ export interface BackupManifest {
   readonly fromPosition: number;
   /** SHA-256 digest of the state file, in lowercase hex. */
   readonly stateSha256: string;
+  /** `History.idAt(endPosition)`. Older builds omit it. */
+  readonly historyId?: string;
   /** The log, oldest first. Generations share these files. */
   readonly segments: readonly SegmentFile[];
   /** The older messages, oldest first. Generations share these files, and the log can overlap them. */

@@ -6,10 +6,10 @@ export class RowReader {
   readonly #path: string;
   #at = 0;
 
-  constructor(row: Buffer, path: string) {
+  constructor(row: Buffer, path: string, version = 1) {
     this.#row = row;
     this.#path = path;
-    if (this.next() !== 1) this.unsupported();
+    if (this.next() !== version) this.unsupported();
   }
 
   get readBytes(): number {
@@ -27,8 +27,12 @@ export class RowReader {
   }
 
   text(): string {
+    return this.bytes().toString('utf8');
+  }
+
+  bytes(): Buffer {
     const sizeBytes = this.next();
-    return this.#row.toString('utf8', this.#at, (this.#at += sizeBytes));
+    return this.#row.subarray(this.#at, (this.#at += sizeBytes));
   }
 
   unsupported(): never {

@@ -26,6 +26,7 @@ import { decodeBlock, type StateHead } from '../install/state-blocks.js';
 import { copyArchive, listedFiles, type ArchiveSource } from './archive-copies.js';
 import { type BackupStore } from './backup-store.js';
 import { openSegment } from './check-backup.js';
+import { History } from './history.js';
 import {
   archiveDirectoryOf,
   listGenerations,
@@ -112,7 +113,7 @@ async function takeGeneration(
   earlier: readonly BackupManifest[],
 ): Promise<BackupManifest | null> {
   const { store, directory, about } = options;
-  const { head, stateSha256, files } = await takeState(options, earlier.at(-1));
+  const { head, stateSha256, files, history } = await takeState(options, earlier.at(-1));
   if (head.base.endPosition > (files.at(-1)?.endPosition ?? Infinity)) return null;
   const log = await reusableLog(options, earlier, head);
   await takeLog(options, log, head);
@@ -143,6 +144,7 @@ async function takeGeneration(
     fromPosition: head.base.endPosition,
     endPosition: log.next.start,
     stateSha256,
+    historyId: history.idAt(log.next.start),
     segments,
     archive,
   });
@@ -155,11 +157,13 @@ async function takeState(
   readonly head: StateHead;
   readonly stateSha256: string;
   readonly files: readonly ArchiveFileInfo[];
+  readonly history: History;
 }> {
   const { store, directory, from, about, committedIndex, progress } = options;
   const hash = createHash('sha256');
   const path = stateFileOf(directory, about);
   const files: ArchiveFileInfo[] = [];
+  const history = new History();
   let head: StateHead | undefined;
   async function* blocks(): AsyncGenerator<Buffer> {
     let isWhole = false;
@@ -169,7 +173,10 @@ async function takeState(
         head = block.head;
         if (last !== undefined) await requireSameHistory(options, last, head);
       }
-      if (block.kind === 'rows') files.push(...listedFiles(block.rows, path));
+      if (block.kind === 'rows') {
+        files.push(...listedFiles(block.rows, path));
+        history.load(block.rows, path);
+      }
       isWhole = block.kind === 'end';
       hash.update(bytes);
       progress(bytes.length, 0);
@@ -177,10 +184,17 @@ async function takeState(
     }
     if (head === undefined || !isWhole)
       throw new MqError('HA_NOT_AVAILABLE', 'the snapshot ended early: run the command again');
+    // If the log no longer reaches the last generation, the state decides.
+    if (
+      last?.historyId &&
+      last.index < head.base.index &&
+      last.historyId !== history.idAt(last.endPosition)
+    )
+      throw otherHistory(directory);
   }
   await store.write(path, blocks());
   files.sort((a, b) => a.fromPosition - b.fromPosition);
-  return { head: head!, stateSha256: hash.digest('hex'), files };
+  return { head: head!, stateSha256: hash.digest('hex'), files, history };
 }
 
 /** Otherwise, the backups of a cluster that has lost its data would replace the good ones. */
@@ -191,7 +205,11 @@ async function requireSameHistory(
 ): Promise<void> {
   const next = originAfter({ ...last, membership: null });
   if (last.index < head.base.index || (await continues(from, next, head))) return;
-  throw new MqError(
+  throw otherHistory(directory);
+}
+
+function otherHistory(directory: string): MqError {
+  return new MqError(
     'DATA_DIRECTORY_MISMATCH',
     `the group's log does not continue the backup in ${directory}: the group was recreated, or ` +
       'restored from an older generation. Take new backups into an empty folder.',

@@ -256,9 +256,16 @@ export const backupVerifyCommand: Command = {
   },
 };
 
-type Summary = Omit<BackupManifest, 'segments' | 'archive'> & { readonly archiveBytes: number };
+type Summary = Omit<BackupManifest, 'segments' | 'archive' | 'historyId'> & {
+  readonly archiveBytes: number;
+};
 
-function summaryOf({ segments: _segments, archive, ...summary }: BackupManifest): Summary {
+function summaryOf({
+  segments: _segments,
+  historyId: _historyId,
+  archive,
+  ...summary
+}: BackupManifest): Summary {
   return { ...summary, archiveBytes: archiveBytesOf({ archive }) };
 }
 
