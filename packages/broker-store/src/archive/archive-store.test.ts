@@ -62,6 +62,14 @@ describe('a job', () => {
     expect((await read(logged!))!.equals(logged!.record)).toBe(true);
   });
 
+  test('ends within a segment when its tables reach their limit', async () => {
+    const body = Buffer.alloc(3 * 1024 * 1024);
+    const [first, second] = [1, 2].flatMap(() => f.append([{ topic: 't', queueId: 0, body }]));
+    expect((await f.archive({ maxTableBytes: 1 })).endPosition).toBeLessThan(second!.position);
+    await f.archive();
+    for (const one of [first!, second!]) expect((await read(one))!.equals(one.record)).toBe(true);
+  });
+
   test('copies live blocks without recompression, and joins small ones', async () => {
     send(10);
     const large = await f.archive();

@@ -22,6 +22,8 @@ import { type ArchivedQueue } from './ports.js';
 const TWO_32 = 2 ** 32;
 /** The columns of a record, and the id of its extent. */
 const WIDTH = RECORD_COLUMNS + 1;
+/** The memory for a record and for a term, including the copies for sorting. */
+const [RECORD_BYTES, TERM_BYTES] = [80, 36];
 const CHUNK_BITS = 10;
 const CHUNK_MASK = (1 << CHUNK_BITS) - 1;
 
@@ -45,6 +47,11 @@ export class IndexBuilder {
   constructor(part: PartWriter, pageRows: number) {
     this.#part = part;
     this.#pageRows = pageRows;
+  }
+
+  /** An estimate of the memory that {@link write} needs. */
+  get tableBytes(): number {
+    return this.#recordCount * RECORD_BYTES + this.#terms.count * TERM_BYTES;
   }
 
   /** The extents of a queue are added in offset order. */

@@ -32,16 +32,20 @@ export class LogInput extends TermCollector implements ArchiveSink {
   /** The store timestamps of the first and the last entry that was read. */
   fromMs: number | undefined;
   throughMs: number | undefined;
+  /** Where the file ends, once its tables have reached `maxTableBytes`. */
+  earlyEnd: number | undefined;
+  readonly #maxTableBytes: number;
   readonly #output: DataBuilder;
   readonly #topics: ArchiveJob['topics'];
   readonly #select: SelectRecords;
   #entry: Entry | null = null;
   #scratch: Buffer | undefined;
 
-  constructor(output: DataBuilder, topics: ArchiveJob['topics'], select: SelectRecords) {
+  constructor(output: DataBuilder, job: ArchiveJob, select: SelectRecords) {
     super(new ForwardedPairs(output.index));
     this.#output = output;
-    this.#topics = topics;
+    this.#topics = job.topics;
+    this.#maxTableBytes = job.maxTableBytes ?? Infinity;
     this.#select = select;
   }
 
@@ -61,7 +65,7 @@ export class LogInput extends TermCollector implements ArchiveSink {
       throw isDamage(error) ? damaged(from) : error;
     });
     const reached = await this.#scan(file, start, from, end).finally(() => file.close());
-    if (reached !== end) throw damaged(reached);
+    if (reached !== (this.earlyEnd ?? end)) throw damaged(reached);
   }
 
   queued(at: number, topic: string, queueId: number, queueOffset: number, tagHash: number): void {
@@ -109,6 +113,8 @@ export class LogInput extends TermCollector implements ArchiveSink {
     for (;;) {
       const step = await steps.next();
       await this.#output.spill();
+      if (this.#entry !== null && this.#output.index.tableBytes >= this.#maxTableBytes)
+        return (this.earlyEnd = this.#entry.position + this.#entry.frame.length);
       if (step.done === true) return step.value.end;
     }
   }

@@ -66,6 +66,8 @@ export interface ArchiveJob extends PositionRange {
   readonly topics: ReadonlyMap<string, LiveTopic>;
   /** Omits damaged blocks and missing files instead of failing. An operator has accepted the loss. */
   readonly salvage: boolean;
+  /** When its tables need this much memory, the file ends early, within the next 4 MiB of the log. */
+  readonly maxTableBytes?: number | undefined;
 }
 
 /** Receives the records of a log entry that belong in the archive, each followed by its terms. */

@@ -26,7 +26,7 @@ export async function writeArchiveFile(
   selectRecords: SelectRecords,
   limits: Partial<ArchiveWriteLimits> = {},
 ): Promise<ArchiveFileInfo> {
-  const { name, directory, fromPosition, endPosition } = job;
+  const { name, directory, fromPosition } = job;
   const paths = PARTS.map((part) => partPath(directory, name, part));
   await disk.makeDirectory(directory);
   for (const path of paths) assert(!(await disk.exists(path)), `the name of ${path} is new`);
@@ -37,7 +37,7 @@ export async function writeArchiveFile(
     const output = new DataBuilder(data, new IndexBuilder(index, all.pageRows), all);
     const copied = await copyInputs(disk, job, selectRecords, output);
     await output.spill(0);
-    const file = { name, fromPosition, endPosition, ...copied, data: await data.finish() };
+    const file = { name, fromPosition, ...copied, data: await data.finish() };
     await output.index.write(file);
     const info = { ...file, index: await index.finish(), location: '' };
     // The index part comes first, because it tells the range of a file that a crash left behind.
@@ -58,8 +58,9 @@ async function copyInputs(
   job: ArchiveJob,
   selectRecords: SelectRecords,
   output: DataBuilder,
-): Promise<Pick<ArchiveFileInfo, 'fromMs' | 'throughMs' | 'hasLoss'>> {
-  const { files, segments, endPosition } = job;
+): Promise<Pick<ArchiveFileInfo, 'endPosition' | 'fromMs' | 'throughMs' | 'hasLoss'>> {
+  const { files, segments } = job;
+  let { endPosition } = job;
   let position = job.fromPosition;
   let hasLoss = false;
   const cover = (from: number, end: number): void => {
@@ -74,16 +75,18 @@ async function copyInputs(
     cover(file.fromPosition, file.endPosition);
     if (await new FileInput(disk, job, file, output).copy()) hasLoss = true;
   }
-  const log = new LogInput(output, job.topics, selectRecords);
+  const log = new LogInput(output, job, selectRecords);
   for (const [i, segment] of segments.entries()) {
     const from = Math.max(position, segment.start);
     const end = Math.min(endPosition, segments[i + 1]?.start ?? Infinity);
     if (from >= end) continue;
     cover(from, end);
     await log.copy(disk, segment, from, end);
+    if (log.earlyEnd !== undefined) position = endPosition = log.earlyEnd;
   }
   cover(endPosition, endPosition);
   return {
+    endPosition,
     fromMs: files[0]?.fromMs ?? log.fromMs ?? 0,
     throughMs: log.throughMs ?? files.at(-1)?.throughMs ?? 0,
     hasLoss: hasLoss || log.hasLoss,

@@ -195,6 +195,14 @@ test('files are rewritten, emptied and dropped as messages die; traces stay whil
   expect([await after(0), errors()]).toEqual([[], '']);
 });
 
+test('a file ends early when its tables reach their limit, and the next one continues it', async () => {
+  beforeJob = (job) => ({ ...job, maxTableBytes: job.maxTableBytes && 1 });
+  await send('TU');
+  await log.roll();
+  await send('T');
+  expect([await after(), errors()]).toEqual([['T0+1 U0+1', 'T1+1'], '']);
+});
+
 test('small files are merged', async () => {
   for (let i = 0; i < 4; i++) await archiveOnly('TU');
   expect(await after()).toEqual(['T0+4 U0+4']);

@@ -371,10 +371,10 @@ export class Archiver {
 
   async #run({ number, liveness, failures }: Term, plan: JobPlan): Promise<void> {
     const { state, clock, logger } = this.#options;
-    const { kind, fromPosition, endPosition } = plan;
+    const { kind, fromPosition } = plan;
     const startMs = clock.monotonicMs();
     this.#isBusy = true;
-    const { name, data, index } = await this.#jobs.run(number, plan, liveness.topics);
+    const { name, endPosition, data, index } = await this.#jobs.run(number, plan, liveness.topics);
     const tookMs = Math.round(clock.monotonicMs() - startMs);
     const sizeBytes = data.sizeBytes + index.sizeBytes;
     this.#completed[kind]++;

@@ -19,6 +19,8 @@ export interface JobPlan extends Pick<ArchiveJob, 'fromPosition' | 'endPosition'
 }
 
 const VERIFY_BYTES = 256 * 1024;
+/** Many small messages or keys end a new file early. The next job continues there. */
+const TABLE_BYTES_MAX = 96 * 1024 * 1024;
 const TRIMS_IN_FLIGHT_MAX = 32;
 
 /** Carries out the changes of the catalog, one at a time. Each belongs to one Raft term. */
@@ -148,6 +150,7 @@ export class Jobs {
       segments,
       topics,
       salvage,
+      maxTableBytes: plan.kind === 'archive' ? TABLE_BYTES_MAX : undefined,
     };
   }
 
@@ -155,9 +158,10 @@ export class Jobs {
     const { archive, runJob, clock } = this.#options;
     this.#inUse.add(job.name);
     const output = await runJob(job);
+    const { endPosition } = job.maxTableBytes === undefined ? job : output;
     try {
       await archive.add(output);
-      await new Slicer(clock).run(checkOutput(this.#options, job, output));
+      await new Slicer(clock).run(checkOutput(this.#options, { ...job, endPosition }, output));
       return output;
     } catch (error) {
       await archive.remove(job.name).catch(() => undefined);

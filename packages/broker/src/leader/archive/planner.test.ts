@@ -71,6 +71,12 @@ test('a file in S3 is rewritten only when mostly dead, and merged only when smal
   expect(plan(times(8, () => file(1, 0, remote)))).toBe('merge 01234567');
 });
 
+test('a merge is limited by the size of the index parts', () => {
+  const one = file(1);
+  const index = { sizeBytes: 2 * MIB, checksum: 0 };
+  expect(plan(times(20, () => ({ ...one, file: { ...one.file, index } })))).toBe('merge 01234567');
+});
+
 test('a merge leaves out large and young files', () => {
   expect(plan([file(20), ...times(8, () => file(1))])).toBe('merge 12345678');
   expect(plan(times(8, () => file(1, 0, { throughMs: normal.nowMs })))).toBeNull();

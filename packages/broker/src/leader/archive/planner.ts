@@ -41,6 +41,8 @@ export interface FilePlan {
 
 const DROPPED_FILES_MAX = 256;
 const INPUT_FILES_MAX = 32;
+/** A job keeps its tables in memory, where they are about five times as large. */
+const MERGED_INDEX_BYTES_MAX = 16 * 1024 * 1024;
 /** The dead share from which a file is rewritten. */
 const DEAD_SHARE = { local: 1 / 4, diskShort: 1 / 16, remote: 3 / 4 };
 /** Disk pressure causes rewrites only if together they free this share of the disk. */
@@ -108,7 +110,13 @@ function planMerge(files: readonly FileFacts[], conditions: Conditions): FilePla
   const { minMergeFiles } = conditions.limits;
   const bytesMax = jobBytesMax(conditions);
   const sizes = files.map((one) =>
-    isMergeable(one, conditions) ? Math.max(spaceFor(one), bytesMax * TINY_SHARE) : Infinity,
+    isMergeable(one, conditions)
+      ? Math.max(
+          spaceFor(one),
+          bytesMax * TINY_SHARE,
+          bytesMax * (one.file.index.sizeBytes / MERGED_INDEX_BYTES_MAX),
+        )
+      : Infinity,
   );
   for (let from = 0; from < files.length; from++) {
     let [totalBytes, largestBytes, count] = [0, 0, 0];
