@@ -230,6 +230,22 @@ describe('the store', () => {
     }
   });
 
+  test('opens if its directory cannot be synced, and reads its files without holding them', async () => {
+    const records = send(3);
+    const { name } = await f.archive();
+    const disk = {
+      ...nodeDisk,
+      syncDirectory: (): Promise<void> => Promise.reject(new Error('EIO')),
+    };
+    await f.open({ disk });
+    await expectReadable(records);
+    await expect(scrub()).rejects.toThrow('EIO');
+    expect(f.store.holds(name, 'index')).toBe(false);
+    disk.syncDirectory = () => Promise.resolve();
+    await scrub();
+    expect(PARTS.map((part) => f.store.holds(name, part))).toEqual([true, true]);
+  });
+
   test('holds a part again when the scrub finds it intact', async () => {
     send(3);
     const { name } = await f.archive();

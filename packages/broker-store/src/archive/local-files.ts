@@ -1,4 +1,4 @@
-import { type Disk, type Logger } from '@raftmq/base';
+import { errorText, type Disk, type Logger } from '@raftmq/base';
 import { type CacheBudget } from './cache.js';
 import { FileIndex } from './file-index.js';
 import { isUnavailable, LocalPart, unavailable } from './local-part.js';
@@ -41,6 +41,8 @@ export class LocalFiles {
   readonly #receiving = new Set<string>();
   #lastChange: Promise<unknown> = Promise.resolve();
   #isClosed = false;
+  /** Whether the sync of the directory failed at startup. */
+  #isUnsynced = false;
 
   constructor(options: LocalFilesOptions, handles: OpenFiles, pages: CacheBudget) {
     this.#options = options;
@@ -49,10 +51,18 @@ export class LocalFiles {
   }
 
   async load(): Promise<void> {
-    const { disk, directory } = this.#options;
+    const { disk, directory, logger } = this.#options;
     const entries = new Set(await disk.list(directory));
-    // The previous process may have ended between a rename and this sync.
-    if (entries.size > 0) await disk.syncDirectory(directory);
+    try {
+      // The previous process may have ended between a rename and this sync.
+      if (entries.size > 0) await disk.syncDirectory(directory);
+    } catch (error) {
+      this.#isUnsynced = true;
+      logger.error(
+        { directory, error: errorText(error) },
+        'archive directory cannot be synced; its files count as damaged until they are fetched or scrubbed',
+      );
+    }
     for (const entry of entries) {
       const [, name, part] = PART_NAME.exec(entry) ?? [];
       const isLeftover =
@@ -61,7 +71,7 @@ export class LocalFiles {
       if (isLeftover) await disk.unlink(`${directory}/${entry}`).catch(() => {});
       if (name === undefined) continue;
       const local = new LocalPart(this, `${directory}/${entry}`);
-      local.isDamaged = local.hasChanged = entries.has(entry + DAMAGED_SUFFIX);
+      local.isDamaged = local.hasChanged = this.#isUnsynced || entries.has(entry + DAMAGED_SUFFIX);
       await this.#register(name, part as ArchivePart, local);
     }
   }
@@ -147,6 +157,7 @@ export class LocalFiles {
   clearDamage(name: string, part: ArchivePart, local: LocalPart): Promise<void> {
     return this.#change(async () => {
       if (local.isRemoved) return;
+      if (this.#isUnsynced) await this.#options.disk.syncDirectory(this.#options.directory);
       await this.#unlink(local.path + DAMAGED_SUFFIX);
       await this.#adopt(name, part);
       this.#options.logger.info({ path: local.path }, 'archive file is intact again');
