@@ -109,8 +109,13 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
     return this.#local.add(file);
   }
 
-  receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void> {
-    return this.#local.receive(file, part, chunks);
+  receive(
+    file: ArchiveFileInfo,
+    part: ArchivePart,
+    chunks: AsyncIterable<Buffer>,
+    salvages = false,
+  ): Promise<void> {
+    return this.#local.receive(file, part, chunks, salvages);
   }
 
   async readPart(

@@ -87,6 +87,7 @@ export class LocalFiles {
     file: ArchiveFileInfo,
     part: ArchivePart,
     chunks: AsyncIterable<Buffer>,
+    salvages: boolean,
   ): Promise<void> {
     const { disk, directory } = this.#options;
     const path = partPath(directory, file.name, part);
@@ -102,8 +103,10 @@ export class LocalFiles {
         if (writer.sizeBytes > file[part].sizeBytes) break;
         await writer.flush();
       }
-      if (!isSamePart(writer, file[part]))
+      if (!isSamePart(writer, file[part])) {
+        if (salvages) return await this.#keepDamaged(file.name, part, writer);
         throw unavailable(`the received copy of ${path} has a wrong size or checksum`);
+      }
       await writer.finish();
       await this.#change(async () => {
         await writer.rename();
@@ -168,6 +171,20 @@ export class LocalFiles {
     this.#isClosed = true;
     await this.#lastChange;
     await this.handles.close();
+  }
+
+  async #keepDamaged(name: string, part: ArchivePart, writer: PartWriter): Promise<void> {
+    const { disk, directory } = this.#options;
+    const local = new LocalPart(this, partPath(directory, name, part));
+    local.isDamaged = local.hasChanged = true;
+    await writer.finish();
+    await this.#change(async () => {
+      if (this.files.get(name)?.[part]) return writer.discard();
+      await (await disk.open(local.path + DAMAGED_SUFFIX, { create: true })).close();
+      await disk.syncDirectory(directory);
+      await writer.rename();
+      await this.#register(name, part, local);
+    });
   }
 
   /** Runs the changes of the directory sequentially. */

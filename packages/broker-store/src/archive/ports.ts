@@ -162,8 +162,16 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   sourcesOf(file: ArchiveFileInfo): readonly ArchiveFileInfo[];
   /** Registers the output of a job. */
   add(file: ArchiveFileInfo): Promise<void>;
-  /** Verifies a copy and stores it durably, in place of a damaged part. After a failure, nothing changed. */
-  receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void>;
+  /**
+   * Verifies a copy and stores it durably, in place of a damaged part. After a failure, nothing changed.
+   * @param salvages a wrong copy is no error, and is stored as damaged if there is no local part
+   */
+  receive(
+    file: ArchiveFileInfo,
+    part: ArchivePart,
+    chunks: AsyncIterable<Buffer>,
+    salvages?: boolean,
+  ): Promise<void>;
   /** Raw bytes for a peer, a backup or an upload; null if the part is not local. */
   readPart(name: string, part: ArchivePart, at: number, bytesMax: number): Promise<Buffer | null>;
   /** Deletes one part, or both. Reads in progress complete or use the replacement. */
@@ -184,7 +192,7 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
 export interface ArchiveBucket {
   /** The object appears only when it is complete. */
   write(path: string, chunks: AsyncIterable<Buffer>, signal: AbortSignal): Promise<void>;
-  /** Exactly this range; null if the object does not exist, or ends before `at`. */
+  /** Exactly this range; null if the object does not exist, or is too short. */
   read(path: string, at: number, sizeBytes: number, signal: AbortSignal): Promise<Buffer | null>;
   /** Also frees an interrupted write. The object need not exist. */
   remove(path: string, signal: AbortSignal): Promise<void>;

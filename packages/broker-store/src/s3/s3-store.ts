@@ -11,6 +11,8 @@ import type * as Aws from './aws-client.js';
 import { type S3Options } from './config.js';
 
 const CONNECT_TIMEOUT_MS = 10_000;
+/** The name of the error for an object that ends within the requested range. */
+const TOO_SHORT = 'ObjectTooShort';
 const FALLBACK_REGION = 'us-east-1';
 
 /** What differs between a command and a broker. */
@@ -124,10 +126,11 @@ export class S3Store implements BackupStore {
     };
   }
 
-  /** Exactly this range; null if the object does not exist, or ends before `at`. */
+  /** Exactly this range; null if the object does not exist, or is too short. */
   read(path: string, at: number, sizeBytes: number, signal?: AbortSignal): Promise<Buffer | null> {
     return this.#explained('read', path, () =>
       this.#read(nameOf(path), at, at + sizeBytes, signal).catch((error: AwsError) => {
+        if (error.name === TOO_SHORT) return null;
         if (error.name === 'NoSuchKey' || error.$metadata?.httpStatusCode === 416) return null;
         throw error;
       }),
@@ -245,11 +248,14 @@ export class S3Store implements BackupStore {
     if (from >= to) return Buffer.alloc(0);
     for (let attempt = 1; ; attempt++) {
       const get = new this.#aws.GetObjectCommand({ ...name, Range: `bytes=${from}-${to - 1}` });
-      const { Body } = await this.#client.send(get, abortedBy(signal));
+      const { Body, ContentRange } = await this.#client.send(get, abortedBy(signal));
       try {
         const { buffer, byteOffset, length } = await Body!.transformToByteArray();
         if (length === to - from) return Buffer.from(buffer, byteOffset, length);
-        throw new Error(`the server sent ${length} bytes instead of ${to - from}`);
+        const error = new Error(`the server sent ${length} bytes instead of ${to - from}`);
+        if (ContentRange?.endsWith(`/${from + length}`) && from + length < to)
+          error.name = TOO_SHORT;
+        throw error;
       } catch (error) {
         if (attempt === this.#profile.attempts) throw error;
       }

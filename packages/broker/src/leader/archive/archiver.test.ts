@@ -15,6 +15,7 @@ import { type TopicConfig } from '../../messaging.js';
 import { CombinedLog } from '../../state/combined-log.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
+import { ObjectMissing } from '../tier/bucket-calls.js';
 import { Archiver } from './archiver.js';
 import { selectRecords } from './select-records.js';
 
@@ -343,6 +344,29 @@ test('the small rest of a closed segment is archived early', async () => {
   await log.roll();
   expect(await after(0)).toEqual(['T0+10', 'U0+1']);
 });
+
+test.each<[string, (data: Buffer) => Buffer, RegExp]>([
+  ['damaged', (data) => data.fill(0, 100, 200), /^[TU]0\+1$/],
+  ['truncated', (data) => data.subarray(0, -1), /^[TU]0\+1$/],
+  ['missing', () => Buffer.alloc(0), /^$/],
+])(
+  'the salvage of a %s object keeps its intact blocks, and fails during an outage',
+  async (_, damage, kept) => {
+    const name = await archiveOnly('TU');
+    const data = damage((await archive.readPart(name, 'data', 0, 1e6))!);
+    f.state.tables.archive.replace([name], { ...catalog().files[0]!, location: 'x' }, 0);
+    await archive.remove(name, 'data');
+    archive.readRemote = () => Promise.reject(new Error('outage'));
+    await expect(archiver.salvage(name)).rejects.toThrow('outage');
+    archive.readRemote = async (_file, _part, at, sizeBytes) => {
+      if (at + sizeBytes > data.length) throw new ObjectMissing('ARCHIVE_UNAVAILABLE');
+      return data.subarray(at, at + sizeBytes);
+    };
+    await archiver.salvage(name);
+    expect((await after()).join()).toMatch(kept);
+    expect([catalog().files[0]!.hasLoss, archive.holds(name, 'data')]).toEqual([true, false]);
+  },
+);
 
 test('a file in S3 is downloaded for a rewrite, and a stalled bucket blocks no other job', async () => {
   const name = await archiveOnly('UTTTTTTT');

@@ -143,8 +143,7 @@ export class Archiver {
           'PRECONDITION_FAILED',
           `archive file ${name} was replaced; run the command again`,
         );
-      if (file.location !== '' && this.#downloads.canStart)
-        await this.#downloads.fetch([file]).catch(() => undefined);
+      if (file.location !== '') await this.#downloads.fetchRemains(file);
       await this.#survey(term);
       await this.#run(
         term,

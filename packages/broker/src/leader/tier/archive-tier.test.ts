@@ -7,6 +7,7 @@ import { applyCommand, type ApplyContext, type Command } from '../../state/comma
 import { Tables } from '../../state/tables/tables.js';
 import { ManualClock, MemoryStateStore, settle } from '../../testing/single-node.js';
 import { ArchiveTier } from './archive-tier.js';
+import { ObjectMissing } from './bucket-calls.js';
 import { RemoteArchive } from './remote-archive.js';
 import { tierFindings } from './tier-health.js';
 
@@ -280,6 +281,7 @@ test('the scrub finds missing objects; an index is uploaded again, and data stay
   await f.after();
   expect(await f.remote.verify('1')).toMatchObject({ damaged: 0 });
   await expect(f.remote.read(a, 'data', 0, 1)).rejects.toMatchObject(UNAVAILABLE);
+  await expect(f.remote.read(a, 'data', 0, 1)).rejects.toThrow(ObjectMissing);
   expect(f.findings).toEqual(['s3-object-missing']);
   f.objects.set(`${a.location}.data`, data);
   await f.after();

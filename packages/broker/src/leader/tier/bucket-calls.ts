@@ -15,6 +15,9 @@ export function pathIn(archiveBucket: string, name: string): string {
   return `${archiveBucket.replace(/\/$/, '')}/${name}`;
 }
 
+/** The bucket has responded that an object does not exist, or is too short. */
+export class ObjectMissing extends MqError {}
+
 export class BucketTimeout extends MqError {
   constructor(path: string, timeoutMs: number) {
     super(

@@ -7,7 +7,14 @@ import {
   type VerifiedSlice,
 } from '@raftmq/broker-store';
 import { type ArchiveTable } from '../../state/tables/archive-table.js';
-import { BucketCalls, BucketTimeout, objectOf, PARTS, pathIn } from './bucket-calls.js';
+import {
+  BucketCalls,
+  BucketTimeout,
+  ObjectMissing,
+  objectOf,
+  PARTS,
+  pathIn,
+} from './bucket-calls.js';
 
 const LIMITS = {
   timeoutMs: 5_000,
@@ -115,11 +122,15 @@ export class RemoteArchive implements Verifiable {
     try {
       const bytes = await this.#readInTurn({ file, part }, at, sizeBytes);
       if (bytes === null)
-        throw new Error(`${objectOf(file.location, part)} is missing. Run "raftmq doctor".`);
+        throw new ObjectMissing(
+          'ARCHIVE_UNAVAILABLE',
+          `messages in S3 cannot be read now: ${objectOf(file.location, part)} is missing. Run "raftmq doctor".`,
+        );
       this.counts.readBytes += sizeBytes;
       return bytes;
     } catch (error) {
       this.counts.failedReads++;
+      if (error instanceof ObjectMissing) throw error;
       throw new MqError(
         'ARCHIVE_UNAVAILABLE',
         `messages in S3 cannot be read now: ${errorText(error)}`,
