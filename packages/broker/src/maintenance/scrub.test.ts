@@ -32,6 +32,7 @@ function replicaOf(slices: number, otherSlices = 1) {
   };
   const targetOf = (name: string, count: number): ScrubTarget => ({
     name,
+    isRemote: name === 'b',
     sizeBytes: () => count * SLICE_BYTES,
     async verify(cursor) {
       const slice = Number(cursor);
@@ -134,6 +135,16 @@ describe('a requested pass', () => {
     expect(scrub.passes.last).toMatchObject({ damage: { a: 1 }, isIncomplete: false });
     expect(scrub.unrepaired().get('a')).toBe(0);
   });
+});
+
+test('an outage of a remote target makes the pass incomplete, and is no damage', async () => {
+  const replica = replicaOf(1);
+  replica.failures = { b0: Infinity };
+  const scrub = await replica.start();
+  await scrub.request(64 * MIB);
+  await replica.clock.advance(10_000);
+  const { damage, isIncomplete } = scrub.passes.last!;
+  expect([damage, isIncomplete, scrub.unrepaired().get('b')]).toEqual([{}, true, 0]);
 });
 
 describe('the scrub is overdue', () => {

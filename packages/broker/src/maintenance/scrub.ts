@@ -30,6 +30,8 @@ import { type BrokerSettings } from '../config/settings.js';
 export interface ScrubTarget extends Verifiable {
   /** Appears in the progress file, in metrics and in the admin API. */
   readonly name: string;
+  /** Whether a failed read is an outage, which makes the pass incomplete but is no damage. */
+  readonly isRemote?: boolean;
   /** An estimate of the bytes that a pass verifies; 0 if there is none. */
   sizeBytes(): number;
   /** The number of damaged places that wait for their repair, if the store tracks them. */
@@ -269,14 +271,14 @@ export class Scrub {
       if (next === null) this.#unreadable.delete(name);
       return next;
     } catch (error) {
-      if (this.#failedAttempts++ === 0) this.#count(pass, name, 1);
+      if (this.#failedAttempts++ === 0 && !target.isRemote) this.#count(pass, name, 1);
       if (this.#failedAttempts < ATTEMPTS_MAX) return pass.cursor;
       this.#options.logger.error(
         { target: name, error: errorText(error) },
         'scrub cannot read stored data; skipping the rest of this target',
       );
       this.#failedAttempts = 0;
-      this.#unreadable.add(name);
+      if (!target.isRemote) this.#unreadable.add(name);
       pass.isIncomplete = true;
       return null;
     }

@@ -62,6 +62,7 @@ export function openTier(parts: TierParts): S3Tier {
     remote,
     scrubTarget: {
       name: 's3',
+      isRemote: true,
       sizeBytes: () => 0,
       verify: (cursor) => remote.verify(cursor),
       unrepaired: () => remote.missing.length,

@@ -134,7 +134,7 @@ async function* follow(
         runningAtMs = performance.now();
         state = describe(replica, 'running', current, unrepaired);
       } else if (last !== null && last.startedAtMs >= startedAtMs) {
-        state = describe(replica, null, last, unrepaired);
+        state = describeEnded(replica, last, unrepaired);
         if (state.state !== 'damaged' || isLate) return yield state;
       } else {
         // The replica has restarted without its progress file.
@@ -156,6 +156,17 @@ function failureText({ code, message }: MqError): string {
   return code === 'NOT_IMPLEMENTED'
     ? 'it runs an older build of RaftMQ, which has no scrub; upgrade it'
     : message;
+}
+
+function describeEnded(
+  replica: Replica,
+  pass: adminProto.ScrubPass,
+  unrepaired: readonly adminProto.ScrubDamage[],
+): ReplicaScrub {
+  const ended = describe(replica, null, pass, unrepaired);
+  if (!pass.incomplete || ended.state === 'damaged') return ended;
+  const failure = 'it could not read some data, as during an S3 outage; run "raftmq doctor"';
+  return { ...ended, state: 'failed', failure };
 }
 
 /** @param state null for a pass that has ended */

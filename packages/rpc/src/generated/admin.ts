@@ -939,6 +939,7 @@ export declare namespace adminProto {
     readonly verifiedBytes: number;
     /** An estimate, made at the start of the pass. */ readonly totalBytes: number;
     /** The damage that the pass found. */ readonly damage: readonly ScrubDamage[];
+    /** Whether the pass skipped data that it could not read, as during an S3 outage. */ readonly incomplete: boolean;
   }
   interface ScrubStatus {
     readonly result: AdminResult | null;

@@ -41,7 +41,14 @@ function passOf(pass: ScrubPass | null): adminProto.ScrubPass | null {
   const { startedAtMs, verifiedBytes, totalBytes } = pass;
   const requested = pass.requestedBytesPerSecond > 0;
   const damage = damageOf(Object.entries(pass.damage));
-  return { startedAtMs, requested, verifiedBytes, totalBytes, damage };
+  return {
+    startedAtMs,
+    requested,
+    verifiedBytes,
+    totalBytes,
+    damage,
+    incomplete: pass.isIncomplete,
+  };
 }
 
 function damageOf(counts: Iterable<readonly [string, number]>): adminProto.ScrubDamage[] {
