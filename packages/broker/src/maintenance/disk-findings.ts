@@ -11,7 +11,7 @@ export interface Holder {
   readonly topic: string;
   /** The consumer groups that are behind; empty if no group reads the topic. */
   readonly groups: readonly string[];
-  /** Whether the cause is the topic's history in the bucket, and not a backlog. */
+  /** Whether the cause is the consumed messages that the topic keeps, and not a backlog. */
   readonly isHistory: boolean;
 }
 
@@ -162,7 +162,7 @@ export function refusedText(holder: Holder): string {
 }
 
 function backlogText({ topic, groups, isHistory }: Holder): string {
-  if (isHistory) return `topic ${topic} has its own retention, and would lose its history in S3`;
+  if (isHistory) return `topic ${topic} has its own retention, which keeps its consumed messages`;
   return groups.length === 0
     ? `no consumer group has read topic ${topic}`
     : `consumer group ${groups.join(', ')} has not consumed the oldest messages of topic ${topic}`;
@@ -171,7 +171,7 @@ function backlogText({ topic, groups, isHistory }: Holder): string {
 /** How to free the space that a topic holds. */
 export function backlogRemedy({ topic, groups: [group], isHistory }: Holder): string {
   if (isHistory)
-    return `check that uploads to S3 succeed, or lower the limits with "raftmq topic retention ${topic}"`;
+    return `enlarge the disk, check that any uploads to S3 succeed, or lower the limits with "raftmq topic retention ${topic}"`;
   const purge = `delete all messages of the topic with "raftmq topic purge ${topic}"`;
   return group === undefined
     ? `start a consumer, give the topic its own retention, or ${purge}`

@@ -83,7 +83,7 @@ async function consume(...topics: string[]): Promise<void> {
 }
 const commit = (topic: string, offset: number): Promise<number> =>
   f.service.consumers.updateOffset({ group: 'g', topic, queueId: 0 }, offset);
-const keep = (topic: string, retentionMs = UNLIMITED_RETENTION_MS): Promise<void> =>
+const keep = (topic: string, retentionMs = 3_650 * 86_400_000): Promise<void> =>
   f.service.retention.limit(topic, { retentionMs, retentionBytes: 0 }, 0);
 const about = (count: number): unknown => expect.closeTo(count, -0.7);
 
@@ -177,6 +177,15 @@ test('only the topic whose backlog fills the disk is refused, or trimmed with di
   expect([await trimmed(20), disks.refusedTopics.size]).toEqual([[0, about(5)], 0]);
   expect(retention.outlook.lostTopics).toEqual(['T']);
   expect(f.state.tables.deletedUnread.of('g')).toMatchObject([{ count: about(5) }]);
+});
+
+test('a topic with unlimited retention is refused, and keeps its consumed messages', async () => {
+  const { trimmed, disk, disks } = await start({ T: 86 });
+  await consume('T');
+  await keep('T', UNLIMITED_RETENTION_MS);
+  disk.usedPercent = 86;
+  expect(await trimmed()).toEqual([0]);
+  expect(disks.refusedTopics.get('T')!.error.message).toContain('raftmq topic retention T');
 });
 
 test('history in the bucket is trimmed late, and never with its own limit or while it is unavailable', async () => {

@@ -1,6 +1,7 @@
 /* Chooses the messages that are trimmed for space, and the topics that are refused. */
 
 import { type Steps } from '@raftmq/base';
+import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
 import { offsetAtPosition, positionOf } from '../leader/retention/offset-at-position.js';
 import { type Trim } from '../leader/retention/topic-retention.js';
 import { type TopicRow } from '../state/tables/tables.js';
@@ -16,11 +17,11 @@ export function totalOf<T>(items: readonly T[], amount: (item: T) => number): nu
 }
 
 /**
- * Whether a topic keeps its consumed messages on a full disk. A queue is trimmed from its start, so
- * freeing its local messages would cost all of its history in the bucket.
+ * Whether a topic keeps its consumed messages on a full disk: with unlimited retention, or if freeing
+ * its local messages would cost all of its history in the bucket.
  */
 export function keepsHistory({ s3Bytes, retentionMs }: TopicUsage): boolean {
-  return s3Bytes > 0 && retentionMs > 0;
+  return retentionMs === UNLIMITED_RETENTION_MS || (s3Bytes > 0 && retentionMs > 0);
 }
 
 /** The local bytes that trims of consumed messages cannot free. */
