@@ -207,10 +207,11 @@ describe('listeners', () => {
     const peer = await raw.peer(0);
     await requested(peer, 7);
     await waitFor(() => ends.length === 3, 'all ends');
-    expect(ends).toEqual(['a', 'b', 'c'].map((name) => `${name} DEADLINE_EXCEEDED`));
+    // Deadlines within one millisecond can expire in any order.
+    expect(ends.sort()).toEqual(['a', 'b', 'c'].map((name) => `${name} DEADLINE_EXCEEDED`));
     peer.send(responseFrames(7, 'well'));
     expect((await kept).toString()).toBe('well');
-    expect(warning.mock.calls.map(([text]) => text)).toEqual(
+    expect(warning.mock.calls.map(([text]) => text).sort()).toEqual(
       ['a', 'b', 'c'].map(
         (name) => `internal error in a call to ${raw.address}: the listener ${name} failed`,
       ),
