@@ -155,6 +155,11 @@ export class DiskRetention {
     return this.#options.disks.all.some(isShort);
   }
 
+  /** The size of the smallest disk among this one and those short of space; Infinity if unknown. */
+  get smallestDiskBytes(): number {
+    return Math.min(...this.#options.disks.all.map(({ totalBytes }) => totalBytes || Infinity));
+  }
+
   /** Whether this replica's disk is above the cleanup threshold. */
   get isShort(): boolean {
     const { own } = this.#options.disks;

@@ -52,6 +52,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     disk: nodeDisk,
     runJob: thread.run,
     isDiskShort,
+    smallestDiskBytes: () => diskRetention.smallestDiskBytes,
     tier: s3.tier,
     countUnread: (topic, offsets) => messaging.retention.unread.commandsFor(topic, offsets),
   });

@@ -264,7 +264,13 @@ export class Archiver {
     const usage = await disk
       .usage(archive.directory)
       .catch(() => disk.usage(posix.dirname(archive.directory)));
-    const conditions = { ...usage, nowMs: clock.wallMs(), isDiskShort: isDiskShort(), limits };
+    const conditions = {
+      ...usage,
+      totalBytes: Math.min(usage.totalBytes, this.#options.smallestDiskBytes?.() ?? Infinity),
+      nowMs: clock.wallMs(),
+      isDiskShort: isDiskShort(),
+      limits,
+    };
     const slicer = new Slicer(clock);
     const [index, atMs] = [state.appliedIndex, clock.monotonicMs()];
     if (

@@ -71,7 +71,7 @@ export class Jobs {
     await this.drop(term, [], firstPosition);
   }
 
-  /** Lists a file that nobody has written, so that it is regenerated or reported as lost. */
+  /** Lists a file that was never written, so that it is regenerated or reported as lost. */
   listMissing(term: number, file: ArchiveFileInfo): Promise<void> {
     return this.#replace(term, [], file, 0);
   }

@@ -68,6 +68,8 @@ export interface ArchiverOptions {
   readonly settings: { readonly archiveAfterMs: number; readonly retentionMs: number };
   /** Whether the disk of any replica is so full that the log should be archived at once. */
   readonly isDiskShort: () => boolean;
+  /** The size of the smallest reported disk, which must have space for each file. Default: no limit. */
+  readonly smallestDiskBytes?: () => number;
   /** `UnreadCounter.commandsFor`. */
   readonly countUnread: (
     topic: TopicRow,

@@ -29,6 +29,7 @@ export interface Conditions {
   readonly isDiskShort: boolean;
   /** Of the leader's disk. */
   readonly freeBytes: number;
+  /** Of the smallest reported disk. */
   readonly totalBytes: number;
   readonly limits: ArchiverLimits;
 }
