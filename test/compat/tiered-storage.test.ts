@@ -87,7 +87,7 @@ for (const kind of ['minio', 'garage'] as const)
       await cluster.run('config', 'set', 'archiveAfterMs', '1h');
       await untilFinding('s3-failing', false);
       expect(await cluster.run('topic', 'describe', 'old')).toMatch(
-        / (Ki)?B in the archive, [\d.]+ MiB in S3/,
+        /\d(Ki)?B in the archive, [\d.]+MiB in S3/,
       );
     });
 
