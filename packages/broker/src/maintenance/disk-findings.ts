@@ -162,7 +162,8 @@ export function refusedText(holder: Holder): string {
 }
 
 function backlogText({ topic, groups, isHistory }: Holder): string {
-  if (isHistory) return `topic ${topic} has its own retention, which keeps its consumed messages`;
+  if (isHistory)
+    return `topic ${topic} keeps its consumed messages, for its unlimited retention or its history in S3`;
   return groups.length === 0
     ? `no consumer group has read topic ${topic}`
     : `consumer group ${groups.join(', ')} has not consumed the oldest messages of topic ${topic}`;

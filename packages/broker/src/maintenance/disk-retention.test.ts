@@ -188,7 +188,7 @@ test('a topic with unlimited retention is refused, and keeps its consumed messag
   expect(disks.refusedTopics.get('T')!.error.message).toContain('raftmq topic retention T');
 });
 
-test('history in the bucket is trimmed late, and never with its own limit or while it is unavailable', async () => {
+test('a full disk does not trim history in the bucket, whatever the limit of its topic', async () => {
   const { trimmed, disk, disks, archive } = await start({ T: 76 });
   await consume('T');
   const part = { sizeBytes: 0, checksum: 0 };
@@ -212,7 +212,8 @@ test('history in the bucket is trimmed late, and never with its own limit or whi
   expect(await trimmed()).toEqual([0]);
   expect(disks.refusedTopics.get('T')!.error.message).toContain('uploads to S3');
   await keep('T', 0);
-  expect(await trimmed(30)).toEqual([about(42)]);
+  expect(await trimmed(30)).toEqual([0]);
+  expect(disks.refusedTopics.has('T')).toBe(true);
 });
 
 test('below format version 5, nothing is trimmed, and a segment goes when it is consumed or expired', async () => {

@@ -21,7 +21,7 @@ export function totalOf<T>(items: readonly T[], amount: (item: T) => number): nu
  * its local messages would cost all of its history in the bucket.
  */
 export function keepsHistory({ s3Bytes, retentionMs }: TopicUsage): boolean {
-  return retentionMs === UNLIMITED_RETENTION_MS || (s3Bytes > 0 && retentionMs > 0);
+  return retentionMs === UNLIMITED_RETENTION_MS || s3Bytes > 0;
 }
 
 /** The local bytes that trims of consumed messages cannot free. */
@@ -31,7 +31,7 @@ export function heldBytes(usage: TopicUsage): number {
 
 /**
  * Frees about `wantedBytes` of consumed messages, by cutting the largest topics down to one size.
- * Topics with messages in the bucket follow the others, and those with their own age limit are last.
+ * Topics with their own age limit are last.
  * @param keptBytes what all topics together may keep in any case
  */
 export function* consumedTrims(
@@ -42,8 +42,10 @@ export function* consumedTrims(
   const consumed = (usage: TopicUsage): number => usage.localBytes - heldBytes(usage);
   const smallBytes = keptBytes / usages.length;
   const trims: Trim[] = [];
-  for (const rank of [0, 1, 2]) {
-    const large = usages.filter((one) => rankOf(one) === rank && consumed(one) > smallBytes);
+  for (const hasLimit of [false, true]) {
+    const large = usages.filter(
+      (one) => Boolean(one.retentionMs) === hasLimit && consumed(one) > smallBytes,
+    );
     const levelBytes = Math.max(smallBytes / 2, levelFor(large.map(consumed), wantedBytes));
     for (const usage of wantedBytes < 1 ? [] : large) {
       const { topic, consumedEnds } = usage;
@@ -58,10 +60,6 @@ export function* consumedTrims(
     }
   }
   return trims;
-}
-
-function rankOf({ retentionMs, s3Bytes }: TopicUsage): number {
-  return retentionMs > 0 ? 2 : Number(s3Bytes > 0);
 }
 
 /** The size to which the largest of `sizesBytes` must shrink to free `wantedBytes`. */
