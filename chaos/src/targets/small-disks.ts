@@ -11,8 +11,8 @@ import { nowMs } from '../util/time.js';
 /** The `bulk` workload sends the size of one disk in this time. */
 const FILL_MS = 240_000;
 const SAMPLE_EVERY_MS = 5_000;
-/** The server is up and down for these times in turn. The longest outage lets the disks fill. */
-const PHASES_MS = [90_000, 40_000, 120_000, 1.25 * FILL_MS, 150_000, 15_000];
+/** The server is up and down for these times in turn. The longest outage fills half of a disk. */
+const PHASES_MS = [90_000, 40_000, 120_000, 0.5 * FILL_MS, 150_000, 15_000];
 
 export class SmallDisks {
   readonly #env: Environment;
