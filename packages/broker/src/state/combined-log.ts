@@ -14,6 +14,7 @@ import {
   type CommitLogReader,
   type LogByPosition,
   type MessageIndex,
+  type PositionRange,
   type Term,
 } from '@raftmq/broker-store';
 import { type Entry } from '@raftmq/raft';
@@ -42,6 +43,17 @@ export function ifAvailable<T>(read: () => T): T | null {
 export function nullIfUnavailable(error: unknown): null {
   if (isArchiveUnavailable(error)) return null;
   throw error;
+}
+
+/** The index of the first of these ordered ranges that ends after `position`; else their number. */
+export function firstEndingAfter(ranges: readonly PositionRange[], position: number): number {
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (ranges[middle]!.endPosition > position) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 /** Reads records by position, from the CommitLog or else from the archive. */
@@ -85,13 +97,7 @@ export class CombinedLog {
   fileOf(position: number): ArchiveFileInfo | null {
     const files = this.archiveOf(position)?.catalog.files;
     if (files === undefined) return null;
-    let low = 0;
-    for (let high = files.length - 1; low < high;) {
-      const middle = (low + high) >> 1;
-      if (files[middle]!.endPosition <= position) low = middle + 1;
-      else high = middle;
-    }
-    return files[low]!;
+    return files[Math.min(firstEndingAfter(files, position), files.length - 1)]!;
   }
 
   isInS3(position: number): boolean {

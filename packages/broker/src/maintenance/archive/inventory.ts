@@ -8,6 +8,7 @@ import {
   type PositionRange,
 } from '@raftmq/broker-store';
 import { lostLogFile } from '../../leader/archive/repairs.js';
+import { firstEndingAfter } from '../../state/combined-log.js';
 import { type SyncContext } from './options.js';
 
 /** A listed file of which this replica lacks an intact part. */
@@ -90,14 +91,4 @@ export function isCovered(
 export function overlaps(ranges: readonly PositionRange[], range: PositionRange): boolean {
   const next = ranges[firstEndingAfter(ranges, range.fromPosition)];
   return next !== undefined && next.fromPosition < range.endPosition;
-}
-
-function firstEndingAfter(ranges: readonly PositionRange[], position: number): number {
-  let [low, high] = [0, ranges.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (ranges[middle]!.endPosition > position) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
