@@ -1,8 +1,16 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
 import { type KvEngine } from '../ports.js';
 import { openRocksDb } from './rocksdb-engine.js';
 
@@ -87,4 +95,22 @@ test('a burst of 24 MiB becomes one table, so it starts no compaction', async ()
   await engine.close();
   expect(beforeFlush).toEqual([]);
   expect(tables()).toHaveLength(1);
+});
+
+test("RocksDB's diagnostic logs take bounded space", async () => {
+  path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+  for (let i = 0; i < 3; i++) await (await openRocksDb(path)).close();
+  const intervals = jest.spyOn(globalThis, 'setInterval');
+  const engine = await openRocksDb(path);
+  expect(readdirSync(path).filter((name) => name.startsWith('LOG'))).toHaveLength(2);
+
+  const log = join(path, 'LOG');
+  appendFileSync(log, randomBytes(2_000_000));
+  (intervals.mock.lastCall![0] as () => void)();
+  intervals.mockRestore();
+  while ((await stat(log)).size > 2_000_000);
+  await writeTable(engine);
+  await engine.close();
+  expect(readFileSync(log, 'latin1')).toContain('flush_finished');
+  expect((await stat(log)).blocks * 512).toBeLessThan(500_000);
 });

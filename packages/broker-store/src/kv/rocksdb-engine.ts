@@ -16,6 +16,7 @@ import { type RocksDb } from 'rocksdb-native';
 import { MqError, errorText } from '@raftmq/base';
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
+import { limitInfoLog } from './info-log.js';
 
 /**
  * Delayed messages arrive in any key order, so RocksDB rewrites a whole level after every four
@@ -93,7 +94,7 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
     if (DAMAGED.test(reason)) throw reported(reason);
     throw new MqError('DISK_FAILED', `RocksDB cannot open ${path}: ${reason}`, { cause: error });
   }
-  return new RocksDbEngine(db, path, onReadFailure);
+  return new RocksDbEngine(db, path, onReadFailure, await limitInfoLog(path));
 }
 
 /** Unwraps RocksDB's message; the binding's own message is only "Batch was not applied". */
@@ -106,11 +107,13 @@ class RocksDbEngine implements KvEngine {
   readonly #db: RocksDb;
   readonly #path: string;
   readonly #onReadFailure: OnReadFailure;
+  readonly #onClose: (() => void) | undefined;
 
-  constructor(db: RocksDb, path: string, onReadFailure: OnReadFailure) {
+  constructor(db: RocksDb, path: string, onReadFailure: OnReadFailure, onClose?: () => void) {
     this.#db = db;
     this.#path = path;
     this.#onReadFailure = onReadFailure;
+    this.#onClose = onClose;
   }
 
   get(key: Buffer): Promise<Buffer | null> {
@@ -179,6 +182,7 @@ class RocksDbEngine implements KvEngine {
   }
 
   close(): Promise<void> {
+    this.#onClose?.();
     return this.#db.close();
   }
 
