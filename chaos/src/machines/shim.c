@@ -161,6 +161,9 @@ int statfs64(const char *path, struct statfs64 *usage) {
   return 0;
 }
 
+/* A libuv that was built without large-file macros calls this name. The structures are equal. */
+int statfs(const char *path, struct statfs *usage) { return statfs64(path, (struct statfs64 *)usage); }
+
 /* Other threads keep the true time: they pass it to the kernel as a wait deadline. */
 int gettimeofday(struct timeval *restrict time, void *restrict zone) {
   struct timespec now;
