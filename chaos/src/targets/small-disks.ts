@@ -40,7 +40,7 @@ export class SmallDisks {
     return {
       diskRefusePercent: undefined,
       archiveAfterMs: '20s',
-      localRetentionMs: '60s',
+      localRetentionMs: '30s',
       archiveBucket: 's3://chaos/archive',
     };
   }
