@@ -175,6 +175,22 @@ describe('message trace', () => {
   });
 });
 
+test.each([
+  ['message query --topic orders --key k1', []],
+  ['message search k1', []],
+  ['message get M1', []],
+  ['message get M1 --json', [message]],
+  ['message trace M1 --json', [message]],
+])('%s fails after an incomplete search, and claims no absence', async (line, messages) => {
+  const gaps = { missingBytes: 9, missing: [] };
+  fake.found = { messages, more: false, ...gaps };
+  fake.traces = [{ message, events: [], groups: [], complete: true, ...gaps }];
+  const { code, notes } = await run(line);
+  expect(code).toBe(1);
+  expect(notes).toContain('9 bytes of the log could not be searched');
+  expect(notes).not.toMatch(/no message|is not in/);
+});
+
 test('times are timestamps or durations', () => {
   expect(parseTime('from', '10m', 1_000_000)).toBe(400_000);
   expect(parseTime('from', '-1.5s', 10_000)).toBe(8_500);

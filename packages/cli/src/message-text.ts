@@ -1,5 +1,6 @@
 import { type FoundMessage } from '@raftmq/client';
 import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
+import { type Output, warnIncomplete } from './output.js';
 import { timeOf } from './times.js';
 
 /** Escapes control characters, so that untrusted text is safe to print on a terminal. */
@@ -96,10 +97,12 @@ const STATES: Readonly<Record<string, string>> = {
   HALF_OVER: 'half message: its transaction was committed or rolled back',
 };
 
-/** Returns the warning about log bytes that could not be searched, or null if there are none. */
-export function missingNote(missingBytes: number): string | null {
-  if (missingBytes === 0) return null;
-  return `${missingBytes} bytes of the log could not be searched: the message index is being rebuilt or an archive file is unavailable; try again later`;
+/** {@link warnIncomplete} for a search that skipped a part of the log. */
+export function warnUnsearched(output: Output, missingBytes: number): void {
+  if (missingBytes === 0) return;
+  warnIncomplete(output, [
+    `${missingBytes} bytes of the log could not be searched: the message index is being rebuilt or an archive file is unavailable; try again later, or run "raftmq doctor"`,
+  ]);
 }
 
 /** Parses a time flag that may be absent. @throws UsageError if the value is invalid */

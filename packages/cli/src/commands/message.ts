@@ -26,11 +26,11 @@ import {
   messageJson,
   messageLines,
   bodyPreview,
-  missingNote,
   optionalTime,
   parseTime,
   printable,
   timeText,
+  warnUnsearched,
 } from '../message-text.js';
 import { type Output, table, warnMissing } from '../output.js';
 
@@ -143,8 +143,7 @@ export const messageGetCommand: Command = {
     const { more, missingBytes, missing } = found;
     warnMissing(output, missing);
     if (more) output.note('more messages have this ID; use --topic, or raise maxQueryMessages');
-    const note = missingNote(missingBytes);
-    if (note !== null) output.note(note);
+    warnUnsearched(output, missingBytes);
     if (options.flag('json'))
       return printJson(output, { messages: found.messages.map(messageJson), missing });
     found.messages.forEach((message, i) => {
@@ -193,7 +192,7 @@ export const messageQueryCommand: Command = {
       }),
     );
     showMessages(found, options.flag('json'), output);
-    if (found.messages.length + found.missing.length === 0)
+    if (found.messages.length === 0 && !output.isIncomplete)
       output.note(`no message of topic ${topic} has the key ${key}`);
     return 0;
   },
@@ -223,7 +222,7 @@ export const messageSearchCommand: Command = {
       }),
     );
     showMessages(found, options.flag('json'), output, true);
-    if (found.messages.length + found.missing.length === 0)
+    if (found.messages.length === 0 && !output.isIncomplete)
       output.note(`no message has the ID or key ${printable(text)}`);
     return 0;
   },
@@ -266,8 +265,7 @@ function showMessages(
     for (const line of table(heads, rows)) output.data(line);
     if (more) output.note('there are more messages; a larger --count shows them');
   }
-  const note = missingNote(missingBytes);
-  if (note !== null) output.note(note);
+  warnUnsearched(output, missingBytes);
 }
 
 /** `raftmq message list`. */
@@ -389,6 +387,7 @@ export const messageTraceCommand: Command = {
       admin.messages.trace(positionals[0]!, { topic: options.text('topic') }),
     );
     warnMissing(output, traces[0]!.missing);
+    warnUnsearched(output, Math.max(...traces.map((trace) => trace.missingBytes)));
     if (options.flag('json')) return printJson(output, { traces: traces.map(traceJson) });
     traces.forEach((trace, i) => {
       if (i > 0) output.data('');
@@ -402,10 +401,7 @@ function traceJson(trace: MessageTrace): object {
   return { ...trace, message: messageJson(trace.message) };
 }
 
-function show(
-  { message, events, groups, complete, missingBytes }: MessageTrace,
-  output: Output,
-): void {
+function show({ message, events, groups, complete }: MessageTrace, output: Output): void {
   for (const line of messageLines(message)) output.data(line);
   output.data('');
   const { bornTimestamp, bornHost, storeTimestamp, storeHost, entryTerm } = message;
@@ -432,8 +428,6 @@ function show(
   }
   if (!complete)
     output.note('the trace reached the scan limit (maxTraceScanBytes): later events are missing');
-  const note = missingNote(missingBytes);
-  if (note !== null) output.note(note);
 }
 
 function detailOf({ what, clientId, invisibleMs, leaseId, timestamp }: TraceEvent): string {

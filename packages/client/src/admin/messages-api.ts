@@ -275,10 +275,10 @@ export function messageNotFound(search: {
   readonly missingBytes: number;
 }): MqError {
   const { messageId, topic, missingBytes } = search;
-  const where = topic ? `not in topic ${topic}` : 'not in any topic';
+  const where = topic ? `in topic ${topic}` : 'in any topic';
   const reason =
     missingBytes > 0
-      ? `; but ${missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable: try again later`
-      : ': it was never stored, or retention has deleted it';
-  return new MqError('MESSAGE_NOT_FOUND', `message ${messageId} is ${where}${reason}`);
+      ? `was not found ${where}, but ${missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable: try again later`
+      : `is not ${where}: it was never stored, or retention has deleted it`;
+  return new MqError('MESSAGE_NOT_FOUND', `message ${messageId} ${reason}`);
 }

@@ -132,14 +132,11 @@ async function messageInQueue(
       `message ${messageId} is not in a queue, so it cannot be consumed now (state ${other.state}, see "raftmq message get")`,
     );
   }
-  const unsearched =
+  const reason =
     response.missingBytes === 0
-      ? ''
-      : `; but ${response.missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable`;
-  throw new MqError(
-    'MESSAGE_NOT_FOUND',
-    `message ${messageId} is not here: it was never stored, or retention has deleted it${unsearched}`,
-  );
+      ? 'is not here: it was never stored, or retention has deleted it'
+      : `was not found, but ${response.missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable`;
+  throw new MqError('MESSAGE_NOT_FOUND', `message ${messageId} ${reason}`);
 }
 
 async function invokeMember(

@@ -189,7 +189,12 @@ function Start({ setView }: { setView: SetView }): ReactNode {
 
 function Found({ text, topic }: { text: string; topic: string }): ReactNode {
   const found = useApi('GET /messages', { query: { q: text, topic } }, { refreshMs: false });
-  const empty = (
+  const isPartial = found.data && found.data.missingBytes + found.data.missing.length > 0;
+  const empty = isPartial ? (
+    <Empty icon="search" title={t('noneFoundYet')}>
+      {t('noneFoundYetHelp')}
+    </Empty>
+  ) : (
     <Empty icon="search" title={t('noneFound', { text })}>
       {t('noneFoundHelp')} <AppLink link={links.delayed({ q: text })}>{t('searchDelayed')}</AppLink>
     </Empty>

@@ -36,6 +36,11 @@ export const t = defineTexts('messages', {
     'The text must match exactly, and retention may have deleted the message. A key is indexed once the message is due or committed.',
     '文本必须完全匹配，消息也可能已过期删除。消息到期或提交后，其 Key 才会被索引。',
   ],
+  noneFoundYet: ['The search is incomplete', '搜索不完整'],
+  noneFoundYetHelp: [
+    'The message may still exist. Try again later.',
+    '该消息可能仍然存在，请稍后重试。',
+  ],
   searchDelayed: ['Search the delayed messages', '搜索定时消息'],
   indexing: [
     '{{size}} of the log could not be searched, because the index is being rebuilt or an archive file is unavailable.',
