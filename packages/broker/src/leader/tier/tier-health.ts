@@ -27,7 +27,7 @@ export function* tierFindings(tier: ArchiveTier, remote: RemoteArchive): Iterabl
       's3-object-missing',
       { count: missing.length, path: missing[0]! },
       `objects of the archive that are missing or damaged in S3: ${missing.length}, such as ${missing[0]}`,
-      'check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back; if no copy exists, see "raftmq raft accept-loss"',
+      'check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back; if no copy exists, see "raftmq raft accept-loss BROKER_GROUP"',
       true,
     );
   const { files, waitMs } = tier.backlog;

@@ -349,8 +349,8 @@ const REMEDIES: Texts = {
   'archive-missing': KEEP_OTHERS,
   'archive-damaged': KEEP_OTHERS,
   'archive-lost': [
-    'Run “raftmq raft accept-loss” to see which messages are lost, and to continue without them.',
-    '请运行“raftmq raft accept-loss”查看丢失的消息，并在放弃这些消息后继续运行。',
+    'Run “raftmq raft accept-loss {{brokerGroup}}” to see which messages are lost, and to continue without them.',
+    '请运行“raftmq raft accept-loss {{brokerGroup}}”查看丢失的消息，并在放弃这些消息后继续运行。',
   ],
   'archive-under-replicated': [
     'Check its free disk space, and that it reaches the gRPC ports of the other replicas.',
@@ -374,8 +374,8 @@ const REMEDIES: Texts = {
     '请检查 S3 服务，以及该副本的端点、凭证和权限。',
   ],
   's3-object-missing': [
-    'Check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back. If no copy exists, see “raftmq raft accept-loss”.',
-    '请检查该副本的端点和存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请参阅“raftmq raft accept-loss”。',
+    'Check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back. If no copy exists, see “raftmq raft accept-loss {{brokerGroup}}”.',
+    '请检查该副本的端点和存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请参阅“raftmq raft accept-loss {{brokerGroup}}”。',
   ],
   's3-backlog': [
     'If the number does not fall, check the bandwidth to S3, and watch the disk space.',
