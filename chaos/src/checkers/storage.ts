@@ -35,7 +35,9 @@ export interface StorageFigures {
 /** Checks that no send was refused for disk space, and that no dead letter is missing. */
 export function checkSmallDisks(evidence: Evidence, events: readonly Event[]): void {
   if (!events.some(({ op }) => op === 'usage')) return;
-  const full = only(events, 'fault').filter(({ kind }) => FULL_DISK_FAULTS.includes(kind));
+  const full = only(events, 'fault').filter(
+    ({ kind, struck }) => struck && FULL_DISK_FAULTS.includes(kind),
+  );
   const deadLetters = new Set(only(events, 'dead-letter').map(({ id }) => id));
   for (const { id, workload, outcome, code, error, fromMs, toMs } of only(events, 'send')) {
     if (workload === 'dead' && outcome === 'ok' && !deadLetters.has(id))
