@@ -317,3 +317,10 @@ test('the next leader corrects stale consumers that did not fit into the record'
   await failOver();
   expect(await pull(clients[398]!, 2)).toBe('moved to 0');
 });
+
+test('a broadcasting consumer holds the messages of a reset that it has not followed yet', async () => {
+  await a.send('a', 'b');
+  await pull(BROADCASTING, 2);
+  await reset('beginning');
+  expect([...a.service.keptOffsets.uncommitted()]).toContainEqual({ ...QUEUE, offset: 0 });
+});

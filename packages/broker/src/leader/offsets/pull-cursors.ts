@@ -284,12 +284,13 @@ export class PullCursors {
       if (entry.stored !== null) continue;
       for (const [queueId, cursors] of entry.queues) {
         let offset = Infinity;
-        for (const { isBroadcasting, isPush, pulledAtMs, nextOffset } of cursors.values())
+        const resetOffset = entry.resetOffsets.get(queueId) ?? Infinity;
+        for (const { isBroadcasting, isPush, pulledAtMs, nextOffset, phase } of cursors.values())
           if (
             (isBroadcasting || ((isPush || isSubscribed) && !hasOffsets)) &&
             pulledAtMs >= sinceMs
           )
-            offset = Math.min(offset, nextOffset);
+            offset = Math.min(offset, nextOffset, phase === 'stale' ? resetOffset : Infinity);
         if (offset < Infinity) yield { group, topic, queueId, offset };
       }
     }
@@ -358,6 +359,8 @@ export class PullCursors {
       all.every(([cursor]) => cursor.isBroadcasting);
     const commands = [...(hasNoOffsets ? [] : [command]), ...this.#write(entry)];
     const proposal = proposer.propose(commands.map((one) => ({ command: one })));
+    // Retention must learn of the reset even without its command.
+    if (hasNoOffsets) proposer.afterCommand(command, proposal);
     entry.resetting = proposal.catch(() => undefined).then(() => (entry.resetting = null));
     const [result] = await proposal;
     polls.endPulls(topic, group);
