@@ -442,3 +442,15 @@ test('the opposite mirror carries back only what is new, but everything to an em
   await catchUp({ ...back, to: active });
   expect(await active.bodies('t')).toBe('ab');
 });
+
+test('the standby follows the retention limits of a topic', async () => {
+  await active.put('orders');
+  for (const limits of [
+    { retentionMs: Number.MAX_SAFE_INTEGER, retentionBytes: 1e9 },
+    { retentionMs: 0, retentionBytes: 0 },
+  ]) {
+    await active.admin.topics.setRetention('orders', limits);
+    await catchUp();
+    expect(await standby.admin.topics.getStorage('orders')).toMatchObject(limits);
+  }
+});

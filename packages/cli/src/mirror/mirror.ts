@@ -134,6 +134,9 @@ export class Mirror {
     const round = { report, before, pending, pass, mirrors, failed: new Set<string>() };
     await this.#eachTopic(round, async (mirror) => {
       await mirror.run();
+      await mirror.copyRetention().catch((error: unknown) => {
+        reportFailure(report, `the standby refuses the retention of topic ${mirror.topic}`, error);
+      });
       if (isRetryTopic(mirror.topic)) await copyRetryTimers(pass, mirror, pending, retryGraceMs);
       if (this.#toAccept.has(mirror.topic) && !isOver()) {
         await mirror.acceptLoss();

@@ -115,6 +115,22 @@ export class TopicMirror {
     } while (!isOver());
   }
 
+  /** Gives the standby's topic the same age limit, and the same size limit over all broker groups. */
+  async copyRetention(): Promise<void> {
+    const { to, active, standby } = this.#pass;
+    const sources = this.parts.filter(({ group }) => group.state !== 'left');
+    const limits = sources[0]?.retention;
+    if (!limits || this.#copy === null || active.down.length > 0) return;
+    const targets = standby.parts(this.topic).filter(({ group }) => group.state === 'active');
+    const { retentionMs } = limits;
+    const retentionBytes = Math.ceil(
+      (limits.retentionBytes * sources.length) / (targets.length || 1),
+    );
+    const current = targets[0]?.retention ?? { retentionMs: 0, retentionBytes: 0 };
+    if (current.retentionMs !== retentionMs || current.retentionBytes !== retentionBytes)
+      await to.topics.setRetention(this.topic, { retentionMs, retentionBytes });
+  }
+
   /** Forgets the gaps, and the source queues that no longer exist. */
   async acceptLoss(): Promise<void> {
     const copy = this.#copy;

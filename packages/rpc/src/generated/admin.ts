@@ -1020,6 +1020,8 @@ export declare namespace adminProto {
     /** 0 keeps the current number, or selects the default for a new topic. */ readonly queues: number;
     /** Bits: 4 readable, 2 writable. In a request, 0 keeps the current permission, or selects 6 for a new topic. */ readonly permission: number;
   }
+  /** See PutTopicRetentionRequest. */
+  interface TopicLimits { readonly retentionMs: number; readonly retentionBytes: number; }
   interface TopicName { readonly topic: string; }
   interface TopicQueues {
     readonly topic: Topic | null;
@@ -1034,6 +1036,7 @@ export declare namespace adminProto {
     /** Pending or parked. */ readonly openTransactions: number;
     readonly readers: readonly ReaderOffsets[];
     /** With with_offsets: the log position of each queue's newest message; -1 if it has none. */ readonly lastPositions: readonly number[];
+    /** Absent from older brokers. */ readonly retention: TopicLimits | null;
   }
   interface TopicReader { readonly topic: string; readonly group: string; }
   interface TopicStats {

@@ -10,6 +10,7 @@ import { readersOf } from '../metadata/topic-readers.js';
 import { type Placement } from '../placement/placement.js';
 import { generationOf, queueBounds, requireGeneration } from './record-reader.js';
 import { ifAvailable, type CombinedLog } from '../../state/combined-log.js';
+import { limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
 
 export interface QueueSnapshotsOptions {
   readonly tables: Tables;
@@ -46,6 +47,7 @@ interface TopicSnapshot {
   readonly cursors: readonly CursorSnapshot[];
   readonly lastPositions: readonly number[];
   readonly openTransactions: number;
+  readonly retention: TopicLimits;
   readonly readers: readonly ReaderOffsets[];
 }
 
@@ -144,6 +146,7 @@ export class QueueSnapshots {
           ends: moves!.own.topicEpoch === row.epoch ? ends : [],
         })),
         cursors: [...row.cursors.values()].map(cursorSnapshot),
+        retention: limitsOf(tables.metadata, name),
         openTransactions: halves.get(name) ?? 0,
         readers: (readers?.get(name) ?? []).flatMap((group) => this.#offsetsOf(group, row)),
       };
