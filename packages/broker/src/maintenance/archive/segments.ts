@@ -33,7 +33,7 @@ export class Segments {
   /** Adapts the size of new segments to the disk and the settings. */
   limitSize(): void {
     const { log, settings } = this.#context;
-    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#shareBytes());
+    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#shareBytes(DISK_SHARE));
   }
 
   async rollIfDue(): Promise<void> {
@@ -70,15 +70,15 @@ export class Segments {
     return (
       end > state.tables.archive.catalog.startPosition &&
       clock.wallMs() - lastStoreTimestampMs < Math.min(sendDedupWindowMs, archiveAfterMs) &&
-      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes()) &&
+      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes(1)) &&
       !this.#isSpaceShort()
     );
   }
 
-  #shareBytes(): number {
+  #shareBytes(diskShare: number): number {
     const { disk, settings } = this.#context;
     const shareBytes = Math.min(
-      (disk.totalBytes || Infinity) * DISK_SHARE,
+      (disk.totalBytes || Infinity) * diskShare,
       (settings.retentionBytes || Infinity) * BYTES_SHARE,
     );
     return Math.max(SEGMENT_LIMIT_MIN_BYTES, Math.floor(shareBytes));
