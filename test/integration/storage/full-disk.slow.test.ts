@@ -40,10 +40,8 @@ test.each<[string, (filler: Filler, clock: { aheadMs: number }) => Promise<unkno
   await filler.resumes();
 });
 
-test('a disk that is full at startup recovers with diskRetention all, and reports what was deleted', async () => {
-  const { broker, filler } = await startWithDisks(1024 * MIB, {
-    settings: { segmentSizeBytes: '1MiB' },
-  });
+test('a disk that one large segment filled earlier recovers, and reports what was deleted', async () => {
+  const { broker, filler } = await startWithDisks(1024 * MIB);
   while (filler.sent < 116) await filler.send();
   await broker.stop();
   broker.disk = { totalBytes: 32 * MIB };

@@ -250,3 +250,24 @@ test('retentionBytes spares a topic whose limit is raised after the scan', async
     .mockImplementationOnce(() => keep('T').then(() => []));
   expect(await trimmed()).toEqual([0]);
 });
+
+test('the reset of a broadcasting group limits a trim whose scan missed it', async () => {
+  await start({ T: 5 });
+  const { metadata, keptOffsets, consumers, retention } = f.service;
+  await metadata.putGroup({ name: 'all', fifo: false, maxAttempts: 5 });
+  keptOffsets.addBroadcasting('all', 'T', 'client', '');
+  await consumers.resetOffset('all', 'T', 0, { kind: 'offset', offset: 3 }, false);
+  const topic = f.state.tables.topics.get('T')!;
+  expect(await retention.trimAll([{ topic, starts: [5], keeps: 'unconsumed' }])).toEqual([3]);
+});
+
+test('only diskRetention all empties a segment, and only if it cannot be archived', async () => {
+  const { trimmed, group, retention, segment } = await start({ T: 88 });
+  Object.assign(segment, { start: 0, end: 80 * UNIT_BYTES });
+  retention.archiverLacksSpace = () => true;
+  expect(await trimmed()).toEqual([0]);
+  [retention.archiverLacksSpace, group.diskRetention] = [() => false, 'all'];
+  expect(await trimmed()).toEqual([about(5)]);
+  retention.archiverLacksSpace = () => true;
+  expect(await trimmed(20)).toEqual([about(80)]);
+});

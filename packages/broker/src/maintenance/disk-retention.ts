@@ -49,6 +49,7 @@ import {
   keepsHistory,
   largestHolders,
   oldestTrims,
+  segmentTrims,
   totalOf,
 } from './disk-trims.js';
 import { type GroupDisks } from './group-disks.js';
@@ -95,9 +96,11 @@ const NAMES_MAX = 5;
 
 /** Keeps the disks from filling, and reports what prevents that. */
 export class DiskRetention {
+  readonly meter: UsageMeter;
+  /** The node sets it. */
+  archiverLacksSpace = (): boolean => false;
   readonly #options: DiskRetentionOptions;
   readonly #guard: RetentionGuard;
-  readonly #meter: UsageMeter;
   readonly #forecast = new DiskForecast();
   readonly #logLimiter = new LogRateLimiter(60_000);
   /** When unconsumed messages of a topic were last deleted. */
@@ -118,7 +121,7 @@ export class DiskRetention {
     const { state, log, logQueues, archive, messaging, clock } = options;
     this.#options = options;
     this.#guard = new RetentionGuard(log.lastStoreTimestampMs, clock);
-    this.#meter = new UsageMeter(state.tables, logQueues, archive);
+    this.meter = new UsageMeter(state.tables, logQueues, archive);
     messaging.retention.policy = (): AgePolicy | null => {
       const policy = this.#policy();
       return this.#knowsLimits ? { ...policy, isDue: policy.isDue && this.#hasArchive } : null;
@@ -295,7 +298,7 @@ export class DiskRetention {
   async #scanTopics(isComplete: boolean): Promise<TopicUsage[]> {
     const { disks, group } = this.#options;
     const topics = (await this.#retained()).filter((one) => isComplete || one.hasBacklog);
-    const usages = await this.#sliced(this.#meter.measure(topics));
+    const usages = await this.#sliced(this.meter.measure(topics));
     const [largest] = largestHolders(usages, disks.own);
     this.#largest = largest === undefined ? null : holderOf(largest);
     this.#scan.keptBytes =
@@ -317,6 +320,7 @@ export class DiskRetention {
     );
     this.#report(holders, refused, true);
     if (diskRetention === 'off') return false;
+    if (diskRetention === 'all' && (await this.#emptySegment(usages, basis))) return true;
     const localBytes = totalOf(usages, (one) => one.localBytes);
     const forced = diskRetention === 'all' ? this.#excess(localBytes, backlogPercent) : null;
     // With a bucket, uploads get the time to free the space.
@@ -333,6 +337,24 @@ export class DiskRetention {
       await this.#trim(oldestTrims(messaging.queues, holders, lost.sizeBytes, null), usages, basis),
     );
     return true;
+  }
+
+  /** Trims the oldest segment if it can be neither archived nor, with live messages, deleted. */
+  async #emptySegment(usages: readonly TopicUsage[], basis: string): Promise<boolean> {
+    const { state, log, logQueues, disks } = this.#options;
+    const { own } = disks;
+    const { start, end } = log.oldestSegment;
+    // A trim also deletes all older messages, so it is the last resort.
+    const spaceBytes = capacityBytes(own, 100) - (log.endPosition - log.firstPosition);
+    const isStuck =
+      this.archiverLacksSpace() &&
+      end > state.tables.archive.catalog.endPosition &&
+      end - start > spaceBytes;
+    if (!isStuck || !isAbove(own, backlogPercent(own)) || isFilledByOthers(own)) return false;
+    const steps = segmentTrims(logQueues, usages, end, smallStoreBytes(own));
+    const trimmed = await this.#trim(steps, usages, basis);
+    this.#noteLoss(trimmed.filter(({ keeps }) => keeps === 'nothing'));
+    return trimmed.length > 0;
   }
 
   /** Topics whose own age limit is above the default are exempt from `retentionBytes`. */

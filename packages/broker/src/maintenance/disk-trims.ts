@@ -110,6 +110,32 @@ export function* oldestTrims(
 }
 
 /**
+ * Trims the messages before the end of a segment, except in topics with history in the bucket.
+ * @param keptBytes what small backlogs together may keep
+ */
+export function* segmentTrims(
+  logQueues: ReadableQueues,
+  usages: readonly TopicUsage[],
+  endPosition: number,
+  keptBytes: number,
+): Steps<Trim[]> {
+  const smallBytes = keptBytes / usages.length;
+  const trims: Trim[] = [];
+  for (const usage of usages.filter((one) => one.s3Bytes === 0 && one.localBytes > smallBytes)) {
+    const { topic, consumedEnds } = usage;
+    const starts: number[] = [];
+    for (const [queueId, consumedEnd] of consumedEnds.entries()) {
+      const offset = offsetAtPosition(logQueues, topic.config.name, queueId, endPosition);
+      starts.push(heldBytes(usage) > smallBytes ? offset : Math.min(offset, consumedEnd));
+      yield;
+    }
+    const isLoss = keepsHistory(usage) || starts.some((start, id) => start > consumedEnds[id]!);
+    trims.push({ topic, starts, keeps: isLoss ? 'nothing' : 'unconsumed' });
+  }
+  return trims;
+}
+
+/**
  * The topics that hold the most space, largest first: those with at least half as much as the first,
  * or with half of the margin that their refusal leaves to the others.
  */

@@ -1,4 +1,12 @@
-import { gauge, runYielding, withLabels, type Clock, type ProbedMetric } from '@raftmq/base';
+import {
+  errorText,
+  gauge,
+  runYielding,
+  withLabels,
+  type Clock,
+  type Logger,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type Tables, type TopicRow } from '../state/tables/tables.js';
 import { type TopicUsage, type UsageMeter } from './topic-usage.js';
 
@@ -7,6 +15,7 @@ interface TierBytesOptions {
   readonly meter: UsageMeter;
   readonly isLeader: () => boolean;
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
 }
 
 /** The space of a topic on one replica, and in the bucket. `archiveBytes` includes index parts. */
@@ -59,11 +68,16 @@ export class TierBytes {
   }
 
   async #refresh(): Promise<void> {
-    const { tables, clock } = this.#options;
+    const { tables, clock, logger } = this.#options;
     const startMs = clock.monotonicMs();
     this.#dueAtMs = Infinity;
-    // The stores report a failed read themselves.
-    const usages = await this.#measure(tables.topics.values()).catch(() => []);
+    const usages = await this.#measure(tables.topics.values()).catch((error: unknown) => {
+      logger.warn(
+        { error: errorText(error) },
+        'failed to measure the stored bytes of topics; will retry',
+      );
+      return [];
+    });
     this.#largest = usages
       .filter(({ sizeBytes }) => sizeBytes > 0)
       .sort((a, b) => b.sizeBytes - a.sizeBytes)
@@ -72,7 +86,7 @@ export class TierBytes {
     this.#dueAtMs = endMs + Math.max(INTERVAL_MIN_MS, (endMs - startMs) * PAUSE_FACTOR);
   }
 
-  #measure(topics: Iterable<TopicRow>): Promise<TopicUsage[]> {
+  async #measure(topics: Iterable<TopicRow>): Promise<TopicUsage[]> {
     const retained = Array.from(topics, (topic) => ({ topic, ...NO_READERS }));
     return runYielding(this.#options.meter.measure(retained));
   }

@@ -398,7 +398,7 @@ export class Broker {
     const disk = new DiskWatermark({
       ...this.#common,
       path: this.#settings.dataDir,
-      usage: this.#options.diskUsage ?? ((path) => nodeDisk.usage(path)),
+      usage: this.#diskUsage,
       intervalMs: this.#settings.diskCheckIntervalMs,
     });
     await disk.start();
@@ -528,6 +528,10 @@ export class Broker {
     this.#archive.start();
   }
 
+  get #diskUsage(): (path: string) => Promise<DiskUsage> {
+    return this.#options.diskUsage ?? ((path) => nodeDisk.usage(path));
+  }
+
   #openArchive(disk: DiskWatermark, diskRetention: DiskRetention): ArchiveLoops {
     return openArchive({
       ...this.#common,
@@ -535,6 +539,7 @@ export class Broker {
       messaging: this.#messaging,
       peers: this.#services.peers,
       disk,
+      diskUsage: this.#diskUsage,
       diskRetention,
       // Retention may have been made longer while this replica was away.
       knowsSettings: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),

@@ -1,4 +1,10 @@
-import { nodeDisk, type Clock, type Lifecycle, type Logger, type ProbedMetric } from '@raftmq/base';
+import {
+  type Clock,
+  type Disk,
+  type Lifecycle,
+  type Logger,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { type BrokerSettings } from '../config/settings.js';
@@ -20,6 +26,7 @@ interface ArchiveParts {
   readonly messaging: MessagingService;
   readonly peers: PeerCalls;
   readonly disk: DiskWatermark;
+  readonly diskUsage: Disk['usage'];
   readonly diskRetention: DiskRetention;
   /** False while the retention settings may be out of date. */
   readonly knowsSettings: () => boolean;
@@ -49,13 +56,14 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
   const archiver = new Archiver({
     ...common,
     proposer: replica.driver,
-    disk: nodeDisk,
+    disk: { usage: parts.diskUsage },
     runJob: thread.run,
     isDiskShort,
     smallestDiskBytes: () => diskRetention.smallestDiskBytes,
     tier: s3.tier,
     countUnread: (topic, offsets) => messaging.retention.unread.commandsFor(topic, offsets),
   });
+  diskRetention.archiverLacksSpace = (): boolean => archiver.lacksSpace;
   const peers = archivePeers(parts.peers);
   const sync = new ArchiveSync({
     ...common,

@@ -10,7 +10,6 @@ import { GroupDisks } from '../maintenance/group-disks.js';
 import { GroupRetention } from '../maintenance/group-retention.js';
 import { RemoteReaders } from '../maintenance/remote-readers.js';
 import { TierBytes } from '../maintenance/tier-bytes.js';
-import { UsageMeter } from '../maintenance/topic-usage.js';
 import { type Replica } from './replica.js';
 
 interface RetentionOptions {
@@ -74,7 +73,7 @@ export function openRetention(options: RetentionOptions): RetentionParts {
   const tierBytes = new TierBytes({
     ...common,
     tables: state.tables,
-    meter: new UsageMeter(state.tables, replica.consumeQueues, replica.archive),
+    meter: diskRetention.meter,
     isLeader: () => messaging.role.writable,
   });
   messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;

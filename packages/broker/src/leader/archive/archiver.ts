@@ -49,6 +49,7 @@ export interface ArchiverStatus {
 
 /** What the archiver remembers while it leads. */
 interface Term {
+  lacksSpace?: boolean;
   readonly number: number;
   readonly liveness: Liveness;
   readonly logPlanner: LogPlanner;
@@ -184,6 +185,11 @@ export class Archiver {
     ]);
   }
 
+  /** Whether the last attempt to archive the log found too little free space. */
+  get lacksSpace(): boolean {
+    return this.#term?.lacksSpace === true;
+  }
+
   #schedule(delayMs: number): void {
     if (this.#isClosed) return;
     this.#cancel = this.#options.clock.setTimer(delayMs, () => {
@@ -291,9 +297,11 @@ export class Archiver {
     const range = { fromPosition, endPosition: endOfEntry(log, term.updated.index) };
     const endPosition = await term.logPlanner.plan(range, conditions);
     const isDue = endPosition > fromPosition;
+    term.lacksSpace = isDue;
     if (isDue) {
       requireSpace(endPosition - fromPosition, conditions);
       requireSpaceForSegment(this.#options, conditions);
+      term.lacksSpace = false;
       await this.#run(term, {
         kind: 'archive',
         fromPosition,
