@@ -307,6 +307,13 @@ test('a missing file is regenerated from older files and the log', async () => {
   expect([await after(0), await after(30_000)]).toEqual([[''], ['T0+4']]);
 });
 
+test('a missing file that keeps the log from being deleted is regenerated within seconds', async () => {
+  await send('T');
+  await after();
+  await archive.remove(catalog().files[0]!.name);
+  expect([await after(0), await after(3_000)]).toEqual([[''], ['T0+1']]);
+});
+
 test('a file without a source stays listed until it is salvaged', async () => {
   await archiveOnly('T');
   const name = await archiveOnly('T');

@@ -65,6 +65,11 @@ interface Term {
 const LOG = '';
 /** Without new entries, the topics are read again after this many intervals. */
 const IDLE_INTERVALS = 10;
+/**
+ * The share of `regenerateAfterMs` for a file whose range is in the log. While it is missing, no
+ * later segment can be deleted, so every new file doubles the space of its messages.
+ */
+const IN_LOG_WAIT_SHARE = 0.1;
 /** The files of a segment that does not fit may take this share of the free space. */
 const PARTIAL_SEGMENT_SHARE = 7 / 8;
 
@@ -363,14 +368,15 @@ export class Archiver {
   }
 
   async #regenerate(term: Term, conditions: Conditions): Promise<boolean> {
-    const { state, archive, clock } = this.#options;
+    const { state, archive, log, clock } = this.#options;
     const { missingSinceMs, failures } = term;
     const nowMs = clock.monotonicMs();
     const plans = await new Slicer(clock).map(state.tables.archive.catalog.files, (file) => {
       if (isHeld(archive, file)) missingSinceMs.delete(file);
       else if (!missingSinceMs.has(file)) missingSinceMs.set(file, nowMs);
+      const share = file.endPosition > log.firstPosition ? IN_LOG_WAIT_SHARE : 1;
       const isDue =
-        nowMs - (missingSinceMs.get(file) ?? Infinity) >= this.#limits.regenerateAfterMs;
+        nowMs - (missingSinceMs.get(file) ?? Infinity) >= share * this.#limits.regenerateAfterMs;
       return isDue && failures.mayTry(file.name) ? planRegeneration(this.#options, file) : null;
     });
     const plan = plans.find((one) => one !== null);
