@@ -11,6 +11,7 @@ import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, jest, test } from '@jest/globals';
+import { nodeDisk } from '@raftmq/base';
 import { type KvEngine } from '../ports.js';
 import { openRocksDb } from './rocksdb-engine.js';
 
@@ -113,4 +114,16 @@ test("RocksDB's diagnostic logs take bounded space", async () => {
   await engine.close();
   expect(readFileSync(log, 'latin1')).toContain('flush_finished');
   expect((await stat(log)).blocks * 512).toBeLessThan(500_000);
+});
+
+test('on a small disk, the write-ahead log preallocates less than 1% of it', async () => {
+  path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+  const usage = { totalBytes: 500e6, freeBytes: 500e6, usedBytes: 0 };
+  jest.spyOn(nodeDisk, 'usage').mockResolvedValueOnce(usage);
+  const engine = await openRocksDb(path);
+  await engine.write({ puts: [{ key: KEY, value: KEY }], deletes: [] });
+  const name = readdirSync(path).find((one) => one.endsWith('.log'))!;
+  const { blocks } = await stat(join(path, name));
+  await engine.close();
+  expect(blocks * 512).toBeLessThan(5e6);
 });

@@ -11,9 +11,10 @@
 
 import { existsSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type * as RocksDbNative from 'rocksdb-native';
 import { type RocksDb } from 'rocksdb-native';
-import { MqError, errorText } from '@raftmq/base';
+import { MqError, errorText, nodeDisk } from '@raftmq/base';
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import { limitInfoLog } from './info-log.js';
@@ -22,7 +23,12 @@ import { limitInfoLog } from './info-log.js';
  * Delayed messages arrive in any key order, so RocksDB rewrites a whole level after every four
  * buffers. A buffer takes memory only as it fills, and `flush` empties it.
  */
-const WRITE_BUFFER_SIZE_BYTES = 32 * 1024 * 1024;
+const WRITE_BUFFER_MAX_BYTES = 32 * 1024 * 1024;
+/**
+ * RocksDB preallocates the size of a buffer for its write-ahead log, and frees it at each flush. A
+ * larger share would move a small disk back and forth across its watermarks.
+ */
+const WRITE_BUFFER_DISK_SHARE = 1 / 128;
 const BACKGROUND_JOBS = 1;
 const OPEN_FILES_MAX = 64;
 /**
@@ -79,8 +85,13 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
     if (!acceptsDamage) throw failure;
   }
   const RocksDB = loadLibrary();
+  const usage = await nodeDisk.usage(dirname(path)).catch(() => null);
+  const diskBytes = usage?.totalBytes || Infinity;
   const db = new RocksDB(path, {
-    writeBufferSize: WRITE_BUFFER_SIZE_BYTES,
+    writeBufferSize: Math.min(
+      WRITE_BUFFER_MAX_BYTES,
+      Math.ceil(diskBytes * WRITE_BUFFER_DISK_SHARE),
+    ),
     maxWriteBufferNumber: 2,
     maxBackgroundJobs: BACKGROUND_JOBS,
     maxOpenFiles: OPEN_FILES_MAX,
