@@ -256,7 +256,25 @@ test('a leader that lacks a file finds the replica with the only copy', async ()
   gaps.set(2, []);
   await after(6_000);
   expect([world.leaderId, await sync.copies.checkRemoval(1)]).toEqual([2, '']);
-  await expect(sync.copies.checkRemoval(2)).rejects.toThrow('has the only intact copy');
+  const refusal = sync.copies.checkRemoval(2).catch(String);
+  await after(6_000);
+  expect(await refusal).toMatch('has the only intact copy');
+});
+
+test.each([
+  [1_000, [1, '']],
+  [6_000, [expect.stringMatching('cannot read 1'), expect.stringMatching('only intact copy')]],
+])('a transfer and a removal wait a limited time for a fetch of %d ms', async (fetchMs, ends) => {
+  const { archive, gaps, sync, list, after } = start();
+  const file = archive.add(fileOf('a', 0, 100));
+  list(file);
+  gaps.set(1, [file]);
+  const checks = [sync.copies.checkTarget(1), sync.copies.checkRemoval(0)];
+  const results = Promise.all(checks.map((check) => check.catch(String)));
+  await after(fetchMs);
+  gaps.set(1, []);
+  await after();
+  expect(await results).toEqual(ends);
 });
 
 test.each([0, 1])('a replica verifies the part that it serves (%d damaged)', async (count) => {

@@ -5,6 +5,10 @@ import { currentFollowers } from '../../cluster/peers/current-followers.js';
 import { lackedFiles, neededFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
+/** How long a transfer or a removal waits for fetches. It must end before the client's timeout. */
+const FETCH_WAIT_MS = 5_000;
+const FETCH_POLL_MS = 200;
+
 interface Unreadable {
   readonly files: readonly ArchiveFileInfo[];
   /** The replicas that did not respond. */
@@ -64,9 +68,13 @@ export class ArchiveCopies {
 
   /**
    * The target for a transfer of leadership; null lets Raft choose.
-   * @throws MqError PRECONDITION_FAILED if the target would hand the leadership back
+   * @throws MqError PRECONDITION_FAILED if the target would still hand the leadership back after 5 s
    */
-  async checkTarget(requested: NodeId | null): Promise<NodeId | null> {
+  checkTarget(requested: NodeId | null): Promise<NodeId | null> {
+    return this.#awaitFetches(() => this.#checkTarget(requested));
+  }
+
+  async #checkTarget(requested: NodeId | null): Promise<NodeId | null> {
     const target = requested ?? (await this.successor());
     if (target === null) return null;
     const { files, silent } = await this.unreadableAt([target]);
@@ -82,9 +90,13 @@ export class ArchiveCopies {
    * Call it before a replica is removed or replaced. One that does not respond may be lost, so its
    * removal must remain possible.
    * @returns a warning for the operator, or ''
-   * @throws MqError PRECONDITION_FAILED if the replica has the only copy of a file
+   * @throws MqError PRECONDITION_FAILED if the replica still has the only copy of a file after 5 s
    */
-  async checkRemoval(nodeId: NodeId): Promise<string> {
+  checkRemoval(nodeId: NodeId): Promise<string> {
+    return this.#awaitFetches(() => this.#checkRemoval(nodeId));
+  }
+
+  async #checkRemoval(nodeId: NodeId): Promise<string> {
     const { files } = await this.lostWithout(nodeId);
     if (files.length === 0) return '';
     const there = await this.unreadableAt([nodeId]);
@@ -97,6 +109,20 @@ export class ArchiveCopies {
       'PRECONDITION_FAILED',
       `replica ${nodeId} has the only intact copy of ${count} of the archive files: wait until "raftmq doctor" shows that the other replicas have fetched them`,
     );
+  }
+
+  /** Repeats a failing check, because a replica that installed a snapshot is still fetching files. */
+  async #awaitFetches<T>(check: () => Promise<T>): Promise<T> {
+    const { clock } = this.#context;
+    const deadlineMs = clock.monotonicMs() + FETCH_WAIT_MS;
+    for (;;) {
+      try {
+        return await check();
+      } catch (error) {
+        if (clock.monotonicMs() >= deadlineMs) throw error;
+      }
+      await new Promise<void>((resolve) => clock.setTimer(FETCH_POLL_MS, resolve));
+    }
   }
 
   /** The follower that lacks the fewest files; null if they do not differ, so that Raft may choose. */
