@@ -36,7 +36,7 @@ import { Liveness } from './liveness.js';
 import { endOfEntry, LogPlanner } from './log-planner.js';
 import { archiverLimits, type ArchiverLimits, type ArchiverOptions } from './options.js';
 import { fits, planFiles, type Conditions, type FileFacts } from './planner.js';
-import { isHeld, lostLogFile, planRegeneration, planSalvage } from './repairs.js';
+import { hasRequiredParts, lostLogFile, planRegeneration, planSalvage } from './repairs.js';
 
 export interface ArchiverStatus {
   /** Empty at a follower. */
@@ -372,7 +372,7 @@ export class Archiver {
     const { missingSinceMs, failures } = term;
     const nowMs = clock.monotonicMs();
     const plans = await new Slicer(clock).map(state.tables.archive.catalog.files, (file) => {
-      if (isHeld(archive, file)) missingSinceMs.delete(file);
+      if (hasRequiredParts(archive, file)) missingSinceMs.delete(file);
       else if (!missingSinceMs.has(file)) missingSinceMs.set(file, nowMs);
       const share = file.endPosition > log.firstPosition ? IN_LOG_WAIT_SHARE : 1;
       const isDue =

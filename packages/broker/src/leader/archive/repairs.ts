@@ -4,8 +4,11 @@ import { type ArchiverOptions } from './options.js';
 
 type Sources = Pick<ArchiverOptions, 'archive' | 'log'>;
 
-/** Whether this replica has the parts of a file that every replica must have. */
-export function isHeld(archive: ArchiveFiles, { name, location }: ArchiveFileInfo): boolean {
+/** An uploaded data part is never required, even if this replica has no access to the bucket. */
+export function hasRequiredParts(
+  archive: ArchiveFiles,
+  { name, location }: ArchiveFileInfo,
+): boolean {
   return archive.holds(name, 'index') && (location !== '' || archive.holds(name, 'data'));
 }
 
