@@ -246,6 +246,19 @@ describe('the store', () => {
     expect(PARTS.map((part) => f.store.holds(name, part))).toEqual([true, true]);
   });
 
+  test('opens if its directory cannot be listed, and changes nothing until it can', async () => {
+    const records = send(3);
+    const file = await f.archive();
+    const disk: typeof nodeDisk = { ...nodeDisk, list: () => Promise.reject(new Error('EIO')) };
+    await f.open({ disk });
+    const fetchNothing = () => f.store.receive(file, 'data', (async function* () {})());
+    await expect(fetchNothing()).rejects.toThrow('EIO');
+    expect(f.store.holds(file.name, 'data')).toBe(false);
+    Object.assign(disk, nodeDisk);
+    await expect(fetchNothing()).rejects.toThrow('wrong size');
+    await expectReadable(records);
+  });
+
   test('holds a part again when the scrub finds it intact', async () => {
     send(3);
     const { name } = await f.archive();

@@ -43,6 +43,8 @@ export class LocalFiles {
   #isClosed = false;
   /** Whether the sync of the directory failed at startup. */
   #isUnsynced = false;
+  /** Until the directory is listed, a change could overwrite or delete a part that is not known. */
+  #isListed = false;
 
   constructor(options: LocalFilesOptions, handles: OpenFiles, pages: CacheBudget) {
     this.#options = options;
@@ -52,7 +54,26 @@ export class LocalFiles {
 
   async load(): Promise<void> {
     const { disk, directory, logger } = this.#options;
-    const entries = new Set(await disk.list(directory));
+    let entries: string[];
+    try {
+      entries = await disk.list(directory);
+    } catch (error) {
+      logger.error(
+        { directory, error: errorText(error) },
+        'archive directory cannot be listed; its files count as missing. Check the disk and the permissions, then restart the broker',
+      );
+      return;
+    }
+    await this.#loadEntries(new Set(entries));
+  }
+
+  async #listAgain(): Promise<void> {
+    const { disk, directory } = this.#options;
+    if (!this.#isListed) await this.#loadEntries(new Set(await disk.list(directory)));
+  }
+
+  async #loadEntries(entries: ReadonlySet<string>): Promise<void> {
+    const { disk, directory, logger } = this.#options;
     try {
       // The previous process may have ended between a rename and this sync.
       if (entries.size > 0) await disk.syncDirectory(directory);
@@ -74,6 +95,7 @@ export class LocalFiles {
       local.isDamaged = local.hasChanged = this.#isUnsynced || entries.has(entry + DAMAGED_SUFFIX);
       await this.#register(name, part as ArchivePart, local);
     }
+    this.#isListed = true;
   }
 
   add({ name }: ArchiveFileInfo): Promise<void> {
@@ -92,6 +114,7 @@ export class LocalFiles {
     const { disk, directory } = this.#options;
     const path = partPath(directory, file.name, part);
     if (!PART_NAME.test(`${file.name}.${part}`)) throw unavailable(`${path} has an invalid name`);
+    if (!this.#isListed) await this.#change(() => Promise.resolve());
     if (this.#receiving.has(path)) throw unavailable(`${path} is already being received`);
     this.#receiving.add(path);
     const writer = new PartWriter(disk, path);
@@ -187,10 +210,13 @@ export class LocalFiles {
     });
   }
 
-  /** Runs the changes of the directory sequentially. */
+  /** Runs the changes of the directory sequentially, and only after it was listed. */
   async #change(change: () => Promise<void>): Promise<void> {
     this.#requireOpen();
-    const result = this.#lastChange.then(change);
+    const ready = this.#isListed
+      ? this.#lastChange
+      : this.#lastChange.then(() => this.#listAgain());
+    const result = ready.then(change);
     this.#lastChange = result.catch(() => {});
     return result;
   }
