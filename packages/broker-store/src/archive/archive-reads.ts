@@ -6,6 +6,7 @@ import { type QueueSlice } from '../ports.js';
 import { BlockReader, type BlockLimits } from './block-reader.js';
 import { Coverage, requireSource, type Source, type Span } from './coverage.js';
 import { COMMANDS, queueKey, recordColumn } from './layout.js';
+import { type LoadedBlock } from './loaded-block.js';
 import { type LocalFiles } from './local-files.js';
 import { isUnavailable } from './local-part.js';
 import {
@@ -64,6 +65,7 @@ export class ArchiveReads implements ArchiveReader {
         const block = row < 0 ? undefined : this.blocks.cached(source, row);
         if (block === undefined) return null;
         const record = block.run(row, sizeBytes - readBytes);
+        if (record.length === sizeBytes && readBytes === 0) return record;
         records.push(record);
         readBytes += record.length;
       }
@@ -74,7 +76,29 @@ export class ArchiveReads implements ArchiveReader {
     return readBytes === sizeBytes ? joined(records) : null;
   }
 
-  async readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
+  readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
+    const read = (): Promise<Buffer | null> => this.#readRuns(position, sizeBytes);
+    // Most records of a batch wait for the block that its first record loads. Each costs one promise.
+    return (
+      this.#loadingAt(position)?.then((block) => block.find(position, sizeBytes) ?? read(), read) ??
+      read()
+    );
+  }
+
+  /** The running load of the block with `position`. Loads from the bucket are too costly to repeat. */
+  #loadingAt(position: number): Promise<LoadedBlock> | undefined {
+    try {
+      const source = this.coverage().spanAt(position)?.source;
+      if (source?.info.location !== '') return undefined;
+      const row = this.#queues.rowAt(source.tables, position);
+      return row < 0 ? undefined : this.blocks.loading(source, row);
+    } catch {
+      // The full read reports the failure.
+      return undefined;
+    }
+  }
+
+  async #readRuns(position: number, sizeBytes: number): Promise<Buffer | null> {
     const records: Buffer[] = [];
     let readBytes = 0;
     while (readBytes < sizeBytes) {

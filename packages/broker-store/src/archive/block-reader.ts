@@ -44,6 +44,8 @@ export class BlockReader {
   readonly #files = new WeakMap<FileIndex, FileBlocks>();
   readonly #waiting: (() => void)[] = [];
   #loadingBytes = 0;
+  /** The rows of the block of the last lookup. Readers usually continue in it. */
+  #recent: { tables: FileIndex; blockNumber: number; from: number; end: number } | undefined;
 
   constructor(limits: BlockLimits, remote: Pick<ArchiveFiles, 'readRemote' | 'onRemoteDamage'>) {
     this.#limits = limits;
@@ -58,19 +60,34 @@ export class BlockReader {
 
   /** The block that has a row, if it is in memory. */
   cached({ tables }: Source, row: number): LoadedBlock | undefined {
-    return this.#files.get(tables)?.loaded.get(tables.blockOf(row));
+    return this.#files.get(tables)?.loaded.get(this.#blockOf(tables, row));
+  }
+
+  /** The block that has a row, if it is being loaded. */
+  loading({ tables }: Source, row: number): Promise<LoadedBlock> | undefined {
+    return this.#files.get(tables)?.loading.get(this.#blockOf(tables, row));
   }
 
   /** Concurrent reads of a block share one load. */
   read(source: Source, row: number): LoadedBlock | Promise<LoadedBlock> {
     const { loaded, loading } = this.#blocksOf(source.tables);
-    const blockNumber = source.tables.blockOf(row);
+    const blockNumber = this.#blockOf(source.tables, row);
     let block = loaded.get(blockNumber) ?? loading.get(blockNumber);
     if (block === undefined) {
       block = this.#load(source, blockNumber).finally(() => loading.delete(blockNumber));
       loading.set(blockNumber, block);
     }
     return block;
+  }
+
+  #blockOf(tables: FileIndex, row: number): number {
+    const recent = this.#recent;
+    if (recent?.tables === tables && row >= recent.from && row < recent.end)
+      return recent.blockNumber;
+    const blockNumber = tables.blockOf(row);
+    const { firstRow, count } = tables.block(blockNumber);
+    this.#recent = { tables, blockNumber, from: firstRow, end: firstRow + count };
+    return blockNumber;
   }
 
   #blocksOf(tables: FileIndex): FileBlocks {

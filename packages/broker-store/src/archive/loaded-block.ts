@@ -1,6 +1,7 @@
 import { isStoredMessage, storedPhysicalOffset, storedSizeBytes } from '@raftmq/protocol';
 import { type FileIndex } from './file-index.js';
 import { recordColumn, type Block } from './layout.js';
+import { firstWhere } from './paged-table.js';
 
 /** The decompressed records of a block. */
 export class LoadedBlock {
@@ -25,6 +26,15 @@ export class LoadedBlock {
       this.#positions.push(position);
       this.#starts.push((at += sizeBytes));
     }
+  }
+
+  /** A view of the adjacent records with exactly this position and size; null if the block lacks any. */
+  find(position: number, sizeBytes: number): Buffer | null {
+    const positions = this.#positions;
+    const i = firstWhere(0, positions.length, (at) => positions[at]! >= position);
+    if (positions[i] !== position) return null;
+    const run = this.run(this.#firstRow + i, sizeBytes);
+    return run.length === sizeBytes ? run : null;
   }
 
   /** A view of the record of a row, and of those that directly follow it in the log within `bytesMax`. */
