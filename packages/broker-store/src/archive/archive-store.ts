@@ -24,10 +24,12 @@ import { isHeld, LocalFiles, type LocalFile } from './local-files.js';
 import { OpenFiles } from './open-files.js';
 import { PARTS } from './part.js';
 import { type ArchiveFileInfo, type ArchiveFiles, type ArchivePart } from './ports.js';
+import { FilterBudget } from './queue-filter.js';
 import { verifySlice } from './verify-parts.js';
 
 interface ArchiveStoreLimits extends BlockLimits {
   readonly pageCacheBytes: number;
+  readonly filterBytes: number;
   readonly openFilesMax: number;
 }
 
@@ -43,6 +45,7 @@ const defaults: ArchiveStoreLimits = {
   blockCacheBytes: 32 * 1024 * 1024,
   readAheadBytes: 256 * 1024,
   pageCacheBytes: 16 * 1024 * 1024,
+  filterBytes: 128 * 1024 * 1024,
   openFilesMax: 64,
 };
 
@@ -69,7 +72,12 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
 
   private constructor(options: ArchiveStoreOptions, limits: ArchiveStoreLimits) {
     const pages = new CacheBudget(limits.pageCacheBytes);
-    const local = new LocalFiles(options, new OpenFiles(options.disk, limits.openFilesMax), pages);
+    const local = new LocalFiles(
+      options,
+      new OpenFiles(options.disk, limits.openFilesMax),
+      pages,
+      new FilterBudget(limits.filterBytes),
+    );
     super(options, local, limits);
     this.directory = options.directory;
     this.#local = local;
@@ -165,7 +173,7 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
           samplesBy('kind', [
             ['blocks', this.blocks.cachedBytes],
             ['pages', this.#pages.sizeBytes],
-            ['filters', this.#total(({ tables }) => tables?.filter.length ?? 0)],
+            ['filters', local.filters.sizeBytes],
           ]),
         ['kind'],
       ),

@@ -5,7 +5,6 @@ import {
   BLOCK_COLUMNS,
   COMMANDS,
   EXTENT_COLUMNS,
-  mayContain,
   readFooter,
   recordColumn,
   type Block,
@@ -15,6 +14,7 @@ import {
 import { firstWhere, PagedTable } from './paged-table.js';
 import { readSection, type PartReader, type Section } from './part.js';
 import { type ArchiveFileInfo } from './ports.js';
+import { QueueFilter } from './queue-filter.js';
 
 const NO_EXTENTS: readonly Extent[] = [];
 
@@ -24,7 +24,7 @@ const NO_EXTENTS: readonly Extent[] = [];
  */
 export class FileIndex {
   readonly info: ArchiveFileInfo;
-  readonly filter: Uint8Array;
+  readonly filter: QueueFilter;
   readonly extents: PagedTable;
   readonly records: PagedTable;
   /** (position, row in `records`), by position. */
@@ -41,8 +41,7 @@ export class FileIndex {
     const [footer, info] = readFooter(part, name);
     const cache = (this.#cache = new Cache(budget));
     this.info = info;
-    // The copy does not keep a pooled buffer alive.
-    this.filter = new Uint8Array(readSection(part, footer.filter));
+    this.filter = new QueueFilter(readSection(part, footer.filter));
     this.extents = new PagedTable(footer.extents, part, cache);
     this.records = new PagedTable(footer.records, part, cache);
     this.commands = new PagedTable(footer.commands, part, cache);
@@ -72,7 +71,7 @@ export class FileIndex {
 
   /** The extents of a queue, by offset. There are several only if messages were lost. */
   extentsOf(key: QueueKey): readonly Extent[] {
-    if (!mayContain(this.filter, key)) return NO_EXTENTS;
+    if (!this.filter.mayContain(key)) return NO_EXTENTS;
     const found: Extent[] = [];
     const end = this.extents.rowsBelow(key.high + 1);
     for (let row = this.extents.rowsBelow(key.high); row < end; row++) {

@@ -104,9 +104,9 @@ export function queueKey({ topic, topicEpoch, queueId }: ArchivedQueue): QueueKe
 /** With 16 bits per queue, about 1 lookup in 1,700 is a false positive. */
 const FILTER_PROBES = 8;
 
-function filterBit(filter: Uint8Array, key: Term, probe: number): number {
+function filterBit(sizeBytes: number, key: Term, probe: number): number {
   const mixed = (key.high + Math.imul(probe, key.low)) | 0;
-  return (Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b) >>> 2) % (filter.length * 8);
+  return (Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b) >>> 2) % (sizeBytes * 8);
 }
 
 /** Builds the Bloom filter of the queues of a file. */
@@ -114,17 +114,23 @@ export function encodeFilter(keys: readonly Term[]): Buffer {
   const filter = Buffer.alloc(32 + 2 * keys.length);
   for (const key of keys) {
     for (let probe = 0; probe < FILTER_PROBES; probe++) {
-      const bit = filterBit(filter, key, probe);
+      const bit = filterBit(filter.length, key, probe);
       filter[bit >>> 3]! |= 1 << (bit & 7);
     }
   }
   return filter;
 }
 
-export function mayContain(filter: Uint8Array, key: Term): boolean {
+/** @param halvings how often the filter was halved from its size in the file, `storedBytes` */
+export function mayContain(
+  filter: Uint8Array,
+  key: Term,
+  storedBytes: number,
+  halvings: number,
+): boolean {
   for (let probe = 0; probe < FILTER_PROBES; probe++) {
-    const bit = filterBit(filter, key, probe);
-    if ((filter[bit >>> 3]! & (1 << (bit & 7))) === 0) return false;
+    const bit = filterBit(storedBytes, key, probe);
+    if ((filter[bit >>> (3 + halvings)]! & (1 << (bit & 7))) === 0) return false;
   }
   return true;
 }

@@ -5,6 +5,7 @@ import { isUnavailable, LocalPart, unavailable } from './local-part.js';
 import { type OpenFiles } from './open-files.js';
 import { isMissing, isSamePart, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
 import { type ArchiveFileInfo, type ArchivePart } from './ports.js';
+import { type FilterBudget } from './queue-filter.js';
 
 /** An empty file with this suffix keeps a part marked as damaged across restarts. */
 const DAMAGED_SUFFIX = '.damaged';
@@ -33,6 +34,7 @@ interface LocalFilesOptions {
 export class LocalFiles {
   readonly files = new Map<string, LocalFile>();
   readonly handles: OpenFiles;
+  readonly filters: FilterBudget;
   /** Increases when a part is added, removed, damaged or repaired. */
   version = 0;
   damagedTotal = 0;
@@ -46,7 +48,13 @@ export class LocalFiles {
   /** Until the directory is listed, a change could overwrite or delete a part that is not known. */
   #isListed = false;
 
-  constructor(options: LocalFilesOptions, handles: OpenFiles, pages: CacheBudget) {
+  constructor(
+    options: LocalFilesOptions,
+    handles: OpenFiles,
+    pages: CacheBudget,
+    filters: FilterBudget,
+  ) {
+    this.filters = filters;
     this.#options = options;
     this.handles = handles;
     this.#pages = pages;
@@ -261,6 +269,8 @@ export class LocalFiles {
     file[part] = local;
     if (part === 'index') {
       file.tables?.clearCache();
+      if (file.tables !== null) this.filters.delete(file.tables.filter);
+      if (tables !== null) this.filters.add(tables.filter);
       file.tables = tables;
     }
     if (file.data === null && file.index === null) this.files.delete(name);
