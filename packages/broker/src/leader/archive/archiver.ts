@@ -328,7 +328,7 @@ export class Archiver {
       (total, { file, usage }) => total + (file.location === '' ? (usage?.deadBytes ?? 0) : 0),
       0,
     );
-    const plan = planFiles(facts, conditions);
+    const plan = await new Slicer(clock).run(planFiles(facts, conditions));
     if (plan === null) {
       this.#downloads.release();
       return false;

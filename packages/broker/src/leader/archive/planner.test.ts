@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { atOnce } from '@raftmq/base';
 import { archiverLimits } from './options.js';
 import { jobBytesMax, planFiles, type Conditions, type FileFacts } from './planner.js';
 
@@ -32,7 +33,7 @@ function file(
 
 /** The kind of the plan, and the places of its files. */
 function plan(files: FileFacts[], changes: Partial<Conditions> = {}): string | null {
-  const found = planFiles(files, { ...normal, ...changes });
+  const found = atOnce(planFiles(files, { ...normal, ...changes }));
   return (
     found &&
     `${found.kind} ${found.files.map((one) => files.findIndex((f) => f.file === one)).join('')}`
@@ -111,4 +112,9 @@ test('jobs shrink with the disk and its free space', () => {
     (changes) => jobBytesMax({ ...normal, ...changes }) / MIB,
   );
   expect(sizes).toEqual([128, 8, 1]);
+});
+
+test('a plan over 10,000 files takes many steps', () => {
+  const files = times(10_000, () => file(100));
+  expect([...planFiles(files, normal)].length).toBeGreaterThan(300);
 });

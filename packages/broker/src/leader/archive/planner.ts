@@ -1,5 +1,6 @@
 /* Decides which archive files to drop, rewrite and merge. It is pure: time and space are inputs. */
 
+import { eachInSteps, type Steps } from '@raftmq/base';
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { type ArchiverLimits } from './options.js';
 
@@ -40,6 +41,7 @@ export interface FilePlan {
   readonly files: readonly ArchiveFileInfo[];
 }
 
+const FILES_PER_STEP = 128;
 const DROPPED_FILES_MAX = 256;
 const INPUT_FILES_MAX = 32;
 /** A job keeps its tables in memory, where they are about five times as large. */
@@ -64,15 +66,23 @@ export function fits(sizeBytes: number, { freeBytes }: Conditions): boolean {
 }
 
 /** @param files the whole catalog, in order */
-export function planFiles(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
+export function* planFiles(
+  files: readonly FileFacts[],
+  conditions: Conditions,
+): Steps<FilePlan | null> {
   const dropped = runFrom(files, 0, DROPPED_FILES_MAX, (one) => isDead(one) && !one.hasLostOffsets);
   if (dropped.length > 0) return planOf('drop', dropped);
-  return planEmptying(files) ?? planRewrite(files, conditions) ?? planMerge(files, conditions);
+  return (
+    (yield* planEmptying(files)) ??
+    (yield* planRewrite(files, conditions)) ??
+    (yield* planMerge(files, conditions))
+  );
 }
 
 /** Replaces dead neighbors with one empty file, which reads nothing. */
-function planEmptying(files: readonly FileFacts[]): FilePlan | null {
+function* planEmptying(files: readonly FileFacts[]): Steps<FilePlan | null> {
   for (let i = 0; i < files.length; i++) {
+    if (i % FILES_PER_STEP === 0) yield;
     const run = runFrom(files, i, INPUT_FILES_MAX, (one) => one.isUsable && isDead(one));
     if (run.length > 1 || run.some(({ usage }) => usage!.deadBytes > 0))
       return planOf('rewrite', run);
@@ -80,10 +90,12 @@ function planEmptying(files: readonly FileFacts[]): FilePlan | null {
   return null;
 }
 
-function planRewrite(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
-  const candidates = files.filter(
-    (one) => one.isUsable && (one.usage?.deadBytes ?? 0) > 0 && fits(spaceFor(one), conditions),
-  );
+function* planRewrite(files: readonly FileFacts[], conditions: Conditions): Steps<FilePlan | null> {
+  const candidates: FileFacts[] = [];
+  yield* eachInSteps(files, FILES_PER_STEP, (one) => {
+    if (one.isUsable && (one.usage?.deadBytes ?? 0) > 0 && fits(spaceFor(one), conditions))
+      candidates.push(one);
+  });
   const local = candidates.filter(
     (one) => !isRemote(one) && deadShare(one) >= DEAD_SHARE.diskShort,
   );
@@ -107,19 +119,23 @@ function planRewrite(files: readonly FileFacts[], conditions: Conditions): FileP
  * A merge multiplies the size of the file that a byte is in by at least `minMergeFiles / 2`, so each
  * byte is copied a logarithmic number of times.
  */
-function planMerge(files: readonly FileFacts[], conditions: Conditions): FilePlan | null {
+function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<FilePlan | null> {
   const { minMergeFiles } = conditions.limits;
   const bytesMax = jobBytesMax(conditions);
-  const sizes = files.map((one) =>
-    isMergeable(one, conditions)
-      ? Math.max(
-          spaceFor(one),
-          bytesMax * TINY_SHARE,
-          bytesMax * (one.file.index.sizeBytes / MERGED_INDEX_BYTES_MAX),
-        )
-      : Infinity,
-  );
+  const sizes: number[] = [];
+  yield* eachInSteps(files, FILES_PER_STEP, (one) => {
+    sizes.push(
+      isMergeable(one, conditions)
+        ? Math.max(
+            spaceFor(one),
+            bytesMax * TINY_SHARE,
+            bytesMax * (one.file.index.sizeBytes / MERGED_INDEX_BYTES_MAX),
+          )
+        : Infinity,
+    );
+  });
   for (let from = 0; from < files.length; from++) {
+    if (from % FILES_PER_STEP === 0) yield;
     let [totalBytes, largestBytes, count] = [0, 0, 0];
     for (let taken = 1; taken <= INPUT_FILES_MAX; taken++) {
       const sizeBytes = sizes[from + taken - 1] ?? Infinity;
