@@ -278,3 +278,31 @@ describe.each(['outage', 'hang', 'missing index'] as const)('during a fault: %s'
     expect(await pulled).toBe(UNAVAILABLE);
   });
 });
+
+test.each(['key', 'record', 'trace'] as const)(
+  '%s queries that wait for S3 leave their slots to other queries',
+  async (kind) => {
+    await send('a');
+    const [old] = queries.positionsOf('T', 0, 0, 1);
+    const end = await archived.fault('hang', await archived.archive());
+    await send('b');
+    const query = {
+      key: () => queries.byKey(BY_KEY),
+      record: () =>
+        queries.guarded(null, ({ log }) =>
+          log.readRecord(old!, f.service.queues.read('T', 0, 0, 1).sizesBytes[0]!),
+        ),
+      trace: () => traces.trace(old!, null),
+    }[kind];
+    const waiting = Array.from({ length: defaultsOf(querySettings).maxQueries }, () => query());
+    // A search can pause before its first read.
+    const isFree = () => queries.guarded(null, () => Promise.resolve(true)).catch(() => false);
+    while (!(await Promise.all(waiting.map(isFree))).every(Boolean))
+      await new Promise((resolve) => setImmediate(resolve));
+    expect(await pull('consumers', { offset: 1 })).toBe('b');
+    await expect(query()).rejects.toThrow('queries that read from S3');
+    await end();
+    await Promise.all(waiting);
+    await query();
+  },
+);

@@ -60,10 +60,18 @@ export function firstEndingAfter(ranges: readonly PositionRange[], position: num
 export class CombinedLog {
   readonly #log: LocalLog;
   readonly #archive: ArchiveReader | null;
+  #beforeS3: (() => void) | null = null;
 
   constructor(log: LocalLog, archive: ArchiveReader | null = null) {
     this.#log = log;
     this.#archive = archive;
+  }
+
+  /** A view that calls `beforeS3` before each read that may wait for S3. If that throws, the read fails. */
+  guardingS3(beforeS3: () => void): CombinedLog {
+    const view = new CombinedLog(this.#log, this.#archive);
+    view.#beforeS3 = beforeS3;
+    return view;
   }
 
   /** null if the archive has nothing before the log, or has not started yet. */
@@ -90,12 +98,17 @@ export class CombinedLog {
 
   /** The archive, if `position` is read from it. */
   archiveOf(position: number): ArchiveReader | null {
+    if (this.#beforeS3 !== null && this.isInS3(position)) this.#beforeS3();
+    return this.#archiveOf(position);
+  }
+
+  #archiveOf(position: number): ArchiveReader | null {
     return position < this.logPosition && position >= this.firstPosition ? this.#archive : null;
   }
 
   /** The listed file that covers `position`, if that is read from the archive. */
   fileOf(position: number): ArchiveFileInfo | null {
-    const files = this.archiveOf(position)?.catalog.files;
+    const files = this.#archiveOf(position)?.catalog.files;
     if (files === undefined) return null;
     return files[Math.min(firstEndingAfter(files, position), files.length - 1)]!;
   }
@@ -107,19 +120,22 @@ export class CombinedLog {
   cachedRecord(position: number, sizeBytes: number): Buffer | null {
     return (
       this.#log.cachedRecord(position, sizeBytes) ??
-      this.archiveOf(position)?.cachedRecord(position, sizeBytes) ??
+      this.#archiveOf(position)?.cachedRecord(position, sizeBytes) ??
       null
     );
   }
 
   /** @throws MqError ARCHIVE_UNAVAILABLE */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
-    if (position >= (this.archiveOf(position)?.catalog.endPosition ?? Infinity))
+    if (position >= (this.#archiveOf(position)?.catalog.endPosition ?? Infinity))
       return Promise.reject(
         new MqError('ARCHIVE_UNAVAILABLE', `this replica has lost the log at position ${position}`),
       );
     const archived = (): Promise<Buffer | null> | undefined =>
       this.archiveOf(position)?.readRecord(position, sizeBytes);
+    // The guard's error must be a rejection, because the caller may have started other reads.
+    if (this.#beforeS3 !== null && this.isInS3(position))
+      return Promise.resolve().then(() => archived() ?? null);
     // The segment can be deleted during the read.
     return (
       archived() ??

@@ -8,7 +8,7 @@
  * Callers: the admin and remoting APIs.
  */
 
-import { MqError, Slicer, type Clock, UserShares, type ShareUser } from '@raftmq/base';
+import { MqError, Slicer, type Clock, type ShareUser } from '@raftmq/base';
 import { keyTerm, messageIdTerm, type MessageIndex, type Term } from '@raftmq/broker-store';
 import {
   decodeOffsetMessageId,
@@ -23,6 +23,7 @@ import { type TimerName } from '../../state/tables/timers-row.js';
 import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
 import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
 import { scanTimers, timersOfCommand } from './pending-timers.js';
+import { QuerySlots } from './query-slots.js';
 import { ifAvailable, nullIfUnavailable, type CombinedLog } from '../../state/combined-log.js';
 
 export interface QuerySource {
@@ -105,16 +106,13 @@ const TIMER_PRECISION_MS = 1_000;
 
 /** Finds stored messages without consuming them. */
 export class MessageQueries {
-  readonly userShares = new UserShares({
-    name: 'queries',
-    unit: 'running message queries',
-    remedy: 'run fewer queries at once, or raise the setting maxQueries',
-    limit: () => this.#source.settings.maxQueries,
-    used: () => this.#running,
-    minSpare: 1,
-  });
   readonly #source: QuerySource;
-  #running = 0;
+  readonly #local = new QuerySlots('queries for messages', () => this.#source.settings.maxQueries);
+  readonly #inS3 = new QuerySlots(
+    'queries that read from S3',
+    () => this.#source.settings.maxQueries,
+  );
+  readonly userShares = this.#local.shares;
   #first: { readonly position: number; readonly atMs: number } | null = null;
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -128,19 +126,19 @@ export class MessageQueries {
    * @param topic restricts the search; '' searches all topics
    */
   byId(messageId: string, topic: string, user: ShareUser = null): Promise<QueryResponse> {
-    return this.guarded(user, async () => {
+    return this.guarded(user, async (source) => {
       const response = await this.#search(messageIdTerm(messageId), {
         continueAt: null,
         ascending: true,
         countMax: this.#source.settings.maxQueryMessages,
-        read: (position) => readById(this.#source, position, messageId),
+        read: (position) => readById(source, position, messageId),
         matches: ({ message }) => topic === '' || message.topic === topic,
         over: () => false,
       });
       if (response.messages.length > 0) return response;
       const place = decodeOffsetMessageId(messageId);
       if (place === null) return response;
-      const found = await readFoundMessage(this.#source, place.position);
+      const found = await readFoundMessage(source, place.position);
       if (found === null || !(topic === '' || found.message.topic === topic)) return response;
       // Other broker groups have other messages at this position. Tools get ids with the address of
       // the current leader.
@@ -150,7 +148,7 @@ export class MessageQueries {
         storeHost && encodeOffsetMessageId(storeHost, place.position),
       ];
       if (!ids.includes(messageId.toUpperCase())) return response;
-      const { messages, missingBytes } = await this.#deliveredCopy(found);
+      const { messages, missingBytes } = await this.#deliveredCopy(source, found);
       return { messages: [found, ...messages], nextPosition: null, missingBytes };
     });
   }
@@ -167,8 +165,7 @@ export class MessageQueries {
     aboutMs: number,
     user: ShareUser = null,
   ): Promise<TimerName[] | null> {
-    const source = this.#source;
-    return this.guarded(user, async () => {
+    return this.guarded(user, async (source) => {
       const { messages, nextPosition, missingBytes } = await this.#search(
         messageIdTerm(messageId),
         {
@@ -206,7 +203,7 @@ export class MessageQueries {
   /** Messages of a topic with a key, newest first. @throws MqError TOPIC_NOT_FOUND */
   byKey(query: KeyQuery, user: ShareUser = null): Promise<QueryResponse> {
     const { topic, key, fromMs, throughMs, beforePosition } = query;
-    return this.guarded(user, async () => {
+    return this.guarded(user, async (source) => {
       this.#needTopic(topic);
       const matches = ({ message }: FoundMessage): boolean =>
         message.topic === topic &&
@@ -219,7 +216,7 @@ export class MessageQueries {
         ascending: false,
         countMax: Math.min(query.countMax, this.#source.settings.maxQueryMessages),
         read: async (position) => {
-          const found = await readFoundMessage(this.#source, position);
+          const found = await readFoundMessage(source, position);
           return found === null ? [] : [found];
         },
         matches,
@@ -233,8 +230,8 @@ export class MessageQueries {
    * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST for a queue that the topic does not have
    */
   list(query: ListQuery, user: ShareUser = null): Promise<ListResponse> {
-    return this.guarded(user, () =>
-      scanMessages(this.#source, query, this.#needTopic(query.topic)),
+    return this.guarded(user, (source) =>
+      scanMessages(source, query, this.#needTopic(query.topic)),
     );
   }
 
@@ -299,11 +296,11 @@ export class MessageQueries {
    * that is its copy in the queue once there is one.
    */
   named(position: number, user: ShareUser = null): Promise<FoundMessage | null> {
-    return this.guarded(user, async () => {
-      const found = await readFoundMessage(this.#source, position);
+    return this.guarded(user, async (source) => {
+      const found = await readFoundMessage(source, position);
       if (found === null || found.state === 'HIDDEN') return null;
       if (!this.#source.tables.topics.has(found.message.topic)) return null;
-      return (await this.#deliveredCopy(found)).messages[0] ?? found;
+      return (await this.#deliveredCopy(source, found)).messages[0] ?? found;
     });
   }
 
@@ -356,27 +353,31 @@ export class MessageQueries {
     return { firstPosition, endPosition, firstMs };
   }
 
-  /** Runs a query, or rejects it if too many are running. */
-  async guarded<T>(user: ShareUser, query: () => Promise<T>): Promise<T> {
-    const { maxQueries } = this.#source.settings;
-    if (this.#running >= maxQueries) {
-      throw new MqError(
-        'TOO_MANY_REQUESTS',
-        `${maxQueries} queries for messages are running at this broker; try again later, or raise maxQueries`,
-      );
-    }
-    this.userShares.take(user);
-    this.#running++;
+  /**
+   * Runs a query, or rejects it if too many are running. When it first reads from S3 through `source`,
+   * it moves to a separate limit, so that a slow bucket does not block the other queries.
+   */
+  async guarded<T>(user: ShareUser, query: (source: QuerySource) => Promise<T>): Promise<T> {
+    let slots = this.#local;
+    let hasEnded = false;
+    const log = this.#source.log.guardingS3(() => {
+      if (hasEnded || slots === this.#inS3) return;
+      this.#inS3.take(user);
+      slots.release(user);
+      slots = this.#inS3;
+    });
+    slots.take(user);
     try {
-      return await query();
+      // A copy would freeze the getters of the source.
+      return await query(Object.create(this.#source, { log: { value: log } }) as QuerySource);
     } finally {
-      this.#running--;
-      this.userShares.add(user, -1);
+      hasEnded = true;
+      slots.release(user);
     }
   }
 
   /** The message in its queue after its timer fired or its transaction committed, if any. */
-  async #deliveredCopy(waiting: FoundMessage): Promise<QueryResponse> {
+  async #deliveredCopy(source: QuerySource, waiting: FoundMessage): Promise<QueryResponse> {
     if (waiting.state !== 'TIMER_OVER' && waiting.state !== 'HALF_OVER')
       return { messages: [], nextPosition: null, missingBytes: 0 };
     const { messageId, topic, body, bornTimestampMs } = waiting.message;
@@ -385,7 +386,7 @@ export class MessageQueries {
       continueAt: waiting.position,
       ascending: true,
       countMax: 1,
-      read: (position) => readById(this.#source, position, messageId),
+      read: (position) => readById(source, position, messageId),
       matches: (found) =>
         found.state === 'VISIBLE' &&
         found.message.topic === topic &&

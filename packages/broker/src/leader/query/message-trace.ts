@@ -72,8 +72,8 @@ export class MessageTraces {
     continueAt: number | null,
     user: ShareUser = null,
   ): Promise<TraceResponse> {
-    return this.#queries.guarded(user, async () => {
-      const found = await readFoundMessage(this.#source, position);
+    return this.#queries.guarded(user, async (source) => {
+      const found = await readFoundMessage(source, position);
       if (found === null) {
         throw new MqError('MESSAGE_NOT_FOUND', `no message is stored at position ${position}`);
       }
@@ -82,7 +82,7 @@ export class MessageTraces {
       // A hidden message, such as one of a deleted topic, may share its offset with another.
       const visible = found.state === 'VISIBLE';
       const scan = visible
-        ? await this.#scan(target, Math.max(position, continueAt ?? 0))
+        ? await this.#scan(source, target, Math.max(position, continueAt ?? 0))
         : { events: outcomeEvents(found), nextPosition: null, missingBytes: 0 };
       const readers = visible ? this.#groups(target, found.message.queueId) : [];
       const groups = readers.map(({ group, status }) => ({ group, status }));
@@ -105,10 +105,11 @@ export class MessageTraces {
   }
 
   async #scan(
+    { log }: QuerySource,
     target: TraceTarget,
     fromPosition: number,
   ): Promise<Pick<TraceResponse, 'events' | 'nextPosition' | 'missingBytes'>> {
-    const { log, messageIndex, settings } = this.#source;
+    const { messageIndex, settings } = this.#source;
     const term = queueRangeTerm(target.topic, target.queueId, target.queueOffset);
     const events: TraceEvent[] = [];
     const endPosition = log.endPosition;
