@@ -92,7 +92,7 @@ test.each([0.001, 0.3])(
       const nextMiB = (sizeMiB * (1 + ((i * 7) % 11))) / 6;
       files.push(file(nextMiB));
       addedMiB += Math.max(nextMiB, 1 / 16);
-      const inputs = planFiles(files.slice(-24), normal)?.files;
+      const inputs = atOnce(planFiles(files.slice(-24), normal))?.files;
       if (inputs === undefined) continue;
       const mergedMiB = inputs.reduce((total, { data }) => total + data.sizeBytes, 0) / MIB;
       files.splice(
