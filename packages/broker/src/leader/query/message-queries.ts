@@ -8,7 +8,7 @@
  * Callers: the admin and remoting APIs.
  */
 
-import { MqError, Slicer, type Clock, type ShareUser } from '@raftmq/base';
+import { Slicer, type Clock, type ShareUser } from '@raftmq/base';
 import { keyTerm, messageIdTerm, type MessageIndex, type Term } from '@raftmq/broker-store';
 import {
   decodeOffsetMessageId,
