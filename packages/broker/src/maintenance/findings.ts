@@ -105,7 +105,7 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
 }
 
 function ofDamagedLog(
-  { damage, isBlocking, silentPeers }: RepairStatus,
+  { damage, isBlocking, isArchived, silentPeers }: RepairStatus,
   brokerGroup: string,
 ): HealthFinding {
   const count = damage.reduce((sum, range) => sum + range.throughIndex - range.fromIndex + 1, 0);
@@ -115,7 +115,7 @@ function ofDamagedLog(
       ? `log entry ${values.fromIndex} is`
       : `${count} log entries from index ${values.fromIndex} on are`;
   const effect = isBlocking ? '; the replica takes no part in its broker group meanwhile' : '';
-  if (silentPeers?.length === 0)
+  if (silentPeers?.length === 0 && !isArchived)
     return finding(
       'log-lost',
       values,
@@ -127,7 +127,7 @@ function ofDamagedLog(
     'log-damaged',
     values,
     `${entries} damaged and not repaired yet${effect}`,
-    silentPeers === null
+    silentPeers === null || isArchived
       ? WAIT
       : `start or reconnect replica ${silentPeers.join(', ')}, which may have an intact copy; if it runs an older version of RaftMQ, upgrade it`,
   );

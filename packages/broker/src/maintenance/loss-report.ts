@@ -62,7 +62,7 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
     ...{ firstIndex, lastIndex, appliedIndex, headerlessCount, ranges, isRebuildingQueues },
     recordsTerm: lastRecordsTerm(log),
     isWritable: writable,
-    hasAskedAll: repair?.silentPeers?.length === 0,
+    hasAskedAll: repair?.silentPeers?.length === 0 && !repair.isArchived,
     changedTopic: later.changedTopic,
   };
 }

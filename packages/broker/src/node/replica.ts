@@ -52,6 +52,7 @@ import {
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
 import { acceptsLoss, type BrokerSettings } from '../config/settings.js';
+import { archivedAt } from '../maintenance/archive/inventory.js';
 import { DiskLatency } from '../maintenance/disk-latency.js';
 import { type SmallFile } from '../maintenance/scrub-targets.js';
 import { StorageFaults } from '../maintenance/storage-faults.js';
@@ -309,7 +310,12 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     replicaState: peerRegistry,
     logVerification: manifest,
     installSnapshot: { source: stateSource, inbox, received: reopen },
-    logRepair: { log, markLogUnverified: () => manifest.markLogUnverified(null), reopen },
+    logRepair: {
+      log,
+      markLogUnverified: () => manifest.markLogUnverified(null),
+      reopen,
+      archivedAt: (range) => archivedAt({ archive, state }, log, range),
+    },
     transport,
     stateMachine: state,
     clock,

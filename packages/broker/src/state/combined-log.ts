@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - null means deleted or lost. What cannot be read now is the error ARCHIVE_UNAVAILABLE.
- * - The log is read whenever it has the position.
+ * - The log is read whenever it has the position, unless the entry is damaged and archived.
  * - The state machine never uses these views, so that apply does not depend on archive files.
  */
 
@@ -22,7 +22,9 @@ import { type Entry } from '@raftmq/raft';
 type FindRange = Parameters<MessageIndex['find']>[1];
 
 export type LocalLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'> &
-  Pick<LogByPosition, 'firstPosition' | 'endPosition' | 'entryAt'>;
+  Pick<LogByPosition, 'firstPosition' | 'endPosition' | 'entryAt'> & {
+    readonly damage?: readonly PositionRange[];
+  };
 
 export function isArchiveUnavailable(
   error: unknown,
@@ -103,14 +105,25 @@ export class CombinedLog {
   }
 
   #archiveOf(position: number): ArchiveReader | null {
-    return position < this.logPosition && position >= this.firstPosition ? this.#archive : null;
+    return position < this.archivedEnd(position) && position >= this.firstPosition
+      ? this.#archive
+      : null;
+  }
+
+  /** Where reading returns to the log; at most `position` if that is read from the log. */
+  archivedEnd(position: number): number {
+    const { damage, firstPosition } = this.#log;
+    if (damage === undefined || damage.length === 0) return firstPosition;
+    const range = damage[firstEndingAfter(damage, position)];
+    if (range === undefined || position < range.fromPosition) return firstPosition;
+    return Math.min(range.endPosition, this.#archive?.catalog.endPosition ?? 0);
   }
 
   /** The listed file that covers `position`, if that is read from the archive. */
   fileOf(position: number): ArchiveFileInfo | null {
     const files = this.#archiveOf(position)?.catalog.files;
     if (files === undefined) return null;
-    return files[Math.min(firstEndingAfter(files, position), files.length - 1)]!;
+    return files[Math.min(firstEndingAfter(files, position), files.length - 1)] ?? null;
   }
 
   isInS3(position: number): boolean {
@@ -135,17 +148,23 @@ export class CombinedLog {
       this.archiveOf(position)?.readRecord(position, sizeBytes);
     // The guard's error must be a rejection, because the caller may have started other reads.
     if (this.#beforeS3 !== null && this.isInS3(position))
-      return Promise.resolve().then(() => archived() ?? null);
-    // The segment can be deleted during the read.
+      return Promise.resolve().then(() => archived() ?? this.#log.readRecord(position, sizeBytes));
+    // The segment can be deleted, or found damaged, during the read.
     return (
       archived() ??
-      this.#log.readRecord(position, sizeBytes).then((record) => record ?? archived() ?? null)
+      this.#log.readRecord(position, sizeBytes).then(
+        (record) => record ?? archived() ?? null,
+        (error: Error) => archived() ?? Promise.reject(error),
+      )
     );
   }
 
   /** The archive has no entries: after null, try {@link archiveOf}. */
   entryAt(position: number): Promise<Entry | null> {
-    return this.#log.entryAt(position);
+    return this.#log.entryAt(position).catch((error: unknown) => {
+      if (this.archiveOf(position) === null) throw error;
+      return null;
+    });
   }
 
   /** Searches the terms of the archive, and `index` for those of the log. */

@@ -67,6 +67,24 @@ describe('a running replica', () => {
     await group.until(() => intact.driver.role.writable);
   });
 
+  it.each([
+    ['here', true, true, true],
+    ['here', false, true, true],
+    ['peers', true, true, false],
+    ['peers', false, false, true],
+  ] as const)(
+    'has damage archived (%s), deleted by a peer: %s',
+    async (at, isDeleted, isArchived, leads) => {
+      const [group, leader, other] = await withLaggingMember();
+      group.archivedAt = at;
+      if (isDeleted) other.log.memory.compactThrough(4);
+      else damage(other, 3);
+      damage(leader, 3);
+      await group.pass(5_000);
+      expect(leader.driver.status()).toMatchObject({ writable: leads, repair: { isArchived } });
+    },
+  );
+
   it('applies a damaged entry after its repair', async () => {
     const group = new Group(3, {}, { term: 1, votedFor: null });
     for (const { log } of group.members) log.memory.append(entriesOfTerms([1, 1, 1]));

@@ -45,6 +45,11 @@ export interface LogRepairParts {
   readonly markLogUnverified: () => Promise<void>;
   /** Called at most once. The callee must stop this driver and reopen the data directory. */
   readonly reopen: () => void;
+  /**
+   * Where the content of these entries exists outside the log, so that compaction will end their
+   * damage: on this replica, or on each one that has deleted them. Default: nowhere.
+   */
+  readonly archivedAt?: (range: DamagedRange) => 'here' | 'peers' | null;
 }
 
 export interface LogRepairOptions {
@@ -71,6 +76,8 @@ export interface RepairStatus {
   readonly damage: readonly DamagedRange[];
   /** The replica takes no part in Raft until the damage is repaired. */
   readonly isBlocking: boolean;
+  /** Nothing is lost even without an intact copy: all the damage only waits for compaction. */
+  readonly isArchived?: boolean;
   /**
    * The members that did not respond in the last round that left damage. Empty if all responded, so
    * that no intact copy exists. Null until such a round has ended.
@@ -100,6 +107,7 @@ export class LogRepair {
   /** Tombstones were written since the log was opened. */
   #hasTombstones = false;
   #silentPeers: readonly NodeId[] | null = null;
+  #wasArchived = false;
   /** Those of the current round, which are not asked again in it. */
   #silent = new Set<NodeId>();
 
@@ -121,7 +129,8 @@ export class LogRepair {
   get status(): RepairStatus | null {
     const { damage } = this.#log;
     if (damage.length === 0 && !this.isBlocking) return null;
-    return { damage, isBlocking: this.isBlocking, silentPeers: this.#silentPeers };
+    const isArchived = damage.every((range) => this.#isArchived(range));
+    return { damage, isBlocking: this.isBlocking, isArchived, silentPeers: this.#silentPeers };
   }
 
   /**
@@ -131,6 +140,11 @@ export class LogRepair {
   get successor(): NodeId | null {
     const deleted = this.#deletedBy;
     if (deleted === null || damageAt(this.#log, deleted.index) === undefined) return null;
+    const isReadable = this.#log.damage.every(
+      (range) =>
+        range.fromIndex > deleted.index || this.#options.parts.archivedAt?.(range) === 'here',
+    );
+    if (isReadable) return null;
     return deleted.peer;
   }
 
@@ -233,11 +247,27 @@ export class LogRepair {
     this.#pauseTimeouts = Math.min(2 * this.#pauseTimeouts, PAUSE_TIMEOUTS_MAX);
   }
 
+  #isArchived(range: DamagedRange): boolean {
+    const place = this.#options.parts.archivedAt?.(range);
+    return (
+      place === 'here' || (place === 'peers' && range.fromIndex <= (this.#deletedBy?.index ?? 0))
+    );
+  }
+
   #reportUnrepaired(silentPeers: readonly NodeId[]): void {
-    const isNew = silentPeers.join() !== this.#silentPeers?.join();
+    const needed = this.#log.damage.find((range) => !this.#isArchived(range));
+    const isArchived = needed === undefined;
+    const isNew =
+      silentPeers.join() !== this.#silentPeers?.join() || isArchived !== this.#wasArchived;
+    this.#wasArchived = isArchived;
     this.#silentPeers = silentPeers;
     if (!isNew) return;
-    const { fromIndex } = this.#log.damage[0]!;
+    const { fromIndex } = needed ?? this.#log.damage[0]!;
+    if (isArchived)
+      return this.#options.logger.warn(
+        { fromIndex },
+        'damaged log entries are archived; their segment will be deleted',
+      );
     this.#options.logger.error(
       { fromIndex, silentPeers },
       silentPeers.length > 0

@@ -135,11 +135,14 @@ export class LogPlanner {
     return dead * strideBytes >= (end - fromPosition) * DEAD_SHARE ? end : deadEnd;
   }
 
-  /** A few entries must not keep a large segment whose other entries are archived. */
+  /** A few entries must not keep a large or damaged segment whose other entries are archived. */
   #dueAsRest({ fromPosition, endPosition }: PositionRange, { limits }: Conditions): number | null {
     const { log } = this.#options;
     const { start, end, isActive } = log.segmentsIn(fromPosition, fromPosition + 1)[0]!;
-    if (isActive || end > endPosition || fromPosition - start < limits.minJobBytes) return null;
+    if (isActive || end > endPosition) return null;
+    if (log.damage.some((one) => start < one.endPosition && one.endPosition <= fromPosition))
+      return end;
+    if (fromPosition - start < limits.minJobBytes) return null;
     // The segments of followers can end a little later.
     const limit = fromPosition + (end - start) * SEGMENT_REST_SHARE;
     return [endPosition, end].find((position) => position <= limit) ?? null;

@@ -47,6 +47,7 @@ export interface ArchiverOptions {
     | 'firstPosition'
     | 'endPosition'
     | 'lastIndex'
+    | 'damage'
     | 'oldestSegment'
     | 'termAt'
     | 'indexAt'

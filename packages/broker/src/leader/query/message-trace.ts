@@ -128,7 +128,7 @@ export class MessageTraces {
           if (slicer.isDue) await slicer.pause();
           const entry = await log.entryAt(at);
           if (entry === null && log.archiveOf(at) === null) break;
-          const end = entry === null ? Math.min(stripeEnd, log.logPosition) : entryEnd(entry);
+          const end = entry === null ? Math.min(stripeEnd, log.archivedEnd(at)) : entryEnd(entry);
           if (entry !== null) collectEvents(entry, target, events);
           else {
             const archived = await this.#archivedEvents(target, at, end).catch(nullIfUnavailable);
@@ -152,7 +152,9 @@ export class MessageTraces {
     endPosition: number,
   ): Promise<TraceEvent[]> {
     const { log, clock } = this.#source;
-    const commands = log.archive!.commands(target.topic, { fromPosition, endPosition });
+    const commands = log
+      .archiveOf(fromPosition)!
+      .commands(target.topic, { fromPosition, endPosition });
     const events: TraceEvent[] = [];
     const slicer = new Slicer(clock);
     for await (const { record, storeTimestampMs, entryPosition } of commands) {

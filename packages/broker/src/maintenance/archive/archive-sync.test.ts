@@ -190,6 +190,23 @@ test.each(['time', 'disk'])('a hold and the deduplication window end with the %s
   expect(await after(end === 'disk' ? 1_000 : 4_000)).toBe('500 a');
 });
 
+test('fetches the file for damage that no replica repairs, and deletes the log through it', async () => {
+  const { log, clock, world, status, stateSource, sync, list, after } = start();
+  [log.storedAtMs, stateSource.keepFromIndex, status.peers[0]!.matchIndex] = [clock.wallMs(), 1, 0];
+  log.damage = [fileOf('', 150, 151)];
+  log.compactThrough = async (index) => {
+    if (index > 150) log.damage = [];
+    return (log.firstPosition = index);
+  };
+  world.sources = [];
+  list(fileOf('a', 0, 500));
+  expect([await after(), sync.progress().missingFiles]).toEqual(['0', 1]);
+  world.sources = [2];
+  expect(await after(6_000)).toBe('0 a');
+  Object.assign(status, { repair: { silentPeers: [] } });
+  expect(await after()).toBe('200 a');
+});
+
 test('a rebuild is limited, starts with the indexes, and does not delay new files', async () => {
   const { archive, log, settings, sync, list, after } = start();
   [log.firstPosition, settings.archiveFetchBytesPerSecond] = [200, 500];

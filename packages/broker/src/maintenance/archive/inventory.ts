@@ -5,6 +5,7 @@ import {
   type ArchiveFileInfo,
   type ArchiveFiles,
   type ArchivePart,
+  type CommitLog,
   type PositionRange,
 } from '@raftmq/broker-store';
 import { lostLogFile } from '../../leader/archive/repairs.js';
@@ -68,7 +69,9 @@ export function lackedFiles(context: SyncContext): LackedFile[] {
       parts: (['index', 'data'] as const).filter((part) => lacksPart(archive, file, part)),
       isDamaged: archive.isDamaged(file.name),
       replacesLocalData: withOlder.has(file) || file.endPosition > log.firstPosition,
-      isReadable: readableEnd >= Math.min(file.endPosition, log.firstPosition),
+      isReadable:
+        readableEnd >= file.endPosition ||
+        (readableEnd >= log.firstPosition && !overlaps(log.damage, file)),
     };
   });
 }
@@ -85,6 +88,21 @@ export function isCovered(
     if (!isHeld(archive, files[i]!)) return false;
   }
   return true;
+}
+
+/** For `LogRepairParts.archivedAt`. */
+export function archivedAt(
+  { archive, state }: Pick<SyncContext, 'archive' | 'state'>,
+  log: Pick<CommitLog, 'isIncomplete' | 'segmentsIn'>,
+  range: PositionRange,
+): 'here' | 'peers' | null {
+  const { catalog } = state.tables.archive;
+  // With an incomplete log, the replica applies nothing, so its catalog cannot grow.
+  const last = log.isIncomplete
+    ? log.segmentsIn(range.fromPosition, range.endPosition).at(-1)
+    : undefined;
+  if (state.filling || (last?.end ?? range.endPosition) > catalog.endPosition) return null;
+  return isCovered(archive, catalog, range) ? 'here' : 'peers';
 }
 
 /** @param ranges in log order, without overlaps */

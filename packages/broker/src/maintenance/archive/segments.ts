@@ -1,6 +1,7 @@
 import { formatVersionOf } from '@raftmq/base';
 import { type SegmentRange } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus } from '@raftmq/raft';
+import { isCovered } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
 
 /**
@@ -57,6 +58,7 @@ export class Segments {
    */
   isNeededByPeers({ lastIndex }: SegmentRange): boolean {
     const { driver, stateSource } = this.#context;
+    if (this.#hasArchivedDamage()) return false;
     return (
       lastIndex >= stateSource.keepFromIndex ||
       driver.status().peers.some((peer) => this.#isWaitedFor(peer) && peer.matchIndex < lastIndex)
@@ -67,12 +69,22 @@ export class Segments {
   isInDedupWindow({ end, lastStoreTimestampMs }: SegmentRange): boolean {
     const { log, state, settings, clock } = this.#context;
     const { sendDedupWindowMs, sendDedupRebuildBytes, archiveAfterMs } = settings;
+    if (this.#hasArchivedDamage()) return false;
     return (
       end > state.tables.archive.catalog.startPosition &&
       clock.wallMs() - lastStoreTimestampMs < Math.min(sendDedupWindowMs, archiveAfterMs) &&
       log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes(1)) &&
       !this.#isSpaceShort()
     );
+  }
+
+  /** Only deletion ends such damage, and no follower can be sent the log across it. */
+  #hasArchivedDamage(): boolean {
+    const { archive, driver, log, state } = this.#context;
+    const [first] = log.damage;
+    if (first === undefined) return false;
+    const hasRepairFailed = (driver.status().repair?.silentPeers ?? null) !== null;
+    return hasRepairFailed && isCovered(archive, state.tables.archive.catalog, first);
   }
 
   #shareBytes(diskShare: number): number {

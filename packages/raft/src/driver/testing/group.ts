@@ -238,6 +238,7 @@ export class NarrowLink {
 
 /** A group of drivers on one fake clock; messages arrive at once unless a node is cut off or its link is narrow. */
 export class Group {
+  archivedAt: 'here' | 'peers' | null = null;
   readonly members: Member[] = [];
   readonly cut = new Set<NodeId>();
   /** By member: what its wall clock is ahead of the right time. */
@@ -409,6 +410,7 @@ export class Group {
         log,
         markLogUnverified: async () => void requests.push('unverified'),
         reopen: () => requests.push('reopen'),
+        archivedAt: () => this.archivedAt,
       },
       scheduler: { defer: (run) => void this.#deferred.push(run) },
     });
