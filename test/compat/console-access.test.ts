@@ -192,6 +192,22 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await page.getByRole('heading', { name: 'Log in to RaftMQ' }).waitFor();
   });
 
+  test('failed logins lock out one user, and no other user at the same address', async () => {
+    app.tab.expectStatus(401, 429);
+    const page = await app.tab.open('/');
+    // The counters are reset once a minute, which may be at any point of this test.
+    await waitFor(async () => {
+      const responded = page.waitForResponse((one) => one.request().method() === 'POST');
+      await app.tab.logIn('guesser', 'dummy-wrong-secret');
+      const status = (await responded).status();
+      await page.getByText(/password is wrong|Too many login/).waitFor();
+      return status === 429;
+    }, 'the guesser is locked out');
+    await page.getByText('Too many login attempts').waitFor();
+    await app.tab.logIn('viewer', PASSWORD);
+    await page.getByRole('button', { name: 'viewer' }).waitFor();
+  });
+
   test('below a path prefix, the search leads by keyboard to URLs that survive a reload', async () => {
     const name = '%DLQ%shop-billing';
     const running = await startConsole({

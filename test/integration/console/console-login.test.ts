@@ -84,7 +84,7 @@ test('a failed login does not say whether the user exists', async () => {
   expect(new Set(failures.map(({ text }) => text)).size).toBe(1);
 });
 
-test('parallel guesses are limited by address, and leave other addresses alone', async () => {
+test('parallel guesses are limited, and leave other addresses and users alone', async () => {
   const guesser = { 'x-forwarded-for': '192.0.2.7' };
   const many = (headers: (i: number) => Headers) =>
     Promise.all(
@@ -98,6 +98,7 @@ test('parallel guesses are limited by address, and leave other addresses alone',
   expect(outcomes.filter((outcome) => outcome === '401 LOGIN_FAILED')).toHaveLength(10);
   expect((await logIn('admin', guesser)).outcome).toBe('429 TOO_MANY_LOGINS');
   expect((await logIn('admin')).outcome).toBe('200');
+  expect((await api({ ...guesser, ...basic('viewer') }, 'GET /settings')).outcome).toBe('200');
 });
 
 test.each([{ enabled: false }, { password: 'another-dummy-password' }])(

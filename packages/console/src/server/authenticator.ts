@@ -87,7 +87,10 @@ export class Authenticator {
     } finally {
       if (admission !== null) takeBack?.();
     }
-    if (admission !== null) return admission;
+    if (admission !== null) {
+      this.#limiter.succeeded(address, user);
+      return admission;
+    }
     this.failedLogins++;
     this.#logger.warn({ user: user.slice(0, 64), address }, 'login failed');
     const reason = 'the user name or the password is wrong, or the user is disabled';

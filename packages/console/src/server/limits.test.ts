@@ -38,6 +38,20 @@ test('guesses for one user from many addresses are limited for a minute', () => 
   limiter.check('192.0.2.99', 'admin');
 });
 
+test('guesses for many users are limited by address, except for a user who has logged in there', () => {
+  const limiter = new LoginLimiter(() => 0);
+  const fail = (address: string, name: string): void => {
+    limiter.check(address, name);
+    limiter.count(address, name);
+  };
+  limiter.succeeded('192.0.2.1', 'shop');
+  for (let i = 0; i < 100; i++) fail('192.0.2.1', `user-${i}`);
+  expect(() => limiter.check('192.0.2.1', 'other')).toThrow('too many');
+  for (let i = 0; i < 50; i++) fail(`198.51.100.${i}`, 'shop');
+  for (let i = 0; i < 10; i++) fail('192.0.2.1', 'shop');
+  expect(() => limiter.check('192.0.2.1', 'shop')).toThrow('too many');
+});
+
 test('the connections of the least recent user are closed after the last request', async () => {
   const callers = new Callers({ endpoints: '127.0.0.1:1' });
   const first = callers.of(user('first'));

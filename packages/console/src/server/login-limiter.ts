@@ -1,14 +1,23 @@
 import { HttpError } from '../errors.js';
 
 const WINDOW_MS = 60_000;
-const MAX_FAILURES_PER_ADDRESS = 10;
-/** Higher than the limit of an address, so that one address cannot lock a user out. */
-const MAX_FAILURES_PER_USER = 50;
-const MAX_COUNTERS = 20_000;
+/**
+ * Failures per minute: for one user at one address, for one user, and from one address. The first
+ * is the lowest, so that one client with a wrong password locks out no other user or address.
+ */
+const MAX_FAILURES = [10, 50, 100];
+const MAX_COUNTERS = 30_000;
+const MAX_PROVEN = 10_000;
+const PROVEN_MS = 24 * 3_600_000;
 
-/** Limits password guessing. All counters are reset once a minute. */
+/**
+ * Limits password guessing. All counters are reset once a minute. At an address from which a user
+ * has recently logged in, only the failures for that user at that address count against the user.
+ */
 export class LoginLimiter {
   readonly #now: () => number;
+  /** By user and address, least recent login first. */
+  readonly #provenUntilMs = new Map<string, number>();
   #counters = new Map<string, number>();
   #resetAtMs = 0;
 
@@ -23,11 +32,22 @@ export class LoginLimiter {
       this.#counters = new Map();
       this.#resetAtMs = nowMs + WINDOW_MS;
     }
-    const [byAddress, byUser] = keysOf(address, user).map((key) => this.#counters.get(key) ?? 0);
-    const isFull = this.#counters.size >= MAX_COUNTERS;
-    if (!isFull && byAddress! < MAX_FAILURES_PER_ADDRESS && byUser! < MAX_FAILURES_PER_USER) return;
+    const keys = keysOf(address, user);
+    const isBelow = keys.map((key, i) => (this.#counters.get(key) ?? 0) < MAX_FAILURES[i]!);
+    const isProven = nowMs < (this.#provenUntilMs.get(keys[0]) ?? 0);
+    if (isProven ? isBelow[0] : isBelow.every(Boolean) && this.#counters.size < MAX_COUNTERS)
+      return;
     const seconds = Math.ceil((this.#resetAtMs - nowMs) / 1000);
     throw new HttpError(429, 'TOO_MANY_LOGINS', `too many failed logins; retry in ${seconds} s`);
+  }
+
+  /** Records that the cluster has accepted the user's password from this address. */
+  succeeded(address: string, user: string): void {
+    const [key] = keysOf(address, user);
+    this.#provenUntilMs.delete(key);
+    this.#provenUntilMs.set(key, this.#now() + PROVEN_MS);
+    if (this.#provenUntilMs.size > MAX_PROVEN)
+      this.#provenUntilMs.delete(this.#provenUntilMs.keys().next().value!);
   }
 
   /**
@@ -48,7 +68,9 @@ export class LoginLimiter {
   }
 }
 
-const keysOf = (address: string, user: string): string[] => [
-  `address ${address}`,
+/** In the order of {@link MAX_FAILURES}. */
+const keysOf = (address: string, user: string): [string, string, string] => [
+  `both ${address} ${user.slice(0, 256)}`,
   `user ${user.slice(0, 256)}`,
+  `address ${address}`,
 ];

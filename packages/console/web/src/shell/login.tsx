@@ -8,6 +8,13 @@ import logo from './logo.svg';
 import { Preferences } from './preferences.js';
 import { t } from './texts.js';
 
+function failureText(error: Error): string {
+  const status = statusOf(error);
+  if (status === 401) return t('loginFailed');
+  if (status === 429) return t('loginLimited');
+  return status === 503 ? t('loginUnavailable', { reason: error.message }) : error.message;
+}
+
 /** Replaces whichever page was requested, so that the URL survives the login. */
 export function LoginPage({ onLogin }: { onLogin: () => Promise<unknown> }): ReactNode {
   useDocumentTitle(t('loginTitle'));
@@ -42,11 +49,7 @@ export function LoginPage({ onLogin }: { onLogin: () => Promise<unknown> }): Rea
               withAsterisk={false}
               {...form.getInputProps('password')}
             />
-            {login.isError && (
-              <Notice tone="bad">
-                {statusOf(login.error) === 401 ? t('loginFailed') : login.error.message}
-              </Notice>
-            )}
+            {login.isError && <Notice tone="bad">{failureText(login.error)}</Notice>}
             <Button type="submit" loading={login.isPending}>
               {t('logIn')}
             </Button>

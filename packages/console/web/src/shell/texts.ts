@@ -41,6 +41,14 @@ export const t = defineTexts('shell', {
     'The user name or password is wrong, or the user is disabled.',
     '用户名或密码错误，或该用户已被禁用。',
   ],
+  loginLimited: [
+    'Too many login attempts. Try again in a minute.',
+    '登录尝试次数过多，请一分钟后重试。',
+  ],
+  loginUnavailable: [
+    'No broker can check your password. Start the brokers that are down, and try again. Details: {{reason}}',
+    '没有 Broker 能够验证密码。请启动已停止的 Broker，然后重试。详情：{{reason}}',
+  ],
   noPage: ['This page does not exist', '页面不存在'],
   toOverview: ['Go to the overview', '返回概览'],
   crashed: ['This page cannot be shown', '无法显示此页面'],
