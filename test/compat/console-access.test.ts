@@ -100,6 +100,23 @@ describeWith('chromium')('the console on a secured cluster', () => {
     expect(await page.locator('nav').getByRole('link', { name: 'Cluster' }).count()).toBe(0);
   });
 
+  test('a consumer is told about the role owner, which shows only its own application', async () => {
+    const scope = { topics: ['shop-orders'], groups: ['shop-billing'] };
+    const acl = roleEntries('consumer', scope);
+    await app.admin.access.createUser({ name: 'alice', password: PASSWORD, acl });
+    const page = await logIn('alice');
+    const command = await page.getByText('--role owner').innerText();
+    const filled = command.replace('TOPIC', 'shop-orders').replace('GROUP', 'shop-billing');
+    await app.cluster.run(...filled.split(' ').slice(1));
+    await app.tab.open('/groups');
+    expect(await page.locator('main a[href*="/groups/"]').allInnerTexts()).toEqual([
+      'shop-billing',
+    ]);
+    await app.tab.open('/groups/shop-billing');
+    await page.locator('main a[href*="/dead-letters"]').first().click();
+    await page.getByRole('cell', { name: 'the card has expired' }).first().waitFor();
+  });
+
   test.each(['en', 'zh'] as const)(
     'every view fits into 1280 px, and passes axe-core: %s',
     async (language) => {

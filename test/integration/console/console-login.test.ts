@@ -158,6 +158,28 @@ test('a read-only user can change nothing', async () => {
   });
 });
 
+test('an owner manages its consumer group, and reaches nothing else', async () => {
+  if ((await cluster.admin.cluster.stats()).deadLetters === 0) await addDeadLetter('failed');
+  const acl = roleEntries('owner', { topics: ['theirs'], groups: ['theirs'] });
+  await cluster.addUser({ name: 'owner', acl });
+  const outcome = async (route: string, body?: object) =>
+    (await api(basic('owner'), route, body)).outcome;
+  for (const path of ['topics/theirs', 'groups/theirs'])
+    expect([path, await outcome(`GET /${path}`)]).toEqual([path, '200']);
+  for (const path of ['topics/mine', 'access/users', 'access/audit', 'settings', 'history'])
+    expect([path, await outcome(`GET /${path}`)]).toEqual([path, '403 FORBIDDEN']);
+  expect(await outcome('POST /topics/theirs/messages', { body: 'x' })).toBe('403 FORBIDDEN');
+  const { consumerGroups, deadLetters } = cluster.as('owner');
+  const reset = (topic: string) =>
+    consumerGroups.resetOffsets({ consumerGroup: 'theirs', topic, target: { kind: 'end' } });
+  await reset('theirs');
+  await expect(reset('mine')).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  for (const brokerGroup of ['broker-a', 'broker-b'])
+    await deadLetters.resend({ consumerGroup: 'theirs', brokerGroup, offsets: [0] });
+  expect((await deadLetters.counts()).groups).toMatchObject([{ waiting: 0 }]);
+  expect(() => roleEntries('owner')).toThrow('needs a topic or a consumer group');
+});
+
 test("neither the cache nor the history shows one user's view to another", async () => {
   for (const route of ['GET /history?topic=theirs', 'GET /history?group=theirs']) {
     expect((await api(basic('admin'), route)).outcome).toBe('200');

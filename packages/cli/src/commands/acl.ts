@@ -26,7 +26,7 @@ const POLICIES = ['Custom', 'Default'] as const;
 const COMMON: OptionTable = { ...ADMIN_OPTIONS, ...JSON_OPTION };
 
 const SCOPE_OPTIONS: OptionTable = {
-  role: { value: 'ROLE', doc: 'producer, consumer or read-only', choices: ROLES },
+  role: { value: 'ROLE', doc: 'producer, consumer, owner or read-only', choices: ROLES },
   topic: { value: 'NAME', doc: 'a topic', multiple: true },
   group: { value: 'NAME', doc: 'a consumer group', multiple: true },
   resource: {
@@ -66,6 +66,7 @@ const ROLES_NOTE =
   'Roles:\n' +
   '  producer   Pub on the topics\n' +
   '  consumer   Sub on the topics and consumer groups\n' +
+  '  owner      Get and List on the topics, groups and dead letters; Sub and Update on the groups\n' +
   '  read-only  Get and List on the named topics and groups, or on everything';
 
 /** The values of a flag that can be repeated, and whose values can be separated by commas. */

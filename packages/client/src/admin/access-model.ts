@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { MqError } from '@raftmq/base';
+import { deadLetterTopic } from '@raftmq/protocol';
 
 /** A Super user may do everything. A Normal user may do what its ACL allows. */
 export type UserType = 'Normal' | 'Super';
@@ -130,7 +131,7 @@ export interface PasswordKeys {
 }
 
 /** The ready-made sets of permissions. */
-export const ROLES = ['producer', 'consumer', 'read-only'] as const;
+export const ROLES = ['producer', 'consumer', 'owner', 'read-only'] as const;
 
 /** One of {@link ROLES}. */
 export type Role = (typeof ROLES)[number];
@@ -150,6 +151,9 @@ export interface RoleScope {
  *
  * - `producer`: Pub on the topics.
  * - `consumer`: Sub on the topics and the consumer groups.
+ * - `owner`: for the person who runs an application. Get and List on the topics, the consumer groups
+ *   and their dead-letter topics, and Sub and Update on the consumer groups, to change them, reset
+ *   their offsets and resend their dead letters.
  * - `read-only`: Get and List on the topics and consumer groups. If the scope omits both lists,
  *   on all of them and on the cluster, which includes users, ACLs and the audit log. Get on a topic
  *   includes querying its messages.
@@ -172,6 +176,16 @@ export function roleEntries(role: Role, scope: RoleScope = {}): AclEntryInput[] 
     case 'consumer':
       if (topics.length > 0 && groups.length > 0) return entries(named, 'Sub');
       throw invalid('needs a topic and a consumer group');
+    case 'owner':
+      if (named.length === 0) throw invalid('needs a topic or a consumer group');
+      return [
+        ...entries(
+          [...new Set([...topics, ...groups.map(deadLetterTopic)])].map((name) => `Topic:${name}`),
+          'Get',
+          'List',
+        ),
+        ...entries(named.slice(topics.length), 'Sub', 'Update', 'Get', 'List'),
+      ];
     case 'read-only':
       if (named.length > 0) return entries(named, 'Get', 'List');
       if (scope.topics === undefined && scope.groups === undefined)

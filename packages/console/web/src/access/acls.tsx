@@ -28,7 +28,7 @@ import {
 import { t } from './texts.js';
 
 export const ACTIONS = ['Pub', 'Sub', 'Get', 'List', 'Create', 'Update', 'Delete', 'All'] as const;
-const ROLES = ['producer', 'consumer', 'read-only', 'custom'] as const;
+const ROLES = ['producer', 'consumer', 'owner', 'read-only', 'custom'] as const;
 
 export function Acls(): ReactNode {
   const [url, setUrl] = useUrlState({ q: '' });
@@ -175,6 +175,7 @@ export function Grant(props: { user?: string }): ReactNode {
   const isComplete = {
     producer: topics.length > 0,
     consumer: topics.length > 0 && groups.length > 0,
+    owner: topics.length + groups.length > 0,
     'read-only': true,
     custom: resource !== '' && actions.length > 0,
   }[role];

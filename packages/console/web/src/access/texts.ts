@@ -105,6 +105,10 @@ export const t = defineTexts('access', {
     'Consumer: receives from topics in consumer groups',
     '消费者：通过消费者分组接收主题的消息',
   ],
+  owner: [
+    'Owner: sees an application’s topics, and manages its consumer groups',
+    '应用负责人：查看应用的主题，并管理其消费者分组',
+  ],
   'read-only': ['Read-only: sees the cluster, changes nothing', '只读：可以查看集群，不能修改'],
   custom: ['Custom entry', '自定义'],
   topics: ['Topics', '主题'],

@@ -18,6 +18,7 @@ import {
   links,
   Loaded,
   Meter,
+  Mono,
   Notice,
   Page,
   Panel,
@@ -69,12 +70,19 @@ function OverviewPage(): ReactNode {
 /** The overview of a user who may not read the cluster. */
 function OwnGroups({ laggingGroups, unavailable }: Overview): ReactNode {
   const failure = unavailable.find(({ part }) => part === 'laggingGroups');
+  const { user } = useSession();
   return (
     <>
       <Notice tone="info">
         {t('restricted')} <AppLink link={links.topics()}>{t('toTopics')}</AppLink>
       </Notice>
       {failure && failure.code !== 'FORBIDDEN' && <Notice tone="warn">{failure.message}</Notice>}
+      {failure?.code === 'FORBIDDEN' && (
+        <Notice tone="warn" title={t('noGroups')}>
+          <div>{t('noGroupsHelp')}</div>
+          <Mono>{`raftmq acl grant ${user?.name} --role owner --topic TOPIC --group GROUP`}</Mono>
+        </Notice>
+      )}
       <PartialResult unavailable={laggingGroups?.missing} />
       {laggingGroups && <LaggingGroups {...laggingGroups} />}
     </>

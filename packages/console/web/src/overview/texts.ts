@@ -14,6 +14,11 @@ export const t = defineTexts('overview', {
     'You see the topics and consumer groups that your permissions cover. Health, totals, clients and settings need the permission Get on the cluster.',
     '你只能看到有权限的主题和消费者分组。查看健康状况、汇总数据、客户端和配置需要集群的 Get 权限。',
   ],
+  noGroups: ['You may not view any consumer group', '你没有查看任何消费者分组的权限'],
+  noGroupsHelp: [
+    'The roles producer and consumer only send and receive messages. To see your application here, ask an administrator for the role owner:',
+    'producer 和 consumer 角色只能收发消息。如需在此查看你的应用，请让管理员授予 owner（应用负责人）角色：',
+  ],
   troubled: ['Consumer groups that need attention: ', '需要关注的消费者分组：'],
   replicas: ['replica {{ids}}', '副本 {{ids}}'],
   examine: ['Details', '详情'],
