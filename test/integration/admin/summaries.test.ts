@@ -1,6 +1,7 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import {
+  RejectedMessage,
   type AdminClient,
   type SimpleConsumer,
   type ConsumerGroupDetail,
@@ -115,6 +116,41 @@ describe('the diagnosis of a consumer group', () => {
     expect((await cluster.cli('consumer in-flight stuck')).stdout).toMatch(
       /\nstuck-1 .* retrying .*\nstuck-2 .* in-flight /,
     );
+  });
+
+  test('a group without lag whose messages become dead letters', async () => {
+    await fill('dying', 20);
+    let failures = 3;
+    const consumer = await cluster.pushConsumer({
+      group: 'dying',
+      subscriptions: { dying: '*' },
+      listener: () => {
+        if (failures-- > 0) throw new RejectedMessage('no such customer');
+      },
+    });
+    await waitFor(async () => {
+      const { summary } = await admin.consumerGroups.inspect('dying');
+      return summary.deadLetters === 3 && summary.lag === 0;
+    }, 'all messages are consumed');
+    await diagnosed('dying', 'healthy');
+    failures = 1;
+    await sender.send('dying', 'body');
+    await diagnosed('dying', 'dead-lettering');
+    await consumer.close();
+    const sentence = '4 messages became dead letters in the last 10 minutes';
+    expect((await cluster.cli('group describe dying')).stdout).toContain(
+      `dead-lettering: ${sentence}`,
+    );
+    expect(await cluster.cli('doctor')).toMatchObject({
+      code: 3,
+      stdout: expect.stringContaining(`in consumer group dying, ${sentence}`),
+    });
+    await admin.deadLetters.resend({
+      consumerGroup: 'dying',
+      brokerGroup: 'broker-a',
+      offsets: [0, 1],
+    });
+    await diagnosed('dying', 'no-members');
   });
 
   test('a blocked FIFO queue', async () => {

@@ -87,7 +87,7 @@ const STUCK: readonly GroupDiagnosisCode[] = [
   'idle-members',
   'unreadable-topic',
 ];
-const STUCK_GROUPS_MAX = 20;
+const GROUPS_PER_CODE_MAX = 20;
 
 /** Combines the health reports of all replicas, and the states of consumer groups. */
 export function diagnose(
@@ -248,18 +248,26 @@ function ofConsumers(groups: readonly ConsumerGroupSummary[], error: string): Fi
   }
   const sentence = (text: string): string =>
     text.replace(/^./, (first) => first.toLowerCase()).replace(/\.$/, '');
-  return groups
-    .filter(({ diagnosis }) => STUCK.includes(diagnosis.code))
-    .slice(0, STUCK_GROUPS_MAX)
-    .map(({ name, diagnosis: { code, message, remedy } }) => ({
-      ...whole,
-      ...finding(
-        'consumer-stuck',
-        { group: name, cause: code },
-        `consumer group ${name} is stuck. ${message.replace(/\.$/, '')}`,
+  const inState = (codes: readonly GroupDiagnosisCode[]): ConsumerGroupSummary[] =>
+    groups.filter(({ diagnosis }) => codes.includes(diagnosis.code)).slice(0, GROUPS_PER_CODE_MAX);
+  const stuck = inState(STUCK).map(({ name, diagnosis: { code, message, remedy } }) =>
+    finding(
+      'consumer-stuck',
+      { group: name, cause: code },
+      `consumer group ${name} is stuck. ${message.replace(/\.$/, '')}`,
+      sentence(remedy),
+    ),
+  );
+  const failing = inState(['dead-lettering']).map(
+    ({ name, diagnosis: { params, message, remedy } }) =>
+      finding(
+        'dead-lettering',
+        { group: name, count: params['count']!, minutes: params['minutes']! },
+        `in consumer group ${name}, ${sentence(message)}`,
         sentence(remedy),
       ),
-    }));
+  );
+  return [...stuck, ...failing].map((one) => ({ ...whole, ...one }));
 }
 
 /** Merges identical findings of several replicas. */

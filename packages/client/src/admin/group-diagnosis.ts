@@ -49,6 +49,9 @@ export interface OpenMessage {
  *   `clientId`, `openMs`, `behind`.
  * - `stuck-consumer`: a client holds a message and does not acknowledge it. Parameters: `topic`,
  *   `message`, `clientId`, `heldMs`.
+ * - `dead-lettering`: more than about 5% of the messages of the last 10 minutes became dead letters
+ *   that still wait. It replaces `no-members` without lag, and yields to `idle-members`.
+ *   Parameters: `count`, `minutes`.
  * - `mismatched-filter`: no recent message matches the filter. Parameters: `topic`, `filter`,
  *   `count`, `tags`.
  * - `failing-messages`: the oldest message keeps failing. Parameters: `topic`, `message`,
@@ -67,6 +70,7 @@ export type GroupDiagnosisCode =
   | 'inconsistent-subscriptions'
   | 'blocked-queue'
   | 'stuck-consumer'
+  | 'dead-lettering'
   | 'mismatched-filter'
   | 'failing-messages'
   | 'idle-members'
@@ -104,6 +108,9 @@ export interface GroupFacts {
   /** '' if the members agree. */
   readonly conflictTopic: string;
   readonly subscriptions: readonly Subscription[];
+  /** See `GroupSummary.recent_dead_letters`. */
+  readonly recentDeadLetters: number;
+  readonly recentMessages: number;
   /** Tags of the newest messages by topic, where they were read. */
   readonly tags: readonly adminProto.TopicTags[];
   /** The broker groups that did not respond. */
@@ -115,14 +122,32 @@ export interface GroupFacts {
 export const STALLED_AFTER_MS = 15_000;
 /** `raftmq.admin.v1.BlockerKind`. */
 const [FAILING, HELD, ORDERED] = [1, 2, 3];
+/** The window of `GroupSummary.recent_dead_letters`. */
+const DEAD_LETTER_MINUTES = 10;
+/** A group is reported from this many recent dead letters, plus this share of its messages. */
+const DEAD_LETTERS_MIN = { count: 3, share: 0.05 };
 
 type Cause = Omit<GroupDiagnosis, 'blocker'> & { readonly blocker?: OpenMessage };
 
 /** Names the first cause that applies; see {@link GroupDiagnosisCode}. */
 export function diagnoseGroup(facts: GroupFacts): GroupDiagnosis {
-  const cause =
-    stopped(facts) ?? blocked(facts) ?? mismatched(facts) ?? behind(facts) ?? noCause(facts);
-  return { blocker: null, ...cause };
+  const stop = stopped(facts);
+  const cause = stop ?? blocked(facts) ?? mismatched(facts) ?? behind(facts) ?? noCause(facts);
+  const isHalted = cause.severity === 'error' || stop?.severity === 'warning';
+  return { blocker: null, ...(isHalted ? cause : (deadLettering(facts) ?? cause)) };
+}
+
+function deadLettering(facts: GroupFacts): Cause | undefined {
+  const { name, recentDeadLetters: count, recentMessages } = facts;
+  if (count < DEAD_LETTERS_MIN.count + Math.floor(recentMessages * DEAD_LETTERS_MIN.share))
+    return undefined;
+  return {
+    code: 'dead-lettering',
+    severity: 'warning',
+    params: { count, minutes: DEAD_LETTER_MINUTES },
+    message: `${count} messages became dead letters in the last ${DEAD_LETTER_MINUTES} minutes.`,
+    remedy: `See the reasons with "raftmq dlq list ${name}" and in the consumer's log. Fix the cause, then resend the messages.`,
+  };
 }
 
 function stopped(facts: GroupFacts): Cause | undefined {

@@ -217,6 +217,8 @@ export function mergeGroup(
     maxAttempts,
     members,
     conflictTopic,
+    recentDeadLetters: totalOf(rows, 'recentDeadLetters'),
+    recentMessages: totalOf(rows, 'recentMessages'),
     subscriptions,
     missing,
     stalledAfterMs,

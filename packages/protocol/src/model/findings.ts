@@ -37,6 +37,7 @@ export const FINDING_PARAMETERS = {
   'loss-possible': ['time'],
   'disk-error': ['reason', 'time'],
   'consumer-stuck': ['group', 'cause'],
+  'dead-lettering': ['group', 'count', 'minutes'],
   's3-failing': ['reason'],
   's3-object-missing': ['count', 'path'],
   's3-backlog': ['count', 'age'],

@@ -440,6 +440,8 @@ export declare namespace adminProto {
     /** A topic to which the members subscribe differently; empty = none. */ readonly conflictTopic: string;
     readonly topics: readonly SubscriptionSummary[];
     readonly deletedUnread: readonly DeletedUnread[];
+    /** The part of dead_letters that was stored in the last 10 minutes. */ readonly recentDeadLetters: number;
+    /** An estimate of the messages that this leader delivered in that time, without redeliveries. It is 0 if recent_dead_letters is 0. */ readonly recentMessages: number;
   }
   interface InspectGroupRequest {
     readonly group: string;

@@ -99,6 +99,9 @@ function Diagnosis({ summary }: GroupDetail): ReactNode {
       {code === 'mismatched-filter' && (
         <AppLink link={links.messages({ topic })}>{t('seeMessages')}</AppLink>
       )}
+      {code === 'dead-lettering' && (
+        <AppLink link={links.deadLetters({ group: name })}>{t('seeDeadLetters')}</AppLink>
+      )}
       {code === 'unreadable-topic' && <AppLink link={links.topic(topic)}>{t('seeTopic')}</AppLink>}
     </>
   );

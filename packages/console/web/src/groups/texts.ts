@@ -158,6 +158,7 @@ export const t = defineTexts('groups', {
     '队列将从该消息之后继续。该分组不会再收到这条消息，它也不会进入死信队列。',
   ],
   seeMessages: ['See the messages', '查看消息'],
+  seeDeadLetters: ['See the dead letters', '查看死信'],
   seeTopic: ['See the topic', '查看主题'],
 });
 
@@ -232,6 +233,15 @@ export const diagnosisTexts = defineTexts('diagnosis', {
     '请检查过滤表达式的拼写和大小写。被跳过的消息视为已消费，修正后需重置消费位点才能收到它们。',
   ],
   tags: ['Recent messages have these tags: {{tags}}.', '最近的消息带有以下标签：{{tags}}。'],
+  'dead-lettering': ['Many dead letters', '死信过多'],
+  'dead-lettering-text': [
+    '{{count}} messages became dead letters in the last {{minutes}} minutes.',
+    '最近 {{minutes}} 分钟内有 {{count}} 条消息进入死信队列。',
+  ],
+  'dead-lettering-remedy': [
+    'See the reasons in the dead letters and in the consumer’s log. Fix the cause, then resend the messages.',
+    '请在死信和消费者的日志中查看原因。排除故障后，重新发送这些消息。',
+  ],
   'failing-messages': ['Messages fail', '消费失败'],
   'failing-messages-text': [
     'A message of topic {{topic}} is not acknowledged after attempt {{attempt}} of {{maxAttempts}}.',

@@ -148,6 +148,10 @@ const PROBLEMS: Texts = {
     '磁盘操作于 {{time}} 失败：{{reason}}',
   ],
   'consumer-stuck': ['Consumer group {{group}} is stuck.', '消费者分组 {{group}} 的消费已停滞。'],
+  'dead-lettering': [
+    'In consumer group {{group}}, {{count}} messages became dead letters in the last {{minutes}} minutes.',
+    '消费者分组 {{group}} 最近 {{minutes}} 分钟内有 {{count}} 条消息进入死信队列。',
+  ],
   memory: [
     'Sends were refused for lack of memory in the last minute.',
     '最近一分钟内有发送请求因内存不足被拒绝。',
@@ -387,6 +391,10 @@ const REMEDIES: Texts = {
   ],
   'disk-error': CHECK_DISK,
   'consumer-stuck': ['The page of the group shows the cause.', '请在该分组的页面查看原因。'],
+  'dead-lettering': [
+    'Fix the cause, then resend the messages.',
+    '请排除故障，然后重新发送这些消息。',
+  ],
   memory: [
     'Give the broker more memory, or reduce the send rate.',
     '请为 Broker 增加内存，或降低发送速率。',
@@ -539,6 +547,7 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
 
 /** The page on which a finding can be examined or resolved. */
 export function findingLink({ code, parameters }: Finding): PageLink {
+  if (code === 'dead-lettering') return links.deadLetters();
   if (code === 'transactions-parked') return links.transactions({ state: 'parked' });
   if (code === 'deleted-unread' && parameters['group']) return links.group(parameters['group']);
   if ((code === 'disk-held' || code === 'topic-refused') && parameters['topic'])

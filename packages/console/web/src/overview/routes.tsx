@@ -93,11 +93,22 @@ function Content({ health, stats, laggingGroups, unavailable }: Overview): React
   const isNew = stats?.topics === 0 && stats.missing.length === 0;
   const troubled =
     laggingGroups?.items.filter(({ diagnosis }) => diagnosis.severity !== 'ok') ?? [];
+  // These are the groups that `raftmq doctor` reports.
+  const hasFailingGroup = troubled.some(
+    ({ diagnosis: { code, severity } }) =>
+      code === 'dead-lettering' || (severity === 'error' && code !== 'no-members'),
+  );
   const reasons = [...new Set(unavailable.map(({ message }) => message))];
   return (
     <>
       {health && (
-        <Health health={health}>
+        <Health
+          health={
+            hasFailingGroup && health.verdict === 'well'
+              ? { ...health, verdict: 'attention' }
+              : health
+          }
+        >
           {troubled.length > 0 && (
             <div>
               {t('troubled')}

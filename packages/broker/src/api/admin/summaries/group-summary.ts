@@ -23,10 +23,12 @@ import { type SubscriptionWatch } from '../../../leader/subscriptions/subscripti
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { READABLE } from '../../../messaging.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
-import { type DeliveryRow, type GroupRow } from '../../../state/tables/tables.js';
+import { type DeliveryRow, type GroupRow, type TopicRow } from '../../../state/tables/tables.js';
 import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filtered-backlog.js';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
 import { type QueueMessages } from './queue-messages.js';
+import { RECENT_DEAD_LETTERS_MS, type RecentDeadLetters } from './recent-dead-letters.js';
+import { HOUR } from '../../../leader/common/statistics-windows.js';
 
 /** A remoting consumer that works may take 10 s to commit an offset. */
 export const STALLED_AFTER_MS = 15_000;
@@ -35,6 +37,9 @@ const SQL_SAMPLE = 64;
 /** Messages that are read for examples of their tags. */
 const TAG_SAMPLE = 16;
 const FILTER_LENGTH_MAX = 200;
+/** The shortest window of `Traffic` that always covers `RECENT_DEAD_LETTERS_MS`. */
+const LAST_MINUTES = { spanMs: 2 * HOUR.stepMs, stepMs: HOUR.stepMs };
+const NO_DEAD_LETTERS = { waiting: 0, recent: 0 };
 
 export type GroupSummary = ProtoComplete<adminProto.GroupSummary> & {
   readonly group: { readonly name: string };
@@ -47,6 +52,7 @@ export interface GroupSummarySource {
   /** Separate from the backlog of `progress`, which remembers one range per queue. */
   readonly samples: FilteredBacklog;
   readonly messages: QueueMessages;
+  readonly recentDeadLetters: RecentDeadLetters;
   readonly messaging: Pick<MessagingService, 'keptOffsets' | 'shares' | 'overlaps'>;
   readonly subscriptions: Pick<SubscriptionWatch, 'conflicts'>;
   readonly traffic: Traffic;
@@ -249,17 +255,39 @@ export class GroupSummaries {
       topics.push(await this.#subscription(group, topic, own, worst, pass));
     }
     const letters = progress.tables.topics.get(deadLetterTopic(name));
-    const from = letters && progress.consumeQueues.minOffset(letters.config.name, 0);
-    const end = letters?.queues[0]?.endOffset ?? from;
+    const { waiting, recent } = letters ? await this.#deadLetters(letters) : NO_DEAD_LETTERS;
     return {
       group: groupToWire(group.config),
       clientIds: [...new Set(pass.members.get(name)?.map(({ clientId }) => clientId))],
-      deadLetters: letters === undefined ? 0 : end! - from! - letters.resent.countFrom(from!),
+      deadLetters: waiting,
+      recentDeadLetters: recent,
+      recentMessages:
+        recent === 0 ? 0 : total(topics, ({ topic }) => this.#recentMessages(group, topic)),
       deletedUnread: progress.tables.deletedUnread.of(name),
       conflictTopic:
         subscriptions.conflicts(name)[0]?.topic ?? messaging.overlaps.waitingTopic(name) ?? '',
       topics,
     };
+  }
+
+  async #deadLetters(letters: TopicRow): Promise<typeof NO_DEAD_LETTERS> {
+    const { progress, recentDeadLetters, groupClock } = this.#source;
+    const from = progress.consumeQueues.minOffset(letters.config.name, 0);
+    const end = letters.queues[0]?.endOffset ?? from;
+    const waiting = end - from - letters.resent.countFrom(from);
+    if (waiting === 0) return NO_DEAD_LETTERS;
+    const start = await recentDeadLetters.startOf(letters, from, end, groupClock.wallMs());
+    return { waiting, recent: Math.max(0, end - start - letters.resent.countFrom(start)) };
+  }
+
+  /** Deliveries beyond the sends count as redeliveries, as far as `maxAttempts` allows. */
+  #recentMessages({ config }: GroupRow, topic: string): number {
+    const { traffic, clock } = this.#source;
+    const nowMs = clock.wallMs();
+    const inRate = rateOf(traffic.topic(topic)?.sent, LAST_MINUTES, nowMs);
+    const outRate = rateOf(traffic.reader(topic, config.name)?.received, LAST_MINUTES, nowMs);
+    const rate = Math.max(Math.min(inRate, outRate), outRate / config.maxAttempts);
+    return Math.round((rate * RECENT_DEAD_LETTERS_MS) / 1_000);
   }
 
   async #subscription(

@@ -1,5 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
+import { type TopicRow } from '../../../state/tables/tables.js';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
+import { RECENT_DEAD_LETTERS_MS, RecentDeadLetters } from './recent-dead-letters.js';
 import { SharedResult } from './shared-result.js';
 
 const { NONE, FAILING, HELD, ORDERED } = blockerKind;
@@ -98,4 +100,21 @@ describe('SharedResult', () => {
     await expect(result.get(1_000)).rejects.toThrow('read failed');
     expect(await result.get(1_000)).toBe(2);
   });
+});
+
+test('dead letters are recent for 10 minutes, and an unchanged result reads nothing', async () => {
+  let reads = 0;
+  const recent = new RecentDeadLetters(async (_, offset) => (reads++, offset * 1_000));
+  const topic = { config: { name: 'letters' } } as TopicRow;
+  for (const [endOffset, fromMs, start] of [
+    [100, 0, 5],
+    [100, 41_500, 42],
+    [100, 150_000, 100],
+    [200, 150_000, 150],
+  ] as const) {
+    const find = () => recent.startOf(topic, 5, endOffset, fromMs + RECENT_DEAD_LETTERS_MS);
+    expect(await find()).toBe(start);
+    reads = 0;
+    expect([await find(), reads]).toEqual([start, 0]);
+  }
 });

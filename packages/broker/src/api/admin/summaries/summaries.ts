@@ -21,6 +21,7 @@ import { type PeerCalls } from '../../../cluster/peers/peer-calls.js';
 import { type TierBytes } from '../../../maintenance/tier-bytes.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { limitsOf } from '../../../leader/metadata/retention-limits.js';
+import { timestampAt } from '../../../leader/offsets/offset-by-time.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../../state/tables/tables.js';
 import { FilteredBacklog, ReadBudget } from '../../common/filtered-backlog.js';
 import { queueStats, type ConsumerProgress } from '../../common/consumer-progress.js';
@@ -33,6 +34,7 @@ import {
   type Pass,
 } from './group-summary.js';
 import { QueueMessages } from './queue-messages.js';
+import { RecentDeadLetters } from './recent-dead-letters.js';
 import { SharedResult } from './shared-result.js';
 import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
 
@@ -109,6 +111,9 @@ export class Summaries {
       progress: options.progress.source,
       samples: new FilteredBacklog({ consumeQueues: messaging.queues, log }),
       messages: new QueueMessages(this.#tables, messaging),
+      recentDeadLetters: new RecentDeadLetters((topic, offset) =>
+        timestampAt({ consumeQueues: messaging.queues, log: messaging.log }, topic, 0, offset),
+      ),
       messaging,
       subscriptions: services.subscriptions,
       traffic: services.probe.traffic,
