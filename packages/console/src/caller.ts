@@ -14,6 +14,7 @@ export type ClusterAddress = Pick<AdminClientOptions, 'namesrv' | 'endpoints' | 
 
 /** A disabled user or a changed password is noticed within this time. */
 const IDENTITY_MS = 1_000;
+const OUTAGE_CODES: readonly MqError['code'][] = ['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'];
 
 /** The connection to the cluster of one user, shared by all requests with the same credentials. */
 export class Caller {
@@ -24,6 +25,7 @@ export class Caller {
   readonly lists: SharedLists;
   readonly #cluster: ClusterAddress;
   #known: Identity | null = null;
+  #isConfirmed = false;
   #checkedAtMs = -Infinity;
   #checking: Promise<Identity> | null = null;
   #uses = 0;
@@ -47,6 +49,11 @@ export class Caller {
     return this.#known;
   }
 
+  /** Whether a broker with current users has returned {@link known}. */
+  get isConfirmed(): boolean {
+    return this.#isConfirmed;
+  }
+
   /**
    * Asks the cluster who the caller is; `user` is null if it does not accept the credentials.
    * @throws MqError if the cluster does not respond
@@ -59,7 +66,7 @@ export class Caller {
 
   async #ask(): Promise<Identity> {
     try {
-      this.#known = await this.admin.access.whoAmI();
+      this.#known = await this.#whoAmI();
     } catch (error) {
       if ((error as MqError).code !== 'UNAUTHORIZED') throw error;
       const anonymous = { user: null, readOnly: false, restricted: false, revision: 0 };
@@ -68,6 +75,23 @@ export class Caller {
       this.#checkedAtMs = performance.now();
     }
     return this.#known;
+  }
+
+  /** Outdated users decide only if no broker has current ones. */
+  async #whoAmI(): Promise<Identity> {
+    const { access } = this.admin;
+    try {
+      const identity = await access.whoAmI();
+      this.#isConfirmed = true;
+      return identity;
+    } catch (error) {
+      if (this.credentials === null || !OUTAGE_CODES.includes((error as MqError).code)) throw error;
+      const identity = await access.whoAmI({ lastKnown: true }).catch((second: MqError) => {
+        throw second.code === 'UNAUTHORIZED' ? second : error;
+      });
+      this.#isConfirmed &&= identity.revision === this.#known?.revision;
+      return identity;
+    }
   }
 
   /** The options of a producer or consumer that acts as this caller. */

@@ -52,6 +52,7 @@ function fakeCaller(key: string, type: 'Super' | 'Normal' | null) {
     lists: state.lists,
     identify: async () => state.identity,
     retain,
+    isConfirmed: key !== 'unconfirmed',
   };
   return Object.assign(state, { caller: caller as unknown as Caller });
 }
@@ -102,7 +103,12 @@ test('a user who loses a permission loses the series, and a refused call is not 
 });
 
 test('Super users share one query per interval, and other users have their own', async () => {
-  const users = [fakeCaller('a', 'Super'), fakeCaller('b', 'Super'), fakeCaller('c', 'Normal')];
+  const users = [
+    fakeCaller('a', 'Super'),
+    fakeCaller('b', 'Super'),
+    fakeCaller('c', 'Normal'),
+    fakeCaller('unconfirmed', 'Super'),
+  ];
   const sampler = new Sampler(fakeCaller('', null).caller);
   sampler.start(SAMPLE_INTERVAL_MS);
   for (let i = 0; i < 3; i++) {
@@ -110,7 +116,7 @@ test('Super users share one query per interval, and other users have their own',
       await sampler.read(caller, identity, 'cluster');
     await jest.advanceTimersByTimeAsync(SAMPLE_INTERVAL_MS);
   }
-  expect(users.map(({ statsCalls }) => statsCalls)).toEqual([4, 0, 4]);
+  expect(users.map(({ statsCalls }) => statsCalls)).toEqual([4, 0, 4, 4]);
   sampler.stop();
 });
 

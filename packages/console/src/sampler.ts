@@ -19,7 +19,8 @@ interface Audience {
 
 /** Callers with the same result may see the same. Null for a caller who may see nothing. */
 function audienceOf(caller: Caller, { mode, user }: Identity): string | null {
-  if (mode !== 'enforce' || user?.type === 'Super') return EVERYTHING;
+  // An unconfirmed Super user may have been deleted, and must not see the samples of the others.
+  if (mode !== 'enforce' || (user?.type === 'Super' && caller.isConfirmed)) return EVERYTHING;
   return user === null ? null : caller.key;
 }
 

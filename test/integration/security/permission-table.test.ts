@@ -102,6 +102,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   RecallCopiedTimers: '',
   AdvanceOffsets: '',
   WhoAmI: 'ANPCR+',
+  GetLastKnownIdentity: 'ANPCR+',
   ListUsers: 'R+',
   ListAcls: 'R+',
   CheckAccess: 'R+',

@@ -172,7 +172,7 @@ test('without credentials, only what the guide lists is served, and nothing chan
     }));
   const before = await state();
   const expected = {
-    broker: ['Check', 'WhoAmI'],
+    broker: ['Check', 'GetLastKnownIdentity', 'WhoAmI'],
     namesrv: [
       'Check',
       'GET_BROKER_CLUSTER_INFO',

@@ -43,11 +43,14 @@ export class AccessApi {
 
   /**
    * Returns the access control mode and the user of this client. It needs no permission.
+   * @param options `lastKnown`: a replica without a leader responds too, from users that may be
+   *   outdated. Only diagnostic calls accept such an identity. Default: false.
    * @throws MqError `UNAUTHORIZED` for wrong credentials, if access control is enforced
    */
-  async whoAmI(): Promise<Identity> {
+  async whoAmI(options: { readonly lastKnown?: boolean } = {}): Promise<Identity> {
     const addresses = (await this.#calls.entryPoints()).flat();
-    const response = await this.#calls.unary(addresses, 'WhoAmI', {});
+    const method = options.lastKnown === true ? 'GetLastKnownIdentity' : 'WhoAmI';
+    const response = await this.#calls.unary(addresses, method, {});
     const { mode, hasUsers, name, type, readOnly, restricted, revision } = response;
     const user = name === '' ? null : { name, type: type as UserType };
     return { mode: mode as Identity['mode'], hasUsers, user, readOnly, restricted, revision };

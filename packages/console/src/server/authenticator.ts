@@ -148,9 +148,10 @@ export class Authenticator {
         if (identity.mode === 'off')
           throw new MqError('PRECONDITION_FAILED', 'accessControl is off, so no login is needed');
         const credentials = { accessKey: user, secretKey: password };
+        // A known caller may have an outdated revision, with which the session would end at once.
+        const maxAgeMs = this.callers.has(credentials) ? 0 : Infinity;
         const verified = await this.#verify(request, credentials);
-        // With an outdated revision, the new session would end at once.
-        identity = await verified.caller.identify(0).finally(verified.release);
+        identity = await verified.caller.identify(maxAgeMs).finally(verified.release);
         const { revision } = identity;
         replaceCookie(this.sessions.create({ credentials, revision }), SESSION_MS);
         this.#logger.info({ user, address: request.ip }, 'user logged in');

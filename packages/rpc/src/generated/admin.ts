@@ -81,6 +81,7 @@ export declare namespace adminProto {
     /** The effective settings of this replica. */ ListSettings: { kind: 'unary'; request: ListSettingsRequest; response: ListSettingsResponse };
     /** Changes a setting in all brokers of the cluster, while they run. */ PutSetting: { kind: 'unary'; request: PutSettingRequest; response: AdminResult };
     /** The access control mode of this replica, and the user that makes the call. Needs no permission. */ WhoAmI: { kind: 'unary'; request: WhoAmIRequest; response: WhoAmIResponse };
+    /** Like WhoAmI, but a replica without a leader responds too, from the users that it last knew. */ GetLastKnownIdentity: { kind: 'unary'; request: WhoAmIRequest; response: WhoAmIResponse };
     /** One page of the users of the cluster, ordered by name. Passwords are never returned. */ ListUsers: { kind: 'unary'; request: ListUsersRequest; response: ListUsersResponse };
     /** Creates a user in the whole cluster. Succeeds if the user exists with the same values. */ CreateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };
     /** Changes the password, type or status of a user in the whole cluster. */ UpdateUser: { kind: 'unary'; request: PutUserRequest; response: AccessChange };

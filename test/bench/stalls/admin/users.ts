@@ -68,6 +68,7 @@ export const USER_ROWS: Rows = {
     },
   ),
   WhoAmI: asLargestUser('WhoAmI'),
+  GetLastKnownIdentity: asLargestUser('GetLastKnownIdentity'),
   'ListTopics:largest-acl': asLargestUser('ListTopics'),
   ...callRows(
     { cleanUp: (context) => call(context, 'DeleteQuota', quotaOf(context.name)) },

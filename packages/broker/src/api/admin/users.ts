@@ -27,7 +27,7 @@ import {
 import { noUser } from '../../leader/users/user-changes.js';
 import { type PolicyEntry } from '../../leader/users/user-records.js';
 import { type StoredUser, type UserStore } from '../../leader/users/user-store.js';
-import { operations, type AdminServices } from './operation.js';
+import { operations, type AdminOperations, type AdminServices } from './operation.js';
 
 const USERS_PER_PAGE = 500;
 /** A page ends after the user that reaches this count. */
@@ -38,28 +38,31 @@ const ACL_VALUES_MAX = 2 ** 17;
 /** The audit log truncates a text before this many entries. */
 const AUDITED_ENTRIES_MAX = 512;
 
+const WHO_AM_I: AdminOperations['WhoAmI'] = {
+  runsOn: 'replica',
+  permission: 'anyone',
+  audit: null,
+  handle: ({ users: { store }, settings }, _, { userName, isSuper, address }) => {
+    const isEnforced = settings.accessControl === 'enforce' && userName !== null;
+    const user = isEnforced ? store.find(userName) : null;
+    const origin = { sourceIp: sourceIpOf(address), cluster: settings.cluster };
+    const mayReadCluster = user !== null && evaluate(user, onCluster('Get'), origin).isAllowed;
+    return {
+      mode: settings.accessControl,
+      hasUsers: store.count > 0,
+      name: userName ?? '',
+      type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
+      readOnly: isEnforced && !mayChange(user),
+      restricted: isEnforced && !mayReadCluster,
+      revision: userName === null ? 0 : store.revisionOf(userName),
+    };
+  },
+};
+
 /** Users and their ACLs. `UserChanges` also checks that only a Super user changes a Super user. */
 export const USER_OPERATIONS = operations({
-  WhoAmI: {
-    runsOn: 'replica',
-    permission: 'anyone',
-    audit: null,
-    handle: ({ users: { store }, settings }, _, { userName, isSuper, address }) => {
-      const isEnforced = settings.accessControl === 'enforce' && userName !== null;
-      const user = isEnforced ? store.find(userName) : null;
-      const origin = { sourceIp: sourceIpOf(address), cluster: settings.cluster };
-      const mayReadCluster = user !== null && evaluate(user, onCluster('Get'), origin).isAllowed;
-      return {
-        mode: settings.accessControl,
-        hasUsers: store.count > 0,
-        name: userName ?? '',
-        type: userName === null ? '' : isSuper ? 'Super' : 'Normal',
-        readOnly: isEnforced && !mayChange(user),
-        restricted: isEnforced && !mayReadCluster,
-        revision: userName === null ? 0 : store.revisionOf(userName),
-      };
-    },
-  },
+  WhoAmI: WHO_AM_I,
+  GetLastKnownIdentity: { ...WHO_AM_I, isDiagnostic: true },
   ListUsers: {
     runsOn: 'leader',
     permission: () => [onCluster('Get')],
