@@ -1,13 +1,52 @@
 /* The console in Chromium while replicas and whole broker groups fail. */
-import { expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { type NodeInfo } from '@raftmq/client';
-import { type Locator } from 'playwright-core';
+import { roleEntries, type NodeInfo } from '@raftmq/client';
+import { type Locator, type Page } from 'playwright-core';
+import { ConsoleTab } from '../console/browser.js';
 import { useConsole } from '../console/fixture.js';
+import { credentialsOf, startCluster, type Cluster } from '../harness/index.js';
 import { describeWith } from '../with-tools.js';
 
 describeWith('chromium')('the console shows the cluster', () => {
   const app = useConsole({ groups: 2, replicas: 3, autoRestart: false });
+
+  /** A secured cluster whose consumer fails. It starts first, because a sample takes up to 30 s. */
+  let secured: Cluster;
+  let securedUrl: string;
+
+  beforeAll(async () => {
+    const acl = roleEntries('owner', { topics: ['orders'] });
+    const users = [
+      { name: 'owner', acl },
+      { name: 'oncall', type: 'Super' as const },
+      { name: 'former', enabled: false },
+    ];
+    secured = await startCluster({
+      secure: true,
+      dev: true,
+      autoRestart: false,
+      users,
+      settings: { forwardHoldMs: 300 },
+    });
+    await secured.createTopic('orders');
+    await secured.admin.consumerGroups.create({ name: 'billing', fifo: false, maxAttempts: 1 });
+    await secured.pushConsumer({
+      group: 'billing',
+      subscriptions: { orders: '*' },
+      listener: () => Promise.reject(new Error('no such customer')),
+    });
+    const producer = await secured.producer();
+    for (let i = 0; i < 12; i++) await producer.send({ topic: 'orders', body: 'x' });
+    securedUrl = (await secured.spawnConsole()).url;
+  });
+
+  /** Replaces the tab of the test. */
+  async function openSecured(): Promise<Page> {
+    await app.tab.page.close();
+    app.tab = await ConsoleTab.create(app.browser, securedUrl);
+    return app.tab.open('/');
+  }
 
   const nodesOf = async (group: string): Promise<NodeInfo[]> =>
     (await app.admin.cluster.diagnose()).nodes.filter(({ brokerGroup }) => brokerGroup === group);
@@ -89,5 +128,67 @@ describeWith('chromium')('the console shows the cluster', () => {
     await page.getByRole('button', { name: '中文' }).click();
     await page.getByText('Broker 组没有 Leader，无法接收消息；3 个副本中有 0 个响应。').waitFor();
     expect(await app.tab.accessibilityViolations()).toEqual([]);
+  });
+
+  test('a group whose messages become dead letters needs attention', async () => {
+    const page = await openSecured();
+    await app.tab.logIn('admin', credentialsOf('admin').secretKey);
+    await page.getByText('The cluster works, but needs attention').waitFor();
+    await page
+      .getByRole('row', { name: /Many dead letters/ })
+      .getByRole('link')
+      .click();
+    await page.locator('.verdict').getByText('12 messages became dead letters').waitFor();
+    await page.getByRole('link', { name: 'See the dead letters' }).click();
+    await page.waitForURL(/dead-letters.*billing/);
+  });
+
+  test('without a leader, a first login shows the outage and the traffic before it', async () => {
+    const owner = secured.as('owner').cluster;
+    const sample = await waitFor(
+      async () =>
+        (await owner.history({ topic: 'orders' })).samples.find(({ inRate }) => inRate > 0),
+      'the leader has taken a sample',
+      90_000,
+    );
+    expect(sample.lag).toBeNull();
+    const survivor = await secured.follower();
+    await waitFor(
+      async () => (await survivor.metric('raftmq_traffic_history_series')) > 1,
+      'a follower has the sample',
+    );
+    await Promise.all(
+      secured
+        .brokers()
+        .filter((node) => node !== survivor)
+        .map((node) => node.kill()),
+    );
+    const page = await openSecured();
+    await waitFor(
+      () =>
+        secured.admin.access.whoAmI().then(
+          () => false,
+          () => true,
+        ),
+      'the users of the survivor are outdated',
+    );
+    await expect(owner.history({ consumerGroup: 'billing' })).rejects.toMatchObject({
+      code: 'UNAUTHORIZED',
+    });
+    const api = `${securedUrl}/api/v1`;
+    for (const user of ['oncall', 'former']) {
+      const data = { user, password: credentialsOf('former').secretKey };
+      expect((await page.request.post(`${api}/session`, { data })).status()).toBe(401);
+    }
+
+    await app.tab.logIn('oncall', credentialsOf('oncall').secretKey);
+    await page.getByText('1 of 3 replicas respond').waitFor();
+    await page.getByRole('button', { name: /table/ }).first().click();
+    await page
+      .locator('.chart')
+      .getByRole('cell', { name: /[1-9].*\/s/ })
+      .first()
+      .waitFor();
+    expect((await page.request.get(`${api}/access/users`)).status()).toBe(503);
   });
 });

@@ -55,7 +55,10 @@ export {
   type OpenMessage,
 } from './admin/group-diagnosis.js';
 export {
+  type ClusterHistory,
   type ClusterStats,
+  type HistoryOptions,
+  type HistorySample,
   type ConsumerGroupDetail,
   type ConsumerGroupSummary,
   type FreshnessOptions,

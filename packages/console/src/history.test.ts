@@ -12,12 +12,14 @@ function fakeAdmin() {
   const state = {
     statsCalls: 0,
     missing: [] as object[],
+    past: [] as object[],
     topics: [] as string[],
     error: null as MqError | null,
   };
   const rates = { inRate: 2, outRate: 1 };
   const admin = {
     cluster: {
+      history: async () => ({ samples: state.past }),
       stats: async () => {
         state.statsCalls++;
         if (state.error !== null) throw state.error;
@@ -89,6 +91,25 @@ test('an outage, a partial total and a pause are gaps, and the history continues
   jest.advanceTimersByTime(120_000);
   await history.sample(cluster);
   expect(await lags()).toEqual([1, null, null, null, 5]);
+});
+
+test("the brokers' samples fill the times without samples, and outlast an outage", async () => {
+  const [history, cluster] = [new History(), fakeAdmin()];
+  const lags = async () => (await history.read(cluster, 'cluster')).map(({ lag }) => lag);
+  cluster.past = [30, 150, 180, 210, 240].map((lag) => ({
+    timeMs: lag * 1_000,
+    inRate: 2,
+    outRate: 1,
+    lag,
+  }));
+  for (const seconds of [175, 245]) {
+    jest.setSystemTime(seconds * 1_000);
+    await history.sample(cluster);
+  }
+  expect(await lags()).toEqual([30, null, 150, 1, 210, 240, 2]);
+  cluster.past = [];
+  jest.advanceTimersByTime(60_000);
+  expect(await lags()).toHaveLength(7);
 });
 
 test('a user who loses a permission loses the series, and a refused call is not repeated', async () => {

@@ -1,5 +1,10 @@
 import { isMqError } from '@raftmq/base';
-import { type ConsumerGroupSummary, type TopicSummary, type TrafficStats } from '@raftmq/client';
+import {
+  type ConsumerGroupSummary,
+  type HistorySample,
+  type TopicSummary,
+  type TrafficStats,
+} from '@raftmq/client';
 import { type Caller } from './caller.js';
 
 /** A topic, a consumer group, or the whole cluster. */
@@ -38,6 +43,8 @@ export const MAX_SERIES = 150;
 const REFUSED_MS = 300_000;
 /** A chart must not draw a line across a longer time without samples. */
 const MAX_GAP_MS = 60_000;
+/** The interval of the samples that the brokers keep. */
+const PAST_INTERVAL_MS = 30_000;
 const UNKNOWN = { sentPerSecond: null, consumedPerSecond: null, lag: null, lagMs: null };
 /** A list with a longer interval than the samples is long. */
 const LONG_INTERVAL_MS = 5_000;
@@ -89,6 +96,41 @@ async function readGroups({ lists }: Source): Promise<ListReadings> {
   return { readings, intervalMs: lists.groups.intervalMs };
 }
 
+async function readPast({ admin }: Source, subject: Subject): Promise<readonly HistorySample[]> {
+  const name = subject.slice('topic '.length);
+  const options = subject.startsWith('topic ') ? { topic: name } : { consumerGroup: name };
+  return (await admin.cluster.history(subject === 'cluster' ? {} : options)).samples;
+}
+
+const rounded = (value: number): number => Math.round(value * 100) / 100;
+const isKnown = (point: HistoryPoint): boolean => point.sentPerSecond !== null;
+
+/** Adds the brokers' samples where the console has none, and marks the remaining gaps. */
+function withPast(own: readonly HistoryPoint[], past: readonly HistorySample[]): HistoryPoint[] {
+  // A broker's sample describes the interval that it ends.
+  const intervalOf = ({ timeMs }: { timeMs: number }): number =>
+    Math.ceil(timeMs / PAST_INTERVAL_MS);
+  const covered = new Set(own.filter(isKnown).map(intervalOf));
+  const added = past.filter((sample) => !covered.has(intervalOf(sample)));
+  const filled = new Set(added.map(intervalOf));
+  const all = [
+    ...own.filter((point) => !filled.has(intervalOf(point))),
+    ...added.map(({ timeMs, inRate, outRate, lag }) => ({
+      timeMs,
+      sentPerSecond: rounded(inRate),
+      consumedPerSecond: rounded(outRate),
+      lag,
+      lagMs: null,
+    })),
+  ].sort((a, b) => a.timeMs - b.timeMs);
+  return all.flatMap((point, i) => {
+    const previousMs = (all[i - 1] ?? point).timeMs;
+    return point.timeMs - previousMs > MAX_GAP_MS
+      ? [{ ...UNKNOWN, timeMs: previousMs + 1 }, point]
+      : point;
+  });
+}
+
 /**
  * The latest samples of what one user may see. Its size does not depend on the number of topics
  * and groups: at the limit, the series that was updated least recently is dropped.
@@ -99,6 +141,8 @@ export class History {
   readonly #series = new Map<Subject, Float64Array>();
   readonly #watchedUntilMs = new Map<Subject, number>();
   readonly #refusedUntilMs = new Map<string, number>();
+  /** The brokers' samples of the subjects that were loaded last. */
+  readonly #past = new Map<Subject, { atMs: number; samples: Promise<readonly HistorySample[]> }>();
   /** The subjects that the cluster returned for the latest sample. */
   #current = new Set<Subject>();
   #count = 0;
@@ -176,6 +220,26 @@ export class History {
       for (const reading of readings) this.#record(reading);
     }
     this.#watch(subject);
+    const past = await this.#pastOf(source, subject);
+    return withPast(this.#pointsOf(subject), past);
+  }
+
+  /** While a broker group does not respond, the previous result remains. */
+  #pastOf(source: Source, subject: Subject): Promise<readonly HistorySample[]> {
+    const [last, atMs] = [this.#past.get(subject), Date.now()];
+    if (last !== undefined && atMs < last.atMs + PAST_INTERVAL_MS) return last.samples;
+    const previous = last?.samples ?? [];
+    const samples = readPast(source, subject).then(
+      (loaded) => (loaded.length > 0 ? loaded : previous),
+      (error: unknown) => (isRefusal(error) ? [] : previous),
+    );
+    this.#past.delete(subject);
+    this.#past.set(subject, { atMs, samples });
+    if (this.#past.size > MAX_WATCHED) this.#past.delete(this.#past.keys().next().value!);
+    return samples;
+  }
+
+  #pointsOf(subject: Subject): HistoryPoint[] {
     const series = this.#series.get(subject);
     if (series === undefined) return [];
     const points: HistoryPoint[] = [];
@@ -183,14 +247,11 @@ export class History {
       const slot = index % MAX_POINTS;
       const at = (field: number): number | null => {
         const value = series[slot * FIELDS + field]!;
-        return Number.isNaN(value) ? null : Math.round(value * 100) / 100;
+        return Number.isNaN(value) ? null : rounded(value);
       };
       if (points.length === 0 && at(0) === null) continue;
-      const timeMs = this.#timesMs[slot]!;
-      const previousMs = points.at(-1)?.timeMs ?? timeMs;
-      if (timeMs - previousMs > MAX_GAP_MS) points.push({ ...UNKNOWN, timeMs: previousMs + 1 });
       points.push({
-        timeMs,
+        timeMs: this.#timesMs[slot]!,
         sentPerSecond: at(0),
         consumedPerSecond: at(1),
         lag: at(2),

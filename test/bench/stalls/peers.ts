@@ -179,6 +179,10 @@ export const PEER_ROWS: Rows = {
     const filters = listOf(1_024, (i) => ({ topic: `t-${i}`, key: `TAG tag-${i}` }));
     return { clientId: name, group: name, filters };
   }),
+  ...row('NoteSample', () => ({
+    timeMs: 30_000,
+    rows: listOf(501, (i) => ({ subject: `group ${i}`.padEnd(261, 'x'), lag: i })),
+  })),
   ...row('ListMembers', manyMembers, ({ members }) => members.length === 100_000, ALONE),
   ...row('FindClassicClients', manyMembers, (found) => found.clients.length === 100_000, ALONE),
   ...row(

@@ -145,7 +145,7 @@ export const REQUESTS: Readonly<
     ['SearchMessages', { ...named, text: 'k' }],
     ['CopyArchive', { name: 'a', offsetBytes: 1 }],
     ['CopyLog', { throughIndex: 2 }],
-    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup ListDelayedMessages RecallDelayedMessage ListLiteTopics CountDeadLetterReasons DeleteTopic DeleteGroup'
+    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats GetHistory ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup ListDelayedMessages RecallDelayedMessage ListLiteTopics CountDeadLetterReasons DeleteTopic DeleteGroup'
       .split(' ')
       .map((method) => [method, named] as const),
   ],

@@ -83,6 +83,7 @@ import { messagingMetrics } from '../leader/metrics.js';
 import { timerMetrics } from '../leader/timers/metrics.js';
 import { transactionMetrics } from '../leader/transactions/metrics.js';
 import { type AdminServices } from '../api/admin/operation.js';
+import { TrafficHistory } from '../api/admin/summaries/traffic-history.js';
 import { BackupReader } from '../api/admin/backup-reader.js';
 import { QuotaChanges } from '../api/quota/quota-changes.js';
 import { type Users } from '../api/common/services.js';
@@ -206,7 +207,7 @@ export class Servers {
     const ready = (): boolean => readiness.reasons().length === 0;
     const health = new Health({ ready, serviceName: MESSAGING_SERVICE, clock });
     apis.openHealth(health);
-    exposeMetrics(registry, this.#metrics(admin.progress));
+    exposeMetrics(registry, [...this.#metrics(admin.progress), ...admin.history.metrics()]);
     this.#observability = new ObservabilityServer({
       host: settings.metricsHost === '' ? settings.host : settings.metricsHost,
       port: settings.metricsPort,
@@ -263,6 +264,12 @@ export class Servers {
         },
         NoteFilters: {
           unary: (report: peerProto.NoteFiltersRequest) => services.filterReports.take(report),
+        },
+        NoteSample: {
+          unary: (sample: peerProto.NoteSampleRequest) => {
+            admin.history.samples.add(sample);
+            return {};
+          },
         },
         GetRetention: { unary: () => this.#parts.groupRetention.describe() },
         ListPullPositions: { unary: () => this.#parts.remoteReaders.ownPositions() },
@@ -440,6 +447,7 @@ export class Servers {
       groupClock,
       progress,
       summaries: new Summaries({ ...parts, progress }),
+      history: this.#openHistory(progress),
       stored,
       traces: new MessageTraces(queries, stored),
       delayed: new DelayedMessages(messaging.records.reader, messaging.timers),
@@ -493,6 +501,16 @@ export class Servers {
       facts: () => nodeFacts({ ...parts, log }, settings.groups),
       debugInfo: getDebugInfo,
     };
+  }
+
+  #openHistory({ source: progress }: ConsumerProgress): TrafficHistory {
+    const { services, messaging, lifecycle } = this.#parts;
+    const leads = (): boolean => messaging.role.writable;
+    const { traffic } = services.probe;
+    const history = new TrafficHistory({ ...services, progress, traffic, leads });
+    history.start();
+    lifecycle.opened('traffic history', () => history.close());
+    return history;
   }
 
   async #vitals(): Promise<Vitals> {

@@ -5,11 +5,18 @@ import { type AdminCalls } from './admin-calls.js';
 import { ConsumerGroupsApi } from './consumer-groups-api.js';
 import { debugNodes, type NodeDebugInfo } from './debug-nodes.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
-import { callEveryReplica } from './every-replica.js';
+import { callEveryReplica, missingGroups } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
 import { totalOf } from './group-diagnosis.js';
 import { mostUpToDate, summarize } from './replica-view.js';
-import { type ClusterStats, type FreshnessOptions, type TrafficStats } from './summary-model.js';
+import { mergeSamples } from './summaries.js';
+import {
+  type ClusterHistory,
+  type ClusterStats,
+  type FreshnessOptions,
+  type HistoryOptions,
+  type TrafficStats,
+} from './summary-model.js';
 import { upgradeStatusOf, type UpgradeStatus } from './upgrade.js';
 
 /** The digest of 100,000 rows takes seconds on a busy replica. */
@@ -142,6 +149,23 @@ export class ClusterApi {
       })),
       missing,
     };
+  }
+
+  /**
+   * Returns the rates and lag of the last hour, with one sample per 30 seconds. It needs no leader.
+   * Each broker group samples its 250 most active topics, and as many consumer groups. A name that
+   * did not exist counts as idle.
+   * @throws MqError `UNAUTHORIZED` without Get or List on the topic or group, or Get on the cluster;
+   *   `BAD_REQUEST` if both options are set
+   */
+  async history({ topic, consumerGroup: group }: HistoryOptions = {}): Promise<ClusterHistory> {
+    if (topic !== undefined && group !== undefined)
+      throw new MqError('BAD_REQUEST', 'set "topic" or "consumerGroup", not both');
+    const groups = await callEveryReplica(this.#calls, 'GetHistory', { topic, group }, true);
+    const samples = groups.map((replicas) =>
+      replicas.flatMap(({ response }) => response?.samples ?? []),
+    );
+    return { samples: mergeSamples(samples), missing: missingGroups(groups) };
   }
 
   /** Returns the Raft status of every broker group. An unreachable replica has `up: false`. */

@@ -1,6 +1,6 @@
 import { finding, type FindingCode, type HealthFinding } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { type ReplicaResponse } from './every-replica.js';
+import { missingGroups, type ReplicaResponse } from './every-replica.js';
 import { type GroupDiagnosisCode } from './group-diagnosis.js';
 import { type ConsumerGroupSummary } from './summary-model.js';
 import { nodesOf, type NodeInfo } from './nodes.js';
@@ -109,9 +109,7 @@ export function diagnose(
     notices: groups.flatMap((replicas) => [...ofReplicas(replicas, 'notices')]),
     leaderChanges: groups.flatMap(leaderChanges).sort((a, b) => a.electedAtMs - b.electedAtMs),
     nodes: groups.flatMap(nodesOf),
-    missing: groups
-      .filter((replicas) => replicas.every(({ response }) => response === null))
-      .flatMap(([one]) => (one ? { brokerGroup: one.brokerGroup, reason: one.failure } : [])),
+    missing: missingGroups(groups),
   };
 }
 

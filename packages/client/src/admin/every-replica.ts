@@ -7,7 +7,7 @@ import {
   type AdminRequest,
   type AdminResponse,
 } from './admin-calls.js';
-import { type BrokerGroupInfo } from './model.js';
+import { type BrokerGroupInfo, type MissingBrokerGroup } from './model.js';
 
 /** The response of one replica. */
 export interface ReplicaResponse<T> {
@@ -88,6 +88,15 @@ export async function callEveryReplica<M extends AdminMethod>(
   const refusal = replicas.find(({ error }) => error?.code === 'UNAUTHORIZED')?.error;
   if (refusal !== undefined && replicas.every(({ response }) => response === null)) throw refusal;
   return groups;
+}
+
+/** The broker groups of which no replica responded. */
+export function missingGroups(
+  groups: readonly (readonly ReplicaResponse<object>[])[],
+): MissingBrokerGroup[] {
+  return groups
+    .filter((replicas) => replicas.every(({ response }) => response === null))
+    .flatMap(([one]) => (one ? { brokerGroup: one.brokerGroup, reason: one.failure } : []));
 }
 
 /** One message for each replica that did not respond. */

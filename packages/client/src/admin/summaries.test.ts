@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { atOnce, MqError } from '@raftmq/base';
 import { loadService } from '@raftmq/rpc';
 import { type AdminResponses, decodeResponse } from './long-lists.js';
-import { mergeByName, pageOfTopics } from './summaries.js';
+import { mergeByName, mergeSamples, pageOfTopics } from './summaries.js';
 import { type SummarizeTopicsOptions, type TopicSummary } from './summary-model.js';
 
 test('every page is a part of the fully sorted list', () => {
@@ -38,6 +38,19 @@ test('rows are merged by name, whichever broker groups have them', () => {
     (shares) => `${shares[0]!.row} ${shares.map(({ brokerGroup }) => brokerGroup).join('')}`,
   );
   expect(atOnce(merged).sort()).toEqual(['all abc', 'early ab', 'first a', 'last c']);
+});
+
+test('a sample counts once per broker group, and needs all of them', () => {
+  const at = (timeMs: number, lag = 5) => ({ timeMs, inRate: 1, outRate: 2, lag });
+  expect(
+    mergeSamples([
+      [at(3), at(1), at(2), at(3)],
+      [at(1, -1), at(3)],
+    ]),
+  ).toEqual([
+    { timeMs: 1, inRate: 2, outRate: 4, lag: null },
+    { timeMs: 3, inRate: 2, outRate: 4, lag: 10 },
+  ]);
 });
 
 const codec = loadService('raftmq.admin.v1.Admin').get('SummarizeTopics')!.response;

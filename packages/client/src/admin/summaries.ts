@@ -11,6 +11,7 @@ import {
 import {
   type ConsumerGroupSummary,
   type GROUP_SORTS,
+  type HistorySample,
   type SummarizeGroupsOptions,
   type SummarizeTopicsOptions,
   type SummaryOptions,
@@ -278,6 +279,21 @@ function mergeSubscription(shares: readonly Share<adminProto.SubscriptionSummary
     blocker: worst.blocker && openMessageOf(brokerGroup, worst.blocker),
     blockerKind: worst.blockerKind,
   };
+}
+
+/** Adds up the times that every broker group has. Its replicas may repeat a time. */
+export function mergeSamples(
+  groups: readonly (readonly adminProto.HistorySample[])[],
+): HistorySample[] {
+  const byTime = groups.map((samples) => new Map(samples.map((one) => [one.timeMs, one])));
+  return [...(byTime[0]?.keys() ?? [])]
+    .sort((a, b) => a - b)
+    .flatMap((timeMs) => {
+      const rows = byTime.flatMap((samples) => samples.get(timeMs) ?? []);
+      if (rows.length < groups.length) return [];
+      const lag = rows.some((row) => row.lag < 0) ? null : totalOf(rows, 'lag');
+      return { timeMs, inRate: totalOf(rows, 'inRate'), outRate: totalOf(rows, 'outRate'), lag };
+    });
 }
 
 /** The largest age; -1 if any is unknown. */

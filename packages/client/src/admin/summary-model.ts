@@ -242,3 +242,34 @@ export interface ClusterStats extends TrafficStats, PartialResult {
   /** The share of each broker group that responded. */
   readonly brokerGroups: readonly (TrafficStats & { readonly brokerGroup: string })[];
 }
+
+/** Options of `AdminClient.cluster.history`. Set at most one; the default is the whole cluster. */
+export interface HistoryOptions {
+  /** A topic. */
+  readonly topic?: string | undefined;
+  /** A consumer group. */
+  readonly consumerGroup?: string | undefined;
+}
+
+/** Rates and lag at one time, over all broker groups. */
+export interface HistorySample {
+  /** The time in Unix milliseconds. */
+  readonly timeMs: number;
+  /** Messages sent per second; for a consumer group, to the topics that it reads. */
+  readonly inRate: number;
+  /** Messages delivered per second. */
+  readonly outRate: number;
+  /**
+   * Unacknowledged messages. For a topic, the total of the largest lag in each broker group; null
+   * unless you may list all consumer groups.
+   */
+  readonly lag: number | null;
+}
+
+/** The result of `AdminClient.cluster.history`. */
+export interface ClusterHistory {
+  /** Oldest first. A time for which any broker group has no sample is left out. */
+  readonly samples: readonly HistorySample[];
+  /** The broker groups of which no replica responded. If there are any, `samples` is empty. */
+  readonly missing: readonly MissingBrokerGroup[];
+}

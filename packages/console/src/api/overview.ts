@@ -47,7 +47,7 @@ export const overviewRoutes = area('Overview', {
   'GET /history': route({
     summary: 'Show rates and lag over time: of the cluster, a topic or a consumer group.',
     description:
-      'The console keeps the last 720 samples in memory, for the cluster, the 50 busiest topics, the 50 groups with the highest lag, and the last 10 others that were requested.',
+      'The console keeps the last 720 samples in memory, for the cluster, the 50 busiest topics, the 50 groups with the highest lag, and the last 10 others that were requested. Where it has none in the last hour, the points are those of the brokers, 30 seconds apart and without `lagMs`.',
     query: {
       topic: Type.Optional(Type.String({ minLength: 1, description: 'A topic.' })),
       group: Type.Optional(Type.String({ minLength: 1, description: 'A consumer group.' })),

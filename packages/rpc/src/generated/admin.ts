@@ -47,6 +47,7 @@ export declare namespace adminProto {
     /** The lag, rates, members and blocking messages of consumer groups on this broker group. */ SummarizeGroups: { kind: 'unary'; request: SummarizeGroupsRequest; response: SummarizeGroupsResponse };
     /** The summary of one consumer group, with its queues and its unacknowledged messages. */ InspectGroup: { kind: 'unary'; request: InspectGroupRequest; response: InspectGroupResponse };
     /** The rates and totals of this broker group. */ GetStats: { kind: 'unary'; request: GetStatsRequest; response: GetStatsResponse };
+    /** The rates and lag of this broker group in the last hour, as far as this replica has them. */ GetHistory: { kind: 'unary'; request: GetHistoryRequest; response: GetHistoryResponse };
     /** Moves a consumer group's offsets in a topic forward or backward. */ ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
     /** The dead letters of a consumer group. */ ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
     /** The number of dead letters of every consumer group that has any. */ CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
@@ -366,6 +367,11 @@ export declare namespace adminProto {
     readonly facts: NodeFacts | null;
     /** Recent problems that are over, such as damage that was repaired. */ readonly notices: readonly Finding[];
   }
+  /** Names a topic or a consumer group; with neither, the totals are returned. */
+  interface GetHistoryRequest { readonly topic: string; readonly group: string; }
+  interface GetHistoryResponse {
+    /** Oldest first; at most 120. An unknown sample is left out. */ readonly samples: readonly HistorySample[];
+  }
   interface GetMessageRequest {
     /** The client's message id, or RocketMQ's offset message id. */ readonly messageId: string;
     /** Only there; empty = anywhere. */ readonly topic: string;
@@ -443,6 +449,12 @@ export declare namespace adminProto {
     readonly deletedUnread: readonly DeletedUnread[];
     /** The part of dead_letters that was stored in the last 10 minutes. */ readonly recentDeadLetters: number;
     /** An estimate of the messages that this leader delivered in that time, without redeliveries. It is 0 if recent_dead_letters is 0. */ readonly recentMessages: number;
+  }
+  interface HistorySample {
+    /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;
+    /** Messages per second, over the 30 s before. */ readonly inRate: number;
+    readonly outRate: number;
+    /** For a topic: of the group that lags most, or -1 unless the caller may list all groups. */ readonly lag: number;
   }
   interface InspectGroupRequest {
     readonly group: string;

@@ -179,12 +179,19 @@ export declare namespace peerProto {
     /** The consumer groups whose members must rebalance. */ readonly changed: readonly string[];
   }
   interface NoteRemotingGroupsResponse { }
+  interface NoteSampleRequest {
+    /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;
+    /** At most 501. */ readonly rows: readonly SampleRow[];
+    /** Whether every subject without a row had no traffic and no lag. */ readonly complete: boolean;
+  }
+  interface NoteSampleResponse { }
   /** Calls between the replicas of one broker group outside Raft, on their gRPC ports. They are not forwarded: each call concerns the replica that receives it. Replicas of different builds make these calls during a rolling upgrade, so the method names cannot change. */
   interface Peer {
     /** Producers with an open Telemetry stream at this replica that declared a topic. */ FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
     /** Writes a command to the Telemetry stream of a client of this replica. */ HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
     /** Members of a consumer group with an open Telemetry stream at this replica. */ FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
     /** The members of all consumer groups, of both protocols, that are connected to this replica. */ ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
+    /** From the leader: one sample of rates and lag, which every replica keeps in memory for an hour. */ NoteSample: { kind: 'unary'; request: NoteSampleRequest; response: NoteSampleResponse };
     /** Writes a command to the Telemetry stream of a local client, and waits for the response. */ AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
     /** To the leader: the connections of these clients to the calling replica broke after a silence. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
     /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
@@ -255,6 +262,12 @@ export declare namespace peerProto {
   interface ReportDiskResponse { }
   interface RetryRepairRequest { }
   interface RetryRepairResponse { }
+  interface SampleRow {
+    /** "cluster", "topic NAME" or "group NAME". */ readonly subject: string;
+    /** Messages per second. */ readonly inRate: number;
+    readonly outRate: number;
+    readonly lag: number;
+  }
   interface SlaveOffset {
     readonly group: string;
     readonly topic: string;

@@ -38,6 +38,7 @@ export const TOPIC_ROWS: Rows = {
       ListGroups: () => ({}),
       SummarizeGroups: () => ({}),
       GetStats: () => ({}),
+      GetHistory: () => ({}),
       CountDeadLetters: () => ({}),
       PrepareMove: () => ({ brokerGroup: 'broker-a' }),
     },

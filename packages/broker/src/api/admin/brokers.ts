@@ -1,4 +1,4 @@
-import { SUPER_USER, onCluster } from '@raftmq/auth';
+import { SUPER_USER, onCluster, onGroup, onTopic } from '@raftmq/auth';
 import { MqError, measureProcess, errorText, type DebugInfo } from '@raftmq/base';
 import { NAMESRV_SERVICE } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
@@ -33,6 +33,25 @@ export const BROKER_OPERATIONS = operations({
     permission: () => [onCluster('Get')],
     audit: null,
     handle: ({ summaries }, request) => summaries.stats(request),
+  },
+  GetHistory: {
+    runsOn: 'replica',
+    // A list shows the same figures.
+    permission: ({ topic, group }) => {
+      if (topic !== '') return [onTopic(topic, 'Get', 'List')];
+      return [group === '' ? onCluster('Get') : onGroup(group, 'Get', 'List')];
+    },
+    isDiagnostic: true,
+    audit: null,
+    handle: ({ history, clock }, { topic, group }, caller) => {
+      const read = (subject: string): adminProto.HistorySample[] =>
+        history.samples.read(subject, clock.wallMs());
+      if (topic === '') return { samples: read(group === '' ? 'cluster' : `group ${group}`) };
+      if (group !== '') throw new MqError('BAD_REQUEST', 'set the topic or the group, not both');
+      // The lag of a topic may be that of a consumer group which the caller must not see.
+      const hidden = caller.may(onGroup('', 'List')) ? {} : { lag: -1 };
+      return { samples: read(`topic ${topic}`).map((sample) => ({ ...sample, ...hidden })) };
+    },
   },
   MeasureProcess: {
     runsOn: 'replica',

@@ -27,6 +27,7 @@ import { type ResetNotifier } from '../common/reset-notifier.js';
 import { type QuotaChanges } from '../quota/quota-changes.js';
 import { type BackupReader } from './backup-reader.js';
 import { type Summaries } from './summaries/summaries.js';
+import { type TrafficHistory } from './summaries/traffic-history.js';
 import { type Reply } from './wire/response.js';
 
 /** The dependencies of the admin operations. */
@@ -44,6 +45,7 @@ export interface AdminServices extends ApiServices {
   readonly resets: ResetNotifier;
   readonly progress: ConsumerProgress;
   readonly summaries: Summaries;
+  readonly history: TrafficHistory;
   readonly stored: MessageQueries;
   readonly traces: MessageTraces;
   readonly delayed: DelayedMessages;

@@ -135,7 +135,7 @@ function Content({ health, stats, laggingGroups, unavailable }: Overview): React
       ) : (
         <>
           <Totals stats={stats} nodes={health?.nodes ?? []} />
-          {stats && <HistoryCharts />}
+          <HistoryCharts />
           {laggingGroups && <LaggingGroups {...laggingGroups} />}
         </>
       )}

@@ -1,4 +1,4 @@
-/* Rates and lag over time, from the samples that the console keeps in memory. */
+/* Rates and lag over time, from the samples that the brokers and the console keep in memory. */
 import type { ReactNode } from 'react';
 import { useApi, type Response } from './api.js';
 import { TimeChart } from './chart.js';

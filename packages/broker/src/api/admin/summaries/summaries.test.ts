@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { type TopicRow } from '../../../state/tables/tables.js';
 import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
 import { RECENT_DEAD_LETTERS_MS, RecentDeadLetters } from './recent-dead-letters.js';
+import { SAMPLE_INTERVAL_MS, SampleTable, SERIES_MAX } from './sample-table.js';
 import { SharedResult } from './shared-result.js';
 
 const { NONE, FAILING, HELD, ORDERED } = blockerKind;
@@ -117,4 +118,34 @@ test('dead letters are recent for 10 minutes, and an unchanged result reads noth
     reads = 0;
     expect([await find(), reads]).toEqual([start, 0]);
   }
+});
+
+describe('SampleTable', () => {
+  const sample = (turn: number, subjects: string[], complete = true) => ({
+    timeMs: turn * SAMPLE_INTERVAL_MS,
+    rows: subjects.map((subject) => ({ subject, inRate: 1, outRate: 2, lag: turn })),
+    complete,
+  });
+  const lags = (table: SampleTable, subject: string, turn: number): number[] =>
+    table.read(subject, turn * SAMPLE_INTERVAL_MS).map(({ lag }) => lag);
+
+  test('keeps one hour, and distinguishes an idle subject from an unknown one', () => {
+    const table = new SampleTable();
+    for (let turn = 1; turn <= 200; turn++) table.add(sample(turn, ['a']));
+    expect(lags(table, 'a', 200)).toEqual(Array.from({ length: 120 }, (_, i) => 81 + i));
+    table.add(sample(201, []));
+    table.add(sample(202, [], false));
+    expect(lags(table, 'a', 319)).toEqual([199, 200, 0]);
+  });
+
+  test('a series that is dropped at the limit is unknown, not zero', () => {
+    const table = new SampleTable();
+    for (const turn of [1, 2, 3])
+      table.add(
+        sample(turn, ['cluster', ...Array.from({ length: 400 }, (_, i) => `${turn} ${i}`)]),
+      );
+    expect(table.seriesCount).toBe(SERIES_MAX);
+    expect(lags(table, 'cluster', 3)).toEqual([1, 2, 3]);
+    expect(lags(table, '1 0', 3)).toEqual([0, 0]);
+  });
 });
