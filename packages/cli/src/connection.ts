@@ -171,6 +171,25 @@ export function withConnection(
   return completed;
 }
 
+/**
+ * Returns a warning if an address in the environment keeps the current context from applying.
+ *
+ * @param options those of a command; one that names its cluster itself gets no warning
+ */
+export function disabledContextWarnings(variables: Variables, options?: ParsedOptions): string[] {
+  const flags = ['endpoints', 'namesrv'];
+  if (options?.has('context') || flags.some((flag) => options?.isFlag(flag))) return [];
+  const names = flags
+    .filter((flag) => options?.isGiven(flag) ?? true)
+    .flatMap((flag) => CONTEXT_OPTIONS[flag]!.env ?? [])
+    .filter((name) => variables[name]);
+  const current = names.length === 0 ? null : readContexts(variables).current;
+  if (current === null) return [];
+  return [
+    `the current context ${current} is not used while ${names.join(' or ')} is set; run "unset ${names.join(' ')}", or add --context ${current}`,
+  ];
+}
+
 function withContext(
   options: ParsedOptions,
   context: Context,

@@ -104,6 +104,20 @@ test('each of two clusters has its own credentials', () => {
   expect(() => sides('--from-context routes --to b:1', both)).toThrow('has no --endpoints');
 });
 
+test.each([
+  ['context use prod', true],
+  ['topic list --user dave', true],
+  ['topic list --user dave --context prod', false],
+  ['topic list --user dave --namesrv n:1', false],
+])('"%s" warns that NAMESRV_ADDR disables the current context: %s', async (line, warns) => {
+  const output = new MemoryOutput();
+  const variables = { HOME, NAMESRV_ADDR: 'other:1' };
+  await main(line.split(' '), { variables, output, signal: new AbortController().signal });
+  expect(output.noteLines.join().includes('prod is not used while NAMESRV_ADDR is set')).toBe(
+    warns,
+  );
+});
+
 test('the commands edit a private file and never print a password', async () => {
   const output = new MemoryOutput();
   const variables = { HOME, RAFTMQ_ENDPOINTS: 'not-saved:1' };

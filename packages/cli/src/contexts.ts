@@ -7,6 +7,8 @@ import { dirname, join } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { UsageError, type Variables } from './command.js';
 
+const NAME_PATTERN = /^\w[\w.-]{0,63}$/;
+
 /** Flag values by flag name. The entry `password` is not a flag, and holds a saved password. */
 export type Context = Readonly<Record<string, string>>;
 
@@ -73,6 +75,12 @@ export function writeContexts(variables: Variables, { current, byName }: Context
   const temporary = `${path}.${process.pid}.tmp`;
   writeFileSync(temporary, `${text}\n`, { mode: 0o600, flush: true });
   renameSync(temporary, path);
+}
+
+/** @throws UsageError unless a context can have this name */
+export function checkContextName(name: string): void {
+  if (!NAME_PATTERN.test(name))
+    throw new UsageError(`"${name}" is not a context name: use letters, digits, ".", "_" and "-"`);
 }
 
 /** @throws UsageError if there is no context with this name */

@@ -63,11 +63,7 @@ export async function main(
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
     const connects = 'endpoints' in command.options && !command.isOffline;
     options = connects
-      ? (await import('./connection.js')).withConnection(
-          parsed.options,
-          command.options,
-          environment.variables,
-        )
+      ? await connectionOptions(parsed.options, command, environment)
       : parsed.options;
     const work = command.run({
       positionals: parsed.positionals,
@@ -86,6 +82,17 @@ export async function main(
   } catch (error) {
     return report(error, output, options);
   }
+}
+
+async function connectionOptions(
+  options: ParsedOptions,
+  command: Command,
+  { variables, output }: MainEnvironment,
+): Promise<ParsedOptions> {
+  const { disabledContextWarnings, withConnection } = await import('./connection.js');
+  for (const warning of disabledContextWarnings(variables, options))
+    output.note(`warning: ${warning}`);
+  return withConnection(options, command.options, variables);
 }
 
 /** Waits for a command, and explains a delay that is caused by a lost quorum. */

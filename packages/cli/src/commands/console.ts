@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { createLogger, keepHeapSmall } from '@raftmq/base';
 import type * as Console from '@raftmq/console';
 import { aborted, type Command, type CommandContext, UsageError } from '../command.js';
+import { checkConnection } from '../connection-check.js';
 import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
 import { lowerPriority } from '../lower-priority.js';
 
@@ -76,6 +77,11 @@ async function runConsole({ options, output, signal, variables }: CommandContext
     options.list(name).flatMap((value) => value.match(/[^;,\s]+/g) ?? []);
   keepHeapSmall(variables);
   const { startConsole } = createRequire(__filename)(`${BUNDLES}/console.js`) as typeof Console;
+  const logger = createLogger({
+    level: 'info',
+    format: options.choice('log-format', ['text', 'json']),
+    fields: { role: 'console' },
+  });
   const running = await startConsole({
     cluster: { ...addressesOf(options), tls: tlsOf(options) },
     host: options.required('host'),
@@ -89,14 +95,13 @@ async function runConsole({ options, output, signal, variables }: CommandContext
       ? { certificateFile: options.text('https-cert'), keyFile: options.text('https-key') }
       : null,
     pagesDirectory: `${BUNDLES}/console-web`,
-    logger: createLogger({
-      level: 'info',
-      format: options.choice('log-format', ['text', 'json']),
-      fields: { role: 'console' },
-    }),
+    logger,
   });
   lowerPriority();
   output.data(`The console is at ${running.url}`);
+  const problem = await Promise.race([checkConnection(options), aborted(signal).then(() => null)]);
+  if (problem !== null)
+    logger.warn({ error: problem.what, remedy: problem.remedy }, 'cannot reach the cluster');
   await aborted(signal);
   await running.stop();
   return 0;

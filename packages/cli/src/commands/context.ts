@@ -1,11 +1,15 @@
 import { resolve } from 'node:path';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
-import { CONTEXT_OPTIONS, tlsOf } from '../connection.js';
-import { contextNamed, contextsPath, readContexts, writeContexts } from '../contexts.js';
+import { CONTEXT_OPTIONS, disabledContextWarnings, tlsOf } from '../connection.js';
+import {
+  checkContextName,
+  contextNamed,
+  contextsPath,
+  readContexts,
+  writeContexts,
+} from '../contexts.js';
 import { table } from '../output.js';
 import { readPassword, readPasswordFile } from '../password-input.js';
-
-const NAME_PATTERN = /^\w[\w.-]{0,63}$/;
 
 /** `raftmq context set`. */
 export const contextSetCommand: Command = {
@@ -26,10 +30,7 @@ export const contextSetCommand: Command = {
   ],
   isOffline: true,
   run: async ({ positionals: [name = ''], options, output, variables }) => {
-    if (!NAME_PATTERN.test(name))
-      throw new UsageError(
-        `"${name}" is not a context name: use letters, digits, ".", "_" and "-"`,
-      );
+    checkContextName(name);
     if (!options.has('endpoints') && !options.has('namesrv'))
       throw new UsageError(
         'a context needs the address of a cluster: add --endpoints or --namesrv',
@@ -69,7 +70,12 @@ export const contextUseCommand: Command = {
     if (name !== null) contextNamed(contexts, name);
     writeContexts(variables, { ...contexts, current: name });
     const sentence = name === null ? 'no context is current' : `the current context is ${name}`;
-    printChange({ options, output }, sentence, { current: name });
+    printChange(
+      { options, output },
+      sentence,
+      { current: name },
+      disabledContextWarnings(variables),
+    );
     return Promise.resolve(0);
   },
 };

@@ -5,7 +5,8 @@ import {
   type Finding,
   type LeaderChange,
 } from '@raftmq/client';
-import { type Command, JSON_OPTION, printJson } from '../command.js';
+import { type Command, JSON_OPTION, type ParsedOptions, printJson } from '../command.js';
+import { checkConnection, START_REMEDY } from '../connection-check.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { printable, timeText } from '../message-text.js';
 import { counted } from '../output.js';
@@ -37,7 +38,7 @@ export const doctorCommand: Command = {
   measures: true,
   run: async ({ options, output }) => {
     const diagnosis = await withAdmin(options, (admin) =>
-      admin.cluster.diagnose({ consumers: true }).catch(unreachable),
+      admin.cluster.diagnose({ consumers: true }).catch((error) => unreachable(error, options)),
     );
     if (options.flag('json')) printJson(output, diagnosis);
     else
@@ -47,16 +48,20 @@ export const doctorCommand: Command = {
 };
 
 /** Turns an unreachable cluster into a failing diagnosis. */
-function unreachable(error: unknown): Diagnosis {
+async function unreachable(error: unknown, options: ParsedOptions): Promise<Diagnosis> {
   if (!isMqError(error) || error.code === 'UNAUTHORIZED') throw error;
+  const problem = await checkConnection(options);
+  const { what, remedy } = problem?.isListening
+    ? problem
+    : { what: error.message, remedy: START_REMEDY };
   const finding: Finding = {
     code: 'unreachable',
-    parameters: { error: error.message },
+    parameters: { error: what },
     failing: true,
     brokerGroup: '',
     nodeIds: [],
-    what: error.message,
-    remedy: 'start the cluster, or give its address with --namesrv or --endpoints',
+    what,
+    remedy,
   };
   return {
     verdict: 'failing',
