@@ -47,6 +47,10 @@ const TOOLS = {
   promtool: apt('promtool --version', 'prometheus'),
   python: apt('python3 -m ensurepip --version', 'python3-venv'),
   seaweedfs: { probe: 'weed version', install: 'micromamba install -c conda-forge seaweedfs' },
+  systemd: {
+    probe: 'unshare --cgroup --mount --net systemd-analyze --version',
+    install: 'sudo apt-get install systemd, and run the test as root',
+  },
 } satisfies Record<string, ToolSpec>;
 
 export type Tool = keyof typeof TOOLS;

@@ -58,7 +58,10 @@ export function firstExamples(): readonly Example[] {
 export function obstacleOf({ language, code, file }: Example): string | null {
   if (!['sh', 'js', 'sql'].includes(language)) return `its language is "${language}"`;
   if (language === 'js' && file === undefined) return 'its file has no name';
-  const address = /\b(?!127\.0\.0\.1|localhost)((\d+\.){3}\d+|[a-z][\w.-]*:\d{4,5})\b/.exec(code);
+  // `IP:` marks a name in a certificate.
+  const address = /\b(?<!IP:)(?!127\.0\.0\.1|localhost)((\d+\.){3}\d+|[a-z][\w.-]*:\d{4,5})\b/.exec(
+    code,
+  );
   if (address !== null) return `it names another machine, ${address[0]}`;
   const path = language === 'sh' ? /[ =](\/\w\S*)/.exec(code) : null;
   return path === null ? null : `it names ${path[1]!}, outside its folder`;

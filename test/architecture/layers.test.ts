@@ -50,6 +50,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'restore',
     'kubernetes',
     'apply',
+    'init',
     'commands',
   ],
   'start-scripts': ['.'],

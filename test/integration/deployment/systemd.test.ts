@@ -53,36 +53,15 @@ describe('the install guide', () => {
     expect(GUIDE).toContain(read(name));
   });
 
-  test.each(UNITS)('creates the user of %s, enables it and explains its variables', (unit) => {
-    const { User: user, Environment: variables } = assignmentsOf(unit);
-    expect(GUIDE).toMatch(new RegExp(`^useradd .* ${user}$`, 'm'));
-    expect(GUIDE).toMatch(new RegExp(`^systemctl enable .* ${unit.split('.')[0]}\\b`, 'm'));
-    for (const variable of variables?.split(' ') ?? [])
+  test.each(['broker', 'namesrv'])('shows the command and the variables of the %s', (name) => {
+    const unit = `../../packages/cli/templates/raftmq-${name}.service`;
+    expect(GUIDE).toContain(`\n${commandOf(unit)}\n`);
+    for (const variable of assignmentsOf(unit)['Environment']?.split(' ') ?? [])
       expect(GUIDE).toContain(`| \`${variable}\``);
   });
-
-  test.each(['raftmq-broker.service', 'raftmq-namesrv.service'])(
-    'shows the command of %s',
-    (unit) => {
-      expect(GUIDE).toContain(`\n${commandOf(unit)}\n`);
-    },
-  );
 });
 
 describe('the units', () => {
-  const settingsOf = (unit: string): Record<string, unknown> =>
-    JSON.parse(run(unit, '--print-config').stdout) as Record<string, unknown>;
-
-  test('a broker and a NameServer accept the example files, and can share a machine', () => {
-    const broker = settingsOf('raftmq-broker.service');
-    const namesrv = settingsOf('raftmq-namesrv.service');
-    const writable = `/var/lib/${assignmentsOf('raftmq-broker.service')['StateDirectory']}`;
-    expect(broker['dataDir']).toBe(writable);
-    expect(broker['clusterSecretFile']).toBe('/etc/raftmq/cluster-secret');
-    expect(namesrv['clusterSecretFile']).toBe(broker['clusterSecretFile']);
-    expect(namesrv['metricsPort']).not.toBe(broker['metricsPort']);
-  });
-
   test('the mirror gets all its variables, and only flags that it has', () => {
     const { args, stdout: help } = run('raftmq-mirror.service', '--help');
     expect(args.filter((word) => word.startsWith('unset:'))).toEqual([]);

@@ -80,6 +80,24 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
   ],
   Servers: [
+    {
+      name: 'init',
+      summary: 'Write the secrets, certificates and configuration of a secured cluster',
+      example: 'raftmq init --hosts 10.0.0.1,10.0.0.2,10.0.0.3',
+      load: async () => (await import('./init.js')).initCommand,
+    },
+    {
+      name: 'init add',
+      summary: 'Write the files for further hosts of a cluster',
+      example: 'raftmq init add --hosts 10.0.0.4,10.0.0.5 --broker-group broker-a',
+      load: async () => (await import('./init.js')).initAddCommand,
+    },
+    {
+      name: 'init renew',
+      summary: 'Renew the certificates of all hosts of a cluster',
+      example: 'raftmq init renew --days 365',
+      load: async () => (await import('./init.js')).initRenewCommand,
+    },
     PROGRAMS.namesrv,
     PROGRAMS.broker,
     {

@@ -1,0 +1,213 @@
+import { rmSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import { VERSION } from '@raftmq/base';
+import {
+  type Command,
+  type CommandContext,
+  JSON_OPTION,
+  type OptionTable,
+  type ParsedOptions,
+  printChange,
+  UsageError,
+} from '../command.js';
+import { checkContextName, readContexts, writeContexts } from '../contexts.js';
+import { CA_VALID_DAYS } from '../init/certificates.js';
+import { ClusterDirectory } from '../init/cluster-directory.js';
+import {
+  type Host,
+  type Layout,
+  parseNames,
+  peerOf,
+  planHosts,
+  serviceAddresses,
+} from '../init/layout.js';
+
+const HOSTS_OPTION: OptionTable = {
+  hosts: {
+    value: 'HOSTS',
+    doc: 'the names or IP addresses at which clients and other hosts reach the hosts, separated by commas',
+    multiple: true,
+  },
+};
+const ALT_NAME_OPTION: OptionTable = {
+  'alt-name': {
+    value: 'NAME',
+    doc: "a further name or IP address for all certificates, such as a load balancer's",
+    multiple: true,
+  },
+};
+const COMMON_OPTIONS: OptionTable = {
+  dir: { value: 'DIR', doc: "the directory of the cluster's files", default: 'raftmq-cluster' },
+  days: { value: 'N', doc: "days until the hosts' certificates expire", default: '730' },
+  ...JSON_OPTION,
+};
+
+/** `raftmq init`. */
+export const initCommand: Command = {
+  positionals: [],
+  options: {
+    ...HOSTS_OPTION,
+    'broker-group': { value: 'NAME', doc: 'the name of the broker group', default: 'broker-a' },
+    compose: { doc: 'write a Compose file for each host instead of systemd units' },
+    image: { value: 'IMAGE', doc: 'the container image for --compose', default: 'raftmq' },
+    ...ALT_NAME_OPTION,
+    ...COMMON_OPTIONS,
+  },
+  notes: [
+    'Give 1, 3 or 5 hosts. Each runs a broker, a NameServer and the console, with TLS and access control enforced.',
+    'The command writes a new directory, and saves a context with the name of that directory. It overwrites nothing, and connects to no host.',
+  ],
+  run: async (context) => {
+    const { options, variables } = context;
+    const directory = directoryOf(options);
+    const layout = newLayout(options);
+    const name = layout.context;
+    const contexts = readContexts(variables);
+    if (contexts.byName.has(name))
+      throw new UsageError(
+        `the context ${name} exists, and is not overwritten; use another --dir, or run "raftmq context delete ${name}"`,
+      );
+    const expiresAt = await directory.create(layout);
+    contexts.current ??= name;
+    contexts.byName.set(name, {
+      namesrv: serviceAddresses(layout, 'namesrv').join(';'),
+      endpoints: serviceAddresses(layout, 'grpc').join(';'),
+      user: 'admin',
+      'password-file': resolve(directory.path, 'admin-password'),
+      'tls-ca': resolve(directory.path, 'ca.crt'),
+    });
+    try {
+      writeContexts(variables, contexts);
+    } catch (error) {
+      rmSync(directory.path, { recursive: true });
+      throw error;
+    }
+    return report(context, layout.hosts, expiresAt, {
+      facts: [
+        `Saved the context ${name}. The current context is ${contexts.current}.`,
+        `Back up ${directory.path} and keep it private: it has the CA's key and the cluster secret.`,
+      ],
+      commands: [
+        ...deployCommands(directory, layout, []),
+        `raftmq quickstart --context ${name}`,
+        `cat ${quoted(join(directory.path, 'admin-password'))}`,
+      ],
+      afterward: `Then log in as admin at https://${serviceAddresses(layout, 'console')[0]}`,
+    });
+  },
+};
+
+/** `raftmq init add`. */
+export const initAddCommand: Command = {
+  positionals: [],
+  options: {
+    ...HOSTS_OPTION,
+    'broker-group': {
+      value: 'NAME',
+      doc: 'an existing broker group to add replicas to, or the name of a new one',
+    },
+    ...COMMON_OPTIONS,
+  },
+  notes: ['An added host runs only a broker. The files of the other hosts do not change.'],
+  run: async (context) => {
+    const { options } = context;
+    const directory = directoryOf(options);
+    const layout = directory.readLayout();
+    const hosts = hostsOf(options, layout.hosts);
+    const { joins, brokerGroup } = hosts[0]!;
+    const change = joins
+      ? `raft add ${brokerGroup} ${hosts.map(peerOf).map(quoted).join(' ')}`
+      : `cluster join ${brokerGroup}`;
+    return report(context, hosts, await directory.add(layout, hosts), {
+      commands: [
+        ...deployCommands(directory, layout, hosts),
+        `raftmq ${change} --context ${layout.context}`,
+      ],
+      afterward: joins
+        ? `Then set "join: true" in broker.yaml of the other replicas of ${brokerGroup}, on the hosts and in ${directory.path}.`
+        : 'The last command gives the new broker group a share of the ordered topics.',
+    });
+  },
+};
+
+/** `raftmq init renew`. */
+export const initRenewCommand: Command = {
+  positionals: [],
+  options: { ...ALT_NAME_OPTION, ...COMMON_OPTIONS },
+  notes: ['The CA and the keys stay the same, so clients need no change.'],
+  run: async (context) => {
+    const directory = directoryOf(context.options);
+    const before = directory.readLayout();
+    const added = parseNames('alt-name', context.options.list('alt-name'));
+    const layout = { ...before, altNames: [...new Set([...before.altNames, ...added])] };
+    return report(context, directory.presentHosts(layout), await directory.renew(layout), {
+      commands: [deployScript(directory)],
+      afterward: 'The services then load the certificates within a minute, without a restart.',
+    });
+  },
+};
+
+function directoryOf(options: ParsedOptions): ClusterDirectory {
+  return new ClusterDirectory(options.required('dir'), options.integer('days', 1, CA_VALID_DAYS));
+}
+
+function hostsOf(options: ParsedOptions, existing: readonly Host[]): Host[] {
+  options.required('hosts');
+  const addresses = parseNames('hosts', options.list('hosts'));
+  return planHosts(existing, addresses, options.required('broker-group'));
+}
+
+function newLayout(options: ParsedOptions): Layout {
+  if (options.isGiven('image') && !options.flag('compose'))
+    throw new UsageError('--image applies only to containers: add --compose');
+  const context = basename(resolve(options.text('dir')));
+  checkContextName(context);
+  return {
+    context,
+    image: options.flag('compose') ? options.required('image') : null,
+    altNames: parseNames('alt-name', options.list('alt-name')),
+    hosts: hostsOf(options, []),
+  };
+}
+
+function quoted(word: string): string {
+  return /^[\w@:./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+function deployScript({ path }: ClusterDirectory): string {
+  return `sh ${quoted(join(path, 'deploy.sh'))}`;
+}
+
+function deployCommands(
+  directory: ClusterDirectory,
+  { image }: Layout,
+  hosts: readonly Host[],
+): string[] {
+  const file = image === null ? `raftmq-cli-${VERSION.split('+')[0]}.tgz` : 'raftmq-image.tar';
+  return [
+    ...(image === null ? [] : [`docker save --output ${file} ${quoted(image)}`]),
+    [deployScript(directory), file, ...hosts.map(({ address }) => address)].join(' '),
+  ];
+}
+
+function report(
+  context: CommandContext,
+  hosts: readonly Host[],
+  expiresAt: Date,
+  { facts = [], commands, afterward }: { facts?: string[]; commands: string[]; afterward: string },
+): number {
+  const directory = context.options.text('dir');
+  const addresses = hosts.map(({ address }) => address);
+  const lines = [
+    `Wrote the files for ${addresses.join(', ')} to ${directory}.`,
+    `The certificates expire on ${expiresAt.toISOString().slice(0, 10)}. Before then, run "raftmq init renew".`,
+    ...facts,
+    '',
+    'Next, run:',
+    ...commands.map((command) => `  ${command}`),
+    afterward,
+  ];
+  const change = { directory, hosts: addresses, expiresAtMs: expiresAt.getTime(), commands };
+  printChange(context, lines.join('\n'), change);
+  return 0;
+}

@@ -1,0 +1,162 @@
+/*
+ * The directory that `raftmq init` writes: the CA, the secrets, and one directory for each host.
+ *
+ * A host's directory never has the CA's key or another host's key. Nothing is written before all
+ * contents are computed, and only `cluster.json` and the hosts' certificates are ever replaced.
+ */
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { errorText } from '@raftmq/base';
+import { UsageError } from '../command.js';
+import { createAuthority, createKey, Issuer } from './certificates.js';
+import { configurationOf, type Files, readTemplate } from './host-files.js';
+import { type Host, type Layout } from './layout.js';
+
+const LAYOUT_FILE = 'cluster.json';
+const SHARED_FILES = ['ca.crt', 'cluster-secret', 'admin-password'];
+
+/** Each method that writes returns the time at which its certificates expire. */
+export class ClusterDirectory {
+  readonly path: string;
+  readonly #validDays: number;
+
+  constructor(path: string, validDays: number) {
+    this.path = path;
+    this.#validDays = validDays;
+  }
+
+  /** @throws UsageError if the directory exists */
+  async create(layout: Layout): Promise<Date> {
+    this.#requireAbsent('');
+    const authority = await createAuthority();
+    const issuer = new Issuer(authority, this.#validDays);
+    const files: Files = {
+      '.gitignore': '*\n',
+      'ca.crt': authority.certificate,
+      'ca.key': authority.key,
+      'cluster-secret': `${randomBytes(32).toString('hex')}\n`,
+      'admin-password': `${randomBytes(16).toString('hex')}\n`,
+      'deploy.sh': readTemplate('deploy.sh').replace('@CONTEXT@', layout.context),
+    };
+    for (const host of layout.hosts)
+      Object.assign(files, await filesOf(layout, host, issuer, (name) => files[name]!));
+    this.#write({ ...files, ...layoutFile(layout) }, 'create');
+    return issuer.expiresAt;
+  }
+
+  /** @throws UsageError if one of the hosts has a directory, or the CA is unusable */
+  async add(before: Layout, hosts: readonly Host[]): Promise<Date> {
+    const layout = { ...before, hosts: [...before.hosts, ...hosts] };
+    const issuer = this.#issuer();
+    const files: Files = {};
+    for (const host of hosts) {
+      this.#requireAbsent(pathOf(host));
+      Object.assign(files, await filesOf(layout, host, issuer, (name) => this.#read(name)));
+    }
+    this.#write(files, 'create');
+    this.#write(layoutFile(layout), 'replace');
+    return issuer.expiresAt;
+  }
+
+  /**
+   * Keeps the keys, so that a running node never reads a certificate with the wrong key.
+   *
+   * @throws UsageError if a key is missing, or the CA is unusable
+   */
+  async renew(layout: Layout): Promise<Date> {
+    const issuer = this.#issuer();
+    const files = layoutFile(layout);
+    for (const host of this.presentHosts(layout))
+      Object.assign(files, await certificatesOf(layout, host, issuer, (path) => this.#read(path)));
+    this.#write(files, 'replace');
+    return issuer.expiresAt;
+  }
+
+  /** The hosts whose directories have not been deleted. */
+  presentHosts({ hosts }: Layout): Host[] {
+    return hosts.filter((host) => existsSync(join(this.path, pathOf(host))));
+  }
+
+  /** @throws UsageError if `raftmq init` did not write this directory */
+  readLayout(): Layout {
+    const text = this.#read(LAYOUT_FILE);
+    try {
+      const layout = JSON.parse(text) as Layout;
+      return { ...layout, hosts: [...layout.hosts], altNames: [...layout.altNames] };
+    } catch {
+      throw new UsageError(`${join(this.path, LAYOUT_FILE)} is malformed; restore your backup`);
+    }
+  }
+
+  #issuer(): Issuer {
+    const authority = { certificate: this.#read('ca.crt'), key: this.#read('ca.key') };
+    return new Issuer(authority, this.#validDays);
+  }
+
+  #requireAbsent(name: string): void {
+    const path = join(this.path, name);
+    if (existsSync(path))
+      throw new UsageError(`${path} exists, and is not overwritten; move it, or use another --dir`);
+  }
+
+  #read(name: string): string {
+    try {
+      return readFileSync(join(this.path, name), 'utf8');
+    } catch (error) {
+      throw new UsageError(
+        `cannot read ${name}: ${errorText(error)}; --dir must have the files that "raftmq init" wrote`,
+      );
+    }
+  }
+
+  #write(files: Files, how: 'create' | 'replace'): void {
+    for (const [name, text] of Object.entries(files)) {
+      const path = join(this.path, name);
+      const written = how === 'create' ? path : `${path}.${process.pid}.tmp`;
+      const mode = name.endsWith('.crt') ? 0o644 : 0o600;
+      mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+      writeFileSync(written, text, { mode, flag: 'wx', flush: true });
+      if (how === 'replace') renameSync(written, path);
+    }
+  }
+}
+
+function pathOf({ address }: Host, name = ''): string {
+  return join('hosts', address, name);
+}
+
+function layoutFile(layout: Layout): Files {
+  return { [LAYOUT_FILE]: `${JSON.stringify(layout, null, 2)}\n` };
+}
+
+async function filesOf(
+  layout: Layout,
+  host: Host,
+  issuer: Issuer,
+  readShared: (name: string) => string,
+): Promise<Files> {
+  const files: Files = {};
+  for (const [name, text] of Object.entries(configurationOf(layout, host)))
+    files[pathOf(host, name)] = text;
+  for (const name of SHARED_FILES) files[pathOf(host, name)] = readShared(name);
+  const addKey = (path: string): string => (files[path] = createKey());
+  return Object.assign(files, await certificatesOf(layout, host, issuer, addKey));
+}
+
+async function certificatesOf(
+  { altNames }: Layout,
+  host: Host,
+  issuer: Issuer,
+  keyAt: (path: string) => string,
+): Promise<Files> {
+  // Loopback is for tools on the host, and for SSH tunnels.
+  const names = [host.address, ...altNames, 'localhost', '127.0.0.1'];
+  const issue = async (role: 'node' | 'console', stem: string): Promise<Files> => ({
+    [`${stem}.crt`]: await issuer.issue(role, keyAt(`${stem}.key`), names),
+  });
+  return {
+    ...(await issue('node', pathOf(host, 'tls'))),
+    ...(host.isInitial ? await issue('console', pathOf(host, 'console')) : {}),
+  };
+}

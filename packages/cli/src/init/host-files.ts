@@ -1,0 +1,109 @@
+/* The configuration of one host. `templates/install.sh` installs these files. */
+import { readFileSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { LAUNCHER } from '../launcher.js';
+import { NODE_NAME } from './certificates.js';
+import { type Host, type Layout, peerOf, PORTS, serviceAddresses } from './layout.js';
+
+/** File contents by relative path. */
+export type Files = Record<string, string>;
+
+const ETC = '/etc/raftmq';
+const DATA = '/var/lib/raftmq';
+const SECURITY = {
+  clusterSecretFile: `${ETC}/cluster-secret`,
+  tlsMode: 'enforcing',
+  tlsCertFile: `${ETC}/tls.crt`,
+  tlsKeyFile: `${ETC}/tls.key`,
+  tlsClusterCaFile: `${ETC}/ca.crt`,
+  tlsClusterNames: [NODE_NAME],
+};
+
+export function readTemplate(name: string): string {
+  return readFileSync(resolve(LAUNCHER, '../../templates', name), 'utf8');
+}
+
+/** All files of a host except its secrets and certificates. */
+export function configurationOf(layout: Layout, host: Host): Files {
+  const services = host.isInitial ? ['broker', 'namesrv', 'console'] : ['broker'];
+  const units = layout.image === null ? services.map((name) => `raftmq-${name}.service`) : [];
+  const files: Files = { 'broker.yaml': stringify(brokerSettings(layout, host)) };
+  for (const name of ['install.sh', 'broker.env', ...units]) files[name] = readTemplate(name);
+  if (layout.image !== null) files['compose.yaml'] = composeFile(layout.image, host);
+  if (host.isInitial) {
+    // The broker has the default metrics port.
+    files['namesrv.yaml'] = stringify({ host: listenHost(host), metricsPort: 5558, ...SECURITY });
+    files['console.env'] = consoleVariables(layout, host);
+  }
+  return files;
+}
+
+function listenHost({ address }: Host): string {
+  return isIP(address) === 6 ? '::' : '0.0.0.0';
+}
+
+function brokerSettings(layout: Layout, host: Host): object {
+  const { brokerGroup, nodeId, address } = host;
+  const replicas = layout.hosts.filter((other) => other.brokerGroup === brokerGroup);
+  return {
+    brokerGroup,
+    nodeId,
+    ...(host.joins ? { join: true } : { peers: replicas.map(peerOf) }),
+    host: listenHost(host),
+    advertisedHost: address,
+    namesrvAddr: serviceAddresses(layout, 'namesrv'),
+    dataDir: DATA,
+    accessControl: 'enforce',
+    adminPasswordFile: `${ETC}/admin-password`,
+    ...SECURITY,
+  };
+}
+
+function consoleVariables(layout: Layout, host: Host): string {
+  const names = [host.address, ...layout.altNames].filter((name) => isIP(name) === 0);
+  return `CONSOLE_PORT=${PORTS.console}
+RAFTMQ_CONSOLE_HOST=${listenHost(host)}
+RAFTMQ_CONSOLE_ALLOWED_HOSTS="${names.join(';')}"
+RAFTMQ_NAMESRV="${serviceAddresses(layout, 'namesrv').join(';')}"
+RAFTMQ_TLS_CA=${ETC}/ca.crt
+`;
+}
+
+function composeFile(image: string, { isInitial }: Host): string {
+  const common = {
+    image,
+    user: '${NODE_USER:?run install.sh}',
+    // Brokers then see the addresses of clients, which ACLs and the audit log use.
+    network_mode: 'host',
+    restart: 'unless-stopped',
+    stop_grace_period: '60s',
+    read_only: true,
+    cap_drop: ['ALL'],
+    security_opt: ['no-new-privileges:true'],
+    logging: { driver: 'local' },
+    // A mount of a single file would not show a renewed certificate.
+    volumes: [`${ETC}:${ETC}:ro`],
+  };
+  const broker = {
+    ...common,
+    command: `broker --config ${ETC}/broker.yaml`,
+    env_file: 'broker.env',
+    volumes: [...common.volumes, `${DATA}:${DATA}`],
+  };
+  const https = `--https-cert ${ETC}/console.crt --https-key ${ETC}/console.key`;
+  const others = {
+    namesrv: { ...common, command: `namesrv --config ${ETC}/namesrv.yaml` },
+    console: {
+      ...common,
+      user: '${CONSOLE_USER:?run install.sh}',
+      command: ['sh', '-c', `exec raftmq console --port $$CONSOLE_PORT ${https}`],
+      env_file: 'console.env',
+    },
+  };
+  return stringify(
+    { name: 'raftmq-host', services: { broker, ...(isInitial ? others : {}) } },
+    { aliasDuplicateObjects: false, lineWidth: 0 },
+  );
+}

@@ -1,0 +1,97 @@
+/* Which services run on which host. `cluster.json` stores a `Layout`. */
+import { isIP } from 'node:net';
+import { formatHostPort } from '@raftmq/base';
+import { UsageError } from '../command.js';
+import { NODE_NAME } from './certificates.js';
+
+export const PORTS = { namesrv: 9876, grpc: 8081, raft: 10912, console: 8080 } as const;
+const MAX_NODE_ID = 31;
+/** The last label starts with a letter, so that a mistyped IP address is not a name. */
+const HOST_NAME = /^(?=.{1,253}$)([a-z\d][a-z\d-]{0,62}\.)*[a-z][a-z\d-]{0,62}$/;
+const LOOPBACK = /^(localhost|127(\.\d+){3}|::1)$/;
+
+export interface Host {
+  readonly address: string;
+  readonly brokerGroup: string;
+  readonly nodeId: number;
+  /** Its broker joins a running broker group. */
+  readonly joins: boolean;
+  /** One of the cluster's first hosts, which also run a NameServer and the console. */
+  readonly isInitial: boolean;
+}
+
+export interface Layout {
+  readonly context: string;
+  /** The container image for Compose; null for systemd. */
+  readonly image: string | null;
+  /** Further names and addresses in every certificate. */
+  readonly altNames: readonly string[];
+  /** Includes removed hosts, because a node ID is never used again. */
+  readonly hosts: readonly Host[];
+}
+
+/**
+ * Splits lists of host names and IP addresses. The results are safe as file names and shell words.
+ *
+ * @throws UsageError for anything else
+ */
+export function parseNames(flag: string, lists: readonly string[]): string[] {
+  const names = lists.flatMap((list) => list.toLowerCase().match(/[^,;\s]+/g) ?? []);
+  for (const name of names) {
+    const isValid = isIP(name) === 0 ? HOST_NAME.test(name) : !/^[0.:]+$|%/.test(name);
+    if (!isValid || name === NODE_NAME)
+      throw new UsageError(
+        `--${flag} has "${name}"; give the name or IP address at which clients reach a host, without a port or a user`,
+      );
+  }
+  return names;
+}
+
+/**
+ * Plans further replicas of a broker group, or the first ones of a new broker group.
+ *
+ * @throws UsageError if the result would not be a valid cluster
+ */
+export function planHosts(
+  existing: readonly Host[],
+  addresses: readonly string[],
+  brokerGroup: string,
+): Host[] {
+  if (!/^\w[\w-]{0,126}$/.test(brokerGroup))
+    throw new UsageError(`--broker-group is "${brokerGroup}"; use letters, digits, "_" and "-"`);
+  const all = [...existing.map(({ address }) => address), ...addresses];
+  const repeated = all.find((address, index) => all.indexOf(address) !== index);
+  if (repeated !== undefined)
+    throw new UsageError(`the cluster would have the host ${repeated} twice; use another address`);
+  const loopback = all.find((address) => LOOPBACK.test(address));
+  if (loopback !== undefined && all.length > 1)
+    throw new UsageError(
+      `other hosts cannot reach ${loopback}; for several replicas on one machine, run "raftmq dev --secure"`,
+    );
+  const firstId = existing.filter((host) => host.brokerGroup === brokerGroup).length;
+  if (addresses.length === 0 || (firstId === 0 && ![1, 3, 5].includes(addresses.length)))
+    throw new UsageError(
+      `--hosts has ${addresses.length} hosts; a new broker group needs 1, 3 or 5. Add more later with "raftmq init add"`,
+    );
+  if (firstId + addresses.length - 1 > MAX_NODE_ID)
+    throw new UsageError(`${brokerGroup} has no node IDs above ${MAX_NODE_ID}; add a broker group`);
+  return addresses.map((address, index) => ({
+    address,
+    brokerGroup,
+    nodeId: firstId + index,
+    joins: firstId > 0,
+    isInitial: existing.length === 0,
+  }));
+}
+
+/** The `host:port` of a service on each initial host. */
+export function serviceAddresses({ hosts }: Layout, service: keyof typeof PORTS): string[] {
+  return hosts
+    .filter(({ isInitial }) => isInitial)
+    .map(({ address }) => formatHostPort(address, PORTS[service]));
+}
+
+/** The entry of a host in the setting `peers`. */
+export function peerOf({ nodeId, address }: Host): string {
+  return `${nodeId}@${formatHostPort(address, PORTS.raft)}@${formatHostPort(address, PORTS.grpc)}`;
+}

@@ -1,0 +1,146 @@
+/* The files of `raftmq init`. `test/nightly/install.test.ts` deploys them. */
+import { X509Certificate } from 'node:crypto';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeEach, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { parse } from 'yaml';
+import { spawn } from 'node:child_process';
+import {
+  filesOf,
+  onCleanup,
+  RAFTMQ,
+  raftmq,
+  raftmqInProcess,
+  startCluster,
+  temporaryDirectory,
+} from '../../harness/index.js';
+
+const HOSTS = ['10.0.0.1', 'mq-2.example.com', 'fd00::3'];
+let root: string;
+const path = (name: string): string => join(root, 'prod', name);
+const read = (name: string): string => readFileSync(path(name), 'utf8');
+const certificate = (name: string) => new X509Certificate(read(name));
+const run = (line: string) => raftmqInProcess(line.split(' '), { XDG_CONFIG_HOME: root });
+const init = (line: string, name = 'prod') => run(`init ${line} --dir ${join(root, name)}`);
+
+beforeEach(async () => {
+  root = temporaryDirectory();
+  expect(await init(`--hosts ${HOSTS.join()} --alt-name lb.example.com`)).toMatchObject({
+    code: 0,
+  });
+});
+
+test('each key is in one file, and only certificates are readable by others', () => {
+  const names = readdirSync(path(''), { recursive: true, encoding: 'utf8' });
+  const keys = names.filter(
+    (name) => statSync(path(name)).isFile() && read(name).includes('PRIVATE KEY'),
+  );
+  const ofHosts = HOSTS.flatMap((host) => [`hosts/${host}/console.key`, `hosts/${host}/tls.key`]);
+  expect(keys.sort()).toEqual(['ca.key', ...ofHosts].sort());
+  expect(new Set(keys.map(read)).size).toBe(keys.length);
+  const open = ['', ...names].filter((name) => (statSync(path(name)).mode & 0o077) !== 0);
+  expect(open.filter((name) => !name.endsWith('.crt'))).toEqual([]);
+});
+
+test("a certificate names its own host, and the console's is not a node certificate", () => {
+  const common = 'DNS:lb.example.com, DNS:localhost, IP Address:127.0.0.1';
+  const own = ['IP Address:10.0.0.1', 'DNS:mq-2.example.com', 'IP Address:FD00:0:0:0:0:0:0:3'];
+  for (const [index, host] of HOSTS.entries()) {
+    const names = `${own[index]}, ${common}`;
+    expect(certificate(`hosts/${host}/console.crt`).subjectAltName).toBe(names);
+    expect(certificate(`hosts/${host}/tls.crt`).subjectAltName).toBe(
+      `${names}, DNS:node.raftmq.internal`,
+    );
+  }
+});
+
+test.each(['broker', 'namesrv'])('the %s accepts its configuration', async (program) => {
+  const file = path(`hosts/fd00::3/${program}.yaml`);
+  const { stdout } = await raftmq([program, '--config', file, '--print-config']);
+  expect(JSON.parse(stdout)).toMatchObject({ tlsMode: 'enforcing', host: '::' });
+});
+
+test('a refused command changes nothing', async () => {
+  const before = filesOf(root);
+  for (const [line, directory, error] of [
+    ['--hosts a', 'elsewhere/prod', 'the context prod exists'],
+    ['--hosts a', 'prod/hosts', 'hosts exists'],
+    ['--hosts a,b', 'new', 'needs 1, 3 or 5'],
+    ['--hosts a,b,A', 'new', 'the host a twice'],
+    ['--hosts a,b,localhost', 'new', 'cannot reach localhost'],
+    ['--hosts a --image i', 'new', 'add --compose'],
+    ...['a:8081', '../a', '10.0.0.256', '0.0.0.0', 'node.raftmq.internal'].map((host) => [
+      `--hosts ${host}`,
+      'new',
+      `has "${host}"`,
+    ]),
+    ['add --hosts 10.0.0.1 --broker-group broker-a', 'prod', 'twice'],
+    ['renew', 'new', 'cannot read cluster.json'],
+  ])
+    expect(await init(line!, directory)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(error!),
+    });
+  expect(filesOf(root)).toEqual(before);
+});
+
+test('--compose replaces the units, and a second cluster does not become current', async () => {
+  const { stdout } = await init('--hosts a --compose --image mq:1', 'second');
+  expect(stdout).toContain('The current context is prod');
+  expect(readdirSync(path('../second/hosts/a')).join()).not.toContain('.service');
+  const service = { image: 'mq:1' };
+  expect(parse(read('../second/hosts/a/compose.yaml')).services).toMatchObject({
+    broker: service,
+    namesrv: service,
+    console: service,
+  });
+});
+
+test('an added host joins with an unused node ID, or forms a new broker group', async () => {
+  rmSync(path('hosts/fd00::3'), { recursive: true });
+  await init('add --hosts d --broker-group broker-a');
+  await init('add --hosts e --broker-group broker-b');
+  expect(parse(read('hosts/d/broker.yaml'))).toMatchObject({ nodeId: 3, join: true });
+  expect(parse(read('hosts/e/broker.yaml'))).toMatchObject({
+    nodeId: 0,
+    peers: ['0@e:10912@e:8081'],
+  });
+  expect(read('hosts/e/cluster-secret')).toBe(read('cluster-secret'));
+});
+
+test("renewal replaces only the hosts' certificates, which never outlive the CA", async () => {
+  rmSync(path('hosts/fd00::3'), { recursive: true });
+  const before = filesOf(root);
+  await init('renew --days 3650');
+  expect(filesOf(root).filter((file) => !before.includes(file))).toEqual(
+    Array(4).fill(expect.stringMatching(/(tls|console)\.crt /)),
+  );
+  expect(certificate('hosts/10.0.0.1/tls.crt').validTo).toBe(certificate('ca.crt').validTo);
+});
+
+test('doctor and the console report a TLS failure once, with its remedy', async () => {
+  const nameserver = {
+    tlsMode: 'enforcing',
+    tlsCertFile: path('hosts/10.0.0.1/tls.crt'),
+    tlsKeyFile: path('hosts/10.0.0.1/tls.key'),
+    tlsClusterCaFile: path('ca.crt'),
+    tlsClusterNames: 'node.raftmq.internal',
+  };
+  const { grpc } = (await startCluster({ groups: 0, nameserver })).nameserver;
+  const namesrv = `--namesrv=${grpc};${grpc.replace(/.*:/, 'localhost:')}`;
+  for (const [flags, error] of [
+    ['', /this port requires TLS/g],
+    [' --tls', /the certificate of the CA/g],
+    [` --tls-ca ${path('ca.crt')} --tls-server-name other`, /does not match/g],
+  ] as const) {
+    const { stdout } = await run(`doctor ${namesrv}${flags}`);
+    expect(stdout).toContain(`To do: a server is running at ${grpc}`);
+    expect(stdout.match(error)).toHaveLength(1);
+  }
+  const child = spawn(process.execPath, [RAFTMQ, 'console', '--port=0', namesrv]);
+  onCleanup(() => child.kill('SIGKILL'));
+  let log = '';
+  child.stderr.on('data', (chunk) => (log += String(chunk)));
+  await waitFor(() => /cannot reach the cluster.*--tls-ca/.test(log));
+});

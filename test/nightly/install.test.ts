@@ -1,0 +1,154 @@
+/* Runs the commands of docs/operate/install.md, as they are written, on empty hosts with systemd. */
+import { execFile, spawn } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { CHECKOUT } from '../checkout.js';
+import { onCleanup, temporaryDirectory } from '../harness/index.js';
+import { runTool, toolEnv } from '../tools.js';
+import { testWith } from '../with-tools.js';
+
+const GUIDE = readFileSync(join(CHECKOUT, 'docs', 'operate', 'install.md'), 'utf8');
+const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
+const CA = 'raftmq-cluster/ca.crt';
+let directory: string;
+
+function commandsOf(heading: string): string[] {
+  return /```sh\n([^]*?)\n```/.exec(GUIDE.split(`\n## ${heading}\n`)[1]!)![1]!.split('\n');
+}
+
+/** Runs a command on the workstation, and returns all its output. Rejects if it fails. */
+function run(command: string): Promise<string> {
+  const env = {
+    ...process.env,
+    PATH: `${directory}/bin:${toolEnv()['PATH']}`,
+    XDG_CONFIG_HOME: directory,
+    npm_config_prefix: directory,
+    npm_config_offline: 'true',
+    no_proxy: '*',
+  };
+  return new Promise((resolve, reject) => {
+    execFile(join(directory, 'enter'), ['sh', '-c', command], { env }, (error, stdout, stderr) => {
+      if (error === null) resolve(stdout + stderr);
+      else reject(new Error(`${command}\n${stdout}${stderr}`));
+    }).stdin!.end();
+  });
+}
+
+async function follow(heading: string): Promise<string[]> {
+  const outputs = [];
+  for (const command of commandsOf(heading)) outputs.push(await run(command));
+  return outputs;
+}
+
+async function startHosts(): Promise<void> {
+  directory = temporaryDirectory();
+  runTool(process.execPath, ['scripts/pack.mjs', '--as-built']);
+  cpSync(join(CHECKOUT, '.build', 'packages'), directory, { recursive: true });
+  // The hosts reach no registry, so this fills npm's cache for them.
+  const file = join(directory, /raftmq-cli-\S+\.tgz/.exec(GUIDE)![0]);
+  runTool('npm', [
+    'install',
+    '--global',
+    '--prefer-offline',
+    '--prefix',
+    temporaryDirectory(),
+    file,
+  ]);
+  const hosts = spawn('bash', [join(__dirname, 'install', 'hosts.sh'), 'up', directory, '4'], {
+    env: toolEnv(),
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  const exited = once(hosts, 'exit');
+  onCleanup(() => {
+    hosts.stdin.end();
+    return exited;
+  });
+  expect(String(await Promise.race([once(hosts.stdout, 'data'), exited]))).toBe('ready\n');
+}
+
+async function install(): Promise<void> {
+  const commands = commandsOf('Install the cluster');
+  expect(commands).toHaveLength(5);
+  expect(commands.join()).not.toMatch(/[;&|<>`$]/);
+  const [, init, deploy, quickstart, password] = await follow('Install the cluster');
+  for (const command of commands.slice(2)) expect(init).toContain(`  ${command}\n`);
+  expect(deploy).toContain('all is well: 1 broker group, 3 replicas');
+  expect(quickstart).toContain('received  1000 messages');
+  for (const host of HOSTS) {
+    const curl = `curl -fsS --cacert ${CA} -b cookies -c cookies https://${host}:8080/api/v1`;
+    await expect(run(`${curl}/topics`)).rejects.toThrow('401');
+    await run(`${curl}/session --json '{"user":"admin","password":"${password!.trim()}"}'`);
+    await run(`${curl}/topics`);
+  }
+}
+
+async function checkProtection(): Promise<void> {
+  const list = 'raftmq topic list --endpoints 10.0.0.1:8081';
+  await expect(run(list)).rejects.toThrow('requires TLS');
+  await expect(run(`${list} --tls-ca ${CA}`)).rejects.toThrow('UNAUTHORIZED');
+  const onHost = (command: string) => run(`ssh 10.0.0.1 '${command}'`);
+  const hiddenFrom = (user: string) =>
+    onHost(
+      `runuser -u ${user} -- find /etc/raftmq/* /var/lib/raftmq -prune ! -readable -printf "%f "`,
+    );
+  expect(await hiddenFrom('raftmq')).toBe('console.key ');
+  expect(await hiddenFrom('raftmq-console')).toBe(
+    'admin-password broker.env cluster-secret tls.key raftmq ',
+  );
+  expect(await onHost('find /tmp -name "*.key"')).toBe('');
+  expect(await onHost('systemd-analyze verify /etc/systemd/system/raftmq-*')).toBe('');
+  await run('raftmq init --hosts 10.0.0.1 --dir other');
+  await expect(run('sh other/deploy.sh')).rejects.toThrow('belongs to another host or cluster');
+}
+
+async function connectApplication(): Promise<void> {
+  const password = /^\w{32}$/m.exec((await follow('Connect your applications')).join(''))![0];
+  writeFileSync(
+    join(directory, 'send.cjs'),
+    `const { Producer } = require(${JSON.stringify(require.resolve('rocketmq-client-nodejs'))});
+    const sessionCredentials = { accessKey: 'orders-app', accessSecret: '${password}' };
+    const producer = new Producer({ endpoints: '10.0.0.1:8081', namespace: '', sslEnabled: true, sessionCredentials });
+    producer.startup()
+      .then(() => producer.send({ topic: 'orders', body: Buffer.from('order') }))
+      .then(({ messageId }) => { console.log('sent', messageId); process.exit(); });`,
+  );
+  const output = await run(`HOME=$PWD GRPC_DEFAULT_SSL_ROOTS_FILE_PATH=${CA} node send.cjs`);
+  expect(output).toMatch(/sent [\dA-F]+/);
+}
+
+async function renew(): Promise<void> {
+  const serial = async () =>
+    new X509Certificate(await run('openssl s_client -connect 10.0.0.1:8081')).serialNumber;
+  const state = () =>
+    run('ssh 10.0.0.1 "systemctl show -p MainPID raftmq-broker; cat /etc/raftmq/broker.yaml"');
+  await run(`ssh 10.0.0.1 'echo "# edited" >>/etc/raftmq/broker.yaml'`);
+  const [serialBefore, stateBefore] = [await serial(), await state()];
+  expect((await follow('Renew the certificates'))[1]).toContain('kept /etc/raftmq/broker.yaml');
+  await waitFor(async () => (await serial()) !== serialBefore);
+  expect(await state()).toBe(stateBefore);
+}
+
+async function addHost(): Promise<void> {
+  const [printed] = await follow('Add a host');
+  for (const command of commandsOf('Add a host').slice(1)) expect(printed).toContain(command);
+  expect(JSON.parse(await run('raftmq doctor --json || test $? = 3'))).toMatchObject({
+    replicas: 4,
+  });
+}
+
+testWith('systemd')(
+  'five commands install a secured cluster, which can then be renewed and extended',
+  async () => {
+    await startHosts();
+    await install();
+    await checkProtection();
+    await connectApplication();
+    await renew();
+    await addHost();
+  },
+  900_000,
+);
