@@ -1,5 +1,5 @@
-// npm run release: writes the packages, the chart, the image, a software bill of materials and the
-// checksums to .build/release. It publishes nothing. `--as-built` is as for `npm run pack`.
+// npm run release: writes the packages, this platform's archive, the chart, the image, a software bill
+// of materials and the checksums to .build/release. It publishes nothing. `--as-built` is as for `npm run pack`.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, createReadStream, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,6 +15,7 @@ const works = (command, ...args) => spawnSync(command, args, { stdio: 'ignore' }
 run(process.execPath, [join(root, 'scripts', 'pack.mjs'), ...process.argv.slice(2)]);
 rmSync(target, { recursive: true, force: true });
 cpSync(packages, target, { recursive: true });
+run(process.execPath, [join(root, 'scripts', 'release-archive.mjs'), target]);
 
 // The bundles contain development dependencies, such as those of the console, so none is omitted.
 const sbom = openSync(join(target, `raftmq-${packageVersion}.cdx.json`), 'w');
