@@ -11,6 +11,8 @@ const PROGRAMS = new Set(['namesrv', 'broker', 'sim', 'chaos']);
 
 /** RocketMQ's start scripts. Each has a file beside this one, which only loads this one. */
 const SCRIPTS = new Set(['mqnamesrv', 'mqbroker', 'mqproxy', 'mqshutdown']);
+/** RocketMQ's client scripts, which load this file in the same way. */
+const TOOLS = new Set(['tools.sh', 'mqadmin']);
 
 // `npm start` imports this file from an ES module, where `require.main` is undefined.
 const script = basename(require.main?.filename ?? '');
@@ -21,6 +23,7 @@ const path = resolve(__dirname, `../bundle/${bundle}.js`);
 
 /** Returns the bundle that handles the command line, and the arguments for its `main`. */
 function route(argv) {
+  if (TOOLS.has(script)) return ['main', [script, ...argv]];
   const [first, second, ...rest] = argv;
   if (PROGRAMS.has(first)) return [first, argv.slice(1)];
   if (first === 'help' && PROGRAMS.has(second)) return [second, ['--help']];

@@ -5,6 +5,7 @@ import { rootCertificates } from 'node:tls';
 import { expect, test } from '@jest/globals';
 import { TestCa } from '@raftmq/base/testing';
 import { parseCommandLine, type ParsedOptions } from './command.js';
+import { COMMANDS } from './commands/catalog.js';
 import { ADMIN_OPTIONS, addressesOf, sideOf, tlsOf, TWO_CLUSTER_OPTIONS } from './connection.js';
 
 function optionsOf(
@@ -27,6 +28,14 @@ test.each<[string[], Record<string, string>, object]>([
   [['--namesrv', 'n:2', '--endpoints', 'b:2'], {}, { endpoints: 'b:2' }],
 ])('%j with %j', (words, environment, addresses) => {
   expect(addressesOf(optionsOf(words, environment))).toEqual(addresses);
+});
+
+test('every command that takes --endpoints also takes --namesrv and NAMESRV_ADDR', async () => {
+  for (const { name, load } of COMMANDS) {
+    const options = (await load?.())?.options ?? {};
+    if ('endpoints' in options)
+      expect([name, options['namesrv']?.env]).toEqual([name, ['RAFTMQ_NAMESRV', 'NAMESRV_ADDR']]);
+  }
 });
 
 test.each([

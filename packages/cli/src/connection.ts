@@ -82,21 +82,8 @@ export const CONTEXT_OPTIONS: OptionTable = {
   ...SECURITY_OPTIONS,
 };
 
-/** Flags of the commands that administer a cluster. */
+/** Flags of the commands that connect to one cluster. */
 export const ADMIN_OPTIONS: OptionTable = { ...CONTEXT_OPTION, ...CONTEXT_OPTIONS };
-
-/** Flags of the commands that send or receive messages. */
-export const CLIENT_OPTIONS: OptionTable = {
-  ...CONTEXT_OPTION,
-  endpoints: {
-    value: 'ADDRESSES',
-    doc: 'brokers, as host:port;host:port',
-    default: '127.0.0.1:8081',
-    env: ['RAFTMQ_ENDPOINTS'],
-    heading,
-  },
-  ...SECURITY_OPTIONS,
-};
 
 const SIDE_VARIABLES = {
   from: {
@@ -150,25 +137,15 @@ function sideOptions(side: Side): OptionTable {
  * Flags override the context, and the context replaces the variables. The current context applies
  * only if no address is given, so that its credentials never reach another cluster by accident.
  *
- * @param table the flags of the command
- * @throws UsageError if the context is unknown, or has no address that the command can use
+ * @throws UsageError if the context is unknown
  */
-export function withConnection(
-  options: ParsedOptions,
-  table: OptionTable,
-  variables: Variables,
-): ParsedOptions {
+export function withConnection(options: ParsedOptions, variables: Variables): ParsedOptions {
   const hasAddress = options.isGiven('endpoints') || options.isGiven('namesrv');
   if (hasAddress && !options.has('context')) return withPassword(options, variables);
   const contexts = readContexts(variables);
   const name = options.has('context') ? options.text('context') : contexts.current;
   if (name === null) return withPassword(options, variables);
-  const completed = withContext(options, contextNamed(contexts, name), variables);
-  if (!('namesrv' in table) && !completed.isGiven('endpoints'))
-    throw new UsageError(
-      `this command connects to brokers, but the context ${name} has no --endpoints; add them to the command or to the context`,
-    );
-  return completed;
+  return withContext(options, contextNamed(contexts, name), variables);
 }
 
 /**
@@ -341,6 +318,11 @@ export async function withAdmin<T>(
   } finally {
     admin.close();
   }
+}
+
+/** Returns the options with which a producer or a consumer connects. */
+export async function clientOptionsOf(options: ParsedOptions): Promise<ClientOptions> {
+  return { ...securityOf(options), endpoints: await endpointsOf(options) };
 }
 
 /** Returns the brokers from `--endpoints`, or else those registered with the NameServers. */

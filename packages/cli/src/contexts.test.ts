@@ -6,7 +6,6 @@ import { type OptionTable, parseCommandLine, type ParsedOptions } from './comman
 import {
   addressesOf,
   ADMIN_OPTIONS,
-  CLIENT_OPTIONS,
   securityOf,
   sideOf,
   TWO_CLUSTER_OPTIONS,
@@ -39,9 +38,9 @@ function parse(options: OptionTable, line: string, variables: Environment): Pars
   return parsed.options;
 }
 
-function connection(line: string, environment: Environment, table = ADMIN_OPTIONS): object {
+function connection(line: string, environment: Environment): object {
   const variables = { HOME, ...environment };
-  const options = withConnection(parse(table, line, variables), table, variables);
+  const options = withConnection(parse(ADMIN_OPTIONS, line, variables), variables);
   return { ...addressesOf(options), ...securityOf(options) };
 }
 
@@ -76,10 +75,6 @@ describe('one cluster', () => {
     [`--endpoints b:1 --password-file ${passwordFile}`, 'needs a user'],
     [`--user dave --password-file ${HOME}/missing`, 'cannot read the password file'],
   ])('"%s" is refused', (line, error) => expect(() => connection(line, {})).toThrow(error));
-
-  test('a context without endpoints does not fall back to the local broker', () => {
-    expect(() => connection('--context routes', {}, CLIENT_OPTIONS)).toThrow('no --endpoints');
-  });
 });
 
 test('each of two clusters has its own credentials', () => {

@@ -49,6 +49,12 @@ export async function main(
       output.data(`raftmq ${VERSION}`);
       return 0;
     }
+    if (argv[0] === 'tools.sh' || argv[0] === 'mqadmin') {
+      const { runJavaTool } = await import('./java-tools.js');
+      return await runJavaTool(argv[0], argv.slice(1), environment, (own) =>
+        main(own, environment),
+      );
+    }
     const { spec, command, words } = await select(argv);
     const parsed = parseCommandLine(spec, words, environment.variables);
     if (parsed.kind === 'print') {
@@ -62,9 +68,7 @@ export async function main(
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
     const connects = 'endpoints' in command.options && !command.isOffline;
-    options = connects
-      ? await connectionOptions(parsed.options, command, environment)
-      : parsed.options;
+    options = connects ? await connectionOptions(parsed.options, environment) : parsed.options;
     const work = command.run({
       positionals: parsed.positionals,
       options,
@@ -86,13 +90,12 @@ export async function main(
 
 async function connectionOptions(
   options: ParsedOptions,
-  command: Command,
   { variables, output }: MainEnvironment,
 ): Promise<ParsedOptions> {
   const { disabledContextWarnings, withConnection } = await import('./connection.js');
   for (const warning of disabledContextWarnings(variables, options))
     output.note(`warning: ${warning}`);
-  return withConnection(options, command.options, variables);
+  return withConnection(options, variables);
 }
 
 /** Waits for a command, and explains a delay that is caused by a lost quorum. */

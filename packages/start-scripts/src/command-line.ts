@@ -17,7 +17,7 @@ const FLAGS = {
     doc: 'read keys from a properties file',
   },
   namesrv: {
-    names: ['-n', '--namesrvAddr'],
+    names: ['-n', '--namesrvAddr', '--namesrv'],
     value: 'LIST',
     doc: 'NameServers: host:port, separated by ; (default: NAMESRV_ADDR)',
   },

@@ -18,6 +18,6 @@ test('bench consume says when it waited for messages, which lowers its rate', as
   const consume = async (duration: string): Promise<string> =>
     (await cluster.cli(['bench', 'consume', '--duration', duration])).stderr;
   expect(await consume('200ms')).toContain('no messages arrived: check --topic and --group');
-  await cluster.run('bench', 'produce', '--count=1');
+  await cluster.run('bench', 'produce', '--count=1', '--namesrv', cluster.nameserver.grpc);
   expect(await consume('5s')).toContain('to stop at the last message, use --count 1');
 });

@@ -48,6 +48,11 @@ test.each([[[]], [['--topic', 'orders', '--group', 'billing']]])(
   },
 );
 
+test('the smoke test finds the brokers with --namesrv', async () => {
+  const output = await cluster.run('quickstart', '--count=1', '--namesrv', cluster.nameserver.grpc);
+  expect(output).toMatch(/^received +1 message/m);
+});
+
 test('the smoke test cleans up after Ctrl-C', async () => {
   const before = await contents();
   const { child, exited } = await startEndless();

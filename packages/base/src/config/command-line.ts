@@ -42,7 +42,8 @@ export function readCommandLine<T extends SettingsTable>(
   const valueOf = (flag: string): string | undefined => parsed.values.get(flag)?.[0];
   const flags: Record<string, string> = {};
   for (const name of Object.keys(table)) {
-    const value = valueOf(flagName(name));
+    const value =
+      valueOf(flagName(name)) ?? (name === 'namesrvAddr' ? valueOf('namesrv') : undefined);
     if (value !== undefined) flags[name] = value;
   }
   const path = valueOf('config');
@@ -63,6 +64,9 @@ function specOf(server: Server, table: SettingsTable): CommandSpec {
     options: {
       config: { value: 'FILE', doc: 'read settings from a YAML or JSON file' },
       'print-config': { doc: 'print the effective settings as JSON and exit' },
+      ...('namesrvAddr' in table && {
+        namesrv: { value: 'LIST', doc: 'short for --namesrv-addr' },
+      }),
       ...Object.fromEntries(settings),
     },
     notes: [

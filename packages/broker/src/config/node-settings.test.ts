@@ -78,6 +78,10 @@ describe('the whole table', () => {
     });
   });
 
+  it('takes --namesrv like the other commands', () => {
+    expect(read('--namesrv', 'x:3')).toMatchObject({ settings: { namesrvAddr: ['x:3'] } });
+  });
+
   it('validates combinations of the settings of a component', () => {
     const settings = loadConfig(brokerSettings, { flags: { maxAppendBytes: '32MiB' } });
     expect(() => checkBrokerSettings(settings)).toThrow('maxAppendBytes');

@@ -5,7 +5,7 @@ import {
   type ParsedOptions,
   UsageError,
 } from '../command.js';
-import { CLIENT_OPTIONS, securityOf } from '../connection.js';
+import { ADMIN_OPTIONS, clientOptionsOf } from '../connection.js';
 import { type LoadEnd, type SendPace } from './loads.js';
 import { RECEIVE_BATCH_MAX } from './receiver.js';
 import { MESSAGE_FIELDS, type MessageField } from './send-template.js';
@@ -35,7 +35,7 @@ export function topicOptions(defaultName: string): OptionTable {
 
 /** Flags of all benchmarks. */
 export const LOAD_OPTIONS: OptionTable = {
-  ...CLIENT_OPTIONS,
+  ...ADMIN_OPTIONS,
   protocol: { value: 'NAME', doc: 'client protocol; only grpc is supported', default: 'grpc' },
   headers: {
     value: 'CLIENT',
@@ -84,20 +84,20 @@ export const ACK_OPTIONS: OptionTable = {
  * @param group the consumer group, or '' for a producer
  * @throws UsageError for a value that is out of range, as do the other functions in this file
  */
-export function readTargetOptions(
+export async function readTargetOptions(
   { options, output }: CommandContext,
   group: string,
-): TargetOptions {
+): Promise<TargetOptions> {
   options.choice('protocol', ['grpc']);
   const topics = topicNames(options.text('topic'), options.integer('topics', 1, MAX_TOPICS));
   return {
-    connection: { endpoints: options.text('endpoints'), ...securityOf(options) },
     topics,
     queues: options.has('queues') ? options.integer('queues', 1, 1_024) : null,
     group,
     headers: options.choice('headers', ['java', 'raftmq']),
     onCreate: (topic) =>
       output.note(`creating the topic ${topic}${topics.length > 1 ? ' and others' : ''}`),
+    connection: await clientOptionsOf(options),
   };
 }
 

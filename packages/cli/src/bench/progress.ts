@@ -1,6 +1,6 @@
 import { AdminClient, type ReplicaUse } from '@raftmq/client';
 import { type ParsedOptions } from '../command.js';
-import { securityOf } from '../connection.js';
+import { addressesOf, securityOf } from '../connection.js';
 import { type Output } from '../output.js';
 import { type LoadRecorder } from './recorder.js';
 
@@ -33,7 +33,7 @@ export class Progress {
     const watches = options.choice('watch', ['brokers', 'nothing']) === 'brokers';
     this.#output = output;
     this.#recorder = recorder;
-    this.#admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
+    this.#admin = new AdminClient({ ...addressesOf(options), ...securityOf(options) });
     this.#timer = setInterval(() => {
       const nowMs = performance.now();
       output.note(recorder.progress(nowMs - this.#startMs, nowMs - this.#lastMs));

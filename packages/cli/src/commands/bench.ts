@@ -47,7 +47,10 @@ function benchCommand(
       const targets: BenchTarget[] = [];
       try {
         return await run(context, async (group, changes) => {
-          const target = await openTarget({ ...readTargetOptions(context, group), ...changes });
+          const target = await openTarget({
+            ...(await readTargetOptions(context, group)),
+            ...changes,
+          });
           targets.push(target);
           return target;
         });

@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
 import { Shop } from '../dev/shop.js';
 import { type Command } from '../command.js';
-import { ADMIN_OPTIONS, endpointsOf, securityOf } from '../connection.js';
+import { ADMIN_OPTIONS, clientOptionsOf } from '../connection.js';
 
 const ORDER_INTERVAL_MS = 400;
 /** The first orders come at once, so that every page has something to show. */
@@ -19,7 +19,7 @@ export const demoCommand: Command = {
   // It runs until it is stopped, so a delay needs no diagnosis.
   measures: true,
   run: async ({ options, output, signal }) => {
-    const shop = new Shop({ endpoints: await endpointsOf(options), ...securityOf(options) });
+    const shop = new Shop(await clientOptionsOf(options));
     try {
       await shop.open();
       for (let order = 0; !signal.aborted; order++) {

@@ -1,14 +1,21 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, isMqError, MqError } from '@raftmq/base';
-import { AdminClient, Producer, SimpleConsumer } from '@raftmq/client';
+import {
+  AdminClient,
+  type MessageView,
+  Producer,
+  type SendReceipt,
+  SimpleConsumer,
+} from '@raftmq/client';
 import { type Command, type CommandContext, type OptionTable } from '../command.js';
-import { CLIENT_OPTIONS, securityOf } from '../connection.js';
+import { addressesOf, ADMIN_OPTIONS, clientOptionsOf, securityOf } from '../connection.js';
 
 const OPTIONS: OptionTable = {
-  ...CLIENT_OPTIONS,
+  ...ADMIN_OPTIONS,
   topic: { value: 'NAME', doc: 'topic', default: 'TopicTest' },
   count: { value: 'N', doc: 'number of messages', default: '1000' },
+  print: { doc: "print a line for each message, like RocketMQ's quickstart" },
 };
 
 const CONSUMER_OPTIONS: OptionTable = {
@@ -48,14 +55,17 @@ export const quickstartProducerCommand: Command = {
 /** `raftmq quickstart consumer`. */
 export const quickstartConsumerCommand: Command = {
   positionals: [],
-  options: CONSUMER_OPTIONS,
+  options: {
+    ...CONSUMER_OPTIONS,
+    follow: { doc: 'receive until Ctrl-C, or until --count or --timeout if you give them' },
+  },
   endsBySignal: true,
   run: async (context) => {
     const { options } = context;
     const started = performance.now();
     const received = await consume(context, options.text('topic'), options.text('group'));
     context.output.data(`received and acknowledged ${messages(received)} in ${elapsed(started)}`);
-    return received === countOf(context) ? 0 : 1;
+    return isUnlimited(context, 'count') || received === countOf(context) ? 0 : 1;
   },
 };
 
@@ -80,7 +90,7 @@ export const quickstartCommand: Command = {
     const suffix = randomBytes(4).toString('hex');
     const topic = `${options.text('topic')}-${suffix}`;
     const group = `${options.text('group')}-${suffix}`;
-    const admin = new AdminClient({ endpoints: options.text('endpoints'), ...securityOf(options) });
+    const admin = new AdminClient({ ...addressesOf(options), ...securityOf(options) });
     try {
       // A deletion needs every broker group. If one is down, fail while there is nothing to clean up.
       const down = (await admin.brokerGroups.list()).find(({ isDown }) => isDown);
@@ -150,23 +160,30 @@ async function cleanUp(
   return isClean;
 }
 
-const timeoutMsOf = ({ options }: CommandContext): number =>
-  options.durationMs('timeout', 1_000, 86_400_000);
-const countOf = (context: CommandContext): number => context.options.integer('count', 1, 1e9);
+/** `--follow` removes the defaults of both limits. */
+const isUnlimited = ({ options }: CommandContext, limit: 'count' | 'timeout'): boolean =>
+  options.flag('follow') && !options.isFlag(limit);
+const timeoutMsOf = (context: CommandContext): number =>
+  isUnlimited(context, 'timeout')
+    ? Infinity
+    : context.options.durationMs('timeout', 1_000, 86_400_000);
+const countOf = (context: CommandContext): number =>
+  isUnlimited(context, 'count') ? Infinity : context.options.integer('count', 1, 1e9);
 const messages = (count: number): string => `${count} message${count === 1 ? '' : 's'}`;
 const elapsed = (since: number): string => `${((performance.now() - since) / 1000).toFixed(2)} s`;
+
+/** Scripts that follow RocketMQ's quickstart search for the first words of these two lines. */
+const sentLine = ({ messageId, topic, brokerName, queueOffset }: SendReceipt): string =>
+  `SendResult [sendStatus=SEND_OK, msgId=${messageId}, topic=${topic}, brokerName=${brokerName}, queueOffset=${queueOffset}]`;
+const receivedLine = (message: MessageView, poll: number): string =>
+  `ConsumeMessageThread_${poll} Receive New Messages: [MessageExt [msgId=${message.messageId}, topic=${message.topic}, ` +
+  `brokerName=${message.broker.name}, queueId=${message.queueId}, queueOffset=${message.queueOffset}, body=${JSON.stringify(message.body.toString())}]]`;
 
 async function produce(context: CommandContext, topic: string): Promise<number> {
   const { options, output, signal } = context;
   const count = countOf(context);
-  const producer = await startWithRetries(
-    () =>
-      new Producer({
-        endpoints: options.text('endpoints'),
-        ...securityOf(options),
-        topics: [topic],
-      }),
-  );
+  const connection = await clientOptionsOf(options);
+  const producer = await startWithRetries(() => new Producer({ ...connection, topics: [topic] }));
   let next = 0;
   let sent = 0;
   let failures = 0;
@@ -174,13 +191,14 @@ async function produce(context: CommandContext, topic: string): Promise<number> 
     while (next < count && !signal.aborted && failures === 0) {
       const number = next++;
       try {
-        await producer.send({
+        const receipt = await producer.send({
           topic,
           body: `Hello RaftMQ ${number}`,
           tag: 'TagA',
           keys: [`key-${number}`],
         });
         sent++;
+        if (options.flag('print')) output.data(sentLine(receipt));
       } catch (error) {
         if (failures++ === 0) output.note(`message ${number} was not sent: ${errorText(error)}`);
       }
@@ -195,41 +213,49 @@ async function consume(context: CommandContext, topic: string, group: string): P
   const { options, output, signal } = context;
   const count = countOf(context);
   const endsAt = performance.now() + timeoutMsOf(context);
+  const connection = await clientOptionsOf(options);
   const consumer = await startWithRetries(
     () =>
       new SimpleConsumer({
-        endpoints: options.text('endpoints'),
-        ...securityOf(options),
+        ...connection,
         group,
         subscriptions: { [topic]: '*' },
         awaitMs: AWAIT_MS,
       }),
   );
+  const prints = options.flag('print');
+  if (prints) output.data('Consumer Started.');
   let acknowledged = 0;
-  const progress = setInterval(
-    () => output.note(`${acknowledged} of ${count} messages received so far`),
-    PROGRESS_EVERY_MS,
-  );
+  const progress = setInterval(() => {
+    if (count < Infinity) output.note(`${acknowledged} of ${count} messages received so far`);
+  }, PROGRESS_EVERY_MS);
+  const isStopped = (): boolean => signal.aborted || output.isUnread === true;
   // Concurrent polls together never request more messages than are still missing.
   let requested = 0;
-  const work = async (): Promise<void> => {
-    while (acknowledged + requested < count && performance.now() < endsAt && !signal.aborted) {
+  let nextFailureNoteAt = 0;
+  const work = async (poll: number): Promise<void> => {
+    while (acknowledged + requested < count && performance.now() < endsAt && !isStopped()) {
       const batch = Math.min(RECEIVE_BATCH, count - acknowledged - requested);
       requested += batch;
       try {
-        const outcomes = await consumer.ackAll(await consumer.receive(batch, INVISIBLE_MS));
+        const received = await consumer.receive(batch, INVISIBLE_MS);
+        if (prints) for (const message of received) output.data(receivedLine(message, poll));
+        const outcomes = await consumer.ackAll(received);
         acknowledged += outcomes.filter((outcome) => outcome === null).length;
       } catch (error) {
-        output.note(`receive failed: ${errorText(error)}`);
+        if (performance.now() >= nextFailureNoteAt) {
+          nextFailureNoteAt = performance.now() + PROGRESS_EVERY_MS;
+          output.note(`receive failed: ${errorText(error)}`);
+        }
         await sleep(RETRY_PAUSE_MS);
       }
       requested -= batch;
     }
   };
-  await Promise.all(Array.from({ length: POLLS }, work));
+  await Promise.all(Array.from({ length: POLLS }, (_, index) => work(index + 1)));
   clearInterval(progress);
   await consumer.close();
-  if (acknowledged < count && !signal.aborted)
+  if (acknowledged < count && count < Infinity && !isStopped())
     output.note(
       `timed out after ${acknowledged} of ${count} messages; raise --timeout to wait longer`,
     );
