@@ -19,6 +19,7 @@ import {
   WHAT_A_PAGE_NEEDS,
   type Example,
 } from '../architecture/first-examples.js';
+import { archiveLog } from '../harness/archive.js';
 import { startCluster, type Cluster } from '../harness/index.js';
 
 /* The packages as users get them: installed in an empty folder, with nothing of the checkout near. */
@@ -80,6 +81,21 @@ test("the CLI installs RocketMQ's start scripts, which also run with sh", async 
       expect.stringContaining(text),
     ),
   );
+});
+
+test('without the jars, the installed mqadmin names the raftmq command', async () => {
+  const env = { ...process.env, ROCKETMQ_HOME: '' };
+  await expect(run('npx', ['mqadmin', 'topicList'], { cwd: folder, env })).rejects.toThrow(
+    '"raftmq topic list"',
+  );
+});
+
+test('the installed broker writes archive files on its worker thread', async () => {
+  const launcher = join(folder, 'node_modules', '.bin', 'raftmq');
+  const single = await startCluster({ processes: true, launcher });
+  await archiveLog(single);
+  expect(single.node(0).output).not.toContain('archive worker not found');
+  await single.stop();
 });
 
 test.each(PUBLISHED)('@raftmq/%s has a README and the license files', (name) => {

@@ -21,4 +21,7 @@ const LAYOUTS: Readonly<Record<string, readonly string[]>> = {
   'three DLedger replicas': [0, 1, 2].map(replica),
 };
 
-for (const [layout, files] of Object.entries(LAYOUTS)) testQuickstart(layout, files);
+for (const [layout, files] of Object.entries(LAYOUTS)) {
+  testQuickstart('no Java', layout, files);
+  testQuickstart("RocketMQ's jars", layout, files);
+}
