@@ -7,15 +7,17 @@ FROM node:24-bookworm-slim AS install
 WORKDIR /install
 COPY raftmq-cli-*.tgz raftmq.tgz
 RUN npm install --no-audit --no-fund --loglevel=error ./raftmq.tgz \
-  # The RocksDB binding ships a build for every platform; keep only this one.
-  && cd node_modules/rocksdb-native/prebuilds \
-  && find . -mindepth 1 -maxdepth 1 ! -name "linux-$(node -p process.arch)" -exec rm -r {} +
+  # The RocksDB binding and its dependencies ship binaries for every platform, and for the Bare runtime.
+  && find node_modules -path '*/prebuilds/*' \( -type f -o -empty \) ! -path "*/linux-$(node -p process.arch)/*.node" -delete \
+  # A broker must not read the sample configuration instead of a mounted one.
+  && rm -r node_modules/@raftmq/cli/conf
 
 FROM node:24-bookworm-slim
 COPY --from=install /install/node_modules /opt/raftmq/node_modules
 # RocksDB needs libatomic, which slim images lack.
 RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
-  && for name in raftmq mqnamesrv mqbroker mqproxy mqshutdown; do ln -s /opt/raftmq/node_modules/.bin/$name /usr/local/bin/; done \
+  && for name in raftmq mqnamesrv mqbroker mqproxy mqshutdown mqadmin; do ln -s /opt/raftmq/node_modules/.bin/$name /usr/local/bin/; done \
+  && ln -s /opt/raftmq/node_modules/@raftmq/cli/bin/tools.sh /usr/local/bin/ \
   && mkdir /var/lib/raftmq && chown node:node /var/lib/raftmq
 # Without these settings, glibc keeps much of the memory that a broker has freed.
 ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=4194304 \

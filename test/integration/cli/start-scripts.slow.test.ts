@@ -182,12 +182,18 @@ test("the image's entry point takes raftmq's arguments and RocketMQ's commands",
   expect(await run('--version')).toMatch(/^raftmq \d/);
   for (const command of ['sh mqnamesrv', './mqnamesrv', 'mqnamesrv'])
     expect(await run(`${command} -m`)).toContain('bindAddress=127.0.0.1\n');
+  expect(await run('sh mqbroker -c ../conf/broker.conf -p')).toContain('nothing is mounted');
+  mkdirSync(join(sandbox, 'conf'));
+  writeFileSync(join(sandbox, 'conf', 'broker.conf'), 'brokerName=mounted');
   const variables = {
+    ROCKETMQ_HOME: sandbox,
     NAMESRV_ADDR: 'rmqnamesrv:9876',
     RAFTMQ_CLUSTER_SECRET: 'dummy'.repeat(8),
     RAFTMQ_ALLOW_ANONYMOUS: 'true',
   };
   const printed = await run('sh mqbroker -c ../conf/broker.conf -p', variables);
+  expect(printed).toContain('brokerName=mounted\n');
+  expect(await run('sh mqbroker --enable-proxy -p', variables)).toContain('does not read it');
   expect(printed).toContain('bindAddress=0.0.0.0\n');
   expect(printed).toContain('namesrvAddr=rmqnamesrv:9876\n');
   expect(printed).not.toContain('dummy');
