@@ -26,6 +26,7 @@ import {
   NETWORK,
 } from './docker/containers.js';
 import { checkDashboard } from './docker/dashboard.js';
+import { checkImage } from './docker/image.js';
 import { compareReplicas, output, secondsSince, verdict } from './programs.js';
 import { say } from '../say.js';
 
@@ -109,10 +110,12 @@ async function main(): Promise<void> {
   say(
     `the image has ${(Number(await docker('image', 'inspect', '--format', '{{.Size}}', image)) / 1e6).toFixed(0)} MB`,
   );
+  await checkImage(image);
   const startMs = performance.now();
   const brokers = ['a', 'b'].flatMap((group) => [0, 1, 2].map((id) => `broker-${group}-${id}`));
-  await composeUp(image, values['no-dashboard'] ? brokers : []);
+  await composeUp(image, values['no-dashboard'] ? [...brokers, 'console'] : []);
   say(`all containers are healthy after ${secondsSince(startMs).toFixed(1)} s`);
+  await docker('exec', containerOf('broker-a-0'), 'raftmq', 'quickstart');
 
   const run = [
     'run',
