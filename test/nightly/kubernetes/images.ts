@@ -1,6 +1,6 @@
 /*
  * Builds the test's container images without Docker or a registry, from this machine's programs.
- * The product's image follows deploy/Dockerfile; keep the two in step.
+ * The product's image takes its install command, variables and entry point from deploy/Dockerfile.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -130,17 +130,18 @@ export function productImage(): Image {
     packages,
     readdirSync(packages).find((one) => one.startsWith('raftmq-cli'))!,
   );
-  const product = layer([digestOf(readFileSync(tarball))], (root) => {
-    npmInstall(join(root, 'opt/raftmq'), tarball);
-    const prebuilds = join(root, 'opt/raftmq/node_modules/rocksdb-native/prebuilds');
-    const own = `linux-${process.arch}`;
-    for (const name of readdirSync(prebuilds))
-      if (name !== own) rmSync(join(prebuilds, name), { recursive: true });
-    copyLibraries(root, [join(prebuilds, own, 'rocksdb-native.node')]);
+  const dockerfile = readFileSync(join(CHECKOUT, 'deploy', 'Dockerfile'), 'utf8');
+  const install = /^RUN (npm install (.*\\\n)*.*)/m.exec(dockerfile.replace(/^ *#.*\n/gm, ''))![1]!;
+  const product = layer([digestOf(readFileSync(tarball)), install], (root) => {
+    const cwd = join(root, 'opt/raftmq');
+    write(cwd, 'package.json', '{}');
+    copy(tarball, cwd, 'raftmq.tgz');
+    runTool('sh', ['-c', `${install} && rm raftmq.tgz`], { cwd });
+    const addons = runTool('find', [cwd, '-name', '*.node', '!', '-name', '*musl*']);
+    copyLibraries(root, addons.trim().split('\n'));
     mkdirSync(join(root, 'usr/local/bin'), { recursive: true });
     symlinkSync('/opt/raftmq/node_modules/.bin/raftmq', join(root, 'usr/local/bin/raftmq'));
   });
-  const dockerfile = readFileSync(join(CHECKOUT, 'deploy', 'Dockerfile'), 'utf8');
   const variables = /^ENV (.*\\\n)*.*/m.exec(dockerfile)![0].match(/\w+=\S+/g)!;
   const Entrypoint = JSON.parse(/^ENTRYPOINT (.*)/m.exec(dockerfile)![1]!) as string[];
   const config = { User: '1000', WorkingDir: '/var/lib/raftmq', Entrypoint };
