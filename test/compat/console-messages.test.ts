@@ -161,6 +161,38 @@ describeWith('chromium')('the console: messages', () => {
     ]);
   });
 
+  test('selected dead letters are discarded, and none that arrives after the preview', async () => {
+    const producer = await producerOf('parcels');
+    const listener = () => Promise.reject(new RejectedMessage('no such street'));
+    await started(new PushConsumer({ endpoints, group: 'courier', subscriptions: { parcels: '*' }, listener }));
+    const waiting = async (): Promise<string[]> =>
+      (await app.admin.deadLetters.page({ consumerGroup: 'courier', waitingOnly: true })).letters.flatMap(({ keys }) => keys);
+    const fail = async (key: string): Promise<void> => {
+      await producer.send({ topic: 'parcels', body: 'x', keys: [key] });
+      await waitFor(async () => (await waiting()).includes(key));
+    };
+    for (const key of ['parcel-1', 'parcel-2', 'parcel-3']) await fail(key);
+
+    const page = await app.tab.open('/dead-letters?group=courier&resent=1');
+    const dialog = page.getByRole('dialog');
+    await row(page, 'parcel-2').getByRole('checkbox').check();
+    await button(page, 'Discard 1 selected').click();
+    await button(dialog, 'Discard').click();
+    await dialog.getByText('1 dead letter was discarded.').waitFor();
+    expect(await waiting()).toEqual(['parcel-1', 'parcel-3']);
+    await page.keyboard.press('Escape');
+    await row(page, 'parcel-2').getByText('Discarded').waitFor();
+
+    await button(page, 'Discard all matching').click();
+    await dialog.getByText('2 dead letters from parcels will be discarded.').waitFor();
+    expect(await button(dialog, 'Discard').isDisabled()).toBe(true);
+    await fail('parcel-4');
+    await dialog.getByRole('textbox').fill('courier');
+    await button(dialog, 'Discard').click();
+    await dialog.getByText('2 dead letters were discarded.').waitFor();
+    expect(await waiting()).toEqual(['parcel-4']);
+  });
+
   test('a new topic shows a sent message in its tail, with all 19 digits of a number', async () => {
     const page = await app.tab.open('/topics');
     const dialog = page.getByRole('dialog');

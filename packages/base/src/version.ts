@@ -33,6 +33,7 @@ export const formatVersionOf = {
   sortedTransactionIds: 4,
   subscriptionRecords: 4,
   archive: 5,
+  discardedLetters: 5,
 } as const;
 
 /**

@@ -226,6 +226,7 @@ describe('usage', () => {
     'consumer reset',
     'dlq list',
     'dlq resend',
+    'dlq discard',
     'cluster list',
     'cluster forget',
     'raft status',

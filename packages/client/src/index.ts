@@ -89,7 +89,9 @@ export {
   type DeadLetterPage,
   type DeadLetterReason,
   type DeadLetterReasons,
+  type DeadLetterRef,
   type DeadLetterSelection,
+  type DiscardResult,
 } from './admin/dead-letter-model.js';
 export {
   type DelayedMessage,

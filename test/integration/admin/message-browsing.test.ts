@@ -236,6 +236,19 @@ test('dead letters are counted, selected by reason and resent to the failing gro
       bodies.push(...(await consumer.receive(8, 60_000)).map(({ body }) => body.toString())) >= 2,
   ).finally(() => consumer.close());
   expect(bodies.sort()).toEqual(['1', '2']);
+
+  const discard = (...flags: string[]): Promise<string> => run('dlq', 'discard', 'workers', ...flags);
+  expect(await discard('--all')).toMatch(/^2 .*--yes to discard 6 dead letters/s);
+  expect(await discard('--reason', '', '--yes')).toMatch(/^2 /);
+  expect(await discard('--id', first.letters[0]!.messageId, '--yes')).toMatch(/^2 .*no waiting/s);
+  expect(await discard('--reason', 'timeout', '--yes')).toMatch(/^0 .*6 discarded, 0 failed/s);
+  expect(await run('audit')).toMatch(/DiscardDeadLetters.*Group:workers.*discardedOffsets\W+\d/);
+  await cluster.node().restart();
+  await cluster.eventually('the marks are loaded from the checkpoint', async () => {
+    expect((await admin.deadLetters.counts()).groups).toMatchObject([{ waiting: 0, discarded: 6 }]);
+    return true;
+  });
+  expect(await run('dlq', 'resend', 'workers', '--all')).toMatch(/^0 .*0 sent again, 4 had/s);
 });
 
 test('a user finds and recalls only the messages of permitted topics', async () => {

@@ -163,6 +163,10 @@ describe('dead letters', () => {
       resent: 2,
       more: false,
     });
+    const discard = 'POST /dead-letters/mailer/discard';
+    expect((await api(discard, { matching })).outcome).toBe('400 BAD_REQUEST');
+    const stale = { letters: [{ brokerGroup, queueOffset, messageId: 'other' }] };
+    expect((await api(`${discard}?dryRun=true`, stale)).status).toBe(404);
     expect((await resend({})).outcome).toBe('400 BAD_REQUEST');
     expect((await resend({ letters: [{ brokerGroup, queueOffset: 99 }] })).status).toBe(404);
     expect((await admin.deadLetters.counts()).groups).toMatchObject([{ waiting: 1 }]);
@@ -177,6 +181,7 @@ describe('dead letters', () => {
     };
     expect(await run(commands.letterCounts())).toMatch(/^0 .*\nmailer/);
     expect(await run(commands.letters('mailer', conditions, true))).toMatch(/^0 .*\n.*bounce$/);
+    expect(await run(commands.discard('mailer', [], conditions))).toMatch(/discard 1 dead letter /);
     expect(await run(commands.resend('mailer', ['a', 'b'], conditions, true))).toMatch(/^0 0 sent/);
     expect(await run(commands.resend('mailer', [], conditions, false))).toMatch(/^0 1 sent/);
     expect(await run(commands.resend('mailer', [], {}, false))).toMatch(/^0 0 sent again, 4 had/);

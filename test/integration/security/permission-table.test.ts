@@ -80,6 +80,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   CountDeadLetters: 'R+',
   CountDeadLetterReasons: 'R',
   ResendDeadLetters: '',
+  DiscardDeadLetters: '',
   PrintStack: 'R',
   VerifyMessage: '',
   QueryMessages: 'R',

@@ -118,7 +118,7 @@ function* backlogs(
   for (const [queueId, queue] of topic.queues.entries()) {
     if (queue === undefined) continue;
     if (!isRead && name !== TRACE_TOPIC)
-      yield [queueId, topic.resent.nextMissing(keptFrom(queueId)), null];
+      yield [queueId, topic.resolved.nextMissing(keptFrom(queueId)), null];
     for (const { config, deliveries } of readers)
       yield [queueId, deliveries.progress(name, queueId).committedOffset, config.name];
   }

@@ -321,6 +321,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       example: 'raftmq dlq resend billing --filter topic=orders --rate 100',
       load: async () => (await import('./dlq.js')).dlqResendCommand,
     },
+    {
+      name: 'dlq discard',
+      summary: 'Discard dead letters that you do not want to resend',
+      example: 'raftmq dlq discard billing --filter key=order-42',
+      load: async () => (await import('./dlq.js')).dlqDiscardCommand,
+    },
   ],
   Cluster: [
     {

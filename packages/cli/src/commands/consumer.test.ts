@@ -96,6 +96,7 @@ function letter(queueOffset: number, changes: Partial<DeadLetterInfo> = {}): Dea
     properties: { shop: queueOffset % 2 === 0 ? 'even' : 'odd' },
     bodySizeBytes: 3,
     resent: false,
+    discarded: false,
     ...changes,
   };
 }

@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   type DeadLetterInfo,
+  type DeadLetterRef,
   type DeadLetterSelection,
   type AdminClient,
   type ListDeadLettersOptions,
@@ -13,6 +14,7 @@ import {
   UsageError,
   type OptionTable,
 } from '../command.js';
+import { isConfirmed } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { optionalTime, printable, timeText } from '../message-text.js';
 import { table, type Output, warnMissing } from '../output.js';
@@ -52,7 +54,7 @@ export const dlqCountsCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'A dead letter is waiting until it is resent. Consumer groups without dead letters are left out.',
+    'A dead letter is waiting until it is resent or discarded. Consumer groups without dead letters are left out.',
   ],
   run: ({ options, output }) =>
     withAdmin(options, async (admin) => {
@@ -117,7 +119,7 @@ export const dlqListCommand: Command = {
   positionals: ['GROUP'],
   options: {
     ...FILTER_OPTION,
-    waiting: { doc: 'only messages that have not been resent' },
+    waiting: { doc: 'only messages that have not been resent or discarded' },
     limit: { value: 'N', doc: 'maximum number of messages', default: '1000' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
@@ -136,7 +138,8 @@ export const dlqListCommand: Command = {
         ...brokerSelection(options),
       })) {
         if (signal.aborted) return;
-        if (!matches(letter) || (options.flag('waiting') && letter.resent)) continue;
+        if (!matches(letter) || (options.flag('waiting') && stateOf(letter) !== 'waiting'))
+          continue;
         if (letters.length === limit) {
           more = true;
           return;
@@ -151,19 +154,23 @@ export const dlqListCommand: Command = {
   },
 };
 
-const HEADS = ['ID', 'BROKER GROUP', 'LETTER', 'FROM', 'ATTEMPTS', 'LAST', 'RESENT', 'REASON'];
+const HEADS = ['ID', 'BROKER GROUP', 'LETTER', 'FROM', 'ATTEMPTS', 'LAST', 'STATE', 'REASON'];
+
+function stateOf({ resent, discarded }: DeadLetterInfo): 'waiting' | 'resent' | 'discarded' {
+  return discarded ? 'discarded' : resent ? 'resent' : 'waiting';
+}
 
 function row(letter: DeadLetterInfo): (string | number)[] {
   const { originTopic, originQueueId, originQueueOffset, lastDeliveryMs } = letter;
   return [
-    letter.messageId,
+    printable(letter.messageId),
     letter.brokerGroup,
     letter.queueOffset,
     originQueueOffset < 0 ? originTopic : `${originTopic} ${originQueueId}/${originQueueOffset}`,
     letter.attempts,
     lastDeliveryMs === 0 ? '-' : new Date(lastDeliveryMs).toISOString(),
-    letter.resent ? 'yes' : 'no',
-    letter.reason,
+    stateOf(letter),
+    printable(letter.reason),
   ];
 }
 
@@ -210,11 +217,96 @@ export const dlqResendCommand: Command = {
   },
 };
 
+/** The selection is kept in memory until it is confirmed. */
+const DISCARD_MAX = 1_000_000;
+const PREVIEW_ROWS = 10;
+
+const lettersText = (count: number): string => `${count} dead letter${count === 1 ? '' : 's'}`;
+
+/** `raftmq dlq discard`. */
+export const dlqDiscardCommand: Command = {
+  positionals: ['GROUP'],
+  options: {
+    id: { value: 'ID', doc: 'discard the dead letters with this message ID', multiple: true },
+    ...FILTER_OPTION,
+    all: { doc: 'discard all waiting dead letters' },
+    'dry-run': { doc: 'show the dead letters without discarding them' },
+    yes: { doc: 'do not ask before discarding' },
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'The command lists the selection, asks you to confirm it, and discards exactly those dead letters. You cannot undo this.',
+    'A discarded dead letter no longer counts as waiting, and cannot be resent. It stays readable in the topic %DLQ%GROUP until retention deletes it.',
+  ],
+  run: ({ positionals, options, output }) => {
+    const group = positionals[0]!;
+    const wanted = selection(options);
+    return withAdmin(options, async (admin) => {
+      const letters = await selectWaiting(admin, group, wanted, { options, output });
+      const what = `${lettersText(letters.length)} of group ${group}`;
+      const print = (fields: object, text: string): void =>
+        output.data(
+          options.flag('json')
+            ? JSON.stringify({ group, matched: letters.length, ...fields })
+            : text,
+        );
+      if (options.flag('dry-run')) {
+        print({ dryRun: true }, `${what} would be discarded`);
+        return 0;
+      }
+      if (letters.length > 0 && !options.flag('yes') && !(await isConfirmed(`Discard ${what}?`)))
+        throw new UsageError(`nothing was changed: confirm with --yes to discard ${what}`);
+      const result = await admin.deadLetters.discard(group, letters);
+      const { discarded, discardedBefore, failures } = result;
+      for (const { messageId, message } of failures)
+        output.note(`${printable(messageId)}: ${message}`);
+      print(result, `${discarded + discardedBefore} discarded, ${failures.length} failed`);
+      return failures.length > 0 ? 1 : 0;
+    });
+  },
+};
+
+/**
+ * Collects the waiting dead letters of a selection, and prints the first of them.
+ * @throws UsageError if there are too many, or an `--id` is neither waiting nor discarded
+ */
+async function selectWaiting(
+  admin: AdminClient,
+  consumerGroup: string,
+  wanted: (letter: DeadLetterInfo) => boolean,
+  { options, output }: { readonly options: ParsedOptions; readonly output: Output },
+): Promise<readonly DeadLetterRef[]> {
+  const absent = new Set(options.list('id'));
+  const query = { consumerGroup, ...brokerSelection(options), waitingOnly: absent.size === 0 };
+  const letters: DeadLetterRef[] = [];
+  const rows: (string | number)[][] = [];
+  for await (const letter of admin.deadLetters.list(query)) {
+    if (letter.resent || !wanted(letter)) continue;
+    const { brokerGroup, queueOffset, messageId } = letter;
+    absent.delete(messageId);
+    if (letter.discarded) continue;
+    if (letters.push({ brokerGroup, queueOffset, messageId }) > DISCARD_MAX)
+      throw new UsageError(
+        `nothing was changed: more than ${DISCARD_MAX} dead letters match; select fewer with --through`,
+      );
+    if (rows.length < PREVIEW_ROWS) rows.push(row(letter));
+  }
+  if (absent.size > 0)
+    throw new UsageError(
+      `nothing was changed: no waiting dead letter matches --id ${[...absent].join(', ')}; see "raftmq dlq list ${consumerGroup}"`,
+    );
+  if (rows.length === 0) output.note(`no waiting dead letter of group ${consumerGroup} matches`);
+  else for (const line of table(HEADS, rows)) output.note(line);
+  if (letters.length > rows.length) output.note(`and ${letters.length - rows.length} more`);
+  return letters;
+}
+
 function selection(options: ParsedOptions): (letter: DeadLetterInfo) => boolean {
   const ids = new Set(options.list('id'));
   const filters = options.list('filter').length;
   const selectorCount = Number(ids.size > 0) + Number(filters > 0) + Number(options.flag('all'));
-  const hasCondition = ['reason', 'from', 'through'].some((flag) => options.has(flag));
+  const hasCondition = ['reason', 'from', 'through'].some((flag) => options.text(flag) !== '');
   if (selectorCount > 1 || (selectorCount === 0 && !hasCondition))
     throw new UsageError(
       'select the messages with one of --id ID, --filter KEY=VALUE, or --all, or with --reason, --from and --through',
@@ -270,9 +362,14 @@ class Resend {
   ): Promise<ResendCounts> {
     const batchMax = Math.max(1, Math.min(BATCH_MAX, Math.floor(this.#rate / 10)));
     let batch: DeadLetterInfo[] = [];
+    let discarded = 0;
     for await (const letter of this.#admin.deadLetters.list({ ...this.#target, ...conditions })) {
       if (this.#signal.aborted) break;
       if (!wanted(letter)) continue;
+      if (letter.discarded) {
+        discarded++;
+        continue;
+      }
       this.#counts.matched++;
       if (letter.resent) {
         this.#counts.sentBefore++;
@@ -288,6 +385,8 @@ class Resend {
       batch.push(letter);
     }
     if (batch.length > 0 && !this.#signal.aborted) await this.#send(batch);
+    if (discarded > 0)
+      this.#output.note(`skipped ${lettersText(discarded)} that had been discarded`);
     return this.#counts;
   }
 

@@ -11,7 +11,7 @@ export interface DeadLetterSelection {
   readonly fromMs?: number | undefined;
   /** The latest time of dead-lettering, inclusive, in Unix milliseconds. */
   readonly throughMs?: number | undefined;
-  /** Leaves out the dead letters that were resent. Default: false. */
+  /** Leaves out the dead letters that were resent or discarded. Default: false. */
   readonly waitingOnly?: boolean | undefined;
 }
 
@@ -31,10 +31,12 @@ export interface DeadLetterCount {
   readonly consumerGroup: string;
   /** The number of retained dead letters. */
   readonly total: number;
-  /** The number of dead letters that were not resent. */
+  /** The number of dead letters that were not resent or discarded. */
   readonly waiting: number;
   /** When the oldest of these was stored, in Unix milliseconds; null if there is none. */
   readonly oldestWaitingMs: number | null;
+  /** The number of retained dead letters that were discarded. */
+  readonly discarded: number;
   /** When the newest dead letter was stored, in Unix milliseconds; null if it is unknown. */
   readonly newestMs: number | null;
 }
@@ -47,7 +49,7 @@ export interface DeadLetterCounts {
   readonly missing: readonly MissingBrokerGroup[];
 }
 
-/** The dead letters of a consumer group that share a reason and a topic, and were not resent. */
+/** The dead letters of a consumer group that share a reason and a topic, and were not resent or discarded. */
 export interface DeadLetterReason extends adminProto.DeadLetterReasonCount {}
 
 /** The result of `AdminClient.deadLetters.reasons`. */
@@ -58,4 +60,22 @@ export interface DeadLetterReasons {
   readonly uncounted: number;
   /** The broker groups that did not respond. */
   readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** Identifies a dead letter. Every {@link DeadLetterInfo} has these fields. */
+export type DeadLetterRef = Pick<DeadLetterInfo, 'brokerGroup' | 'queueOffset' | 'messageId'>;
+
+/** The result of `AdminClient.deadLetters.discard`. */
+export interface DiscardResult {
+  /** The number of dead letters that this call discarded. */
+  readonly discarded: number;
+  /** The number of dead letters that had been discarded before. */
+  readonly discardedBefore: number;
+  /** The dead letters that were not discarded. */
+  readonly failures: readonly {
+    /** The ID of the message. */
+    readonly messageId: string;
+    /** The reason, such as that the dead letter was resent or no longer exists. */
+    readonly message: string;
+  }[];
 }

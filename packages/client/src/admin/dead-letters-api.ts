@@ -11,7 +11,9 @@ import {
   type DeadLetterPage,
   type DeadLetterReason,
   type DeadLetterReasons,
+  type DeadLetterRef,
   type DeadLetterSelection,
+  type DiscardResult,
 } from './dead-letter-model.js';
 import { QUERY_TIMEOUT_MS } from './found-message.js';
 import { type DeadLetterInfo, type ResendOutcome } from './model.js';
@@ -48,9 +50,9 @@ export interface ResendDeadLettersOptions {
 }
 
 const LETTERS_PER_PAGE = 256;
-const RESENDS_PER_CALL = 64;
+const CHANGES_PER_CALL = 64;
 
-/** Reads and resends dead letters. Available as `AdminClient.deadLetters`. */
+/** Reads, resends and discards dead letters. Available as `AdminClient.deadLetters`. */
 export class DeadLettersApi {
   readonly #calls: AdminCalls;
 
@@ -73,6 +75,7 @@ export class DeadLettersApi {
         consumerGroup: one.group,
         total: (known?.total ?? 0) + one.total,
         waiting: (known?.waiting ?? 0) + one.waiting,
+        discarded: (known?.discarded ?? 0) + one.discarded,
         oldestWaitingMs: oldestMs === Infinity ? null : oldestMs,
         newestMs: Math.max(known?.newestMs ?? 0, one.newestMs) || null,
       });
@@ -84,7 +87,7 @@ export class DeadLettersApi {
   }
 
   /**
-   * Counts the dead letters of a consumer group that were not resent, by reason and topic.
+   * Counts the dead letters of a consumer group that were not resent or discarded, by reason and topic.
    * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
    */
   async reasons(consumerGroup: string): Promise<DeadLetterReasons> {
@@ -196,16 +199,46 @@ export class DeadLettersApi {
     const { consumerGroup, brokerGroup, offsets, toTopic = false } = options;
     const owner = await this.#calls.brokerGroup(brokerGroup);
     const outcomes: ResendOutcome[] = [];
-    for (let at = 0; at < offsets.length; at += RESENDS_PER_CALL) {
+    for (let at = 0; at < offsets.length; at += CHANGES_PER_CALL) {
       const response = await this.#calls.call(owner, 'ResendDeadLetters', {
         group: consumerGroup,
-        offsets: offsets.slice(at, at + RESENDS_PER_CALL),
+        offsets: offsets.slice(at, at + CHANGES_PER_CALL),
         toTopic,
       });
       for (const { queueOffset, code, message, sent } of response.outcomes)
         outcomes.push({ queueOffset, error: resultError({ code, message }), sent });
     }
     return outcomes;
+  }
+
+  /**
+   * Discards exactly these dead letters: they no longer count as waiting, and cannot be resent. They
+   * stay in the dead-letter topic until retention deletes them. If the call throws, some of them may
+   * be discarded; you can safely repeat it.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`; `HA_NOT_AVAILABLE` if a broker group is down;
+   *   `PRECONDITION_FAILED` before an upgrade to format version 5 is finalized
+   */
+  async discard(consumerGroup: string, letters: readonly DeadLetterRef[]): Promise<DiscardResult> {
+    const failures: DiscardResult['failures'][number][] = [];
+    let discarded = 0;
+    for (const name of new Set(letters.map(({ brokerGroup }) => brokerGroup))) {
+      const owner = await this.#calls.brokerGroup(name);
+      const own = letters
+        .filter(({ brokerGroup }) => brokerGroup === name)
+        .map(({ queueOffset, messageId }) => ({ queueOffset, messageId }));
+      for (let at = 0; at < own.length; at += CHANGES_PER_CALL) {
+        const { outcomes } = await this.#calls.call(owner, 'DiscardDeadLetters', {
+          group: consumerGroup,
+          letters: own.slice(at, at + CHANGES_PER_CALL),
+        });
+        for (const [i, outcome] of outcomes.entries()) {
+          if (outcome.discarded) discarded++;
+          else if (resultError(outcome) !== null)
+            failures.push({ messageId: own[at + i]!.messageId, message: outcome.message });
+        }
+      }
+    }
+    return { discarded, discardedBefore: letters.length - discarded - failures.length, failures };
   }
 }
 

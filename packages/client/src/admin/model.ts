@@ -307,6 +307,8 @@ export interface DeadLetterInfo {
   readonly bodySizeBytes: number;
   /** Whether the dead letter has been resent. */
   readonly resent: boolean;
+  /** Whether the dead letter has been discarded. */
+  readonly discarded: boolean;
 }
 
 /** The result of resending one dead letter. */

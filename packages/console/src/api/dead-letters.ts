@@ -1,4 +1,4 @@
-import { type AdminClient, type DeadLetterInfo } from '@raftmq/client';
+import { type AdminClient, type DeadLetterInfo, type DeadLetterRef } from '@raftmq/client';
 import { type Static, type TObject, Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
 import { area, route } from '../route.js';
@@ -12,7 +12,7 @@ import {
   type StoredMessage,
 } from './stored-message.js';
 
-/** The most dead letters that one request resends or exports. */
+/** The most dead letters that one request resends, discards or exports. */
 const MAX_LETTERS = 1_000;
 const MAX_EXPORT_BYTES = 16 * 1024 * 1024;
 const FAILURES_LISTED = 20;
@@ -41,12 +41,14 @@ const selectionFields = {
     Type.Object(conditions, {
       additionalProperties: false,
       description:
-        'Instead of `letters`: the dead letters that match `reason`, `topic`, `fromMs` and `throughMs`, and were not resent. `{}` selects all.',
+        'Instead of `letters`: the dead letters that match `reason`, `topic`, `fromMs` and `throughMs`, and were not resent or discarded. `{}` selects all.',
     }),
   ),
 };
 type Selection = Static<TObject<typeof selectionFields>>;
 type LetterRef = Static<typeof letterList>[number];
+
+const isWaiting = ({ resent, discarded }: DeadLetterInfo): boolean => !resent && !discarded;
 
 /** The result of a resend. */
 interface ResendResult {
@@ -123,7 +125,7 @@ export const deadLetterRoutes = area('Dead letters', {
     query: {
       ...conditions,
       waitingOnly: Type.Optional(
-        Type.Boolean({ description: 'Leaves out those that were resent.' }),
+        Type.Boolean({ description: 'Leaves out those that were resent or discarded.' }),
       ),
       limit: pageLimit(256, 50),
       cursor: pageCursor,
@@ -139,7 +141,7 @@ export const deadLetterRoutes = area('Dead letters', {
     },
   }),
   'GET /dead-letters/:group/reasons': route({
-    summary: 'Count the dead letters that were not resent, by reason and topic.',
+    summary: 'Count the dead letters that were not resent or discarded, by reason and topic.',
     params: { group },
     cacheMs: 5_000,
     handle: ({ admin, params }) => admin.deadLetters.reasons(params.group),
@@ -161,11 +163,12 @@ export const deadLetterRoutes = area('Dead letters', {
     example: { matching: { reason: 'attempts used up' } },
     preview: async ({ admin, params, body }) => {
       const { letters, more } = await select(admin, params.group, body);
-      const waiting = letters.filter(({ resent }) => !resent);
+      const waiting = letters.filter(isWaiting);
       const topics = [...new Set(waiting.map(({ originTopic }) => originTopic))];
       return {
         waiting: waiting.length,
-        resentBefore: letters.length - waiting.length,
+        resentBefore: letters.filter(({ resent }) => resent).length,
+        discarded: letters.filter(({ discarded }) => discarded).length,
         topics,
         more,
       };
@@ -191,6 +194,62 @@ export const deadLetterRoutes = area('Dead letters', {
       const failed = failures.length;
       const resentBefore = letters.length - resent - failed;
       return { resent, resentBefore, failed, failures: failures.slice(0, FAILURES_LISTED), more };
+    },
+  }),
+  'POST /dead-letters/:group/discard': route({
+    summary: 'Discard up to 1,000 dead letters, so that they no longer wait and cannot be resent.',
+    description:
+      'Only the dead letters in `letters` are discarded. `matching` is for the dry run, which returns the `letters` to confirm. Check `failures` in the response. You can repeat the request.',
+    params: { group },
+    body: {
+      ...selectionFields,
+      letters: Type.Optional(
+        Type.Array(
+          Type.Object(
+            { ...letterList.items.properties, messageId: Type.String() },
+            { additionalProperties: false },
+          ),
+          {
+            minItems: 1,
+            maxItems: MAX_LETTERS,
+            description: 'The `brokerGroup`, `queueOffset` and `messageId` of each dead letter.',
+          },
+        ),
+      ),
+    },
+    example: { letters: [{ brokerGroup: 'broker-a', queueOffset: 0, messageId: 'ID' }] },
+    preview: async ({ admin, params, body }) => {
+      const { letters, more } = await select(admin, params.group, body);
+      const keyOf = (one: DeadLetterRef): string =>
+        `${one.brokerGroup}/${one.queueOffset}/${one.messageId}`;
+      const stored = new Set(letters.map(keyOf));
+      const other = body.letters?.find((one) => !stored.has(keyOf(one)));
+      if (other !== undefined)
+        throw new HttpError(
+          404,
+          'MESSAGE_NOT_FOUND',
+          `dead letter ${other.queueOffset} on ${other.brokerGroup} has another message ID; list the dead letters again`,
+        );
+      const waiting = letters.filter(isWaiting);
+      return {
+        letters: waiting.map(({ brokerGroup, queueOffset, messageId }) => ({
+          brokerGroup,
+          queueOffset,
+          messageId,
+        })),
+        notWaiting: letters.length - waiting.length,
+        topics: [...new Set(waiting.map(({ originTopic }) => originTopic))],
+        more,
+      };
+    },
+    handle: ({ admin, params, body: { letters, matching } }) => {
+      if (letters === undefined || matching !== undefined)
+        throw new HttpError(
+          400,
+          'BAD_REQUEST',
+          'set only "letters"; to get them, send "matching" with ?dryRun=true',
+        );
+      return admin.deadLetters.discard(params.group, letters);
     },
   }),
   'POST /dead-letters/:group/export': route({

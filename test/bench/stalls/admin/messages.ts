@@ -109,6 +109,7 @@ export const MESSAGE_ROWS: Rows = {
     {
       ListDeadLetters: (_, group) => ({ group }),
       CountDeadLetterReasons: (_, group) => ({ group }),
+      DiscardDeadLetters: (_, group) => ({ group, letters: times(64, (queueOffset) => ({ queueOffset, messageId: group })) }),
       ResendDeadLetters: (_, group) => ({ group, offsets: times(64, (i) => i) }),
     },
   ),

@@ -30,6 +30,7 @@ const letter: DeadLetter = {
   properties: new Map([['a', 'b']]),
   bodySizeBytes: 3,
   resent: true,
+  discarded: false,
 };
 const progress = {
   topic: 'orders',

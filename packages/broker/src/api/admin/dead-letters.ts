@@ -1,3 +1,4 @@
+import { type MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { statusCode, statusOf, checkGroupName, OK_STATUS, deadLetterTopic } from '@raftmq/protocol';
@@ -68,15 +69,34 @@ export const DEAD_LETTER_OPERATIONS = operations({
         toTopic ? 'topic' : 'group',
         resendCheck(caller, group),
       );
-      return {
-        outcomes: outcomes.map(({ queueOffset, error, sent }) => {
-          const { code, message } = error === null ? OK_STATUS : statusOf(error, 'RAFTMQ');
-          return { queueOffset, code, message, sent };
-        }),
-      };
+      return { outcomes: outcomes.map(({ error, ...one }) => ({ ...one, ...wireStatus(error) })) };
+    },
+  },
+  DiscardDeadLetters: {
+    runsOn: 'leader',
+    permission: ({ group }) => [onGroup(group, 'Update')],
+    audit: ({ group, letters }, response) => ({
+      resource: `Group:${group}`,
+      details: {
+        requested: letters.length,
+        discardedOffsets: response?.outcomes
+          .flatMap(({ discarded, queueOffset }) => (discarded ? queueOffset : []))
+          .join(' '),
+        failed: response?.outcomes.filter(({ code }) => code !== statusCode.OK).length,
+      },
+    }),
+    handle: async ({ messaging }, { group, letters }) => {
+      checkGroupName(group);
+      const outcomes = await messaging.deadLetterResend.discard(group, letters);
+      return { outcomes: outcomes.map(({ error, ...one }) => ({ ...one, ...wireStatus(error) })) };
     },
   },
 });
+
+function wireStatus(error: MqError | null): { code: number; message: string } {
+  const { code, message } = error === null ? OK_STATUS : statusOf(error, 'RAFTMQ');
+  return { code, message };
+}
 
 function* wireLetters(letters: readonly DeadLetter[]): Iterable<adminProto.DeadLetter> {
   for (const letter of letters)

@@ -19,6 +19,7 @@ export interface MessagingProbe {
   deadLetters: number;
   /** Dead letters resent to their consumer group or topic. */
   deadLettersResent: number;
+  deadLettersDiscarded: number;
   invisibleChanges: number;
   leasesRenewed: number;
   leasesReleased: number;
@@ -64,6 +65,7 @@ export function createMessagingProbe(): MessagingProbe {
     messagesDeferred: 0,
     deadLetters: 0,
     deadLettersResent: 0,
+    deadLettersDiscarded: 0,
     invisibleChanges: 0,
     leasesRenewed: 0,
     leasesReleased: 0,

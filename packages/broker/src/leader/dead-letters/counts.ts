@@ -39,11 +39,12 @@ export class DeadLetterCounts {
       const { first, end } = this.#range(row);
       if (first >= end || !mayRead(group)) continue;
       const waiting = waitingFrom(row, first, end);
-      const oldest = waiting === 0 ? end - 1 : row.resent.nextMissing(first);
+      const oldest = waiting === 0 ? end - 1 : row.resolved.nextMissing(first);
       const times = await this.#storeTimes(row, [oldest, end - 1]);
       const oldestWaitingMs = waiting === 0 ? 0 : times.get(oldest)!;
       const newestMs = times.get(end - 1)!;
-      counts.push({ group, total: end - first, waiting, oldestWaitingMs, newestMs });
+      const discarded = row.discarded.countFrom(first);
+      counts.push({ group, total: end - first, waiting, discarded, oldestWaitingMs, newestMs });
     }
     return counts;
   }
@@ -97,6 +98,6 @@ export class DeadLetterCounts {
   }
 }
 
-function waitingFrom({ resent }: TopicRow, first: number, end: number): number {
-  return Math.max(0, end - first - resent.countFrom(first));
+function waitingFrom({ resolved }: TopicRow, first: number, end: number): number {
+  return Math.max(0, end - first - resolved.countFrom(first));
 }

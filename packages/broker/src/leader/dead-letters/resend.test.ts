@@ -48,6 +48,7 @@ describe('dead letters', () => {
       properties: new Map([['shop', 'a']]),
       bodySizeBytes: 1,
       resent: false,
+      discarded: false,
     });
     // Readers of the topic see the same.
     const [read] = await fixture.service.consumers.receive({
@@ -302,5 +303,59 @@ describe('auto-renew that gives up', () => {
     };
     // Three hours of leases, then the wait of the policy.
     expect(await visibleAfterMs()).toBe(3 * 3_600_000 + 1_800_000);
+  });
+});
+
+describe('a discard', () => {
+  const list = async () => (await fixture.service.deadLetterResend.page('g', 0, 10)).letters;
+  const discard = async (...letters: { queueOffset: number; messageId: string }[]) =>
+    (await fixture.service.deadLetterResend.discard('g', letters)).map(
+      ({ error, discarded }) => error?.code ?? discarded,
+    );
+  const resend = async (offset: number) =>
+    (await fixture.service.deadLetterResend.resend('g', [offset])).map(
+      ({ error, sent }) => error?.code ?? sent,
+    );
+
+  test('marks only the named dead letters, also for the next leader', async () => {
+    await makeDeadLetters('a', 'b', 'c');
+    const [a, b, c] = await list();
+    await resend(2);
+    expect(await discard({ ...a!, queueOffset: 1 }, a!, a!, c!, { ...b!, queueOffset: 3 })).toEqual(
+      ['MESSAGE_NOT_FOUND', true, false, 'PRECONDITION_FAILED', 'MESSAGE_NOT_FOUND'],
+    );
+    fixture = await fixture.successor();
+    expect(await discard(a!)).toEqual([false]);
+    expect(await resend(0)).toEqual(['PRECONDITION_FAILED']);
+    expect(await list()).toMatchObject([
+      { discarded: true, resent: false },
+      { discarded: false, resent: false },
+      { discarded: false, resent: true },
+    ]);
+  });
+
+  test('and a concurrent resend do not both succeed', async () => {
+    await makeDeadLetters('a');
+    const outcomes = await Promise.all([discard(...(await list())), resend(0)]);
+    expect(outcomes).toEqual([['REQUEST_TIMEOUT'], [true]]);
+  });
+
+  test('is refused at the limit on ranges', async () => {
+    await makeDeadLetters('a');
+    const { discarded } = fixture.state.tables.topics.get('%DLQ%g')!;
+    for (let i = 1; i <= 10_000; i++) discarded.add(2 * i);
+    expect(await discard(...(await list()))).toEqual(['TOO_MANY_REQUESTS']);
+    discarded.dropBelow(4);
+    expect([discarded.has(2), discarded.has(4)]).toEqual([false, true]);
+    expect(await discard(...(await list()))).toEqual([true]);
+  });
+
+  test('needs format version 5', async () => {
+    fixture.service.stop();
+    fixture = await ServiceFixture.start({ initialFormatVersion: 4 });
+    await fixture.service.metadata.putTopic(topic);
+    await fixture.service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 2 });
+    await makeDeadLetters('a');
+    await expect(discard(...(await list()))).rejects.toThrow('upgrade finalize');
   });
 });

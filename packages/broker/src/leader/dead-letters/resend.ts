@@ -59,6 +59,7 @@ export interface DeadLetter {
   readonly bodySizeBytes: number;
   /** Whether the dead letter has been resent. */
   readonly resent: boolean;
+  readonly discarded: boolean;
 }
 
 export interface DeadLetterPage {
@@ -86,6 +87,14 @@ export interface ResendOutcome {
   readonly sent: boolean;
 }
 
+/** Offsets restart when a dead-letter topic is recreated, so an offset alone names no message. */
+type LetterRef = Pick<DeadLetter, 'queueOffset' | 'messageId'>;
+
+interface DiscardOutcome extends Omit<ResendOutcome, 'sent'> {
+  /** False without an error if an earlier call had already discarded the dead letter. */
+  readonly discarded: boolean;
+}
+
 export interface DeadLetterResendOptions {
   readonly tables: Tables;
   readonly state: LogProgress;
@@ -101,7 +110,7 @@ export interface DeadLetterResendOptions {
   readonly refusal: () => MqError | null;
 }
 
-/** The maximum number of dead letters per page and per resend call. */
+/** The maximum number of dead letters per page, and per call that resends or discards. */
 export const deadLetterLimits = { pageMax: 256, resendMax: 64 } as const;
 
 /** The size limit for the records read for one page. */
@@ -125,8 +134,8 @@ const NO_SPACE = 'not recorded: the properties are full';
 const addedNames: ReadonlySet<string> = new Set(Object.values(deadLetterProperty));
 
 /**
- * Lists a consumer group's dead letters and resends them. Resending is idempotent: the copy and the
- * "resent" mark are written in one entry.
+ * Lists a consumer group's dead letters, and resends or discards them. Each is resolved once: the
+ * copy and the "resent" mark are written in one entry, and a dead letter has one open proposal at most.
  */
 export class DeadLetterResend {
   readonly #options: DeadLetterResendOptions;
@@ -161,7 +170,7 @@ export class DeadLetterResend {
     const endOffset =
       throughMs > 0 ? await offsetAt(throughMs + 1) : (row.queues[0]?.endOffset ?? 0);
     const from = (offset: number): number =>
-      Math.min(waitingOnly ? row.resent.nextMissing(offset) : offset, endOffset);
+      Math.min(waitingOnly ? row.resolved.nextMissing(offset) : offset, endOffset);
     const letters: DeadLetter[] = [];
     let nextOffset = from(Math.max(fromOffset, first));
     let sizeBytes = 0;
@@ -174,7 +183,7 @@ export class DeadLetterResend {
       const record = await this.#read(topic, nextOffset);
       if (record !== null) {
         sizeBytes += record.length;
-        const letter = letterOf(record, copies.originOf(record, group), row.resent.has(nextOffset));
+        const letter = letterOf(record, copies.originOf(record, group), row, nextOffset);
         const isSelected =
           (reason === '' || letter.reason === reason) &&
           (originTopic === '' || letter.originTopic === originTopic);
@@ -196,12 +205,7 @@ export class DeadLetterResend {
     check: ResendCheck = () => undefined,
   ): Promise<readonly ResendOutcome[]> {
     this.#requireLeader();
-    if (offsets.length > deadLetterLimits.resendMax) {
-      throw new MqError(
-        'BAD_REQUEST',
-        `cannot resend ${offsets.length} dead letters in one call; the limit is ${deadLetterLimits.resendMax}`,
-      );
-    }
+    checkCount('resend', offsets.length);
     const row = this.#topicOf(group);
     const outcomes: ResendOutcome[] = [];
     for (const queueOffset of offsets) {
@@ -219,6 +223,72 @@ export class DeadLetterResend {
     return outcomes;
   }
 
+  /**
+   * Marks dead letters as discarded, in one entry. Their records stay in the dead-letter topic.
+   * @returns one outcome per dead letter, in order
+   */
+  async discard(group: string, letters: readonly LetterRef[]): Promise<readonly DiscardOutcome[]> {
+    this.#requireLeader();
+    checkCount('discard', letters.length);
+    const { term } = this.#sending;
+    const row = this.#topicOf(group);
+    const ids = row === null ? [] : await this.#messageIds(row, letters);
+    if (term !== this.#sending.term) throw notLeading();
+    const errors = letters.map(({ queueOffset, messageId }, i) =>
+      row === null || ids[i] !== messageId
+        ? noLetter(group, `${queueOffset} with this message ID`)
+        : this.#inFlightError(group, row, queueOffset),
+    );
+    const waiting = letters
+      .map(({ queueOffset }) => queueOffset)
+      .filter((offset, i) => errors[i] === null && !row!.resolved.has(offset));
+    const marked = new Set(waiting.length === 0 ? [] : await this.#markDiscarded(row!, waiting));
+    return letters.map(({ queueOffset }, i) => {
+      const error = errors[i] ?? discardError(group, row!, queueOffset);
+      return { queueOffset, error, discarded: error === null && marked.delete(queueOffset) };
+    });
+  }
+
+  /** The ID that is stored at the offset of each dead letter; null if there is none. */
+  async #messageIds(row: TopicRow, letters: readonly LetterRef[]): Promise<(string | null)[]> {
+    const slicer = new Slicer(this.#options.clock);
+    const ids: (string | null)[] = [];
+    for (const { queueOffset } of letters) {
+      if (slicer.isDue) await slicer.pause();
+      const record = queueOffset < 0 ? null : await this.#read(row.config.name, queueOffset);
+      ids.push(record && messageIdOf(decodeStoredMessage(record)));
+    }
+    return ids;
+  }
+
+  async #markDiscarded(row: TopicRow, offsets: readonly number[]): Promise<readonly number[]> {
+    const { proposer, probe, consumeQueues } = this.#options;
+    const topic = row.config.name;
+    const minOffset = consumeQueues.minOffset(topic, 0);
+    const marking = proposer.command({
+      kind: 'mark-discarded',
+      topic,
+      topicEpoch: row.epoch,
+      minOffset,
+      offsets,
+    });
+    this.#sending.add(
+      offsets.map((offset) => [keyOf(row, offset), true]),
+      marking,
+    );
+    const marked = (await marking) as readonly number[];
+    probe.deadLettersDiscarded += marked.length;
+    return marked;
+  }
+
+  #inFlightError(group: string, row: TopicRow, queueOffset: number): MqError | null {
+    if (this.#sending.get(keyOf(row, queueOffset)) === undefined) return null;
+    return new MqError(
+      'REQUEST_TIMEOUT',
+      `dead letter ${queueOffset} of group ${group} is being resent or discarded by an earlier call; check again shortly`,
+    );
+  }
+
   /** @returns false if an earlier call had already resent the dead letter */
   async #resendOne(
     group: string,
@@ -227,22 +297,22 @@ export class DeadLetterResend {
     target: ResendTarget,
     check: ResendCheck,
   ): Promise<boolean> {
-    const key = `${row.config.name}/${queueOffset}`;
-    if (row.resent.has(queueOffset)) return false;
-    if (this.#sending.get(key) !== undefined) {
+    if (row.discarded.has(queueOffset))
       throw new MqError(
-        'REQUEST_TIMEOUT',
-        `dead letter ${queueOffset} of group ${group} is being resent by an earlier call; check again shortly`,
+        'PRECONDITION_FAILED',
+        `dead letter ${queueOffset} of group ${group} was discarded, so it cannot be resent; send a copy of the message instead`,
       );
-    }
-    if (row.resent.full(queueOffset)) {
+    if (row.resolved.has(queueOffset)) return false;
+    const inFlight = this.#inFlightError(group, row, queueOffset);
+    if (inFlight !== null) throw inFlight;
+    if (row.resolved.full(queueOffset)) {
       throw new MqError(
         'TOO_MANY_REQUESTS',
         `too many scattered dead letters of group ${group} were resent individually; resend the remaining dead letters with --all`,
       );
     }
     const sending = this.#send(group, row, queueOffset, target, check);
-    this.#sending.add([[key, true]], sending);
+    this.#sending.add([[keyOf(row, queueOffset), true]], sending);
     await sending;
     return true;
   }
@@ -343,7 +413,35 @@ export class DeadLetterResend {
   }
 }
 
-function letterOf(record: Buffer, origin: Origin, resent: boolean): DeadLetter {
+const keyOf = (row: TopicRow, queueOffset: number): string => `${row.config.name}/${queueOffset}`;
+
+function checkCount(action: string, count: number): void {
+  if (count <= deadLetterLimits.resendMax) return;
+  throw new MqError(
+    'BAD_REQUEST',
+    `cannot ${action} ${count} dead letters in one call; the limit is ${deadLetterLimits.resendMax}`,
+  );
+}
+
+/** Why a dead letter is not marked after a discard; null if it is. */
+function discardError(group: string, row: TopicRow, queueOffset: number): MqError | null {
+  if (row.discarded.has(queueOffset)) return null;
+  return row.resolved.has(queueOffset)
+    ? new MqError(
+        'PRECONDITION_FAILED',
+        `dead letter ${queueOffset} of group ${group} was already resent, so it cannot be discarded`,
+      )
+    : new MqError(
+        'TOO_MANY_REQUESTS',
+        `too many scattered dead letters of group ${group} were resent or discarded; resend those that you need, and delete the others with "raftmq topic purge ${row.config.name}"`,
+      );
+}
+
+function messageIdOf({ properties, messageId }: ReturnType<typeof decodeStoredMessage>): string {
+  return properties.get(propertyName.DLQ_ORIGIN_MESSAGE_ID) ?? messageId;
+}
+
+function letterOf(record: Buffer, origin: Origin, row: TopicRow, offset: number): DeadLetter {
   const message = decodeStoredMessage(record);
   const { properties, userProperties } = message;
   const isFull = hasLargeProperties(record);
@@ -352,7 +450,7 @@ function letterOf(record: Buffer, origin: Origin, resent: boolean): DeadLetter {
   );
   return {
     queueOffset: message.queueOffset,
-    messageId: properties.get(propertyName.DLQ_ORIGIN_MESSAGE_ID) ?? message.messageId,
+    messageId: messageIdOf(message),
     originTopic: origin.topic,
     originQueueId: origin.queueId ?? -1,
     originQueueOffset: origin.queueOffset ?? -1,
@@ -366,7 +464,8 @@ function letterOf(record: Buffer, origin: Origin, resent: boolean): DeadLetter {
     keys: message.keys,
     properties: new Map(own),
     bodySizeBytes: message.body.length,
-    resent,
+    resent: row.resolved.has(offset) && !row.discarded.has(offset),
+    discarded: row.discarded.has(offset),
   };
 }
 
@@ -377,9 +476,9 @@ function topicGone(topic: string): MqError {
   );
 }
 
-function noLetter(group: string, queueOffset: number): MqError {
+function noLetter(group: string, letter: number | string): MqError {
   return new MqError(
     'MESSAGE_NOT_FOUND',
-    `group ${group} has no dead letter ${queueOffset}; list its dead letters with "raftmq dlq list ${group}"`,
+    `group ${group} has no dead letter ${letter}; list its dead letters with "raftmq dlq list ${group}"`,
   );
 }

@@ -98,7 +98,7 @@ function* countUnpulled({ tables, consumeQueues, cursors }: Store): Steps<Map<st
   return remains;
 }
 
-/** Counts the messages from the committed offset on, except dead letters that were resent. */
+/** Counts the messages from the committed offset on, except dead letters that were resent or discarded. */
 function* unfinished(
   { tables, consumeQueues }: Store,
   topic: TopicRow,
@@ -112,8 +112,8 @@ function* unfinished(
     const progress = tables.groups.get(group)?.deliveries.progress(name, queueId);
     const from = Math.max(progress?.committedOffset ?? 0, consumeQueues.minOffset(name, queueId));
     count += Math.max(0, endOffset - from);
-    for (let offset = from; offset < endOffset && topic.resent.rangeCount > 0; offset++) {
-      if (topic.resent.has(offset)) count--;
+    for (let offset = from; offset < endOffset && topic.resolved.rangeCount > 0; offset++) {
+      if (topic.resolved.has(offset)) count--;
       if (offset % LETTERS_PER_STEP === 0) yield;
     }
   }

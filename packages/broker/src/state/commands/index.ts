@@ -15,7 +15,12 @@ import { type Tables } from '../tables/tables.js';
 import { setClusterSecretKind, type SetClusterSecret } from './cluster-secret.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 import { advanceCursorKind, type AdvanceCursor } from './copies.js';
-import { markResentKind, type MarkResent } from './dead-letters.js';
+import {
+  markDiscardedKind,
+  type MarkDiscarded,
+  markResentKind,
+  type MarkResent,
+} from './dead-letters.js';
 import {
   ackKind,
   changeInvisibleKind,
@@ -133,6 +138,7 @@ export type Command =
   | ResetOffsets
   | OpenQueues
   | MarkResent
+  | MarkDiscarded
   | AdvanceCursor
   | OpenMetadata
   | MergeMetadata
@@ -176,6 +182,7 @@ const kinds: Kinds = {
   'reset-offsets': resetOffsetsKind,
   'open-queues': openQueuesKind,
   'mark-resent': markResentKind,
+  'mark-discarded': markDiscardedKind,
   'advance-cursor': advanceCursorKind,
   'open-metadata': openMetadataKind,
   'merge-metadata': mergeMetadataKind,

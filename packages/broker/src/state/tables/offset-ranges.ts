@@ -47,6 +47,13 @@ export class OffsetRanges {
     }
   }
 
+  /** Removes the ranges that are entirely below the offset. */
+  dropBelow(offset: number): void {
+    const count = this.#find(offset) + Number(!this.has(offset));
+    this.#fromOffsets.splice(0, count);
+    this.#ends.splice(0, count);
+  }
+
   /** The number of offsets in the set that are at least `fromOffset`. */
   countFrom(fromOffset: number): number {
     let count = 0;

@@ -77,8 +77,10 @@ export class TopicRow implements Row {
   readonly epoch: number;
   /** By queue id; holes for queues without a message. */
   readonly queues: (QueueRow | undefined)[] = [];
-  /** For a dead-letter topic, the offsets of the dead letters that were resent. */
-  readonly resent = new OffsetRanges();
+  /** For a dead-letter topic, the offsets of the dead letters that were resent or discarded. */
+  readonly resolved = new OffsetRanges();
+  /** Those among {@link resolved} that were discarded. */
+  readonly discarded = new OffsetRanges();
   /** For a FIFO or MIXED topic, the history of its queue count. */
   readonly queueChanges = new QueueChanges();
   /** The cursors of the tools that copy messages into the topic, by `cursorName`. */
@@ -113,8 +115,10 @@ export class TopicRow implements Row {
     writer.byte(rowVersion);
     writer.varint(this.epoch);
     writeTopic(writer, this.config);
-    this.resent.write(writer);
-    this.queueChanges.write(writer);
+    this.resolved.write(writer);
+    const hasDiscarded = this.discarded.rangeCount > 0;
+    this.queueChanges.write(writer, hasDiscarded);
+    if (hasDiscarded) this.discarded.write(writer);
     return writer.finish();
   }
 }

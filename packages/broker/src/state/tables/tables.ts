@@ -438,8 +438,9 @@ export class Tables {
       const reader = openRow(row, key);
       const epoch = reader.varint();
       const topic = new TopicRow(readTopic(reader), epoch);
-      topic.resent.read(reader);
+      topic.resolved.read(reader);
       topic.queueChanges.read(reader);
+      if (reader.remainingBytes > 0) topic.discarded.read(reader);
       reader.finish();
       this.topics.set(name, topic);
     } else if (table === 'group') {

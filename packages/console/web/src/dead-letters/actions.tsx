@@ -20,6 +20,10 @@ function bodyOf({ selected, conditions }: Selection) {
     return {
       letters: selected.map(({ brokerGroup, queueOffset }) => ({ brokerGroup, queueOffset })),
     };
+  return matching(conditions);
+}
+
+function matching(conditions: LetterConditions) {
   return { matching: Object.fromEntries(Object.entries(conditions).filter(([, value]) => value)) };
 }
 
@@ -49,7 +53,7 @@ export function ResendAction(props: Selection & { onDone: () => void }): ReactNo
         if (planned.waiting === 0) throw new Error(t('nothing'));
         return planned;
       }}
-      renderPreview={({ waiting, resentBefore, topics, more }) => (
+      renderPreview={({ waiting, resentBefore, discarded, topics, more }) => (
         <Stack gap={4}>
           <div>
             {t(toTopic ? 'previewTopic' : 'previewGroup', {
@@ -59,6 +63,7 @@ export function ResendAction(props: Selection & { onDone: () => void }): ReactNo
             })}
           </div>
           {resentBefore > 0 && <div>{t('resentBefore', { count: resentBefore })}</div>}
+          {discarded > 0 && <div>{t('discardedBefore', { count: discarded })}</div>}
           {more && <div>{t('more')}</div>}
         </Stack>
       )}
@@ -68,15 +73,7 @@ export function ResendAction(props: Selection & { onDone: () => void }): ReactNo
         <>
           <Notice tone={resent > 0 ? 'good' : 'neutral'}>{t('done', { count: resent })}</Notice>
           {more && <Notice tone="info">{t('more')}</Notice>}
-          {failed > 0 && (
-            <Notice tone="bad" title={t('failed', { count: failed })}>
-              {failures.map(({ messageId, message }, i) => (
-                <div key={i}>
-                  <Mono>{messageId}</Mono>: {message}
-                </div>
-              ))}
-            </Notice>
-          )}
+          <Failures title={t('failed', { count: failed })} failures={failures} />
         </>
       )}
     >
@@ -91,6 +88,85 @@ export function ResendAction(props: Selection & { onDone: () => void }): ReactNo
         </Stack>
       </Radio.Group>
     </Action>
+  );
+}
+
+const DISCARD = 'POST /dead-letters/:group/discard';
+const FAILURES_SHOWN = 20;
+
+function Failures({
+  title,
+  failures,
+}: { title: string } & Pick<Response<typeof DISCARD>, 'failures'>): ReactNode {
+  if (failures.length === 0) return null;
+  return (
+    <Notice tone="bad" title={title}>
+      {failures.slice(0, FAILURES_SHOWN).map(({ messageId, message }, i) => (
+        <div key={i}>
+          <Mono>{messageId}</Mono>: {message}
+        </div>
+      ))}
+    </Notice>
+  );
+}
+
+/** Discards the dead letters of the preview, and none that arrive while the dialog is open. */
+export function DiscardAction(props: Selection & { onDone: () => void }): ReactNode {
+  const { group, selected, conditions } = props;
+  const params = { group };
+  const named = selected.map(({ brokerGroup, queueOffset, messageId }) => ({
+    brokerGroup,
+    queueOffset,
+    messageId,
+  }));
+  const count = named.length;
+  return (
+    <Action
+      label={count > 0 ? t('discardSelected', { count }) : t('discardMatching')}
+      title={t('discardTitle')}
+      confirmLabel={t('discard')}
+      description={t('discardHelp', params)}
+      danger
+      disabled={props.disabled}
+      {...(count === 0 && { confirmName: group })}
+      command={commands.discard(
+        group,
+        named.map(({ messageId }) => messageId),
+        conditions,
+      )}
+      preview={async () => {
+        const body = count > 0 ? { letters: named } : matching(conditions);
+        const planned = await preview(DISCARD, { params, body });
+        if (planned.letters.length === 0) throw new Error(t('nothing'));
+        return planned;
+      }}
+      renderPreview={({ letters, notWaiting, topics, more }) => (
+        <Stack gap={4}>
+          <div>
+            {t('discardPreview', {
+              count: letters.length,
+              topics: topics.filter(Boolean).join(', ') || group,
+            })}
+          </div>
+          {notWaiting > 0 && <div>{t('notWaiting', { count: notWaiting })}</div>}
+          {more && <div>{t('more')}</div>}
+        </Stack>
+      )}
+      run={async ({ letters, more }) => ({
+        ...(await call(DISCARD, { params, body: { letters: [...letters] } })),
+        more,
+      })}
+      onDone={props.onDone}
+      renderResult={({ discarded, discardedBefore, failures, more }) => (
+        <>
+          <Notice tone={failures.length === 0 ? 'good' : 'neutral'}>
+            {t('discardDone', { count: discarded + discardedBefore })}
+          </Notice>
+          {more && <Notice tone="info">{t('more')}</Notice>}
+          <Failures title={t('discardFailed', { count: failures.length })} failures={failures} />
+        </>
+      )}
+    />
   );
 }
 

@@ -34,7 +34,7 @@ import {
   useUrlState,
   type Response,
 } from '../ui/index.js';
-import { ExportAction, ResendAction, type Letter } from './actions.js';
+import { DiscardAction, ExportAction, ResendAction, type Letter } from './actions.js';
 import { t } from './texts.js';
 
 type Reasons = Response<'GET /dead-letters/:group/reasons'>;
@@ -57,7 +57,8 @@ function reasonText(reason: string): string {
   return reason || t('noReason');
 }
 
-const letterId = ({ brokerGroup, queueOffset }: Letter): string => `${brokerGroup}/${queueOffset}`;
+const letterId = ({ brokerGroup, queueOffset, messageId }: Letter): string =>
+  `${brokerGroup}/${queueOffset}/${messageId}`;
 
 export function GroupLetters({ group }: { group: string }): ReactNode {
   const [view, setView] = useUrlState(DEFAULTS);
@@ -106,6 +107,7 @@ export function GroupLetters({ group }: { group: string }): ReactNode {
       actions={
         <>
           <ExportAction {...selection} />
+          <DiscardAction {...selection} onDone={() => setSelected([])} />
           <ResendAction {...selection} onDone={() => setSelected([])} />
         </>
       }
@@ -304,9 +306,12 @@ function LetterTable({
         withStatus && {
           id: 'status',
           header: common('status'),
-          cell: ({ resent }) => (
-            <Status tone={resent ? 'good' : 'bad'}>{t(resent ? 'resent' : 'waiting')}</Status>
-          ),
+          cell: ({ resent, discarded }) =>
+            discarded ? (
+              <Status tone="neutral">{t('discarded')}</Status>
+            ) : (
+              <Status tone={resent ? 'good' : 'bad'}>{t(resent ? 'resent' : 'waiting')}</Status>
+            ),
         },
       ]}
     />

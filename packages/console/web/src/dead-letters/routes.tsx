@@ -117,8 +117,15 @@ function Groups({ groups }: Pick<Counts, 'groups'>): ReactNode {
               id: 'resent',
               header: t('resent'),
               numeric: true,
-              sort: (one) => one.total - one.waiting,
-              cell: (one) => <Count value={one.total - one.waiting} />,
+              sort: (one) => one.total - one.waiting - one.discarded,
+              cell: (one) => <Count value={one.total - one.waiting - one.discarded} />,
+            },
+            {
+              id: 'discarded',
+              header: t('discarded'),
+              numeric: true,
+              sort: (one) => one.discarded,
+              cell: (one) => <Count value={one.discarded} />,
             },
             {
               id: 'oldest',

@@ -49,6 +49,12 @@ interface SentFields {
 const letterFlags = ({ reason, topic, fromMs, throughMs }: LetterConditions): Args =>
   flags({ reason, filter: topic && `topic=${topic}`, from: iso(fromMs), through: iso(throughMs) });
 
+/** @param ids if there are any, they replace the conditions */
+function letterSelection(ids: readonly string[], conditions: LetterConditions): Args {
+  const selection = ids.length > 0 ? flags({ id: ids }) : letterFlags(conditions);
+  return selection.length > 0 ? selection : ['--all'];
+}
+
 export const commands = {
   search: (text: string, topic: string): Args => ['message', 'search', text, ...flags({ topic })],
   list: ({ topic, tag, sql, fromMs, throughMs }: Filter & Times): Args => [
@@ -95,22 +101,10 @@ export const commands = {
     ...letterFlags(conditions),
     ...flags({ waiting, json }),
   ],
-  /** @param ids if there are any, they replace the conditions */
-  resend(
-    group: string,
-    ids: readonly string[],
-    conditions: LetterConditions,
-    toTopic: boolean,
-  ): Args {
-    const selection = ids.length > 0 ? flags({ id: ids }) : letterFlags(conditions);
-    return [
-      'dlq',
-      'resend',
-      group,
-      ...(selection.length > 0 ? selection : ['--all']),
-      ...flags({ 'to-topic': toTopic }),
-    ];
-  },
+  resend: (group: string, ids: readonly string[], conditions: LetterConditions, toTopic: boolean): Args =>
+    ['dlq', 'resend', group, ...letterSelection(ids, conditions), ...flags({ 'to-topic': toTopic })],
+  discard: (group: string, ids: readonly string[], conditions: LetterConditions): Args =>
+    ['dlq', 'discard', group, ...letterSelection(ids, conditions)],
   delayed: (topic: string, match: string, through: string): Args => [
     'delayed',
     'list',

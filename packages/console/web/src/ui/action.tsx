@@ -38,7 +38,8 @@ interface ActionProps<Result, Preview> {
   /** The dry run. It runs again when the command changes, and confirming requires its result. */
   preview?: () => Promise<Preview>;
   renderPreview?: (preview: Preview) => ReactNode;
-  run: () => Promise<Result>;
+  /** Gets the preview that the user has confirmed. */
+  run: (preview: Preview) => Promise<Result>;
   /** The confirmation that is shown after the dialog has closed. */
   done?: (result: Result) => string;
   /** Keeps the dialog open and shows the result in it. */
@@ -133,7 +134,7 @@ function ActionForm<Result, Preview>(
       onSubmit={(event) => {
         event.preventDefault();
         event.stopPropagation();
-        if (isReady && !action.isPending) action.mutate();
+        if (isReady && !action.isPending) action.mutate(dryRun.data as Preview);
       }}
     >
       <Stack>

@@ -274,10 +274,10 @@ export class GroupSummaries {
     const { progress, recentDeadLetters, groupClock } = this.#source;
     const from = progress.consumeQueues.minOffset(letters.config.name, 0);
     const end = letters.queues[0]?.endOffset ?? from;
-    const waiting = end - from - letters.resent.countFrom(from);
+    const waiting = end - from - letters.resolved.countFrom(from);
     if (waiting === 0) return NO_DEAD_LETTERS;
     const start = await recentDeadLetters.startOf(letters, from, end, groupClock.wallMs());
-    return { waiting, recent: Math.max(0, end - start - letters.resent.countFrom(start)) };
+    return { waiting, recent: Math.max(0, end - start - letters.resolved.countFrom(start)) };
   }
 
   /** Deliveries beyond the sends count as redeliveries, as far as `maxAttempts` allows. */
