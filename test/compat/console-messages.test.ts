@@ -1,5 +1,6 @@
 /* The console's pages for messages, in a browser, against a cluster with clients of both protocols. */
 import { readFileSync } from 'node:fs';
+import { deflateSync } from 'node:zlib';
 import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import {
@@ -96,6 +97,28 @@ describeWith('chromium')('the console: messages', () => {
     expect(await page.locator('.body-view').textContent()).toContain('<img src=x');
     expect(await page.locator('.body-view img').count()).toBe(0);
     expect(await app.tab.accessibilityViolations()).toEqual([]);
+  });
+
+  test('a property filter leads to a search of the bodies, which is continued', async () => {
+    const topic = 'carts';
+    const producer = await producerOf(topic);
+    await remotingClient().send(topic, deflateSync('{"orderId":7}'), {}, { f: 1 });
+    await producer.send({ topic, body: '{"orderId":0}' });
+    await producer.send({ topic, body: '{"orderId":8}'.padEnd(300_000) });
+    await Promise.all(Array.from({ length: 1_000 }, () => producer.send({ topic, body: 'text' })));
+
+    const page = await app.tab.open(`/messages?topic=${topic}&sql=orderId>0`);
+    await page.getByText('This filter reads only properties').waitFor();
+    await button(page, 'Search the bodies instead').click();
+    await page.getByText('Skipped 1,000 bodies that are not JSON.').waitFor();
+    await page.getByText('0 matches. Scanned 1,000 of 1,003 messages.').waitFor();
+    await button(page, 'Scan more').click();
+    await page.getByText('1 match. Scanned 1,003 of 1,003 messages.').waitFor();
+    await page.getByText('Skipped 1 body above 256 KiB.').waitFor();
+    await row(page, '{"orderId":7}').waitFor();
+    await page.getByLabel('Body filter').fill('orderId = 0');
+    await page.keyboard.press('Enter');
+    await row(page, '{"orderId":0}').waitFor();
   });
 
   test('20 of 1,000 dead letters are selected by reason, and resent to the failing group only', async () => {

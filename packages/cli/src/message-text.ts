@@ -1,4 +1,4 @@
-import { type FoundMessage } from '@raftmq/client';
+import { type FoundMessage, type SkippedBodies } from '@raftmq/client';
 import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
 import { type Output, warnIncomplete } from './output.js';
 import { timeOf } from './times.js';
@@ -114,4 +114,33 @@ export function optionalTime(options: ParsedOptions, flag: string): number | und
 export const FILTER_OPTIONS: OptionTable = {
   tag: { value: 'EXPRESSION', doc: 'only messages with one of these tags, such as "a || b"' },
   sql: { value: 'EXPRESSION', doc: 'only messages whose properties match this SQL92 expression' },
+  body: {
+    value: 'EXPRESSION',
+    doc: 'only messages whose JSON body matches this SQL92 expression, such as "customer.id = 7"',
+  },
 };
+
+/** Adds up the bodies that `--body` skipped. */
+export function totalSkipped(...parts: readonly SkippedBodies[]): SkippedBodies {
+  const total = (reason: keyof SkippedBodies): number =>
+    parts.reduce((count, part) => count + part[reason], 0);
+  return {
+    notJson: total('notJson'),
+    tooLarge: total('tooLarge'),
+    unreadable: total('unreadable'),
+  };
+}
+
+/** A body that is not JSON has no field that could match, so only the others make a result incomplete. */
+export function reportSkipped(
+  output: Output,
+  { notJson, tooLarge, unreadable }: SkippedBodies,
+): void {
+  const bodies = (count: number): string => (count === 1 ? '1 body' : `${count} bodies`);
+  if (notJson > 0)
+    output.note(
+      `skipped ${bodies(notJson)} without JSON; to search text, use --body "$ CONTAINS 'text'"`,
+    );
+  if (tooLarge > 0) warnIncomplete(output, [`it skipped ${bodies(tooLarge)} above 256 KiB`]);
+  if (unreadable > 0) warnIncomplete(output, [`${bodies(unreadable)} could not be decompressed`]);
+}

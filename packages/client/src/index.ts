@@ -138,6 +138,7 @@ export {
   type MessageTrace,
   type ScanMessagesOptions,
   type ScanResult,
+  type SkippedBodies,
   type SearchMessagesOptions,
   type TraceEvent,
   type TraceEventKind,

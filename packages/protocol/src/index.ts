@@ -209,6 +209,7 @@ export {
   tagFilter,
   type MessageFilter,
 } from './filter/message-filter.js';
+export { compileBodyFilter } from './filter/body-filter.js';
 export { checkRequestSize, checkTelemetryLists } from './grpc/request-limits.js';
 export { heartbeatBody, lockBody } from './remoting/client-bodies.js';
 export {

@@ -1,3 +1,4 @@
+import { gzipSync } from 'node:zlib';
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import {
@@ -7,6 +8,7 @@ import {
   type Producer,
   RejectedMessage,
   type ScanMessagesOptions,
+  type ScanResult,
   type SendReceipt,
   type TopicInfo,
 } from '@raftmq/client';
@@ -140,7 +142,7 @@ describe('a topic with 300 messages', () => {
       run('message', 'search', 'order-33'),
     ]);
     expect(found).toMatch(/^0 MESSAGE ID.*\n.* order-290 +290\n$/);
-    expect(stopped).toContain('raise --max-scanned to examine the other 280');
+    expect(stopped).toContain('stopped after 20 of 300 messages');
     expect(searched).toMatch(/orders +broker-b .* order-33 +33\n$/);
   });
 });
@@ -184,6 +186,63 @@ test('lite topics are listed by name', async () => {
     more: true,
   });
   expect(await run('topic', 'lite', 'sessions', '--after', 'u2')).toMatch(/ACTIVE\nu3 .*\nx .*\n$/);
+});
+
+describe('a search in bodies', () => {
+  const topic = 'documents';
+  beforeAll(async () => {
+    await create(topic);
+    for (const i of range(30))
+      await send(i, { topic, body: i % 2 === 0 ? `{"order":{"n":${i}}}` : 'text' });
+    const json = '{"order":{"n":30}}';
+    const client = cluster.remoting(cluster.node());
+    for (const body of [
+      gzipSync(json),
+      gzipSync(json.padEnd(300_000)),
+      gzipSync(json).subarray(0, 15),
+    ])
+      await client.send(topic, body, {}, { f: 1 });
+  });
+
+  test.each(['newest', 'oldest'] as const)(
+    'from the %s counts each message once',
+    async (order) => {
+      const pages: ScanResult[] = [];
+      const query = { topic, order, body: 'order.n >= 10', count: 2 };
+      while (pages.at(-1)?.remaining !== 0)
+        pages.push(await admin.messages.scan({ ...query, cursor: pages.at(-1)?.cursor }));
+      const found = pages.flatMap(({ messages }) =>
+        messages.map(({ body }) => JSON.parse(body.toString()).order.n),
+      );
+      expect(ascending(found)).toEqual(range(11).map((i) => 10 + 2 * i));
+      const totals = (['scanned', 'notJson', 'tooLarge', 'unreadable'] as const).map((name) =>
+        pages.reduce((total, page) => total + { ...page, ...page.skipped }[name], 0),
+      );
+      expect(totals).toEqual([33, 15, 1, 1]);
+    },
+  );
+
+  test('is suggested and resumed by the CLI, which reports what it skipped', async () => {
+    const list = (...flags: string[]) => run('message', 'list', '--topic', topic, ...flags);
+    expect(await list('--sql', 'n = 30')).toContain('--sql reads only properties');
+    const first = await list('--body', 'order.n = 30', '--max-scanned', '5');
+    const [, cursor] = /after 10 of 33 messages.*--cursor (\S+)/.exec(first)!;
+    const rest = await list('--body', 'order.n = 30', '--cursor', cursor!);
+    expect(rest).toContain('{"order":{"n":30}}');
+    expect(rest).toMatch(/^1 .*examined 23 of 23.*1 body above 256 KiB.*1 body could not/s);
+    const tail = await run(
+      'message',
+      'tail',
+      '--topic',
+      topic,
+      '--body',
+      'order.n = 30',
+      '--count',
+      '1',
+    );
+    expect(tail).toContain('{"order":{"n":30}}');
+    expect(tail).toContain('1 body above 256 KiB');
+  });
 });
 
 test('dead letters are counted, selected by reason and resent to the failing group only', async () => {
@@ -237,7 +296,8 @@ test('dead letters are counted, selected by reason and resent to the failing gro
   ).finally(() => consumer.close());
   expect(bodies.sort()).toEqual(['1', '2']);
 
-  const discard = (...flags: string[]): Promise<string> => run('dlq', 'discard', 'workers', ...flags);
+  const discard = (...flags: string[]): Promise<string> =>
+    run('dlq', 'discard', 'workers', ...flags);
   expect(await discard('--all')).toMatch(/^2 .*--yes to discard 6 dead letters/s);
   expect(await discard('--reason', '', '--yes')).toMatch(/^2 /);
   expect(await discard('--id', first.letters[0]!.messageId, '--yes')).toMatch(/^2 .*no waiting/s);

@@ -203,7 +203,7 @@ test('the commands of the other pages run', async () => {
     await sent('paid', { transaction: 'open' }),
     await sent('paid', { transaction: 'open' }),
   ];
-  const filter = { topic: 'orders', tag: 'cli', sql: 'n = 7' };
+  const filter = { topic: 'orders', tag: 'cli', sql: 'n = 7', body: '$ < 0' };
   for (const [args, expected] of [
     [commands.search('k2', ''), id],
     [commands.list(filter), id],

@@ -67,7 +67,16 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
       'Dead letters resent to their consumer group or topic.',
       () => probe.deadLettersResent,
     ),
-    counter('raftmq_dead_letters_discarded_total', 'Dead letters discarded by an operator.', () => probe.deadLettersDiscarded),
+    counter(
+      'raftmq_dead_letters_discarded_total',
+      'Dead letters discarded by an operator.',
+      () => probe.deadLettersDiscarded,
+    ),
+    counter(
+      'raftmq_query_bodies_skipped_total',
+      'Bodies that a search skipped: not JSON, above 256 KiB, or impossible to decompress.',
+      () => probe.bodiesSkipped,
+    ),
     counter(
       'raftmq_messages_expired_total',
       'Messages not delivered to a group because their time to live had expired.',

@@ -1,7 +1,15 @@
 import { type FoundMessage, type MissingBrokerGroup } from '@raftmq/client';
 import { type Command, JSON_OPTION } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { bodyPreview, FILTER_OPTIONS, messageJson, printable, timeText } from '../message-text.js';
+import {
+  bodyPreview,
+  FILTER_OPTIONS,
+  messageJson,
+  printable,
+  reportSkipped,
+  timeText,
+  totalSkipped,
+} from '../message-text.js';
 import { warnMissing } from '../output.js';
 
 const BODY_SIZE_MAX = 64 * 1024;
@@ -28,11 +36,18 @@ export const messageTailCommand: Command = {
     let left = options.has('count') ? options.integer('count', 1, 1e9) : Infinity;
     return withAdmin(options, async (admin) => {
       const missing = new Map<string, MissingBrokerGroup>();
+      let skipped = totalSkipped();
       const messages = admin.messages.tail({
         topic,
         last,
         tag: options.text('tag'),
         sql: options.text('sql'),
+        body: options.text('body'),
+        onSkipped: (more) => {
+          if (!Object.values(skipped).some(Boolean))
+            output.note('--body skips some messages; their numbers are printed at the end');
+          skipped = totalSkipped(skipped, more);
+        },
         maxBodyBytes: BODY_SIZE_MAX,
         signal,
         onWaiting: (brokerGroup, { message: reason }) => {
@@ -45,6 +60,7 @@ export const messageTailCommand: Command = {
         output.data(options.flag('json') ? JSON.stringify(messageJson(message)) : lineOf(message));
         if (--left === 0 || output.isUnread === true) break;
       }
+      reportSkipped(output, skipped);
       warnMissing(output, [...missing.values()]);
       return 0;
     });

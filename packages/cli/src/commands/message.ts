@@ -29,7 +29,9 @@ import {
   optionalTime,
   parseTime,
   printable,
+  reportSkipped,
   timeText,
+  totalSkipped,
   warnUnsearched,
 } from '../message-text.js';
 import { type Output, table, warnMissing } from '../output.js';
@@ -286,18 +288,23 @@ export const messageListCommand: Command = {
       doc: 'with a filter: stop after examining about this many messages',
       default: '1000000',
     },
+    cursor: {
+      value: 'TEXT',
+      doc: 'continue a filtered list where it stopped; repeat the other options',
+    },
     count: { value: 'N', doc: 'maximum number of messages', default: '64' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'Consumer offsets do not change. The broker setting maxQueryMessages (default 64) limits the messages per request.',
+    `In --body, a name is a path such as items[0].sku, and $ is the whole body: "$ CONTAINS 'text'". Compressed bodies are searched too. Bodies above 256 KiB are skipped and counted.`,
   ],
   run: async ({ options, output }) => {
     const topic = options.text('topic');
     if (topic === '') throw new UsageError('raftmq message list needs --topic');
     const queue = options.has('queue') ? options.integer('queue', 0, 1023) : null;
-    const isScan = ['through', 'tag', 'sql'].some((flag) => options.has(flag));
+    const isScan = ['through', 'tag', 'sql', 'body', 'cursor'].some((flag) => options.has(flag));
     const found = await withAdmin(options, (admin) =>
       isScan
         ? scan(admin, options, queue, output)
@@ -320,7 +327,7 @@ async function scan(
   options: ParsedOptions,
   queueId: number | null,
   output: Output,
-): Promise<FoundMessages & { readonly scanned: number; readonly remaining: number }> {
+): Promise<FoundMessages & ScanResult> {
   const start = startOf(options.text('from'));
   const count = options.integer('count', 1, COUNT_MAX);
   const maxScanned = options.integer('max-scanned', 1, Number.MAX_SAFE_INTEGER);
@@ -329,6 +336,7 @@ async function scan(
     queueId: queueId ?? undefined,
     tag: options.text('tag'),
     sql: options.text('sql'),
+    body: options.text('body'),
     order: start.kind === 'newest' ? ('newest' as const) : ('oldest' as const),
     offset: start.kind === 'offset' ? start.value : undefined,
     fromMs: start.kind === 'time' ? start.value : undefined,
@@ -337,22 +345,28 @@ async function scan(
   };
   const messages: FoundMessage[] = [];
   let scanned = 0;
+  let skipped = totalSkipped();
   let page: ScanResult | undefined;
   do {
     page = await admin.messages.scan({
       ...query,
       count: count - messages.length,
       maxScanned: Math.min(maxScanned - scanned, SCANNED_PER_PAGE_MAX),
-      cursor: page?.cursor,
+      cursor: page?.cursor ?? (options.text('cursor') || undefined),
     });
     messages.push(...page.messages);
     scanned += page.scanned;
+    skipped = totalSkipped(skipped, page.skipped);
   } while (page.remaining > 0 && messages.length < count && scanned < maxScanned);
-  const { remaining, missing } = page;
-  if (remaining > 0 && messages.length < count)
+  const { remaining, missing, cursor } = page;
+  if (remaining > 0)
     output.note(
-      `stopped after ${scanned} messages; raise --max-scanned to examine the other ${remaining}`,
+      `stopped after ${scanned} of ${scanned + remaining} messages; to continue, add --cursor ${cursor}`,
     );
+  else if (query.body !== '') output.note(`examined ${scanned} of ${scanned} messages`);
+  reportSkipped(output, skipped);
+  if (messages.length === 0 && scanned > 0 && query.sql !== '' && query.body === '')
+    output.note('--sql reads only properties; to search the fields of JSON bodies, use --body');
   if (start.kind === 'newest') messages.reverse();
   messages.sort((a, b) => a.storeTimestamp - b.storeTimestamp);
   return {
@@ -362,6 +376,8 @@ async function scan(
     missing,
     scanned,
     remaining,
+    skipped,
+    cursor,
   };
 }
 

@@ -12,6 +12,7 @@ const parked: TransactionInfo = {
   bodySizeBytes: 4,
   storedAtMs: 1_700_000_000_000,
   checks: 15,
+  keys: null,
   nextCheckAtMs: null,
   parkedAtMs: 1_700_000_480_000,
   decidedAtMs: null,

@@ -132,6 +132,11 @@ export interface ScanMessagesOptions {
   readonly tag?: string | undefined;
   /** A SQL92 expression over the message properties, such as `amount > 100`. */
   readonly sql?: string | undefined;
+  /**
+   * A SQL92 expression over the fields of a JSON body, such as `items[0].price > 100`. `$` is the
+   * whole body, which need not be JSON. Compressed bodies are decompressed first.
+   */
+  readonly body?: string | undefined;
   /** The earliest store time, inclusive, in Unix milliseconds. Default: no limit. */
   readonly fromMs?: number | undefined;
   /** The latest store time, inclusive, in Unix milliseconds. Default: no limit. */
@@ -153,6 +158,16 @@ export interface ScanMessagesOptions {
   readonly cursor?: string | undefined;
 }
 
+/** The numbers of examined messages whose bodies a body filter could not test. */
+export interface SkippedBodies {
+  /** The filter names a field, and the body is not JSON. */
+  readonly notJson: number;
+  /** The body has more than 256 KiB after decompression. */
+  readonly tooLarge: number;
+  /** The body could not be decompressed. */
+  readonly unreadable: number;
+}
+
 /** One page of `AdminClient.messages.scan`. It can be empty although messages remain. */
 export interface ScanResult {
   /** The matching messages, in the requested order. */
@@ -161,6 +176,8 @@ export interface ScanResult {
   readonly cursor: string;
   /** The number of messages that were examined for this page. */
   readonly scanned: number;
+  /** Those among them that the `body` filter skipped. */
+  readonly skipped: SkippedBodies;
   /** The number of messages in the range that are not examined yet. */
   readonly remaining: number;
   /** The broker groups that did not respond. The next page tries them again. */

@@ -1,3 +1,5 @@
+import { MqError } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
 import { type AdminCalls, type AdminRequest } from './admin-calls.js';
 import { decodeCursor, encodeCursor, type Positions } from './cursor.js';
 import {
@@ -13,6 +15,7 @@ import {
   type ScanMessagesOptions,
   type ScanResult,
   type SearchMessagesOptions,
+  type SkippedBodies,
 } from './message-model.js';
 import { type MissingBrokerGroup } from './model.js';
 
@@ -37,16 +40,44 @@ export async function scan(calls: AdminCalls, options: ScanMessagesOptions): Pro
   const surplus = found.splice(count);
   let scanned = 0;
   let remaining = 0;
+  const skippedBodies: adminProto.SkippedBody[] = [];
   for (const { brokerGroup: name, response } of responses) {
     const offsets = [...new Array<number>(queueId ?? 0).fill(0), ...response.nextOffsets];
     const own = surplus.filter((message) => message.brokerGroup === name);
     const returned = rewind(offsets, own, order === 'newest');
     positions.set(name, offsets);
+    // The next page reports those that it examines again.
+    const isPassed = ({ queueId: id, queueOffset }: adminProto.SkippedBody): boolean =>
+      order === 'newest' ? queueOffset >= offsets[id]! : queueOffset < offsets[id]!;
+    skippedBodies.push(...skippedIn(name, response.progress!, options.body).filter(isPassed));
     scanned += response.progress!.scanned - returned;
     remaining += response.progress!.remaining + returned;
   }
   if (order === 'tail' && !positions.has(STARTED)) positions.set(STARTED, [Date.now()]);
-  return { messages: found, cursor: encodeCursor(positions), scanned, remaining, missing };
+  const skipped = countSkipped(skippedBodies);
+  return { messages: found, cursor: encodeCursor(positions), scanned, skipped, remaining, missing };
+}
+
+/** @throws MqError UNSUPPORTED if the broker ignored the body filter */
+export function skippedIn(
+  brokerGroup: string,
+  progress: adminProto.ScanProgress,
+  bodyFilter = '',
+): readonly adminProto.SkippedBody[] {
+  if (bodyFilter === '') return [];
+  if (progress.bodiesFiltered) return progress.skipped;
+  throw new MqError(
+    'UNSUPPORTED',
+    `${brokerGroup} runs a version that cannot search bodies; upgrade its brokers`,
+  );
+}
+
+/** Counts skipped bodies by their reason. */
+export function countSkipped(skipped: readonly adminProto.SkippedBody[]): SkippedBodies {
+  const count = (wanted: string): number =>
+    skipped.filter(({ reason }) => reason === wanted).length;
+  const [notJson, tooLarge] = [count('notJson'), count('tooLarge')];
+  return { notJson, tooLarge, unreadable: skipped.length - notJson - tooLarge };
 }
 
 function scanRequest(options: ScanMessagesOptions): AdminRequest<'ListMessages'> {
@@ -55,6 +86,7 @@ function scanRequest(options: ScanMessagesOptions): AdminRequest<'ListMessages'>
     queueId: options.queueId ?? -1,
     tag: options.tag,
     sql: options.sql,
+    body: options.body,
     fromTimestamp: options.fromMs,
     throughTimestamp: options.throughMs,
     newestFirst: (options.order ?? 'newest') === 'newest',

@@ -3,7 +3,8 @@ import { type ErrorCode, isMqError, type MqError } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, checkResult } from './admin-calls.js';
 import { byStoreTime, DEFAULT_MAX_BODY_BYTES, foundMessage } from './found-message.js';
-import { type FoundMessage } from './message-model.js';
+import { type FoundMessage, type SkippedBodies } from './message-model.js';
+import { countSkipped, skippedIn } from './message-scan.js';
 import { type BrokerGroupInfo } from './model.js';
 import { leaderFirst } from './replica-view.js';
 
@@ -20,6 +21,10 @@ export interface TailOptions {
   readonly tag?: string | undefined;
   /** A SQL92 expression over the message properties. */
   readonly sql?: string | undefined;
+  /** A SQL92 expression over the fields of a JSON body, as in `scan`. */
+  readonly body?: string | undefined;
+  /** Called after each poll in which the `body` filter skipped messages. */
+  readonly onSkipped?: (skipped: SkippedBodies) => void;
   /** Truncates each body to this many bytes. Default: 4 MiB. */
   readonly maxBodyBytes?: number;
   /** Ends the iteration. */
@@ -73,7 +78,7 @@ export class MessageTail {
 
   async #next(info: BrokerGroupInfo): Promise<readonly FoundMessage[]> {
     const { topic, last = 0, maxBodyBytes = DEFAULT_MAX_BODY_BYTES, onWaiting } = this.#options;
-    const { tag = '', sql = '' } = this.#options;
+    const { tag = '', sql = '', body, onSkipped } = this.#options;
     const { name: group } = info;
     const offsets = this.#offsets.get(group);
     const start =
@@ -87,13 +92,16 @@ export class MessageTail {
         queueId: -1,
         tag,
         sql,
+        body,
         bodySizeMax: maxBodyBytes,
         ...start,
       });
       checkResult(page.result);
+      const skipped = skippedIn(group, page.progress!, body);
       this.#offsets.set(group, page.nextOffsets);
       this.#hasMore ||= page.nextPosition > 0;
       if (offsets === undefined && last === 0) return [];
+      if (skipped.length > 0) onSkipped?.(countSkipped(skipped));
       return page.messages.map((message) => foundMessage(message, group));
     } catch (error) {
       if (!isMqError(error)) throw error;

@@ -101,7 +101,8 @@ export class MessagesApi {
   /**
    * Reads one page of a topic through a filter. The brokers examine a limited number of messages
    * per page, so repeat the call with `cursor` while `remaining` is positive.
-   * @throws MqError `TOPIC_NOT_FOUND`, `ILLEGAL_FILTER_EXPRESSION`
+   * @throws MqError `TOPIC_NOT_FOUND`, `ILLEGAL_FILTER_EXPRESSION`; `UNSUPPORTED` if a broker is too
+   *   old for `body`
    */
   scan(options: ScanMessagesOptions): Promise<ScanResult> {
     return scan(this.#calls, options);

@@ -53,6 +53,9 @@ export const messageRoutes = area('Stored messages', {
       ),
       tag: optionalText('A tag expression, such as `created || paid`.'),
       sql: optionalText('An SQL92 condition on the properties, such as `amount > 100`.'),
+      body: optionalText(
+        'An SQL92 condition on the fields of a JSON body, such as `customer.id = 7`. `skipped` counts the bodies that it could not test.',
+      ),
       fromMs: optionalTime('The earliest store time'),
       throughMs: optionalTime('The latest store time'),
       brokerGroup: optionalText('Reads this broker group only.'),

@@ -53,6 +53,17 @@ export class PropertySlots {
     }
   }
 
+  /** Selects the given value for each name instead of a message; null = missing. */
+  bindValues(values: readonly (Buffer | null)[]): void {
+    this.#record = Buffer.concat(values.filter((value) => value !== null));
+    this.#numberStates.fill(NOT_PARSED);
+    let end = 0;
+    for (const [slot, value] of values.entries()) {
+      this.#starts[slot] = value === null ? -1 : end;
+      this.#ends[slot] = end += value?.length ?? 0;
+    }
+  }
+
   /** Lets go of the message, which may be a view of a large log entry. */
   release(): void {
     this.#record = NO_RECORD;

@@ -17,6 +17,9 @@ const keywords: ReadonlySet<string> = new Set(
 /** The length of the longest keyword. */
 const KEYWORD_LENGTH_MAX = 10;
 
+/** It cannot begin with a quoted key, so that `state = "paid"` remains an error. */
+const PATH = /[\p{L}_$][\p{L}\p{N}_$]*(?:\.[\p{L}\p{N}_$]+|\."[^"]*"|\[\d+\])*/uy;
+
 const TAB = 9;
 const FORM_FEED = 12;
 const LINE_FEED = 10;
@@ -30,9 +33,11 @@ const DOT = 46;
 /** Cuts an expression into tokens, one per call, looking at each character once. */
 export class SqlLexer {
   readonly #source: string;
+  readonly #hasPaths: boolean;
   #at = 0;
 
-  constructor(source: string) {
+  constructor(source: string, hasPaths = false) {
+    this.#hasPaths = hasPaths;
     this.#source = source;
   }
 
@@ -46,7 +51,9 @@ export class SqlLexer {
     const at = this.#at;
     if (at >= source.length) return { kind: 'end', text: '', at };
     const code = source.charCodeAt(at);
-    if (isWordStart(code)) return this.#word(at);
+    PATH.lastIndex = at;
+    if (this.#hasPaths && PATH.test(source)) return this.#word(at, PATH.lastIndex);
+    if (isWordStart(code)) return this.#word(at, wordEnd(source, at));
     if (isDigit(code) || (code === DOT && isDigit(source.charCodeAt(at + 1))))
       return this.#number(at);
     if (code === QUOTE) return this.#text(at);
@@ -67,12 +74,9 @@ export class SqlLexer {
     }
   }
 
-  #word(at: number): Token {
-    const source = this.#source;
-    let end = at + 1;
-    for (; isWordStart(source.charCodeAt(end)) || isDigit(source.charCodeAt(end));) end++;
+  #word(at: number, end: number): Token {
     this.#at = end;
-    const text = source.slice(at, end);
+    const text = this.#source.slice(at, end);
     const upper = text.length > KEYWORD_LENGTH_MAX ? text : text.toUpperCase();
     if (keywords.has(upper)) return { kind: 'keyword', text: upper, at };
     return { kind: 'word', text, at };
@@ -143,6 +147,12 @@ function lineEnd(source: string, from: number): number {
     source.charCodeAt(at) !== RETURN
   )
     at++;
+  return at;
+}
+
+function wordEnd(source: string, from: number): number {
+  let at = from;
+  while (isWordStart(source.charCodeAt(at)) || isDigit(source.charCodeAt(at))) at++;
   return at;
 }
 

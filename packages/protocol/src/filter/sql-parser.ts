@@ -28,10 +28,11 @@ import { SqlLexer, type Token } from './sql-lexer.js';
  *     operand    = name | value | TRUE | FALSE | "(" condition ")"
  *     value      = text | [ "+" | "-" ] number
  *
+ * @param hasPaths whether a name may be a path in a JSON body
  * @throws MqError ILLEGAL_FILTER_EXPRESSION
  */
-export function parseSqlExpression(source: string): SqlExpression {
-  return new Parser(source).parse();
+export function parseSqlExpression(source: string, hasPaths = false): SqlExpression {
+  return new Parser(new SqlLexer(source, hasPaths)).parse();
 }
 
 class Parser {
@@ -41,8 +42,8 @@ class Parser {
   #depth = 0;
   #nodes = 0;
 
-  constructor(source: string) {
-    this.#lexer = new SqlLexer(source);
+  constructor(lexer: SqlLexer) {
+    this.#lexer = lexer;
     this.#token = this.#lexer.next();
   }
 

@@ -51,8 +51,9 @@ export declare namespace adminProto {
     /** Moves a consumer group's offsets in a topic forward or backward. */ ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
     /** The dead letters of a consumer group. */ ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
     /** The number of dead letters of every consumer group that has any. */ CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
-    /** The dead letters of a consumer group that were not resent, counted by reason and topic. */ CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
+    /** The dead letters of a consumer group that were not resent or discarded, counted by reason and topic. */ CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
     /** Sends dead letters again, to the consumer group that failed or to their topics. */ ResendDeadLetters: { kind: 'unary'; request: ResendDeadLettersRequest; response: ResendDeadLettersResponse };
+    /** Marks dead letters as discarded: they no longer wait, and cannot be resent. */ DiscardDeadLetters: { kind: 'unary'; request: DiscardDeadLettersRequest; response: DiscardDeadLettersResponse };
     /** The role, term and log position of this replica. */ GetRaftStatus: { kind: 'unary'; request: RaftStatusRequest; response: RaftStatusResponse };
     /** The CPU time and event loop pauses of this replica's process during the call. */ MeasureProcess: { kind: 'unary'; request: MeasureProcessRequest; response: MeasureProcessResponse };
     /** Transfers the leadership to another replica. */ TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
@@ -243,13 +244,15 @@ export declare namespace adminProto {
     readonly properties: Record<string, string>;
     readonly bodySizeBytes: number;
     /** It was sent again. */ readonly resent: boolean;
+    readonly discarded: boolean;
   }
   interface DeadLetterCount {
     readonly group: string;
-    /** The retained dead letters, and those among them that were not resent. */ readonly total: number;
+    /** The retained dead letters, and those among them that were not resent or discarded. */ readonly total: number;
     readonly waiting: number;
     /** Unix milliseconds; 0 = none. */ readonly oldestWaitingMs: number;
     readonly newestMs: number;
+    /** The retained dead letters that were discarded. */ readonly discarded: number;
   }
   interface DeadLetterReasonCount {
     /** Why the messages were dead-lettered. */ readonly reason: string;
@@ -258,13 +261,17 @@ export declare namespace adminProto {
     /** When the oldest was stored, in Unix milliseconds. */ readonly oldestMs: number;
     /** When the newest was stored, in Unix milliseconds. */ readonly newestMs: number;
   }
+  interface DeadLetterRef {
+    /** In the dead-letter queue. */ readonly queueOffset: number;
+    /** A dead letter with another ID at this offset is not discarded. */ readonly messageId: string;
+  }
   /** All conditions must hold. An empty or zero field is no condition. */
   interface DeadLetterSelection {
     readonly reason: string;
     readonly originTopic: string;
     /** When the message was dead-lettered: Unix milliseconds, both inclusive. */ readonly fromMs: number;
     readonly throughMs: number;
-    /** Only dead letters that were not resent. */ readonly waitingOnly: boolean;
+    /** Only dead letters that were not resent or discarded. */ readonly waitingOnly: boolean;
   }
   interface DebugInfo {
     /** JSON: versions and resources of the process. */ readonly process: string;
@@ -319,6 +326,17 @@ export declare namespace adminProto {
     readonly topics: readonly TopicQueues[];
     /** All broker groups of the cluster, including this one. */ readonly brokerGroups: readonly BrokerGroupStateEntry[];
     readonly groups: readonly GroupCreation[];
+  }
+  interface DiscardDeadLettersRequest {
+    readonly group: string;
+    /** At most 64. */ readonly letters: readonly DeadLetterRef[];
+  }
+  interface DiscardDeadLettersResponse { readonly result: AdminResult | null; readonly outcomes: readonly DiscardOutcome[]; }
+  interface DiscardOutcome {
+    readonly queueOffset: number;
+    /** As in AdminResult. */ readonly code: number;
+    readonly message: string;
+    /** False after a failure, and if an earlier call had discarded the dead letter. */ readonly discarded: boolean;
   }
   interface FinalizeUpgradeRequest {
     /** The new format version. One that the broker group already has changes nothing. */ readonly formatVersion: number;
@@ -443,7 +461,7 @@ export declare namespace adminProto {
   interface GroupSummary {
     readonly group: Group | null;
     /** The members of both protocols that are connected to any replica. */ readonly clientIds: readonly string[];
-    /** Dead letters that were not resent. */ readonly deadLetters: number;
+    /** Dead letters that were not resent or discarded. */ readonly deadLetters: number;
     /** A topic to which the members subscribe differently; empty = none. */ readonly conflictTopic: string;
     readonly topics: readonly SubscriptionSummary[];
     readonly deletedUnread: readonly DeletedUnread[];
@@ -479,6 +497,7 @@ export declare namespace adminProto {
     readonly address: string;
     readonly topics: readonly ClientTopic[];
     /** "grpc" or "remoting"; empty if unknown. A remoting client has one entry per consumer or producer group. */ readonly protocol: string;
+    /** The user that the client authenticated as; empty if there is none, or it is unknown. */ readonly user: string;
   }
   interface LeaderChange {
     readonly term: number;
@@ -578,6 +597,7 @@ export declare namespace adminProto {
     readonly throughTimestamp: number;
     /** Reads the messages before the start, newest first. */ readonly newestFirst: boolean;
     /** The messages to examine: 1 to 100,000; 0 = 10,000. A call also stops at maxTraceScanBytes. */ readonly scanMax: number;
+    /** A SQL92 expression over the fields of a JSON body, such as "customer.id = 7". With it, a call also stops after one second, or after 1,000 skipped bodies. */ readonly body: string;
   }
   interface ListQuotasRequest { }
   interface ListQuotasResponse {
@@ -678,6 +698,8 @@ export declare namespace adminProto {
     /** The size of the retained commit log in bytes. */ readonly logBytes: number;
     /** The resident memory in bytes. */ readonly memoryUsedBytes: number;
     /** The memory limit in bytes: `memoryLimitBytes`, or that of the container or machine. */ readonly memoryLimitBytes: number;
+    /** The addresses in `namesrvAddr`. */ readonly nameservers: readonly string[];
+    /** Those among them that did not accept the latest registration of the replica. */ readonly unregisteredNameservers: readonly string[];
   }
   /** A message that was delivered and is not acknowledged. */
   interface OpenMessage {
@@ -943,6 +965,8 @@ export declare namespace adminProto {
   interface ScanProgress {
     /** The messages that this call examined, and those in the range that follow. */ readonly scanned: number;
     readonly remaining: number;
+    /** Whether the request had a body filter. An older broker ignores the filter, and does not set this. */ readonly bodiesFiltered: boolean;
+    readonly skipped: readonly SkippedBody[];
   }
   interface ScrubDamage {
     /** "commitlog", "state", "queues", "index", "raft", "archive" or "s3". */ readonly target: string;
@@ -982,6 +1006,13 @@ export declare namespace adminProto {
     /** default; start: flag, environment or file; cluster: PutSetting. */ readonly source: string;
     /** PutSetting takes it. */ readonly live: boolean;
     /** A tuning setting, which may change or be removed in any release. */ readonly advanced: boolean;
+    /** What the setting does, in English. */ readonly description: string;
+  }
+  /** An examined message whose body the filter could not test. */
+  interface SkippedBody {
+    readonly queueId: number;
+    readonly queueOffset: number;
+    /** notJson, tooLarge or unreadable. */ readonly reason: string;
   }
   interface StartScrubRequest {
     /** The most that the pass reads; at least 65,536. */ readonly bytesPerSecond: number;
@@ -1119,6 +1150,8 @@ export declare namespace adminProto {
     readonly decidedAtMs: number;
     /** Whether the decision was the response to a transaction check. */ readonly decidedByCheck: boolean;
     /** Of open transactions, and only from GetTransaction. */ readonly message: TransactionMessage | null;
+    /** Only from ListTransactions, which reads the keys of up to 500 messages or 4 MiB. Separated by spaces. */ readonly keys: string;
+    readonly keysRead: boolean;
   }
   interface TransactionMessage {
     readonly tag: string;

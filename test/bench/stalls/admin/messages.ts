@@ -109,7 +109,10 @@ export const MESSAGE_ROWS: Rows = {
     {
       ListDeadLetters: (_, group) => ({ group }),
       CountDeadLetterReasons: (_, group) => ({ group }),
-      DiscardDeadLetters: (_, group) => ({ group, letters: times(64, (queueOffset) => ({ queueOffset, messageId: group })) }),
+      DiscardDeadLetters: (_, group) => ({
+        group,
+        letters: times(64, (queueOffset) => ({ queueOffset, messageId: group })),
+      }),
       ResendDeadLetters: (_, group) => ({ group, offsets: times(64, (i) => i) }),
     },
   ),
@@ -131,6 +134,16 @@ export const MESSAGE_ROWS: Rows = {
   ...callRows(
     {},
     {
+      'ListMessages:body': async ({ cluster, leader }, topic) => {
+        await cluster.createTopic(topic);
+        const client = cluster.remoting(leader);
+        // Almost 256 KiB of different keys, which take the longest to parse.
+        const fields = Object.fromEntries(times(25_000, (i) => [`k${i.toString(36)}`, {}]));
+        await inParallel(32, 1, () => client.send(topic, Buffer.from(JSON.stringify({ fields }))));
+        client.close();
+        const body = times(8, (i) => `fields CONTAINS '":{},"x${i}'`).join(' OR ');
+        return { topic, queueId: -1, start: 'OFFSET', body };
+      },
       AppendRecords: async (context) =>
         copiesOf(context, await seed(context, QUEUES_MAX, 1_850), COPIES_MAX),
       'AppendRecords:delayed': async (context) =>

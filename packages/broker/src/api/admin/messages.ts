@@ -2,23 +2,26 @@ import { onGroup, onTopic, onSome, type Caller, shareUserOf } from '@raftmq/auth
 import { MqError, Slicer } from '@raftmq/base';
 import {
   checkTopicName,
+  compileBodyFilter,
   compressionOf,
   filterType,
   PLAIN_READER,
   type MessageFilter,
   parseMessageFilter,
+  storedBody,
+  storedSysFlag,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
 import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
 import { type QueryResponse } from '../../leader/query/message-queries.js';
-import { type ListQuery } from '../../leader/query/message-scan.js';
+import { type BodyTest, type ListQuery } from '../../leader/query/message-scan.js';
 import { type TraceResponse } from '../../leader/query/message-trace.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type ApiServices } from '../common/services.js';
 import { operations } from './operation.js';
 import { type Reply } from './wire/response.js';
-import { permittedResults, requireOrigins } from '../common/retry-permissions.js';
+import { mayQuery, permittedResults, requireOrigins } from '../common/retry-permissions.js';
 
 const MESSAGE_ID_LENGTH_MAX = 256;
 const SEARCH_TEXT_LENGTH_MAX = 32_768;
@@ -72,7 +75,7 @@ export const MESSAGE_OPERATIONS = operations({
     handle: async (services, request, caller) => {
       const { topic, queueId, countMax, bodySizeMax } = request;
       checkTopicName(topic);
-      const { nextOffsets, scanned, remaining, ...response } = await services.stored.list(
+      const { nextOffsets, scanned, remaining, skipped, ...response } = await services.stored.list(
         {
           topic,
           queueId: queueId < 0 ? null : queueId,
@@ -80,16 +83,18 @@ export const MESSAGE_OPERATIONS = operations({
           countMax: countOf(countMax),
           newestFirst: request.newestFirst,
           filters: filtersOf(request),
+          bodyTest: request.body === '' ? undefined : bodyTestOf(services, caller, request.body),
           fromMs: request.fromTimestamp,
           throughMs: request.throughTimestamp,
           scanMax: Math.max(0, request.scanMax),
         },
         shareUserOf(caller),
       );
+      services.messaging.probe.bodiesSkipped += skipped.length;
       return {
         ...(await wireResponse(services, caller, { ...response, missingBytes: 0 }, bodySizeMax)),
         nextOffsets,
-        progress: { scanned, remaining },
+        progress: { scanned, remaining, skipped, bodiesFiltered: request.body !== '' },
       };
     },
   },
@@ -199,6 +204,23 @@ function filtersOf({ tag, sql }: adminProto.ListMessagesRequest): readonly Messa
     ...(tag === '' ? [] : [parseMessageFilter(filterType.TAG, tag, true)]),
     ...(sql === '' ? [] : [parseMessageFilter(filterType.SQL, sql)]),
   ];
+}
+
+function bodyTestOf(services: ApiServices, caller: Caller, expression: string): BodyTest {
+  const filter = compileBodyFilter(expression);
+  const slicer = new Slicer(services.clock);
+  return async (record, budget) => {
+    // The point at which a scan stops would reveal that a hidden body matches.
+    if (!mayQuery(services, caller, record)) return false;
+    const compression = compressionOf(storedSysFlag(record));
+    if (compression === null) return slicer.run(filter(storedBody(record)));
+    return services.bodies
+      .convertBody(storedBody(record), compression, PLAIN_READER, Infinity, budget)
+      .then(
+        ({ body }) => slicer.run(filter(body)),
+        () => 'unreadable' as const,
+      );
+  };
 }
 
 function startOf({

@@ -58,11 +58,16 @@ export function permittedResults(
   messages: readonly FoundMessage[],
 ): readonly FoundMessage[] {
   if (!caller.isChecked) return messages;
-  return messages.filter((found) => {
-    if (retryingGroup(found.message.topic) === null) return true;
-    const permission = onOrigin(services, recordOf(found), 'Sub', 'Get');
-    return permission === null || caller.may(permission);
-  });
+  return messages.filter(
+    (found) =>
+      retryingGroup(found.message.topic) === null || mayQuery(services, caller, recordOf(found)),
+  );
+}
+
+/** False for a retry of a topic that the caller may not read. */
+export function mayQuery(services: Services, caller: Caller, record: Buffer): boolean {
+  const permission = caller.isChecked ? onOrigin(services, record, 'Sub', 'Get') : null;
+  return permission === null || caller.may(permission);
 }
 
 /**

@@ -20,6 +20,8 @@ export interface MessagingProbe {
   /** Dead letters resent to their consumer group or topic. */
   deadLettersResent: number;
   deadLettersDiscarded: number;
+  /** Bodies that the body filter of a query could not test. */
+  bodiesSkipped: number;
   invisibleChanges: number;
   leasesRenewed: number;
   leasesReleased: number;
@@ -66,6 +68,7 @@ export function createMessagingProbe(): MessagingProbe {
     deadLetters: 0,
     deadLettersResent: 0,
     deadLettersDiscarded: 0,
+    bodiesSkipped: 0,
     invisibleChanges: 0,
     leasesRenewed: 0,
     leasesReleased: 0,

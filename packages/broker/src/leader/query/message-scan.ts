@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { MqError, Slicer, type Clock } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
 import { type MessageFilter, passesFilter } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
 import { filterFor } from '../../state/lite/delivery-queues.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
@@ -19,6 +20,12 @@ interface ScanSource extends MessageSource {
   };
 }
 
+/** Whether the body of a record matches, or why it is skipped. Decompression reduces the budget. */
+export type BodyTest = (
+  record: Buffer,
+  budget: { leftBytes: number },
+) => Promise<boolean | 'notJson' | 'tooLarge' | 'unreadable'>;
+
 export interface ListQuery {
   readonly topic: string;
   /** null = all queues. */
@@ -34,6 +41,8 @@ export interface ListQuery {
   readonly newestFirst?: boolean;
   /** A message must pass all of them. */
   readonly filters?: readonly MessageFilter[];
+  /** Applied to the messages that pass `filters`. */
+  readonly bodyTest?: BodyTest | undefined;
   /** Store time, both inclusive; 0 = no limit. */
   readonly fromMs?: number;
   readonly throughMs?: number;
@@ -50,6 +59,7 @@ export interface ListResponse {
   readonly scanned: number;
   /** The messages in the range that were not examined. */
   readonly remaining: number;
+  readonly skipped: readonly adminProto.SkippedBody[];
 }
 
 /** The ConsumeQueue entry of the next message to examine. */
@@ -61,6 +71,11 @@ interface Entry {
   readonly tagHash: number;
 }
 
+/** An entry that passed the filters; with its record if that was read. */
+type Passed = readonly [entry: Entry, record: Buffer | null];
+
+/** The limits of one call with a body test. */
+const BODY_SCAN_MAX = { durationMs: 1_000, skipped: 1_000 } as const;
 const SCAN_DEFAULT = 10_000;
 const SCAN_MAX = 100_000;
 /** The scan yields to the event loop after this many messages, bytes or queues. */
@@ -69,12 +84,19 @@ const ENTRIES_PER_READ = 64;
 
 /** Walks the unexamined offsets `low` to `high` (exclusive) of one queue from either end. */
 class QueueWalk {
+  readonly queueId: number;
   low: number;
   high: number;
   readonly #read: (offset: number, count: number) => QueueSlice;
   #slice: QueueSlice | null = null;
 
-  constructor(read: (offset: number, count: number) => QueueSlice, low: number, high: number) {
+  constructor(
+    queueId: number,
+    read: (offset: number, count: number) => QueueSlice,
+    low: number,
+    high: number,
+  ) {
+    this.queueId = queueId;
     this.#read = read;
     this.low = low;
     this.high = high;
@@ -158,6 +180,38 @@ class Merge {
   }
 }
 
+/** Applies a body test within the limits of one call. */
+class BodyScan {
+  readonly skipped: adminProto.SkippedBody[] = [];
+  readonly #test: BodyTest;
+  readonly #clock: ScanSource['clock'];
+  readonly #budget: { leftBytes: number };
+  /** Set by the first test, so that every call makes progress. */
+  #endsAtMs: number | null = null;
+
+  constructor({ clock, settings }: ScanSource, test: BodyTest) {
+    this.#test = test;
+    this.#clock = clock;
+    this.#budget = { leftBytes: settings.maxTraceScanBytes };
+  }
+
+  get isAtLimit(): boolean {
+    return (
+      this.#budget.leftBytes <= 0 ||
+      this.skipped.length >= BODY_SCAN_MAX.skipped ||
+      this.#clock.monotonicMs() >= (this.#endsAtMs ?? Infinity)
+    );
+  }
+
+  async matches({ walk, offset }: Entry, record: Buffer): Promise<boolean> {
+    this.#endsAtMs ??= this.#clock.monotonicMs() + BODY_SCAN_MAX.durationMs;
+    const result = await this.#test(record, this.#budget);
+    if (typeof result === 'boolean') return result;
+    this.skipped.push({ queueId: walk.queueId, queueOffset: offset, reason: result });
+    return false;
+  }
+}
+
 /**
  * Reads the messages of a topic that pass the filters, until the response is full or the scan
  * budget is used up. Every call makes progress, and `nextOffsets` continues without gap or repeat.
@@ -178,6 +232,7 @@ export async function scanMessages(
   const merge = await Merge.of(source, walks, newestFirst);
   const messages: FoundMessage[] = [];
   const used = { scanned: 0, scanBytes: 0, responseBytes: 0 };
+  const bodies = query.bodyTest && new BodyScan(source, query.bodyTest);
   let unread: readonly Entry[] = [];
   const slicer = new Slicer(source.clock);
   while (unread.length === 0 && messages.length < countMax) {
@@ -185,14 +240,20 @@ export async function scanMessages(
     if (used.scanned > 0) await setImmediate();
     const entries = merge.take(Math.min(TURN.messages, scanMax - used.scanned), TURN.sizeBytes);
     if (entries.length === 0) break;
-    for (const entry of await passing(source, entries, filters, used)) {
-      used.responseBytes += entry.sizeBytes;
-      const isTooLarge = messages.length > 0 && used.responseBytes > settings.maxQueryResponseBytes;
-      if (messages.length === countMax || isTooLarge) {
+    const passed =
+      filters.length > 0 || bodies
+        ? await passing(source, entries, filters, used)
+        : entries.map((entry): Passed => [entry, null]);
+    for (const [entry, record] of passed) {
+      const responseBytes = used.responseBytes + entry.sizeBytes;
+      const isTooLarge = messages.length > 0 && responseBytes > settings.maxQueryResponseBytes;
+      if (messages.length === countMax || isTooLarge || bodies?.isAtLimit) {
         unread = entries.slice(entries.indexOf(entry));
         break;
       }
       if (slicer.isDue) await slicer.pause();
+      if (bodies && !(await bodies.matches(entry, record!))) continue;
+      used.responseBytes = responseBytes;
       const found = await readFoundMessage(source, entry.position);
       if (found !== null) messages.push(found);
     }
@@ -204,6 +265,7 @@ export async function scanMessages(
     nextPosition: (unread[0] ?? merge.next)?.position ?? null,
     nextOffsets: walks.map(({ low, high }) => (newestFirst ? high : low)),
     scanned: used.scanned,
+    skipped: bodies?.skipped ?? [],
     remaining: walks.reduce((total, { low, high }) => total + Math.max(0, high - low), 0),
   };
 }
@@ -214,8 +276,7 @@ async function passing(
   entries: readonly Entry[],
   filters: readonly MessageFilter[],
   used: { scanBytes: number },
-): Promise<readonly Entry[]> {
-  if (filters.length === 0) return entries;
+): Promise<readonly Passed[]> {
   const possible = entries.filter(({ tagHash }) =>
     filters.every(({ tagHashes }) => tagHashes?.has(tagHash) ?? true),
   );
@@ -225,7 +286,9 @@ async function passing(
     const record = records[i] ?? null;
     return record !== null && filters.every((filter) => passesFilter(filter, record));
   });
-  return possible.filter((_, i) => passes[i]);
+  return possible
+    .map((entry, i): Passed => [entry, records[i] ?? null])
+    .filter((_, i) => passes[i]);
 }
 
 async function openWalks(
@@ -269,5 +332,5 @@ async function openWalk(source: ScanSource, query: ListQuery, queueId: number): 
   else if (start.kind !== 'newest') low = Math.max(low, at);
   const read = (offset: number, count: number): QueueSlice =>
     consumeQueues.read(topic, queueId, offset, count);
-  return new QueueWalk(read, low, high);
+  return new QueueWalk(queueId, read, low, high);
 }

@@ -23,10 +23,11 @@ interface Times {
   readonly throughMs?: number | undefined;
 }
 
-interface Filter {
+export interface Filter {
   readonly topic: string;
   readonly tag: string;
   readonly sql: string;
+  readonly body: string;
 }
 
 export interface LetterConditions extends Times {
@@ -57,15 +58,15 @@ function letterSelection(ids: readonly string[], conditions: LetterConditions): 
 
 export const commands = {
   search: (text: string, topic: string): Args => ['message', 'search', text, ...flags({ topic })],
-  list: ({ topic, tag, sql, fromMs, throughMs }: Filter & Times): Args => [
+  list: ({ topic, tag, sql, body, fromMs, throughMs }: Filter & Times): Args => [
     'message',
     'list',
-    ...flags({ topic, from: iso(fromMs) ?? 'newest', through: iso(throughMs), tag, sql }),
+    ...flags({ topic, from: iso(fromMs) ?? 'newest', through: iso(throughMs), tag, sql, body }),
   ],
-  tail: ({ topic, tag, sql }: Filter): Args => [
+  tail: ({ topic, tag, sql, body }: Filter): Args => [
     'message',
     'tail',
-    ...flags({ topic, last: 0, tag, sql }),
+    ...flags({ topic, last: 0, tag, sql, body }),
   ],
   trace: (id: string): Args => ['message', 'trace', id],
   get: (id: string, topic: string): Args => ['message', 'get', id, ...flags({ topic, json: true })],
@@ -101,10 +102,24 @@ export const commands = {
     ...letterFlags(conditions),
     ...flags({ waiting, json }),
   ],
-  resend: (group: string, ids: readonly string[], conditions: LetterConditions, toTopic: boolean): Args =>
-    ['dlq', 'resend', group, ...letterSelection(ids, conditions), ...flags({ 'to-topic': toTopic })],
-  discard: (group: string, ids: readonly string[], conditions: LetterConditions): Args =>
-    ['dlq', 'discard', group, ...letterSelection(ids, conditions)],
+  resend: (
+    group: string,
+    ids: readonly string[],
+    conditions: LetterConditions,
+    toTopic: boolean,
+  ): Args => [
+    'dlq',
+    'resend',
+    group,
+    ...letterSelection(ids, conditions),
+    ...flags({ 'to-topic': toTopic }),
+  ],
+  discard: (group: string, ids: readonly string[], conditions: LetterConditions): Args => [
+    'dlq',
+    'discard',
+    group,
+    ...letterSelection(ids, conditions),
+  ],
   delayed: (topic: string, match: string, through: string): Args => [
     'delayed',
     'list',

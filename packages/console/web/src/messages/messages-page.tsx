@@ -20,10 +20,11 @@ import { commands } from './commands.js';
 import { durationMs, ListFooter, timeMs, TopicInput, usePages, ViewCommand } from './lists.js';
 import { MessageTable } from './message-table.js';
 import { SendAction } from './send.js';
+import { addSkipped, NONE_SKIPPED, Skipped } from './skipped.js';
 import { Tail } from './tail.js';
 import { t } from './texts.js';
 
-const DEFAULTS = { q: '', topic: '', from: '', through: '', tag: '', sql: '', live: '' };
+const DEFAULTS = { q: '', topic: '', from: '', through: '', tag: '', sql: '', body: '', live: '' };
 type View = typeof DEFAULTS;
 type SetView = (changes: Partial<View>) => void;
 
@@ -63,9 +64,9 @@ function Filters({
   setView: SetView;
   onSearch: () => void;
 }): ReactNode {
-  const { q, tag, sql } = view;
-  const [draft, setDraft] = useState({ q, tag, sql });
-  useEffect(() => setDraft({ q, tag, sql }), [q, tag, sql]);
+  const { q, tag, sql, body } = view;
+  const [draft, setDraft] = useState({ q, tag, sql, body });
+  useEffect(() => setDraft({ q, tag, sql, body }), [q, tag, sql, body]);
   const field = (name: keyof typeof draft) => ({
     value: draft[name],
     onChange: ({ target }: { target: HTMLInputElement }) =>
@@ -77,8 +78,14 @@ function Filters({
       aria-label={t('title')}
       onSubmit={(event) => {
         event.preventDefault();
-        const typed = { q: draft.q.trim(), tag: draft.tag.trim(), sql: draft.sql.trim() };
-        if (typed.q === q && typed.tag === tag && typed.sql === sql) onSearch();
+        const typed = {
+          q: draft.q.trim(),
+          tag: draft.tag.trim(),
+          sql: draft.sql.trim(),
+          body: draft.body.trim(),
+        };
+        if (typed.q === q && typed.tag === tag && typed.sql === sql && typed.body === body)
+          onSearch();
         else setView(typed);
       }}
     >
@@ -106,6 +113,12 @@ function Filters({
               label={t('sql')}
               placeholder="amount > 100 AND region = 'EU'"
               {...field('sql')}
+            />
+            <TextInput
+              flex="1 1 240px"
+              label={t('bodyFilter')}
+              placeholder="customer.id = 7 OR $ CONTAINS 'text'"
+              {...field('body')}
             />
           </div>
         )}
@@ -247,22 +260,46 @@ function Browse({ setView, ...scope }: Scope & { setView: SetView }): ReactNode 
   return (
     <>
       <Panel title={t(isLive ? 'newIn' : 'newestIn', { topic: view.topic })} actions={toggle} flush>
-        {isLive ? <Tail {...view} /> : <Scan {...scope} />}
+        {isLive ? <Tail {...view} /> : <Scan {...scope} setView={setView} />}
       </Panel>
       <ViewCommand args={isLive ? commands.tail(view) : commands.list({ ...view, ...scope })} />
     </>
   );
 }
 
-function Scan({ view: { topic, tag, sql }, fromMs, throughMs }: Scope): ReactNode {
-  const query = { tag, sql, fromMs, throughMs };
+function NoMessages({
+  reason,
+  view: { sql, body },
+  setView,
+}: {
+  reason: 'noMatchYet' | 'noMatch' | 'noneInRange' | 'emptyTopic';
+  view: View;
+  setView: SetView;
+}): ReactNode {
+  const readsOnlyProperties = reason.startsWith('noMatch') && sql !== '' && body === '';
+  const action = readsOnlyProperties && (
+    <Button variant="default" mt="xs" onClick={() => setView({ sql: '', body: sql })}>
+      {t('searchBodies')}
+    </Button>
+  );
+  return (
+    <Empty icon="message" title={t(reason)} action={action}>
+      {t(reason === 'noMatch' && body !== '' ? 'bodyFilterHelp' : `${reason}Help`)}{' '}
+      {readsOnlyProperties && t('onlyProperties')}
+    </Empty>
+  );
+}
+
+function Scan({ view, setView, fromMs, throughMs }: Scope & { setView: SetView }): ReactNode {
+  const { topic, tag, sql, body } = view;
+  const query = { tag, sql, body, fromMs, throughMs };
   const pages = usePages({
     key: ['scan', topic, query],
     load: (cursor) =>
       call('GET /topics/:topic/messages', { params: { topic }, query: { ...query, cursor } }),
     next: (page) => (page.remaining > 0 ? page.nextCursor : null),
   });
-  const isFiltered = tag !== '' || sql !== '';
+  const isFiltered = tag !== '' || sql !== '' || body !== '';
   return (
     <Loaded query={pages.query}>
       {(loaded) => {
@@ -287,13 +324,10 @@ function Scan({ view: { topic, tag, sql }, fromMs, throughMs }: Scope): ReactNod
         return (
           <>
             <PartialResult unavailable={missing} />
+            <Skipped {...loaded.map((page) => page.skipped).reduce(addSkipped, NONE_SKIPPED)} />
             <MessageTable
               messages={messages}
-              empty={
-                <Empty icon="message" title={t(emptyReason)}>
-                  {t(`${emptyReason}Help`)}
-                </Empty>
-              }
+              empty={<NoMessages reason={emptyReason} view={view} setView={setView} />}
             />
             {scanned > 0 && (
               <ListFooter

@@ -8,8 +8,10 @@ import {
   statusOf,
   type Response,
 } from '../ui/index.js';
+import type { Filter } from './commands.js';
 import { ListFooter } from './lists.js';
 import { MessageTable, type Message } from './message-table.js';
+import { addSkipped, NONE_SKIPPED, Skipped } from './skipped.js';
 import { t } from './texts.js';
 
 interface TailState {
@@ -17,6 +19,7 @@ interface TailState {
   readonly messages: readonly Message[] | null;
   readonly received: number;
   readonly skipped: number;
+  readonly skippedBodies: typeof NONE_SKIPPED;
   readonly missing: Response<'GET /topics/:topic/messages'>['missing'];
   readonly error: Error | null;
 }
@@ -25,9 +28,16 @@ const POLL_MS = 700;
 const ROWS_MAX = 100;
 /** A tail that is further behind than this jumps to the end, so that it stays live. */
 const BEHIND_MAX = 500;
-const START: TailState = { messages: null, received: 0, skipped: 0, missing: [], error: null };
+const START: TailState = {
+  messages: null,
+  received: 0,
+  skipped: 0,
+  skippedBodies: NONE_SKIPPED,
+  missing: [],
+  error: null,
+};
 
-function useTail(topic: string, tag: string, sql: string): TailState {
+function useTail({ topic, tag, sql, body }: Filter): TailState {
   const [state, setState] = useState(START);
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout>;
@@ -36,7 +46,7 @@ function useTail(topic: string, tag: string, sql: string): TailState {
     setState(START);
     const poll = async (): Promise<void> => {
       try {
-        const query = { order: 'tail', tag, sql, cursor, limit: 64 } as const;
+        const query = { order: 'tail', tag, sql, body, cursor, limit: 64 } as const;
         const page = await call('GET /topics/:topic/messages', { params: { topic }, query });
         if (isStopped) return;
         const skipped = page.remaining > BEHIND_MAX ? page.remaining : 0;
@@ -45,6 +55,7 @@ function useTail(topic: string, tag: string, sql: string): TailState {
           messages: [...[...page.messages].reverse(), ...(old.messages ?? [])].slice(0, ROWS_MAX),
           received: old.received + page.messages.length,
           skipped: old.skipped + skipped,
+          skippedBodies: addSkipped(old.skippedBodies, page.skipped),
           missing: page.missing,
           error: null,
         }));
@@ -61,13 +72,13 @@ function useTail(topic: string, tag: string, sql: string): TailState {
       isStopped = true;
       clearTimeout(timer);
     };
-  }, [topic, tag, sql]);
+  }, [topic, tag, sql, body]);
   return state;
 }
 
 /** The messages of a topic as they arrive. */
-export function Tail({ topic, tag, sql }: { topic: string; tag: string; sql: string }): ReactNode {
-  const { messages, received, skipped, missing, error } = useTail(topic, tag, sql);
+export function Tail(filter: Filter): ReactNode {
+  const { messages, received, skipped, skippedBodies, missing, error } = useTail(filter);
   const summary = [t('arrived', { count: received })];
   if (received > ROWS_MAX) summary.push(t('newestShown', { count: ROWS_MAX }));
   if (skipped > 0) summary.push(t('skipped', { count: skipped }));
@@ -75,6 +86,7 @@ export function Tail({ topic, tag, sql }: { topic: string; tag: string; sql: str
     <>
       {error && <Notice tone="bad">{error.message}</Notice>}
       <PartialResult unavailable={missing} />
+      <Skipped {...skippedBodies} />
       {messages === null ? (
         error === null && <Loading />
       ) : (
@@ -82,7 +94,7 @@ export function Tail({ topic, tag, sql }: { topic: string; tag: string; sql: str
           messages={messages}
           empty={
             <Empty icon="play" tone="good" title={t('waiting')}>
-              {t('waitingHelp', { topic })}
+              {t('waitingHelp', { topic: filter.topic })}
             </Empty>
           }
         />
