@@ -185,12 +185,27 @@ describeWith('chromium')('the console on a secured cluster', () => {
     const page = await logIn('admin', '/settings?q=diskWarnPercent');
     const dialog = page.getByRole('dialog');
     await page.getByRole('button', { name: 'Edit' }).click();
+    await dialog.getByText('above which the broker logs a warning').waitFor();
     await dialog.getByLabel('New value').fill('79');
     await dialog.getByRole('button', { name: 'Save' }).click();
     await page.getByRole('row', { name: /79 Set at run time/ }).waitFor();
     await page.getByRole('button', { name: 'Revert' }).click();
     await dialog.getByRole('button', { name: 'Revert' }).click();
     await page.getByRole('row', { name: /diskWarnPercent.*Default/ }).waitFor();
+    await page.getByRole('button', { name: '中文' }).click();
+    await page.getByRole('row', { name: /Broker 记录警告/ }).waitFor();
+  });
+
+  test('clients are found by their user, and a phone shows the lag of the groups', async () => {
+    const page = await logIn('admin', '/clients?q=admin');
+    await page
+      .getByRole('row', { name: /User admin.*gRPC/ })
+      .first()
+      .waitFor();
+    await page.setViewportSize({ width: 390, height: 800 });
+    await app.tab.open('/groups');
+    const lag = (await page.getByRole('columnheader', { name: 'Lag', exact: true }).boundingBox())!;
+    expect(lag.x + lag.width).toBeLessThan(390);
   });
 
   test('a wrong password and a disabled user lead to the login page', async () => {

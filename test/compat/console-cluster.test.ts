@@ -73,6 +73,9 @@ describeWith('chromium')('the console shows the cluster', () => {
     const from = await leaderOf('broker-b');
     const to = (await nodesOf('broker-b')).find(({ nodeId }) => nodeId !== from.nodeId)!;
     const page = await app.tab.open('/cluster');
+    await page.getByRole('row', { name: /^127.0.0.1:\d+ 6 of 6 replicas registered/ }).waitFor();
+    await page.setViewportSize({ width: 1_366, height: 768 });
+    expect(await app.tab.linesOfFact('Version')).toBe(1);
     const dialog = page.getByRole('dialog');
     await page.getByRole('button', { name: 'Transfer leadership' }).last().click();
     await dialog.getByLabel('New leader').selectOption(String(to.nodeId));

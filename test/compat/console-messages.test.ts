@@ -96,6 +96,8 @@ describeWith('chromium')('the console: messages', () => {
     await page.getByText('Remoting pull consumers leave no delivery record').waitFor();
     expect(await page.locator('.body-view').textContent()).toContain('<img src=x');
     expect(await page.locator('.body-view img').count()).toBe(0);
+    await page.setViewportSize({ width: 1_366, height: 768 });
+    expect(await app.tab.linesOfFact('Offset message ID')).toBe(1);
     expect(await app.tab.accessibilityViolations()).toEqual([]);
   });
 
@@ -187,9 +189,13 @@ describeWith('chromium')('the console: messages', () => {
   test('selected dead letters are discarded, and none that arrives after the preview', async () => {
     const producer = await producerOf('parcels');
     const listener = () => Promise.reject(new RejectedMessage('no such street'));
-    await started(new PushConsumer({ endpoints, group: 'courier', subscriptions: { parcels: '*' }, listener }));
+    await started(
+      new PushConsumer({ endpoints, group: 'courier', subscriptions: { parcels: '*' }, listener }),
+    );
     const waiting = async (): Promise<string[]> =>
-      (await app.admin.deadLetters.page({ consumerGroup: 'courier', waitingOnly: true })).letters.flatMap(({ keys }) => keys);
+      (
+        await app.admin.deadLetters.page({ consumerGroup: 'courier', waitingOnly: true })
+      ).letters.flatMap(({ keys }) => keys);
     const fail = async (key: string): Promise<void> => {
       await producer.send({ topic: 'parcels', body: 'x', keys: [key] });
       await waitFor(async () => (await waiting()).includes(key));
@@ -294,14 +300,14 @@ describeWith('chromium')('the console: messages', () => {
   test('a parked transaction is committed', async () => {
     const producer = await producerOf('transfers', 'TRANSACTION');
     const { messageId } = await producer.send(
-      { topic: 'transfers', body: '{"amount":250}' },
+      { topic: 'transfers', body: '{"amount":250}', keys: ['transfer-9'] },
       producer.beginTransaction(),
     );
 
     const page = await app.tab.open('/transactions');
     await page.getByText('1 transaction needs your decision').waitFor();
     const messagePath = await row(page, 'Parked').getByRole('link').first().getAttribute('href');
-    await button(row(page, 'Parked'), 'Commit').click();
+    await button(row(page, 'transfer-9'), 'Commit').click();
     await page.getByRole('dialog').getByText('250').waitFor();
     await button(page.getByRole('dialog'), 'Commit').click();
     await page.getByText('No transaction is open').waitFor();

@@ -87,6 +87,15 @@ export class ConsoleTab {
     await this.page.locator('[aria-busy=true]').first().waitFor({ state: 'detached' });
   }
 
+  /** The number of lines that the first value with this label takes in a list of facts. */
+  linesOfFact(label: string): Promise<number> {
+    return this.page.evaluate(`{
+      const term = [...document.querySelectorAll('dt')].find((one) => one.textContent === ${JSON.stringify(label)});
+      const value = term.nextElementSibling;
+      Math.round(value.offsetHeight / parseFloat(getComputedStyle(value).lineHeight));
+    }`);
+  }
+
   /** Fills in the login page, in either language. */
   async logIn(user: string, password: string): Promise<void> {
     await this.page.locator('[autocomplete=username]').fill(user);

@@ -9,6 +9,7 @@ import {
   isJson,
 } from '../../../packages/console/web/src/messages/body-format.js';
 import { commands } from '../../../packages/console/web/src/messages/commands.js';
+import { CHINESE_DESCRIPTIONS } from '../../../packages/console/web/src/settings/descriptions.js';
 import { commandLine } from '../../../packages/console/web/src/ui/command-line.js';
 import { call, type ConsoleResponse, startTestConsole } from '../../harness/console-client.js';
 import { raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
@@ -262,4 +263,11 @@ describe('the body view', () => {
   test('shows bytes as hexadecimal and ASCII', () => {
     expect(hexDump(Uint8Array.of(0x41, 0, 0xff))).toMatch(/^00000000 {2}41 00 ff +A\.\.$/);
   });
+});
+
+test('every setting has a description in both languages', async () => {
+  const described = (await admin.settings.list()).settings.filter(({ description }) => description);
+  expect(new Set(Object.keys(CHINESE_DESCRIPTIONS))).toEqual(
+    new Set(described.map(({ name }) => name)),
+  );
 });

@@ -117,6 +117,7 @@ export class LiveSettings {
         source: this.#overridden.has(name) ? 'cluster' : own,
         live: brokerSettings[name].live === true,
         advanced: brokerSettings[name].advanced === true,
+        description: brokerSettings[name].doc,
       };
     }
   }

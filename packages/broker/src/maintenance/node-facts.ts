@@ -15,7 +15,7 @@ interface NodeFactsSource {
 export function nodeFacts(
   { disk, memory, log }: NodeFactsSource,
   replicasInProcess: number,
-): adminProto.NodeFacts {
+): Omit<adminProto.NodeFacts, 'nameservers' | 'unregisteredNameservers'> {
   return {
     version: VERSION,
     nodeVersion: process.versions.node,

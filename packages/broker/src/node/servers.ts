@@ -498,7 +498,11 @@ export class Servers {
         ...this.#parts.services.quotas.writes.findings(),
         ...userFindings(users.store, settings),
       ],
-      facts: () => nodeFacts({ ...parts, log }, settings.groups),
+      facts: () => ({
+        ...nodeFacts({ ...parts, log }, settings.groups),
+        nameservers: settings.namesrvAddr,
+        unregisteredNameservers: parts.unregistered(),
+      }),
       debugInfo: getDebugInfo,
     };
   }

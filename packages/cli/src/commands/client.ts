@@ -35,6 +35,7 @@ export const clientListCommand: Command = {
     const clients = all.clients.slice(0, limit);
     const more = all.more || all.clients.length > limit;
     if (options.flag('json')) return printJson(output, { ...all, clients, more });
+    const hasUsers = clients.some(({ user }) => user !== '');
     const heads = [
       'CLIENT',
       'TYPE',
@@ -42,30 +43,28 @@ export const clientListCommand: Command = {
       'SDK',
       'ADDRESS',
       'GROUP',
+      ...(hasUsers ? ['USER'] : []),
       'TOPIC',
       'HELD',
       'FOR',
       'FILTER',
     ];
-    for (const line of table(heads, clients.flatMap(rowsOf))) output.data(line);
+    const rows = clients.flatMap((client) => rowsOf(client, hasUsers));
+    for (const line of table(heads, rows)) output.data(line);
     if (more)
       output.note('there are more clients: raise --limit, or filter with --group or --topic');
     return 0;
   },
 };
 
-function rowsOf({
-  clientId,
-  type,
-  protocol,
-  sdk,
-  address,
-  group,
-  topics,
-}: ConnectedClient): (string | number)[][] {
+function rowsOf(
+  { clientId, type, protocol, sdk, address, group, user, topics }: ConnectedClient,
+  withUser: boolean,
+): (string | number)[][] {
   const client = [clientId, type, protocol, sdk, sdk === '' ? 'not connected' : address, group].map(
     (text) => printable(text) || '-',
   );
+  if (withUser) client.push(printable(user) || '-');
   if (topics.length === 0) return [[...client, '-', 0, '-', '-']];
   return topics.map(({ topic, filter, held, heldMs }) => [
     ...client,

@@ -2,6 +2,7 @@ import { MqError } from '@raftmq/base';
 import { type TransactionInfo } from '@raftmq/client';
 import { type Command, JSON_OPTION, UsageError, printJson, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { printable } from '../message-text.js';
 import { table, warnMissing } from '../output.js';
 
 /** `raftmq transaction get`. */
@@ -88,8 +89,18 @@ export const transactionListCommand: Command = {
       timeText(transaction.storedAtMs),
       timeText(transaction.nextCheckAtMs ?? transaction.parkedAtMs),
       transaction.clientId,
+      printable(transaction.keys?.join(' ') ?? '(not read)'),
     ]);
-    const heads = ['ID', 'TOPIC', 'STATE', 'CHECKS', 'STORED', 'NEXT CHECK / PARKED', 'CLIENT'];
+    const heads = [
+      'ID',
+      'TOPIC',
+      'STATE',
+      'CHECKS',
+      'STORED',
+      'NEXT CHECK / PARKED',
+      'CLIENT',
+      'KEYS',
+    ];
     for (const line of table(heads, rows)) output.data(line);
     return 0;
   },

@@ -22,6 +22,8 @@ export interface ConnectedClient {
   readonly sdk: string;
   /** `host:port` of one of its connections. */
   readonly address: string;
+  /** The user that the client authenticated as; empty if there is none, or it is unknown. */
+  readonly user: string;
   /** The topics that the client uses. */
   readonly topics: readonly ClientTopic[];
 }
@@ -59,6 +61,7 @@ export function mergeClients(
     const before = merged.get(key) ?? { ...client, topics: [] };
     merged.set(key, {
       ...(before.sdk === '' ? client : before),
+      user: before.user || client.user,
       group: before.group || client.group,
       topics: mergeTopics([...before.topics, ...client.topics]),
     });

@@ -228,6 +228,11 @@ export interface TransactionInfo {
   readonly decidedAtMs: number | null;
   /** Whether the decision was the response to a transaction check. */
   readonly decidedByCheck: boolean;
+  /**
+   * The keys of the message. Null for a decided transaction, and in a list beyond the first 500 messages
+   * or 4 MiB of a broker group.
+   */
+  readonly keys: readonly string[] | null;
   /** The half message. Only `describe` returns it, and only for an undecided transaction. */
   readonly message: TransactionMessage | null;
 }

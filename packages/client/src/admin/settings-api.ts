@@ -6,6 +6,8 @@ import { type MetadataChange } from './model.js';
 export interface SettingValue {
   /** The name of the setting, such as `logLevel`. */
   readonly name: string;
+  /** What the setting does, in English; empty if the brokers are too old to report it. */
+  readonly description: string;
   /** The value, as text. */
   readonly value: string;
   /** `default`, `start` (flag, environment or file), or `cluster` (set at run time). */
@@ -41,7 +43,8 @@ export class SettingsApi {
     const values = new Map<string, SettingValue>();
     for (const { brokerGroup, nodeId, response } of replicas) {
       for (const setting of response?.settings ?? []) {
-        const key = JSON.stringify(setting);
+        // Descriptions differ between versions.
+        const key = JSON.stringify({ ...setting, description: '' });
         values.set(key, {
           ...setting,
           replicas: [...(values.get(key)?.replicas ?? []), `${brokerGroup}/${nodeId}`],

@@ -109,9 +109,10 @@ function transactionsOf(
   responses: readonly BrokerGroupResponse<'GetTransaction' | 'ListTransactions'>[],
 ): readonly TransactionInfo[] {
   const found = responses.flatMap(({ brokerGroup, response }) =>
-    response.transactions.map((entry) => ({
+    response.transactions.map(({ keys, keysRead, ...entry }) => ({
       brokerGroup,
       ...entry,
+      keys: keysRead ? keys.split(' ').filter(Boolean) : (entry.message?.keys ?? null),
       state: entry.state as TransactionState,
       nextCheckAtMs: entry.nextCheckAtMs === 0 ? null : entry.nextCheckAtMs,
       parkedAtMs: entry.parkedAtMs === 0 ? null : entry.parkedAtMs,

@@ -173,15 +173,15 @@ export const groupRoutes = area('Consumer groups and clients', {
     query: {
       group: text('Only members of this group.'),
       topic: text('Only clients that use this topic.'),
-      filter: text('A part of the ID, address, SDK, group or a topic, in any case.'),
+      filter: text('A part of the ID, user, address, SDK, group or a topic, in any case.'),
       ...pageQuery,
     },
     cacheMs: 2_000,
     handle: async ({ admin, query }) => {
       const { group: consumerGroup, topic, filter = '', offset = 0, limit = Infinity } = query;
       const { clients, more, warnings } = await admin.clients.list({ consumerGroup, topic });
-      const found = clients.filter(({ clientId, address, sdk, group: name, topics }) =>
-        [clientId, address, sdk, name, ...topics.map((one) => one.topic)].some((value) =>
+      const found = clients.filter(({ clientId, user, address, sdk, group: name, topics }) =>
+        [clientId, user, address, sdk, name, ...topics.map((one) => one.topic)].some((value) =>
           value.toLowerCase().includes(filter.toLowerCase()),
         ),
       );

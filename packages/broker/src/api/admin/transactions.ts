@@ -1,12 +1,20 @@
 import { onTopic, onSome } from '@raftmq/auth';
 import { MqError, Slicer } from '@raftmq/base';
-import { decodeStoredMessage, isBlank, transactionSource } from '@raftmq/protocol';
+import {
+  decodeStoredMessage,
+  isBlank,
+  propertyName,
+  storedProperty,
+  transactionSource,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
 import { operations } from './operation.js';
 
 const LIST_DEFAULT = 100;
 const LIST_MAX = 10_000;
+/** Keys are stored only in the half messages, which a list reads from disk up to these limits. */
+const KEY_READS_MAX = { messages: 500, sizeBytes: 4 * 1024 * 1024 } as const;
 
 export const TRANSACTION_OPERATIONS = operations({
   GetTransaction: {
@@ -36,12 +44,20 @@ export const TRANSACTION_OPERATIONS = operations({
     runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ messaging: { transactions }, clock }, request) => ({
-      transactions: await new Slicer(clock).map(
-        transactions.list(checkFilter(request)),
-        wireStatus,
-      ),
-    }),
+    handle: async ({ messaging: { transactions }, clock }, request) => {
+      const slicer = new Slicer(clock);
+      const list = await slicer.map(transactions.list(checkFilter(request)), wireStatus);
+      let leftBytes = KEY_READS_MAX.sizeBytes;
+      for (const [i, one] of list.slice(0, KEY_READS_MAX.messages).entries()) {
+        if (one.bodySizeBytes > leftBytes) continue;
+        if (slicer.isDue) await slicer.pause();
+        const record = await transactions.message(one.topic, one.transactionId);
+        if (record === null) continue;
+        leftBytes -= record.length;
+        list[i] = { ...one, keys: storedProperty(record, propertyName.KEYS) ?? '', keysRead: true };
+      }
+      return { transactions: list };
+    },
   },
   ResumeTransactions: {
     runsOn: 'leader',
@@ -98,6 +114,8 @@ function wireStatus(status: TransactionStatus): adminProto.Transaction {
   return {
     ...status,
     message: null,
+    keys: '',
+    keysRead: false,
     nextCheckAtMs: status.nextCheckAtMs ?? 0,
     parkedAtMs: status.parkedAtMs ?? 0,
     decidedAtMs: status.decidedAtMs ?? 0,

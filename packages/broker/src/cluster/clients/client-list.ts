@@ -38,6 +38,7 @@ interface KnownClient {
   readonly clientType: number;
   readonly group: string;
   readonly sdk: string;
+  readonly user: string;
   readonly address: string;
   readonly topics: ClientTopic[];
 }
@@ -113,8 +114,11 @@ function describe(
 ): KnownClient {
   // The filters in recent requests take precedence over the declared ones.
   const used = source.subscriptions.ofMember(client.clientId, client.group);
+  const user =
+    client.protocol === 'remoting' ? client.user : source.registry.owners.userOf(client.clientId);
   return {
     ...client,
+    user: user ?? '',
     sdk: `${language} ${version}`.trim(),
     topics: [...new Map([...subscriptions, ...used])]
       .filter(([topic]) => fits(query.topic, topic))

@@ -98,6 +98,10 @@ export class ClientOwners {
     watches.set(key, stop);
   }
 
+  userOf(clientId: string): string | null {
+    return this.#owners.get(clientId)?.userName ?? null;
+  }
+
   release(clientId: string): void {
     const owner = this.#owners.get(clientId);
     if (owner === undefined) return;

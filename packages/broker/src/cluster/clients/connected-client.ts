@@ -20,6 +20,8 @@ export interface ConnectedClient {
   readonly version: string;
   /** `host:port` of the client's connection to this replica, or ''. */
   readonly address: string;
+  /** Of a remoting client that has authenticated. `ClientOwners` has the users of gRPC clients. */
+  readonly user?: string | null;
   /** The filter (`*`, `TAG a || b`, `SQL a > 5`) by declared topic; '' = none, or unknown. */
   readonly subscriptions: ReadonlyMap<string, string>;
 }

@@ -409,7 +409,7 @@ function asConsumer(client: Client, membership: Membership): ConnectedClient {
 }
 
 function inRole(
-  { identity, connection }: Client,
+  { identity, connection, caller }: Client,
   type: number,
   group: string,
   subscriptions: readonly Subscription[],
@@ -422,6 +422,7 @@ function inRole(
     group,
     language: identity.language,
     version: versionText(identity.version),
+    user: caller.userName,
     address: connection.peer,
     subscriptions: new Map(subscriptions.map((one) => [one.topic, filterText(one)])),
   };

@@ -100,7 +100,11 @@ export function ClientTable(props: {
                 cell: (row) => (
                   <>
                     <Mono>{row.clientId}</Mono>
-                    <div className="description">{row.address}</div>
+                    <div className="description">
+                      {[row.address, row.user && t('user', { name: row.user })]
+                        .filter(Boolean)
+                        .join(' · ')}
+                    </div>
                   </>
                 ),
               },

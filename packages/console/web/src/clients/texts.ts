@@ -6,7 +6,8 @@ export const t = defineTexts('clients', {
     'The producers and consumers that are connected, over gRPC and remoting.',
     '通过 gRPC 和 Remoting 协议连接的生产者和消费者。',
   ],
-  filter: ['Filter by ID, SDK or topic', '按 ID、SDK 或主题筛选'],
+  filter: ['ID, user, SDK or topic', 'ID、用户、SDK 或主题'],
+  user: ['User {{name}}', '用户 {{name}}'],
   empty: ['No client is connected', '没有已连接的客户端'],
   emptyHelp: [
     'Producers and consumers appear here when they start. To see an example, run:',

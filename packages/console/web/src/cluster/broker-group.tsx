@@ -92,10 +92,10 @@ function Replica({ node }: { node: NodeInfo }): ReactNode {
           [t('behind'), <Count value={node.lagEntries} />],
           [t('logSize'), <Bytes value={facts?.logBytes} />],
           [t('uptime'), <Duration ms={facts?.uptimeMs} />],
-          [t('version'), facts?.version ?? <Unknown />],
           [t('formatVersion'), formatOf(node)],
           [t('disk'), facts ? usage(facts.diskUsedBytes, facts.diskTotalBytes) : <Unknown />],
           [t('memory'), facts ? usage(facts.memoryUsedBytes, facts.memoryLimitBytes) : <Unknown />],
+          [t('version'), facts?.version ?? <Unknown />, 'wide'],
         ]}
       />
     </li>

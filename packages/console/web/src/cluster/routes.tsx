@@ -15,6 +15,7 @@ import {
 import { BrokerGroup, byBrokerGroup } from './broker-group.js';
 import { CompareReplicas } from './digests.js';
 import { Elections } from './elections.js';
+import { NameServers } from './nameservers.js';
 import { t } from './texts.js';
 
 /** A failover should appear within seconds. */
@@ -36,6 +37,7 @@ function ClusterPage(): ReactNode {
             {byBrokerGroup(nodes).map(([name, replicas]) => (
               <BrokerGroup key={name} name={name} nodes={replicas} />
             ))}
+            <NameServers nodes={nodes} />
             <Panel
               title={t('elections')}
               description={t('electionsHelp')}

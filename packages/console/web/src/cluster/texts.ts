@@ -6,6 +6,13 @@ export const t = defineTexts('cluster', {
     'Each broker group keeps one log on all its replicas, and elects a new leader when its leader fails.',
     '每个 Broker 组在其所有副本上保存同一份日志，并在 Leader 故障时自动选出新的 Leader。',
   ],
+  nameservers: ['NameServers', 'NameServer'],
+  nameserverAddress: ['Address', '地址'],
+  registered: [
+    '{{registered}} of {{all}} replicas registered',
+    '{{all}} 个副本中 {{registered}} 个已注册',
+  ],
+  noNameservers: ['No running replica reports a NameServer', '运行中的副本均未报告 NameServer'],
   groupSummary: [
     'Term {{term}} · {{up}} of {{all}} replicas up',
     '任期 {{term}} · {{all}} 个副本中 {{up}} 个在线',

@@ -1,4 +1,5 @@
 import { Switch } from '@mantine/core';
+import { useMediaQuery } from '@mantine/hooks';
 import type { ReactNode } from 'react';
 import {
   AppLink,
@@ -20,6 +21,8 @@ import {
   useApi,
   useTableState,
   useUrlState,
+  type Column,
+  type Response,
 } from '../ui/index.js';
 import { CreateGroup } from './actions.js';
 import { DiagnosisBadge } from './diagnosis.js';
@@ -61,6 +64,15 @@ export function GroupTable(props: {
   const table = useTableState<Sort>({ sort: 'state', descending: true });
   const { sort, descending, offset, limit } = table;
   const query = { ...props.query, sort, descending, offset, limit };
+  // On a phone, only the first columns are visible without scrolling.
+  const isNarrow = useMediaQuery('(width < 900px)');
+  const lag: Column<Response<'GET /groups'>['groups'][number]> = {
+    id: 'lag',
+    header: common('lag'),
+    sort: true,
+    numeric: true,
+    cell: (row) => <Count value={row.lag} estimated={row.lagEstimated} />,
+  };
   return (
     <Loaded query={useApi('GET /groups', { query })}>
       {({ groups, total, missing }) => (
@@ -78,8 +90,13 @@ export function GroupTable(props: {
                 id: 'name',
                 header: common('name'),
                 sort: true,
-                cell: (row) => <GroupLink name={row.name} />,
+                cell: (row) => (
+                  <div className="row-name">
+                    <GroupLink name={row.name} />
+                  </div>
+                ),
               },
+              isNarrow && lag,
               {
                 id: 'state',
                 header: common('status'),
@@ -98,13 +115,7 @@ export function GroupTable(props: {
                 numeric: true,
                 cell: (row) => <Count value={row.members} />,
               },
-              {
-                id: 'lag',
-                header: common('lag'),
-                sort: true,
-                numeric: true,
-                cell: (row) => <Count value={row.lag} estimated={row.lagEstimated} />,
-              },
+              !isNarrow && lag,
               {
                 id: 'delay',
                 header: common('lagTime'),

@@ -139,7 +139,9 @@ function Properties({ message }: { message: Message }): ReactNode {
   );
   return (
     <Panel title={t('properties')}>
-      <Facts items={[...own, [t('offsetMessageId'), <Mono>{message.offsetMessageId}</Mono>]]} />
+      <Facts
+        items={[...own, [t('offsetMessageId'), <Mono>{message.offsetMessageId}</Mono>, 'wide']]}
+      />
     </Panel>
   );
 }

@@ -8,6 +8,7 @@ import {
   Empty,
   FilterInput,
   format,
+  language,
   Loaded,
   Mono,
   Page,
@@ -21,11 +22,15 @@ import {
   type Response,
   type Routes,
 } from '../ui/index.js';
+import { CHINESE_DESCRIPTIONS } from './descriptions.js';
 import { t } from './texts.js';
 
 type Setting = Response<'GET /settings'>['settings'][number];
 
 export const settingRoutes: Routes = { '/settings': SettingsPage };
+
+const descriptionOf = ({ name, description }: Setting): string =>
+  (language() === 'zh' && CHINESE_DESCRIPTIONS[name]) || description.replaceAll('`', '"');
 
 function SettingsPage(): ReactNode {
   const [url, setUrl] = useUrlState({ q: '', show: 'live' });
@@ -69,11 +74,13 @@ function SettingsPage(): ReactNode {
                   id: 'name',
                   header: common('name'),
                   sort: ({ name }) => name,
-                  cell: ({ name, advanced }) => (
-                    <>
-                      <b>{name}</b>
-                      {advanced && <div className="description">{t('advancedHelp')}</div>}
-                    </>
+                  width: '46%',
+                  cell: (row) => (
+                    <div className="row-name wrap">
+                      <b>{row.name}</b>
+                      <div className="description">{descriptionOf(row)}</div>
+                      {row.advanced && <div className="description">{t('advancedHelp')}</div>}
+                    </div>
                   ),
                 },
                 {
@@ -178,6 +185,7 @@ function Change({ setting }: { setting: Setting }): ReactNode {
         run={() => call('PUT /settings/:name', { params, body: { value } })}
         done={() => t('saved', params)}
       >
+        <div>{descriptionOf(setting)}</div>
         <TextInput
           label={t('newValue')}
           data-autofocus

@@ -23,6 +23,7 @@ import {
   statusOf,
   Time,
   TopicLink,
+  Unknown,
   useApi,
   useTableState,
   useUrlState,
@@ -113,8 +114,20 @@ function TransactionTable(props: { rows: readonly Transaction[]; empty: ReactNod
       columns={[
         {
           id: 'id',
-          header: messages('messageId'),
-          cell: (one) => <ShortMessageLink id={messageIdOf(one)} topic={one.topic} />,
+          header: t('idAndKeys'),
+          width: '20%',
+          cell: (one) => (
+            <>
+              <ShortMessageLink id={messageIdOf(one)} topic={one.topic} />
+              {one.keys === null ? (
+                <div>
+                  <Unknown />
+                </div>
+              ) : (
+                <OneLine text={one.keys.join(' ')} />
+              )}
+            </>
+          ),
         },
         {
           id: 'topic',

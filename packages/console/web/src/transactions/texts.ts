@@ -28,6 +28,7 @@ export const t = defineTexts('transactions', {
   age: ['Age', '已等待'],
   checks: ['Checks', '回查次数'],
   nextCheck: ['Next check', '下次回查'],
+  idAndKeys: ['Message ID and keys', '消息 ID 与 Key'],
   producer: ['Producer', '生产者'],
   none: ['No transaction is open', '没有未决的事务'],
   noneHelp: [

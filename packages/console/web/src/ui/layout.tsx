@@ -152,14 +152,15 @@ export function Sparkline({ values }: { values: readonly Measure[] }): ReactNode
 
 /** Labels with their values. Items that are false are left out. */
 export function Facts(props: {
-  items: readonly (readonly [label: string, value: ReactNode] | false)[];
+  /** A `wide` item takes a whole row. */
+  items: readonly (readonly [label: string, value: ReactNode, width?: 'wide'] | false)[];
 }): ReactNode {
   return (
     <dl className="facts">
       {props.items.map(
         (item, i) =>
           item && (
-            <div key={i}>
+            <div key={i} data-width={item[2]}>
               <dt>{item[0]}</dt>
               <dd>{item[1]}</dd>
             </div>
