@@ -46,6 +46,7 @@ function SettingsPage(): ReactNode {
       <FilterInput value={url.q} onChange={(q) => setUrl({ q, show: 'all' })} />
       <SegmentedControl
         aria-label={t('show')}
+        style={{ flexWrap: 'wrap' }}
         value={url.show}
         onChange={(show) => setUrl({ show })}
         data={[
