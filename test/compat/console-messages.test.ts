@@ -112,10 +112,14 @@ describeWith('chromium')('the console: messages', () => {
     const page = await app.tab.open(`/messages?topic=${topic}&sql=orderId>0`);
     await page.getByText('This filter reads only properties').waitFor();
     await button(page, 'Search the bodies instead').click();
+    await page.getByText('No match so far').waitFor();
+    // A step ends after 1,000 skipped bodies, or earlier on a slow machine.
+    const progress = page.getByText(/Scanned [\d,]+ of 1,003 messages/);
+    for (let text; !(text = await progress.innerText()).startsWith('1 match. Scanned 1,003');) {
+      await button(page, 'Scan more').click();
+      await progress.filter({ hasNotText: text }).waitFor();
+    }
     await page.getByText('Skipped 1,000 bodies that are not JSON.').waitFor();
-    await page.getByText('0 matches. Scanned 1,000 of 1,003 messages.').waitFor();
-    await button(page, 'Scan more').click();
-    await page.getByText('1 match. Scanned 1,003 of 1,003 messages.').waitFor();
     await page.getByText('Skipped 1 body above 256 KiB.').waitFor();
     await row(page, '{"orderId":7}').waitFor();
     await page.getByLabel('Body filter').fill('orderId = 0');
