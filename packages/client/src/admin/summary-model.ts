@@ -171,7 +171,7 @@ export interface ConsumerGroupSummary extends Pick<
   readonly retrying: number;
   /** The number of connected members, of both protocols. */
   readonly members: number;
-  /** The number of dead letters that were not resent. */
+  /** The number of dead letters that were not resent or discarded. */
   readonly deadLetters: number;
   /** The topics in which retention has deleted messages before the group acknowledged them. */
   readonly deletedUnread: readonly {
@@ -229,7 +229,7 @@ export interface TrafficStats {
   readonly outBytesRate: number;
   /** The lag in messages. */
   readonly lag: number;
-  /** The number of dead letters that were not resent. */
+  /** The number of dead letters that were not resent or discarded. */
   readonly deadLetters: number;
 }
 
