@@ -99,7 +99,7 @@ export class GuardedServer {
   /** For calls without valid credentials, whose bodies only a public method parses. */
   readonly #refusedMemory = new MethodMemory(16 * MIB, 64 * 1024);
   /** For calls whose credentials cannot be checked yet. A message of the largest size fits. */
-  readonly #uncheckedMemory = new MethodMemory(32 * MIB, 8 * MIB);
+  readonly #uncheckedMemory = new MethodMemory(32 * MIB, 16 * MIB);
 
   constructor(
     authorizer: Authorizer,

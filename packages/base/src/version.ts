@@ -34,6 +34,7 @@ export const formatVersionOf = {
   subscriptionRecords: 4,
   archive: 5,
   discardedLetters: 5,
+  largeMessages: 5,
 } as const;
 
 /**

@@ -8,6 +8,7 @@ import {
   type ReceivedMessage,
   settingsDefaults,
   type Status,
+  largeMessageLimits,
 } from '@raftmq/protocol';
 import { CLIENT_VERSION, type Headers } from './headers.js';
 import { type BrokerTarget } from './route-cache.js';
@@ -46,7 +47,8 @@ export interface ServerSettings {
   readonly longPollingMs: number;
 }
 
-const BODY_SIZE_BYTES_MAX = 4 * 1024 * 1024;
+/** Applies until the broker has sent its own limit. */
+const BODY_SIZE_BYTES_MAX = largeMessageLimits.bodyBytesMax;
 const BACKOFF_STEPS_MAX = 64;
 
 /** The settings of a producer until the server sends its own. */

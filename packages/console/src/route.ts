@@ -74,6 +74,8 @@ export interface Route<
   readonly readOnly?: true;
   /** For the routes of the login itself. */
   readonly withoutLogin?: true;
+  /** Replaces the default limit on the size of the request body. */
+  readonly maxRequestBytes?: number;
   /** Runs instead of `handle` with `?dryRun=true`. It must change nothing. */
   readonly preview?: (context: Context<Values<P>, Values<Q>, Values<B>>) => Promise<Preview>;
   readonly handle: (context: Context<Values<P>, Values<Q>, Values<B>>) => Promise<Response>;

@@ -216,6 +216,7 @@ export {
   brokerDefaults,
   clientLimits,
   consumeLimits,
+  largeMessageLimits,
   protocolLimits,
   settingsDefaults,
 } from './model/limits.js';
@@ -304,7 +305,12 @@ export {
   statusWithName,
   type Status,
 } from './grpc/status.js';
-export { checkLiteTopic, validateSendContent, validateSendTopic } from './grpc/validate-send.js';
+export {
+  checkBody,
+  checkLiteTopic,
+  validateSendContent,
+  validateSendTopic,
+} from './grpc/validate-send.js';
 export { NameserverClient } from './nameserver/nameserver-client.js';
 export {
   BROKER_NAME_PATTERN,

@@ -17,7 +17,12 @@ import {
   tryParseHostPort,
   type SettingsOf,
 } from '@raftmq/base';
-import { BROKER_NAME_PATTERN, consumeLimits, protocolLimits } from '@raftmq/protocol';
+import {
+  BROKER_NAME_PATTERN,
+  consumeLimits,
+  protocolLimits,
+  largeMessageLimits,
+} from '@raftmq/protocol';
 import { checkTlsSettings, tlsSettings } from '@raftmq/rpc';
 
 /**
@@ -379,10 +384,10 @@ export const nodeSettings = {
     maxMessageBytes: bytes({
       default: protocolLimits.bodySizeBytesMax,
       min: 1024,
-      max: protocolLimits.bodySizeBytesMax,
+      max: largeMessageLimits.frameBytesMax,
       scope: 'cluster',
       live: true,
-      doc: 'Maximum size of a message body as it is sent, or of a whole remoting batch. A larger send fails with MESSAGE_BODY_TOO_LARGE.',
+      doc: 'Maximum size of a message body as it is sent, or of a whole remoting batch. A larger send fails with MESSAGE_BODY_TOO_LARGE. The last 128 KiB below 16 MiB are reserved for properties and headers. The official Node.js, C# and Rust SDKs receive at most 4 MiB.',
     }),
     maxReceiveFrameBytes: bytes({
       default: 130 * 1024 * 1024,

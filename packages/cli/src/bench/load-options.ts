@@ -118,7 +118,7 @@ export function readSendOptions(
   sizeBytesMin: number,
 ): RequestShape & SendPace {
   const load = {
-    sizeBytes: options.integer('size', sizeBytesMin, 4 * MIB),
+    sizeBytes: options.integer('size', sizeBytesMin, 16 * MIB),
     fields: readFields(options.text('fields')),
     concurrency: options.integer('concurrency', 1, 10_000),
     batch: options.integer('batch', 1, 4_096),

@@ -44,7 +44,7 @@ const RECORDS_PER_CALL = 4_096;
 /** A call ends with the record that reaches this size. */
 const BYTES_PER_CALL = 2 * 1024 * 1024;
 const PERMANENT_ERRORS =
-  /^(BAD_REQUEST|CONFIG_INVALID|ILLEGAL_|UNAUTHORIZED|FORBIDDEN|UNSUPPORTED)/;
+  /^(BAD_REQUEST|CONFIG_INVALID|ILLEGAL_|MESSAGE_BODY_TOO_LARGE|UNAUTHORIZED|FORBIDDEN|UNSUPPORTED)/;
 
 /** A queue that is copied from. */
 export interface SourceQueue extends QueueName {
@@ -252,9 +252,9 @@ export class TopicCopy {
     let from = 0;
     do {
       let end = from;
-      for (let sizeBytes = 0; end < items.length && sizeBytes < BYTES_PER_CALL;) {
-        sizeBytes += items[end++]!.record.length;
-        if (end - from === RECORDS_PER_CALL) break;
+      for (let sizeBytes = 0; end < items.length && end - from < RECORDS_PER_CALL; end++) {
+        sizeBytes += items[end]!.record.length;
+        if (end > from && sizeBytes > BYTES_PER_CALL) break;
       }
       const isLast = end === items.length;
       const afterItems = (items[end - 1]?.sourceOffset ?? -1) + 1;

@@ -128,7 +128,7 @@ export interface AppendRecordsOptions extends Omit<CopyCursor, 'id' | 'count'> {
   readonly generation: string;
   /** The expected number of writable queues. */
   readonly queues: number;
-  /** At most 4,096 records and 8 MiB. */
+  /** At most 4,096 records and 8 MiB, or one larger record. */
   readonly copies: readonly {
     /** One message in RocketMQ's stored layout. */
     readonly record: Buffer;

@@ -318,7 +318,7 @@ describe('Producer', () => {
     const send = (changes: object): Promise<string> =>
       codeOf(producer.send({ topic: 'topic', body: 'x', ...changes }));
     expect(await send({ body: '' })).toBe('MESSAGE_BODY_EMPTY');
-    expect(await send({ body: Buffer.alloc(4 * 1024 * 1024 + 1) })).toBe('MESSAGE_BODY_TOO_LARGE');
+    expect(await send({ body: Buffer.alloc(16 * 1024 * 1024) })).toBe('MESSAGE_BODY_TOO_LARGE');
     expect(await send({ tag: '\ud800' })).toBe('ILLEGAL_MESSAGE_TAG');
     expect(await send({ keys: ['\u0000'] })).toBe('ILLEGAL_MESSAGE_KEY');
     expect(await send({ properties: { a: '\udc00' } })).toBe('ILLEGAL_MESSAGE_PROPERTY_KEY');

@@ -112,6 +112,8 @@ function bodyOf(body: string | undefined, bodyBase64: string | undefined): Buffe
 export const messagingRoutes = area('Send and receive', {
   'POST /topics/:topic/messages': route({
     summary: 'Send a message.',
+    // A message body of 16 MiB in Base64, with its other fields.
+    maxRequestBytes: 22 * 1024 * 1024,
     description:
       'The type of the message must match the topic: set `messageGroup` for FIFO, `delayMs` or `deliveryTimestampMs` for DELAY, `transaction` for TRANSACTION, `liteTopic` for LITE, and `priority` for PRIORITY.',
     params: { topic: Type.String({ description: 'The topic.' }) },

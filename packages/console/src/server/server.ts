@@ -22,7 +22,6 @@ import { ConsoleMetrics } from './metrics.js';
 import { type ConsoleOptions } from './options.js';
 import { Pages } from './pages.js';
 
-/** A message body of 4 MiB in Base64, with its other fields. */
 const MAX_BODY_BYTES = 6 * 1024 * 1024;
 const MAX_LOGIN_BODY_BYTES = 8 * 1024;
 const MAX_REQUESTS = 128;
@@ -181,7 +180,9 @@ function addRoutes(
     app.route({
       method,
       url: `${pathPrefix}/api/v1${path}`,
-      bodyLimit: route.withoutLogin ? MAX_LOGIN_BODY_BYTES : MAX_BODY_BYTES,
+      bodyLimit: route.withoutLogin
+        ? MAX_LOGIN_BODY_BYTES
+        : (route.maxRequestBytes ?? MAX_BODY_BYTES),
       onRequest: (request) => dispatcher.admit(route, request),
       handler: async (request, reply) => {
         const text = await connections.use(request.socket, () =>

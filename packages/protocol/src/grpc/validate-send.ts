@@ -70,7 +70,7 @@ export function validateSendTopic(
 }
 
 function checkMessage(message: DecodedMessage, limits: SendLimits, nowMs: number): void {
-  checkBody(message, limits);
+  checkBody(message.body, limits.bodySizeBytesMax);
   checkProperties(message, limits);
   checkIdentity(message, limits);
   checkTimes(message, limits, nowMs);
@@ -84,13 +84,13 @@ function checkMessage(message: DecodedMessage, limits: SendLimits, nowMs: number
 }
 
 /** @throws MqError MESSAGE_BODY_EMPTY, MESSAGE_BODY_TOO_LARGE */
-export function checkBody(message: Pick<DecodedMessage, 'body'>, limits: SendLimits): void {
-  const size = message.body.length;
+export function checkBody(body: Buffer, maxBytes: number): void {
+  const size = body.length;
   if (size === 0) throw new MqError('MESSAGE_BODY_EMPTY', 'message body cannot be empty');
-  if (size > limits.bodySizeBytesMax) {
+  if (size > maxBytes) {
     throw new MqError(
       'MESSAGE_BODY_TOO_LARGE',
-      `message body cannot exceed the max ${limits.bodySizeBytesMax}; it has ${size} bytes`,
+      `message body cannot exceed the max ${maxBytes}; it has ${size} bytes (setting maxMessageBytes)`,
     );
   }
 }

@@ -9,7 +9,7 @@ const HOUR_MS = 60 * MINUTE_MS;
  * limit that RaftMQ adds. A broker may pass other values to {@link validateSendContent}.
  */
 export const protocolLimits = {
-  /** Largest body of one message. */
+  /** Largest body of one message, by default; see {@link largeMessageLimits}. */
   bodySizeBytesMax: 4 * MIB,
   /** User properties of one message. */
   userPropertiesMax: 128,
@@ -33,12 +33,24 @@ export const protocolLimits = {
   messagesPerSendMax: 8192,
   /** Ours: delayed or transactional messages in one call, which are applied in one turn. */
   pendingMessagesPerSendMax: 1024,
-  /** Ours: the stored size of those messages together. */
+  /** Ours: the stored size of those messages together, unless there is only one. */
   pendingSendSizeBytesMax: 8 * MIB,
   /** Ours: keys of one send call together, which every replica indexes before the next entry. */
   keysPerSendMax: 512 * KIB,
   /** Ours: bodies of one SendMessage call together; they become one entry of the log. */
   sendBodiesSizeBytesMax: 32 * MIB,
+} as const;
+
+/** The limits at the highest `maxMessageBytes`. Every stored message fits into a remoting frame. */
+export const largeMessageLimits = {
+  /** The frame limit of remoting clients, including the header. */
+  frameBytesMax: 16 * MIB,
+  /** A stored message. The rest of the frame is for the header and the properties of a delivery. */
+  recordBytesMax: 16 * MIB - 16 * KIB,
+  /** The rest of the record is for `retryGrowthBytes`, the properties and the fixed fields. */
+  bodyBytesMax: 16 * MIB - 128 * KIB,
+  /** A consumer that sends a failed message again compresses its body, which may make it larger. */
+  retryGrowthBytes: 64 * KIB,
 } as const;
 
 /** The limits that a message is checked against. */

@@ -5,7 +5,7 @@ import { SEND_FLAGS } from '../fields/message-fields.js';
 import { CHECKED_PROPERTIES, checkProperty } from '../fields/property-checks.js';
 import { checkFlags, refusalsOf } from '../fields/rules.js';
 import { checkBody } from '../grpc/validate-send.js';
-import { protocolLimits } from '../model/limits.js';
+import { protocolLimits, largeMessageLimits } from '../model/limits.js';
 import { type PublishMessage } from '../model/message.js';
 import { isGroupTopic } from '../model/names.js';
 import { NAME_END, propertyName, VALUE_END } from '../stored/properties.js';
@@ -46,11 +46,10 @@ export interface SendPart {
   readonly properties: Map<string, string>;
 }
 
-/** A consumer that sends a failed message again compresses its body, which may make it larger. */
-const RETRY_LIMITS = {
-  ...protocolLimits,
-  bodySizeBytesMax: protocolLimits.bodySizeBytesMax + 64 * 1024,
-};
+/** A consumer may return a message that was stored while the limit was higher. */
+const RETRY_BYTES_MAX = largeMessageLimits.bodyBytesMax + largeMessageLimits.retryGrowthBytes;
+/** The bytes of a batch outside its bodies. This also limits the message ids in the response. */
+const BATCH_FIELDS_BYTES_MAX = 4 * 1024 * 1024;
 const INT32_MAX = 0x7fff_ffff;
 /** The head of a message in a batch: size, two unused numbers, flag, body size. */
 const PART_HEAD_BYTES = 20;
@@ -123,7 +122,7 @@ export function encodeSendPart({ flag, body, properties }: SendPart): Buffer {
 export function decodeSendParts(
   header: SendHeader,
   body: Buffer,
-  maxBytes = protocolLimits.bodySizeBytesMax,
+  maxBytes = largeMessageLimits.bodyBytesMax,
 ): SendPart[] {
   checkSendBody(header, body, maxBytes);
   if (!header.isBatch)
@@ -157,7 +156,7 @@ const CHUNK_BYTES = 1024;
 export function scanBatch(
   header: SendHeader,
   body: Buffer,
-  maxBytes = protocolLimits.bodySizeBytesMax,
+  maxBytes = largeMessageLimits.bodyBytesMax,
 ): { count: number; bodiesSizeBytes: number; chunkEnds: number[] } {
   checkSendBody(header, body, maxBytes);
   const chunkEnds: number[] = [];
@@ -166,6 +165,11 @@ export function scanBatch(
   for (let at = 0, chunkAt = 0; at < body.length; count++) {
     const end = partEnd(body, at, count);
     bodiesSizeBytes += readUInt32(body, at + PART_HEAD_BYTES - 4);
+    if (end - bodiesSizeBytes > BATCH_FIELDS_BYTES_MAX)
+      throw new MqError(
+        'MESSAGE_BODY_TOO_LARGE',
+        `the headers and properties of the batch exceed ${BATCH_FIELDS_BYTES_MAX} bytes at message ${count + 1}; send smaller batches`,
+      );
     if (end - chunkAt >= CHUNK_BYTES || end === body.length) chunkEnds.push((chunkAt = end));
     at = end;
   }
@@ -173,9 +177,7 @@ export function scanBatch(
 }
 
 function checkSendBody(header: SendHeader, body: Buffer, maxBytes: number): void {
-  const limits =
-    body.length > maxBytes ? { ...protocolLimits, bodySizeBytesMax: maxBytes } : protocolLimits;
-  checkBody({ body }, isGroupTopic(header.topic) ? RETRY_LIMITS : limits);
+  checkBody(body, isGroupTopic(header.topic) ? RETRY_BYTES_MAX : maxBytes);
 }
 
 /** The end of message `i` of a batch, which starts at `at`. */

@@ -3,6 +3,7 @@
  * language or version: add a named behavior here instead.
  */
 import { type ClientLanguage } from '../model/language.js';
+import { consumeLimits, largeMessageLimits } from '../model/limits.js';
 import { type Compression } from '../stored/compressed-body.js';
 
 /** A {@link ClientLanguage}, or the language in a remoting frame. */
@@ -15,20 +16,30 @@ const only =
   ({ language }: Client): boolean =>
     languages.includes(language as ClientLanguage);
 
-/** What a kind of client can decompress. */
+/** What a kind of client can receive and decompress. */
 export interface BodyReader {
   /** The formats that it gets as they are stored. */
   readonly stored: readonly Compression[];
   /** The format for a body that is too large without compression; null if it reads none. */
   readonly large: 'gzip' | 'zlib' | null;
+  /** The largest response that it accepts, or the largest that a broker sends. */
+  readonly frameBytesMax: number;
 }
 
+/** The default of gRPC libraries, which some SDKs keep. */
+const SMALL_FRAMES = { frameBytesMax: consumeLimits.receiveFrameSizeBytesMax };
+const LARGE_FRAMES = { frameBytesMax: largeMessageLimits.frameBytesMax };
+
 /** A gRPC client that decompresses nothing, such as the Rust SDK, or whose language is unknown. */
-export const PLAIN_READER: BodyReader = { stored: [], large: null };
+export const PLAIN_READER: BodyReader = { stored: [], large: null, ...SMALL_FRAMES };
 /** Every remoting client reads zlib. */
-export const ZLIB_READER: BodyReader = { stored: ['zlib'], large: 'zlib' };
+export const ZLIB_READER: BodyReader = { stored: ['zlib'], large: 'zlib', ...LARGE_FRAMES };
 /** The Java remoting client, from release 4.9.4. */
-const JAVA_REMOTING_READER: BodyReader = { stored: ['zlib', 'lz4', 'zstd'], large: 'zlib' };
+const JAVA_REMOTING_READER: BodyReader = {
+  stored: ['zlib', 'lz4', 'zstd'],
+  large: 'zlib',
+  ...LARGE_FRAMES,
+};
 
 /**
  * The format that all releases of an SDK read. It is delivered as stored only if the SDK reports a
@@ -36,12 +47,12 @@ const JAVA_REMOTING_READER: BodyReader = { stored: ['zlib', 'lz4', 'zstd'], larg
  */
 const GRPC_READERS: Readonly<Record<ClientLanguage, BodyReader>> = {
   JAVA: ZLIB_READER,
-  GO: { stored: ['gzip'], large: 'gzip' },
-  RAFTMQ: { stored: ['gzip'], large: 'gzip' },
-  CPP: { stored: [], large: 'zlib' },
-  DOTNET: { stored: [], large: 'gzip' },
-  NODE_JS: { stored: [], large: 'gzip' },
-  PYTHON: { stored: [], large: 'gzip' },
+  GO: { stored: ['gzip'], large: 'gzip', ...LARGE_FRAMES },
+  RAFTMQ: { stored: ['gzip'], large: 'gzip', ...LARGE_FRAMES },
+  CPP: { stored: [], large: 'zlib', ...LARGE_FRAMES },
+  DOTNET: { stored: [], large: 'gzip', ...SMALL_FRAMES },
+  NODE_JS: { stored: [], large: 'gzip', ...SMALL_FRAMES },
+  PYTHON: { stored: [], large: 'gzip', ...LARGE_FRAMES },
   RUST: PLAIN_READER,
   OTHER: PLAIN_READER,
 };

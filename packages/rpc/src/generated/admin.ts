@@ -135,7 +135,7 @@ export declare namespace adminProto {
     /** Nothing is stored unless the cursor has this version; 0 = the cursor does not exist. */ readonly version: number;
     readonly nextOffset: number;
     readonly note: string;
-    /** At most 4,096 records and 8 MiB. May be empty. */ readonly copies: readonly RecordCopy[];
+    /** At most 4,096 records and 8 MiB, or one larger record. May be empty. */ readonly copies: readonly RecordCopy[];
     /** Nothing is stored unless this broker group owns these message groups. */ readonly messageGroups: readonly string[];
   }
   interface AppendRecordsResponse { readonly result: AdminResult | null; readonly cursor: CopyCursor | null; }

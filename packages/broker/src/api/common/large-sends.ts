@@ -10,7 +10,7 @@ import { FEW_MESSAGES_MAX } from '../../messaging.js';
 
 const MESSAGES_MAX = 1024;
 const SIZE_BYTES_MAX = 2 * 1024 * 1024;
-/** Even a few messages are large beyond this size, which one message does not reach. */
+/** Any send is large beyond this size, which one message does not reach by default. */
 const FEW_BYTES_MAX = 5 * 1024 * 1024;
 /** The bytes outside the bodies, such as keys and properties, which cost far more to decode. */
 export const FIELDS_BYTES_MAX = 256 * 1024;

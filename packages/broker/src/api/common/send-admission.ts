@@ -10,10 +10,20 @@
 
 import { type ShareUser } from '@raftmq/base';
 import { type Caller } from '@raftmq/auth';
-import { type TopicType } from '@raftmq/protocol';
+import { type TopicType, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
 import { createOnDemand } from './find-topic.js';
 import { type ApiServices } from './services.js';
+
+/** The largest body that a producer may send now. */
+export function bodyBytesMax({ settings }: ApiServices): number {
+  return Math.min(settings.maxMessageBytes, largeMessageLimits.bodyBytesMax);
+}
+
+/** Like {@link bodyBytesMax}, but never below the default, which clients assume. */
+export function clientBodyBytesMax(services: ApiServices): number {
+  return Math.max(bodyBytesMax(services), protocolLimits.bodySizeBytesMax);
+}
 
 /**
  * Reserves memory for a request. Pair every successful call with {@link releaseMemory}.

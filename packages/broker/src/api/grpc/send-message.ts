@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, Slicer } from '@raftmq/base';
+import { isMqError, Slicer, MqError } from '@raftmq/base';
 import {
   commonStatus,
   countSentMessages,
@@ -19,6 +19,8 @@ import {
   type DecodedMessage,
   type PlainGrpcSend,
   type Status,
+  grpcSdk,
+  messageType,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
@@ -26,7 +28,7 @@ import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { FIELDS_BYTES_MAX, isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/large-sends.js';
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
-import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
+import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
 import { isMisrouted, otherWritable, splitSend } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
@@ -59,6 +61,8 @@ export function sendMessage(services: ApiServices): RawMethod {
       await slicer.each(send.messages, (one) =>
         validateSendContent({ ...send, messages: [one] }, limits, nowMs),
       );
+    if (call.hops === 0 && request.length > protocolLimits.bodySizeBytesMax)
+      requireCheckable(call, send.messages);
     const topic = resolveTopic(send.topic, call.namespace);
     let owners: readonly string[] | null = owner === null ? null : [owner];
     // A forwarded request was already routed by the broker that forwarded it.
@@ -154,7 +158,7 @@ export function sendMessage(services: ApiServices): RawMethod {
   };
   return replyingMethod(services, 'SendMessage', (reply) => {
     reply.reserveMemory();
-    limits.bodySizeBytesMax = services.settings.maxMessageBytes;
+    limits.bodySizeBytesMax = bodyBytesMax(services);
     const { call, request } = reply;
     const { largeSends } = services;
     const isLarge = isLargeRequest(request);
@@ -164,6 +168,17 @@ export function sendMessage(services: ApiServices): RawMethod {
     if (plain === null) reply.follow(handle(call, request, null));
     else handlePlain(reply, plain);
   });
+}
+
+/** A transaction check contains the body, so the producer must be able to receive it. */
+function requireCheckable(call: ApiCall, messages: readonly DecodedMessage[]): void {
+  const { frameBytesMax } = grpcSdk.bodyReader(call);
+  for (const { messageType: type, body } of messages)
+    if (type === messageType.TRANSACTION && body.length > frameBytesMax)
+      throw new MqError(
+        'MESSAGE_BODY_TOO_LARGE',
+        `the transactional message has ${body.length} bytes, and this SDK cannot receive a transaction check above ${frameBytesMax}; send a smaller body`,
+      );
 }
 
 function isLargeRequest(request: Buffer): boolean {

@@ -36,6 +36,7 @@ import {
   type TelemetryCommand,
   SMALL_COMMAND_BYTES_MAX,
 } from '../../cluster/clients/telemetry-command.js';
+import { clientBodyBytesMax } from '../common/send-admission.js';
 
 /**
  * The Node.js SDK opens the stream after its first route arrives but listens for Settings only
@@ -374,6 +375,7 @@ function settingsFor(
     language,
     clientVersion,
     maxLiteSubscriptions,
+    maxBodySizeBytes: clientBodyBytesMax(services),
     group: behavior,
   });
 }

@@ -22,6 +22,8 @@ import {
   SUCCESS,
   type SendHeader,
   type StoredMessage,
+  checkBody,
+  largeMessageLimits,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
@@ -33,7 +35,12 @@ import {
 } from '../../leader/dead-letters/failed-copies.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type SentMessage } from '../../messaging.js';
-import { checkDiskSpace, releaseMemory, reserveMemory } from '../common/send-admission.js';
+import {
+  checkDiskSpace,
+  releaseMemory,
+  reserveMemory,
+  clientBodyBytesMax,
+} from '../common/send-admission.js';
 import { groupBehavior } from '../common/services.js';
 import {
   requireOwnQueue,
@@ -180,6 +187,8 @@ export async function retriedMessages(
     const found = header.isBatch
       ? null
       : await failedOriginal(services, call.caller, message, claim, group);
+    if (found === null)
+      checkBody(message.body, clientBodyBytesMax(services) + largeMessageLimits.retryGrowthBytes);
     const { record, origin } = found ?? {
       record: copyAsFits(recordWith({ userProperties: own.flat() }), {
         properties: Object.fromEntries(added),

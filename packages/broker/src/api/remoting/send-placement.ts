@@ -19,6 +19,7 @@ import { type SentMessage, type TopicConfig } from '../../messaging.js';
 import { ownersOf, type PlacedMessage } from '../common/message-owners.js';
 import { senderOf, type Call, type RemotingServices, type RunAt } from './call.js';
 import { batchSteps } from './large-batch.js';
+import { bodyBytesMax } from '../common/send-admission.js';
 
 /**
  * The fields for a message's lite topic or priority; null if it has neither. Removes a priority
@@ -71,7 +72,7 @@ async function sendToOwners(
   const { request, slicer } = call;
   const header = decodeSendHeader(request);
   const topic = services.messaging.metadata.topic(header.topic);
-  const { maxMessageBytes } = services.settings;
+  const maxMessageBytes = bodyBytesMax(services);
   const place = (parts: SendPart[]): PlacedMessage[] =>
     parts.map(({ properties }) => ({ messageGroup: null, ...placementFields(topic, properties) }));
   const messages =

@@ -37,7 +37,7 @@ import { requestKey } from '../../cluster/clients/remoting-clients.js';
 import { producerGroupOf } from '../../leader/transactions/producers.js';
 import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.js';
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
-import { admitSend, checkDiskSpace, countStored } from '../common/send-admission.js';
+import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import {
   cancelTimer,
@@ -151,7 +151,7 @@ async function storeMessages(
 ): Promise<FrameContent> {
   const { messaging, ownGroup } = services;
   const { slicer, request } = call;
-  const { maxMessageBytes } = services.settings;
+  const maxMessageBytes = bodyBytesMax(services);
   // A large batch is decoded and checked below.
   const parts = slicer === undefined ? decodeSendParts(header, request.body, maxMessageBytes) : [];
   checkSendFields(header, parts);

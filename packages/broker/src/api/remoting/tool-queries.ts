@@ -301,7 +301,7 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
   if (converted.length < records.length)
     throw new MqError(
       'PRECONDITION_FAILED',
-      `only ${converted.length} of the ${records.length} messages with this key fit into a response after decompression; lower maxNum, or use "raftmq message query"`,
+      `only ${converted.length} of the ${records.length} messages with this key fit into a response; lower maxNum, or use "raftmq message query"`,
     );
   const body = converted.map(({ record }) => record);
   const incomplete = `${missingBytes} bytes of the log could not be searched, because their index is being rebuilt or their archive file is unavailable; try again later`;

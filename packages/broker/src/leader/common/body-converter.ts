@@ -3,7 +3,7 @@
  *
  * A body is stored as the producer sent it. A client that reads the stored format gets the stored
  * bytes. Any other client gets the decompressed body, or a recompressed one if the decompressed
- * body would exceed the client's frame size.
+ * body would exceed the client's frame size. An uncompressed body above that size is compressed.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -14,10 +14,11 @@ import {
   compressionOf,
   consumeLimits,
   decodeStoredMessage,
-  protocolLimits,
+  largeMessageLimits,
   recordOfDelivery,
   recordWithBody,
   storedBody,
+  storedBodySizeBytes,
   storedMessageId,
   storedSysFlag,
   storedTopic,
@@ -30,10 +31,12 @@ import { decompress } from './decompress.js';
 export const BODY_ERROR_PROPERTY = 'RAFTMQ_BODY_ERROR';
 
 /** The limit on one decompressed body. */
-export const DECOMPRESSED_BYTES_MAX = 4 * protocolLimits.bodySizeBytesMax;
+export const DECOMPRESSED_BYTES_MAX = largeMessageLimits.frameBytesMax;
 /** A response ends with the message at which its decompressed bodies reach this size. */
 const RESPONSE_BUDGET_BYTES = consumeLimits.receiveFrameSizeBytesMax;
-/** The limit on a converted record. The margin is for the fields that a delivery adds. */
+/** The limit on a response with several records, each of which may get further properties. */
+const RESPONSE_BYTES_MAX = largeMessageLimits.frameBytesMax - 1024 * 1024;
+/** A converted record that every client accepts. The margin is for the fields that a delivery adds. */
 const RECORD_BYTES_MAX = consumeLimits.receiveFrameSizeBytesMax - 8 * 1024;
 /** After decompressing this much, conversions pause for one turn of the event loop. */
 const TURN_BUDGET_BYTES = 1024 * 1024;
@@ -63,6 +66,8 @@ interface Body {
 
 /** Whether a reader gets this record unchanged. Allocates nothing for an uncompressed body. */
 export function readsAsStored(reader: BodyReader, record: Buffer): boolean {
+  const { frameBytesMax } = reader;
+  if (record.length > frameBytesMax && storedBodySizeBytes(record) > frameBytesMax) return false;
   const compression = compressionOf(storedSysFlag(record));
   if (compression === null) return true;
   // Apache RocketMQ's old clients and its C++ SDK declare zlib with the flags of gzip.
@@ -96,13 +101,15 @@ export class BodyConverter {
   async convert(records: readonly Buffer[], reader: BodyReader): Promise<ConvertedRecord[]> {
     const converted: ConvertedRecord[] = [];
     const budget = { leftBytes: RESPONSE_BUDGET_BYTES };
+    let sizeBytes = 0;
     for (const record of records) {
       if (budget.leftBytes <= 0) break;
-      converted.push(
-        readsAsStored(reader, record)
-          ? { record, error: null }
-          : await this.#convertRecord(record, reader, budget),
-      );
+      const one = readsAsStored(reader, record)
+        ? { record, error: null }
+        : await this.#convertRecord(record, reader, budget);
+      sizeBytes += one.record.length;
+      if (converted.length > 0 && sizeBytes > RESPONSE_BYTES_MAX) break;
+      converted.push(one);
     }
     return converted;
   }
@@ -115,14 +122,15 @@ export class BodyConverter {
   /**
    * Converts a body that is not part of a record.
    *
-   * @param maxBytes the limit on the result
+   * @param maxBytes a larger body is compressed. The result may exceed this size by as much as the
+   *   frames of the reader exceed 4 MiB.
    * @param budget is reduced by the decompressed size, or by its limit if decompression fails
    * @throws MqError MESSAGE_CORRUPTED if the body is malformed or too large
    */
   convertBody(
     body: Buffer,
-    compression: Compression | 'unknown',
-    { large }: BodyReader,
+    compression: Compression | 'unknown' | null,
+    { large, frameBytesMax }: BodyReader,
     maxBytes: number = RECORD_BYTES_MAX,
     budget = { leftBytes: 0 },
   ): Promise<Body> {
@@ -133,21 +141,23 @@ export class BodyConverter {
       }
       let costBytes = DECOMPRESSED_BYTES_MAX;
       try {
-        const plain = await decompress(body, compression, DECOMPRESSED_BYTES_MAX);
+        const plain =
+          compression === null ? body : await decompress(body, compression, DECOMPRESSED_BYTES_MAX);
         costBytes = plain.length;
         const result: Body =
           plain.length <= maxBytes || large === null
             ? { body: plain, compression: null }
             : { body: await compressors[large](plain), compression: large };
-        if (result.body.length > maxBytes)
-          throw new Error(`it has ${result.body.length} bytes; the client accepts ${maxBytes}`);
+        const limitBytes = maxBytes + frameBytesMax - consumeLimits.receiveFrameSizeBytesMax;
+        if (result.body.length > limitBytes)
+          throw new Error(`it has ${result.body.length} bytes; the client accepts ${limitBytes}`);
         this.#probe.bodiesConverted++;
         return result;
       } catch (error) {
         this.#probe.bodiesFailed++;
         throw new MqError(
           'MESSAGE_CORRUPTED',
-          `cannot convert the ${compression} body: ${errorText(error)}`,
+          `cannot convert the ${compression ?? 'uncompressed'} body: ${errorText(error)}`,
         );
       } finally {
         this.#turnBytes += costBytes;
@@ -165,7 +175,7 @@ export class BodyConverter {
     budget: { leftBytes: number },
   ): Promise<ConvertedRecord> {
     const stored = storedBody(record);
-    const format = compressionOf(storedSysFlag(record))!;
+    const format = compressionOf(storedSysFlag(record));
     const maxBytes = RECORD_BYTES_MAX - (record.length - stored.length);
     try {
       const result = await this.convertBody(stored, format, reader, maxBytes, budget);

@@ -9,7 +9,14 @@
  * Callers: api/admin/records.ts.
  */
 
-import { MqError, readInt64, type Clock, Slicer, type ShareUser } from '@raftmq/base';
+import {
+  MqError,
+  readInt64,
+  type Clock,
+  Slicer,
+  type ShareUser,
+  formatVersionOf,
+} from '@raftmq/base';
 import {
   checkStoredMessage,
   COPY_CURSOR_ID_MAX,
@@ -20,12 +27,13 @@ import {
   storedSysFlag,
   sysFlag,
   type StoredHost,
+  largeMessageLimits,
 } from '@raftmq/protocol';
 import { type SealContext } from '@raftmq/raft';
 import { COMMAND_HEADER_SIZE_BYTES } from '../../state/commands/index.js';
 import { cursorName, type CursorRow } from '../../state/tables/cursor-row.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { RECORD_SIZE_BYTES_MAX } from '../../state/tables/timers-row.js';
+import { OLD_RECORD_BYTES_MAX } from '../../state/tables/timers-row.js';
 import { type Leadership } from '../common/leadership.js';
 import {
   OpenProposals,
@@ -42,6 +50,7 @@ import { skipRecord } from '../timers/timer-proposals.js';
 import { type TimerService } from '../timers/timer-service.js';
 import { requireGeneration, topicChanged } from './record-reader.js';
 import { type LiteShares } from '../lite/lite-shares.js';
+import { largeBeforeUpgrade } from '../common/large-messages.js';
 
 const COPIES_MAX = 4_096;
 const SIZE_BYTES_MAX = 8 * 1024 * 1024;
@@ -110,6 +119,12 @@ export class RecordAppender {
     if (copies.length <= UNSLICED_COPIES_MAX) copies.forEach(check);
     else await new Slicer(this.#options.clock).each(copies, check);
     const cursor = this.#expectedCursor(request);
+    const { formatVersion } = this.#options.tables.shared;
+    if (
+      formatVersion < formatVersionOf.largeMessages &&
+      copies.some(({ record }) => record.length > OLD_RECORD_BYTES_MAX)
+    )
+      throw largeBeforeUpgrade(formatVersion);
     if (cursor !== undefined || copies.length === 0) return this.#propose(request, cursor?.id ?? 0);
     // Copies name the id of their cursor, which is assigned when the cursor is created.
     const created = await this.#propose({ ...request, nextOffset: 0, note: '', copies: [] }, 0);
@@ -243,7 +258,7 @@ function checkRequest(request: AppendRequest): void {
       invalid(`the ${field} of the cursor exceeds ${TEXT_BYTES_MAX[field]} bytes`);
   if (!isCount(nextOffset)) invalid(`the next offset is ${nextOffset}`);
   const sizeBytes = copies.reduce((total, { record }) => total + record.length, 0);
-  if (copies.length > COPIES_MAX || sizeBytes > SIZE_BYTES_MAX)
+  if (copies.length > COPIES_MAX || (copies.length > 1 && sizeBytes > SIZE_BYTES_MAX))
     invalid(
       `${copies.length} records of ${sizeBytes} bytes exceed the limit of ${COPIES_MAX} records and ${SIZE_BYTES_MAX} bytes`,
     );
@@ -253,9 +268,9 @@ function checkCopy({ record, queueId, sourceOffset, dueMs }: RecordCopy, queues:
   if (!isCount(sourceOffset) || !isCount(dueMs))
     invalid(`a record has the source offset ${sourceOffset} and the delivery time ${dueMs}`);
   if (queueId < 0 || queueId >= queues) invalid(`the topic has no writable queue ${queueId}`);
-  if (record.length > RECORD_SIZE_BYTES_MAX)
+  if (record.length > largeMessageLimits.recordBytesMax)
     invalid(
-      `the record at source offset ${sourceOffset} has ${record.length} bytes; the limit is ${RECORD_SIZE_BYTES_MAX}`,
+      `the record at source offset ${sourceOffset} has ${record.length} bytes; the limit is ${largeMessageLimits.recordBytesMax}`,
     );
   checkStoredMessage(record);
 }

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { Slicer } from '@raftmq/base';
-import { messageType, protocolLimits } from '@raftmq/protocol';
+import { messageType, protocolLimits, largeMessageLimits } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
@@ -70,6 +70,6 @@ test.each(['DELAY', 'TRANSACTION'] as const)(
     expect(await send(protocolLimits.pendingMessagesPerSendMax + 1, 1)).toBe('PAYLOAD_TOO_LARGE');
     expect(await send(2, protocolLimits.pendingSendSizeBytesMax / 2)).toBe('PAYLOAD_TOO_LARGE');
     expect(state.tables.timers.pending + state.tables.halves.openCount).toBe(0);
-    expect(await send(1, protocolLimits.bodySizeBytesMax)).toBe('OK');
+    expect(await send(1, largeMessageLimits.bodyBytesMax)).toBe('OK');
   },
 );

@@ -9,7 +9,14 @@
  * Callers: the gRPC and remoting APIs, through the messaging service.
  */
 
-import { assert, isMqError, MqError, type Slicer, type ShareUser } from '@raftmq/base';
+import {
+  assert,
+  isMqError,
+  MqError,
+  type Slicer,
+  type ShareUser,
+  formatVersionOf,
+} from '@raftmq/base';
 import {
   messageType,
   prepareCopy,
@@ -45,6 +52,8 @@ import { PlainRecords } from './call-records.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueSelector } from './queue-selector.js';
 import { type LiteShares } from '../lite/lite-shares.js';
+import { largeBeforeUpgrade } from '../common/large-messages.js';
+import { OLD_RECORD_BYTES_MAX } from '../../state/tables/timers-row.js';
 
 /** How a large send yields to other work. */
 export interface SendSlices {
@@ -114,6 +123,9 @@ export class Sends implements SendMessaging {
     assert(messages.length > 0, 'a send call has messages');
     const { leadership, tables, placement } = this.#options;
     if (!leadership.serves) throw notLeading();
+    const { formatVersion } = tables.shared;
+    if (formatVersion < formatVersionOf.largeMessages && messages.some(isLarge))
+      throw largeBeforeUpgrade(formatVersion);
     const topic = tables.topics.get(name);
     if (user !== null && topic?.config.type === 'LITE' && !messages.some(mayWait)) {
       const names = messages.map(({ liteTopic }) => liteTopic ?? '');
@@ -154,7 +166,8 @@ export class Sends implements SendMessaging {
     if (clientId !== this.#lastClientId) this.#lastSender = nameSalt(clientId) >>> 0;
     this.#lastClientId = clientId;
     const records = new PlainRecords(send, name, storeHost, this.#lastSender);
-    if (records.sizeBytes > SEND_SIZE_BYTES_MAX) return false;
+    // The general path checks the format version for a large message.
+    if (records.sizeBytes > protocolLimits.bodySizeBytesMax) return false;
     const call = new PlainCall(this.#options, send.count, listener);
     if (!deduplicator.sendPlain(topic, records, this.#options.queueSelector, call)) return false;
     probe.messageBytesSent += records.sizeBytes;
@@ -379,6 +392,12 @@ function isSmallPart(part: readonly SentMessage[]): boolean {
   );
 }
 
+function isLarge({ body, record }: SentMessage): boolean {
+  return (
+    body.length > (record === undefined ? protocolLimits.bodySizeBytesMax : OLD_RECORD_BYTES_MAX)
+  );
+}
+
 function isTimed({ deliveryTimestampMs = null, delayMs = 0 }: SentMessage): boolean {
   return deliveryTimestampMs !== null || delayMs > 0;
 }
@@ -458,7 +477,8 @@ export function prepareSent(
 
 /**
  * Returns the total stored size of the messages of one send call.
- * @throws MqError PAYLOAD_TOO_LARGE above `bytesMax`, by default what fits into one log entry
+ * @throws MqError PAYLOAD_TOO_LARGE if several messages exceed `bytesMax`, by default what fits
+ *   into one log entry
  */
 export function sendSizeBytes(
   messages: readonly PreparedMessage[],
@@ -466,7 +486,7 @@ export function sendSizeBytes(
 ): number {
   let sizeBytes = 0;
   for (let i = 0; i < messages.length; i++) sizeBytes += messages[i]!.sizeBytes;
-  if (sizeBytes > bytesMax) {
+  if (sizeBytes > bytesMax && messages.length > 1) {
     throw new MqError(
       'PAYLOAD_TOO_LARGE',
       `the messages of one call take ${sizeBytes} bytes; the limit is ${bytesMax}: send them in several calls`,

@@ -40,8 +40,8 @@ beforeEach(() => {
 });
 
 /** Acts like the state machine, and notifies the window by default. */
-function put(dueMs: number, heard = true): StoredTimer {
-  const timer = { dueMs, id: ++timers.lastId, record: Buffer.alloc(100, 1) };
+function put(dueMs: number, heard = true, sizeBytes = 100): StoredTimer {
+  const timer = { dueMs, id: ++timers.lastId, record: Buffer.alloc(sizeBytes, 1) };
   timers.put(timer);
   cold.put(timerKey(dueMs, timer.id), timer.record);
   if (heard) window.put(timer);
@@ -182,4 +182,10 @@ test('a load that a reset interrupts is discarded', async () => {
   expect(window.size).toBe(0);
   await cover();
   expect(due(NOW_MS + 10_000)).toEqual([1]);
+});
+
+test('a timer that exceeds the rest of a load is not skipped', async () => {
+  for (const mib of [5, 12]) put(NOW_MS + 1_000, false, mib * 1024 * 1024);
+  await cover();
+  expect(due(NOW_MS + 1_000)).toEqual([1, 2]);
 });

@@ -1,7 +1,6 @@
 import { assert, Heap, type HeapItem } from '@raftmq/base';
 import { type ColdRows } from '../../state/tables/cold-rows.js';
 import {
-  RECORD_SIZE_BYTES_MAX,
   timerKey,
   timerKeyFrom,
   timerOfKey,
@@ -188,7 +187,7 @@ export class TimerWindow {
       if (epoch !== this.#epoch) return;
       for (const row of rows) bytesLeft -= row.value.length;
       const last = rows.length === 0 ? null : timerOfKey(rows[rows.length - 1]!.key);
-      const all = rows.length < countLeft && bytesLeft >= RECORD_SIZE_BYTES_MAX;
+      const all = rows.length < countLeft && bytesLeft >= timers.recordBytesMax;
       let end =
         last === null || all ? { dueMs: beforeMs, id: 0 } : { dueMs: last.dueMs, id: last.id + 1 };
       // The cast undoes type narrowing: the field may have been set during the await.

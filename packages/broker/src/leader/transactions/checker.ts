@@ -19,6 +19,9 @@ import {
   formatProperties,
   recordOfDelivery,
   ZLIB_READER,
+  largeMessageLimits,
+  storedBodySizeBytes,
+  type BodyReader,
 } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
 import { Alarm } from '../common/alarm.js';
@@ -60,6 +63,8 @@ export interface CheckerOptions {
 
 /** The limit on concurrent checks and parkings, so that a burst cannot fill the memory. */
 const ACTIVE_MAX = 32;
+/** A large message counts once more for each 2 MiB. */
+const weightOf = (row: HalfRow): number => 1 + Math.floor(row.bodySizeBytes / (2 * 1024 * 1024));
 /** A check may need no I/O, so a backlog pauses after this many. */
 const CHECKS_PER_TURN = 128;
 const ROWS_PER_STEP = 64;
@@ -190,7 +195,7 @@ export class TransactionChecker {
       this.#nextDue < this.#due.length
     ) {
       const row = this.#due[this.#nextDue++]!;
-      this.#active++;
+      this.#active += weightOf(row);
       if (this.#nextDue % CHECKS_PER_TURN === 0)
         this.#cancelPause = this.#options.clock.setTimer(0, () => {
           this.#cancelPause = null;
@@ -220,7 +225,7 @@ export class TransactionChecker {
       this.#again(row, unknown ? this.#options.settings.transactionCheckIntervalMs : RETRY_MS);
     }
     if (term !== this.#term) return;
-    this.#active--;
+    this.#active -= weightOf(row);
     this.#pump();
   }
 
@@ -245,7 +250,7 @@ export class TransactionChecker {
     if (stored === null) return;
     // Any producer may get the check, so the body has the form that all of them read.
     const isRemoting = producerGroupOf(row.clientId) !== null;
-    const reader = isRemoting ? ZLIB_READER : PLAIN_READER;
+    const reader = isRemoting ? ZLIB_READER : grpcReader(stored);
     const message = readsAsStored(reader, stored)
       ? stored
       : await this.#bodies.convertOne(stored, reader);
@@ -416,4 +421,10 @@ export class TransactionChecker {
     });
     return { copy, queueId: 0, transactionFlag: 0, preparedTransactionOffset: 0 };
   }
+}
+
+/** Only an SDK that accepts large frames can have sent a large half message. */
+function grpcReader(half: Buffer): BodyReader {
+  if (storedBodySizeBytes(half) <= PLAIN_READER.frameBytesMax) return PLAIN_READER;
+  return { ...PLAIN_READER, frameBytesMax: largeMessageLimits.frameBytesMax };
 }

@@ -2,8 +2,8 @@ import { assert } from '@raftmq/base';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
-/** The largest possible delayed message: its body, its properties and the fixed fields. */
-export const RECORD_SIZE_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024;
+/** The largest message before format version 5: its body, its properties and the fixed fields. */
+export const OLD_RECORD_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024;
 
 /** Identifies a timer. */
 export interface TimerName {
@@ -98,7 +98,7 @@ export class TimersRow {
     this.firedThroughMs = reader.varint();
     // Older rows end here.
     if (this.pending > 0)
-      this.recordBytesMax = reader.remainingBytes > 0 ? reader.varint() : RECORD_SIZE_BYTES_MAX;
+      this.recordBytesMax = reader.remainingBytes > 0 ? reader.varint() : OLD_RECORD_BYTES_MAX;
     reader.finish();
   }
 }
