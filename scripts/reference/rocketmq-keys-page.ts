@@ -52,7 +52,7 @@ export function rocketMqKeysPage(): string {
   return page(
     pageHead("RocketMQ's configuration keys", 'the key tables'),
     'What [`mqbroker`, `mqnamesrv` and `raftmq config convert`](../operate/rocketmq-scripts.md) do with each key of RocketMQ 4.9.8 and 5.5.0. ' +
-      "A file may also contain [RaftMQ's settings](settings.md). Any other key is refused, with a suggestion. A key of RocketMQ with an empty value counts as absent.",
+      "A file may also contain [RaftMQ's settings](settings.md). Any other key causes a warning, or is refused if it may concern security or durability. A key of RocketMQ with an empty value counts as absent.",
     ...sections('Broker', own(BROKER_KEYS)),
     ...sections('NameServer', own(NAMESRV_KEYS)),
     ...sections('Both servers', shared),

@@ -31,6 +31,7 @@ export {
   defaultsOf,
   loadConfig,
   ms,
+  editDistance,
   nearest,
   subject,
   text,

@@ -3,19 +3,25 @@ import { isAbsolute, join, relative } from 'node:path';
 import { isLoopback } from '@raftmq/auth';
 import { tryParseHostPort } from '@raftmq/base';
 import { BROKER_KEYS, brokerSettings } from '@raftmq/broker';
-import { brokerDefaults } from '@raftmq/protocol';
+import { brokerDefaults, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
 import { type Entry } from './entries.js';
-import { ALL_INTERFACES, LOOPBACK, loopbackNote, type Safeguard, type Sources } from './server.js';
+import {
+  ALL_INTERFACES,
+  exposureObstacles,
+  LOOPBACK,
+  loopbackNote,
+  type Safeguard,
+  type Sources,
+} from './server.js';
 import { Translation, type Translated } from './translation.js';
+import { brokerObstacles } from './broker-obstacles.js';
 
 type Keys = Translation<typeof brokerSettings>;
 
 export interface BrokerConf extends Translated<typeof brokerSettings> {
   readonly adminPassword: string | undefined;
-  /** Why the broker listens beyond loopback, if it does. */
-  readonly exposure: string;
-  /** What the broker lacks to listen beyond loopback. */
-  readonly missing: readonly Safeguard[];
+  /** The reasons why the broker must not start. */
+  readonly obstacles: readonly string[];
 }
 
 const MAX_NODE_ID = 31;
@@ -35,8 +41,24 @@ export function translateBrokerConf(sources: Sources): BrokerConf {
   takePaths(keys);
   takeMetrics(keys);
   const adminPassword = takeAccess(keys);
-  const exposure = chooseHost(keys);
-  return { ...keys.finish(), adminPassword, ...exposure };
+  noteMessageSize(keys);
+  const { exposure, missing } = chooseHost(keys);
+  const { settings } = keys.peek();
+  const obstacles = brokerObstacles(settings, exposureObstacles(settings.host, exposure, missing));
+  return { ...keys.finish(obstacles), adminPassword, obstacles };
+}
+
+function noteMessageSize(keys: Keys): void {
+  const { maxMessageBytes } = keys.peek().settings;
+  const { bodyBytesMax } = largeMessageLimits;
+  if (maxMessageBytes > bodyBytesMax)
+    keys.note(
+      `maxMessageSize: a body can have ${bodyBytesMax} bytes, because consumers accept 16 MiB including properties and headers.`,
+    );
+  if (maxMessageBytes > protocolLimits.bodySizeBytesMax)
+    keys.note(
+      'maxMessageSize: the official Node.js, C# and Rust SDKs receive at most 4 MiB; a message that does not fit becomes a dead letter of their consumer group.',
+    );
 }
 
 /** Opens the ports that RocketMQ opens. Each client port accepts both protocols. */
@@ -202,8 +224,11 @@ function jsonIn(text: string): Record<string, unknown> {
   }
 }
 
-/** Listens beyond loopback once the broker is secured, or if its configuration needs it. */
-function chooseHost(keys: Keys): Pick<BrokerConf, 'exposure' | 'missing'> {
+/**
+ * Listens beyond loopback once the broker is secured, or if its configuration needs it.
+ * @returns why it does so, and what it lacks for that
+ */
+function chooseHost(keys: Keys): { exposure: string; missing: Safeguard[] } {
   const { settings, given } = keys.peek();
   const { clusterSecretFile, accessControl, allowAnonymous, advertisedHost } = settings;
   const missing: Safeguard[] = clusterSecretFile === '' ? ['secret'] : [];

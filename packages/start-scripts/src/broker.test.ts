@@ -121,12 +121,12 @@ describe('a broker', () => {
 
   test.each([
     ['flushDiskTyp=SYNC_FLUSH', /flushDiskTyp \(.*broker.conf:1\) .* did you mean flushDiskType\?/],
-    ['a=1|fileReservedTime=soon', /^a \(.*\nfileReservedTime \(.*:2\) is "soon"/],
+    ['acl=1|fileReservedTime=soon', /^acl \(.*\nfileReservedTime \(.*:2\) is "soon"/],
     ['brokerName=a|brokerGroup=b', /contradicts brokerName/],
     ['enableControllerMode=true', /no controller/],
     ['enableLmq=true', /no light message queues/],
     ['brokerPermission=4', /wipeWritePerm/],
-    ['maxMessageSize=8388608', /between 1024 and 4194304/],
+    ['maxMessageSize=16777217', /between 1024 and 16777216/],
     ['storePathRootDir=/a|storePathCommitLog=/b/commitlog', /one data directory/],
     ['aclEnable=yes', /true or false/],
     ['authenticationEnabled=true', /set both/],
@@ -138,6 +138,39 @@ describe('a broker', () => {
     [`${DLEDGER}|dLegerPeers=n0-a:1;n1-b:1|dLegerSelfId=n0`, /1, 3 or 5/],
     [`${DLEDGER}|dLegerPeers=n0-a:1|dLegerSelfId=n1`, /which dLegerPeers lacks/],
   ])('refuses %s', (conf, message) => expect(() => broker(conf)).toThrow(message));
+
+  test.each([
+    ['enableIncrementalTopicCreation', ''],
+    ['transactionCheckMaxTimeInMs', ''],
+    ['brokerIp1', '; did you mean brokerIP1?'],
+    ['storePathConsumerQueue', '; did you mean storePathConsumeQueue?'],
+  ])('warns about %s in a file, and refuses it as an argument', (key, hint) => {
+    expect(broker(`${key}=1`).notes).toContain(
+      `warning: ${key} (${join(sandbox, 'broker.conf')}:1) is not a known key, and is ignored${hint}`,
+    );
+    expect(() => broker('', [`${key}=1`])).toThrow('is not a known key');
+  });
+
+  test.each(
+    `alcEnable enableAcl ACL_ENABLE aclEnable＝true atuhenticationEnabled tsl.server.mode useTSL
+     sslEnabled bnidAddress hots acessControl clusterSceretFile brokerPremission fulshDsikType
+     flushType brokerRloe borkerId brokerNmae enableDLedgerCommitLog inSnycRepilcas requireSalve
+     fileReserveTime storPathRotDir retnetionMs preers`.split(/\s+/),
+  )('refuses the misspelled key %s', (key) =>
+    expect(() => broker(`${key}=true`)).toThrow('could weaken security or durability'),
+  );
+
+  test('names everything to change in its first error', () => {
+    expect(() => broker('enableLmq=true|brokerRole=SLAVE|brokerId=1|brokerIP1=10.0.0.2')).toThrow(
+      /^enableLmq[^]*set "namesrvAddr"[^]*RAFTMQ_CLUSTER_SECRET=[^]*RAFTMQ_ALLOW_ANONYMOUS=/,
+    );
+  });
+
+  test('accepts a maxMessageSize of 16 MiB, and names the largest body', () => {
+    const { settings, notes } = broker('maxMessageSize=16777216');
+    expect(settings.maxMessageBytes).toBe(16_777_216);
+    expect(notes[0]).toContain('16646144 bytes');
+  });
 
   test("refuses a directory with RocketMQ's data", () => {
     const store = join(sandbox, 'old');

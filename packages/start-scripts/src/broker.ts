@@ -1,16 +1,9 @@
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { formatHostPort, tryParseHostPort } from '@raftmq/base';
-import {
-  checkBrokerSettings,
-  rocketMqSettings,
-  type Broker,
-  type brokerSettings,
-} from '@raftmq/broker';
+import { rocketMqSettings, type Broker, type brokerSettings } from '@raftmq/broker';
 import { runBroker } from '@raftmq/broker/main';
 import { translateBrokerConf, type BrokerConf } from './broker-conf.js';
-import { invalid } from './entries.js';
-import { checkExposure, type Hosting, type Server, type Sources } from './server.js';
+import { refuseAll } from './entries.js';
+import { type Hosting, type Server, type Sources } from './server.js';
 
 const POLL_MS = 20;
 /**
@@ -18,8 +11,6 @@ const POLL_MS = 20;
  * the nodes that this broker needs, so the line is printed in any case.
  */
 const MAX_BOOT_WAIT_MS = { usual: 10_000, forLeader: 2_000 };
-/** Names in a store of RocketMQ that a data directory of RaftMQ never has. */
-const ROCKETMQ_FILE = /^(abort|checkpoint|config|dledger-.+)$/;
 
 /** @throws MqError CONFIG_INVALID */
 export function configure(sources: Sources): Server<typeof brokerSettings> {
@@ -29,7 +20,7 @@ export function configure(sources: Sources): Server<typeof brokerSettings> {
   return {
     ...conf,
     shown: { ...rocketMqSettings(settings), brokerId, brokerRole, listenPort, haListenPort },
-    check: () => check(conf),
+    check: () => refuseAll(conf.obstacles),
     run: (hosting) => {
       const spec = { settings, anyMetricsPort: !given.has('metricsPort') };
       const onListening = bootWatch(conf, sources.hasProxy, hosting);
@@ -38,21 +29,6 @@ export function configure(sources: Sources): Server<typeof brokerSettings> {
       return runBroker(spec, hosting.signalled, hooks);
     },
   };
-}
-
-function check({ settings, exposure, missing }: BrokerConf): void {
-  const { dataDir, groups, host, advertisedHost } = settings;
-  if (/[\s#]/.test(advertisedHost))
-    throw invalid(`brokerIP1 is "${advertisedHost}": a comment needs a line of its own`);
-  checkExposure(host, exposure, missing);
-  checkBrokerSettings(settings);
-  if (groups > 1) throw invalid('mqbroker runs one broker group; for more, use "raftmq broker"');
-  if (!existsSync(dataDir) || existsSync(join(dataDir, 'identity.json'))) return;
-  const found = readdirSync(dataDir).find((name) => ROCKETMQ_FILE.test(name));
-  if (found !== undefined)
-    throw invalid(
-      `${dataDir} holds data of Apache RocketMQ (${found}), which RaftMQ cannot read; nothing was changed. Set storePathRootDir to another directory. To copy the messages, use "raftmq migrate"`,
-    );
 }
 
 /** Prints RocketMQ's "boot success" line once. */

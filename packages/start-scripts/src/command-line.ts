@@ -1,5 +1,5 @@
 /* RocketMQ's flags. `commander` cannot parse them, because `-bc` and `-pc` have two letters. */
-import { invalid, propertiesIn, proxyConfigIn, type Entry } from './entries.js';
+import { COMMAND_LINE, invalid, propertiesIn, proxyConfigIn, type Entry } from './entries.js';
 
 export type Script = 'mqnamesrv' | 'mqbroker' | 'mqproxy';
 
@@ -70,8 +70,6 @@ export interface CommandLine {
   readonly notes: readonly string[];
 }
 
-const FROM = 'command line';
-
 /**
  * Parses the arguments of a start script, and reads the files that they name. A key may also be
  * written as a flag: `--allow-anonymous`, `--listenPort=10921`, `--data-dir store`.
@@ -92,9 +90,13 @@ export function readCommandLine(script: Script, argv: readonly string[]): Comman
     } else if (/^--\w/.test(name)) {
       const key = name.slice(2).replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
       const hasValue = words.length > 0 && !/^-|^[\w.]+=/.test(words[0]!);
-      keys.push({ key, value: attached ?? (hasValue ? words.shift()! : 'true'), from: FROM });
+      keys.push({
+        key,
+        value: attached ?? (hasValue ? words.shift()! : 'true'),
+        from: COMMAND_LINE,
+      });
     } else if (attached !== undefined && /^\w/.test(name)) {
-      keys.push({ key: name, value: attached, from: FROM });
+      keys.push({ key: name, value: attached, from: COMMAND_LINE });
     } else throw invalid(`"${name}" is neither an option nor KEY=VALUE; see "${script} -h"`);
   }
   if (given.has('help')) return { action: 'help', entries: [], hasProxy: false, notes: [] };

@@ -11,9 +11,17 @@ export interface Entry {
   readonly from: string;
 }
 
+/** The source of the keys that are arguments. */
+export const COMMAND_LINE = 'command line';
+
 export type Variables = Readonly<Record<string, string | undefined>>;
 
 export const invalid = (message: string): MqError => new MqError('CONFIG_INVALID', message);
+
+/** @throws MqError CONFIG_INVALID with all of the problems, if there are any */
+export function refuseAll(problems: readonly string[]): void {
+  if (problems.length > 0) throw invalid(problems.join('\n'));
+}
 
 function readText(path: string): string {
   try {

@@ -3,13 +3,14 @@ import { runNamesrv } from '@raftmq/namesrv/main';
 import { keyRows, NETWORK_KEYS, type KeyRules } from '@raftmq/protocol';
 import {
   ALL_INTERFACES,
-  checkExposure,
+  exposureObstacles,
   LOOPBACK,
   loopbackNote,
   type Server,
   type Sources,
 } from './server.js';
 import { Translation } from './translation.js';
+import { refuseAll } from './entries.js';
 
 const { setting, unneeded, fixed } = keyRows;
 
@@ -54,8 +55,9 @@ export function configure({ entries, variables }: Sources): Server<typeof namesr
   if (!hasSecret && !before.given.has('host')) keys.note(loopbackNote(['secret']));
   // 5557 belongs to the broker on the same machine, as in RocketMQ.
   keys.setDefault('metricsPort', 0);
-  const translated = keys.finish();
-  const { host, port, orderMessageEnable, scanIntervalMs } = translated.settings;
+  const { host, port, orderMessageEnable, scanIntervalMs } = keys.peek().settings;
+  const obstacles = exposureObstacles(host, `bindAddress is ${host}`, hasSecret ? [] : ['secret']);
+  const translated = keys.finish(obstacles);
   return {
     ...translated,
     shown: {
@@ -64,7 +66,7 @@ export function configure({ entries, variables }: Sources): Server<typeof namesr
       orderMessageEnable,
       scanNotActiveBrokerInterval: scanIntervalMs,
     },
-    check: () => checkExposure(host, `bindAddress is ${host}`, hasSecret ? [] : ['secret']),
+    check: () => refuseAll(obstacles),
     run: ({ signalled, copyLog, announce }) =>
       runNamesrv(translated, signalled, {
         copyLog,

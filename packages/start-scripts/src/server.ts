@@ -1,6 +1,6 @@
 import { isLoopback } from '@raftmq/auth';
 import { errorText, type SettingsTable } from '@raftmq/base';
-import { invalid, type Entry, type Variables } from './entries.js';
+import { type Entry, type Variables } from './entries.js';
 import { type Translated } from './translation.js';
 
 /** What a configuration is translated from. */
@@ -66,17 +66,21 @@ export const loopbackNote = (missing: readonly Safeguard[]): string =>
   `listening on ${LOOPBACK} only.\n${howToAdd(missing)}`;
 
 /** The start rule for a node beyond loopback, in the terms of the start scripts. */
-export function checkExposure(host: string, reason: string, missing: readonly Safeguard[]): void {
-  if (missing.length === 0 || isLoopback(host)) return;
-  throw invalid(
+export function exposureObstacles(
+  host: string,
+  reason: string,
+  missing: readonly Safeguard[],
+): string[] {
+  if (missing.length === 0 || isLoopback(host)) return [];
+  return [
     `${reason}, so other hosts could reach this server, and it is not secured.\n` +
       `${howToAdd(missing)}\n` +
       `To serve only this machine, set bindAddress=${LOOPBACK}, and use loopback addresses in the other keys.`,
-  );
+  ];
 }
 
 /** The message of a failed {@link Server.check}, or null. */
-export function obstacleOf({ check }: Server): string | null {
+export function obstacleOf({ check }: Pick<Server, 'check'>): string | null {
   try {
     check();
     return null;

@@ -1,6 +1,7 @@
-import { errorText, loadConfig, nearest, type SettingsOf, type SettingsTable } from '@raftmq/base';
+import { errorText, loadConfig, type SettingsOf, type SettingsTable } from '@raftmq/base';
 import { acceptsValue, scaledValue, type KeyRules } from '@raftmq/protocol';
-import { invalid, propertiesIn, type Entry, type Variables } from './entries.js';
+import { COMMAND_LINE, propertiesIn, refuseAll, type Entry, type Variables } from './entries.js';
+import { assessUnknownKey } from './unknown-keys.js';
 
 /** The settings of a server, and how they came about. */
 export interface Translated<T extends SettingsTable> {
@@ -106,9 +107,12 @@ export class Translation<T extends SettingsTable> {
     return { settings, given, notes: [...unneeded, ...this.#notes] };
   }
 
-  /** @throws MqError CONFIG_INVALID with a line for each refused key */
-  finish(): Translated<T> {
-    if (this.#problems.length > 0) throw invalid(this.#problems.join('\n'));
+  /**
+   * @param obstacles what else prevents the start, so that one error lists everything
+   * @throws MqError CONFIG_INVALID with a line for each refused key, if there is one
+   */
+  finish(obstacles: readonly string[]): Translated<T> {
+    if (this.#problems.length > 0) refuseAll([...this.#problems, ...obstacles]);
     return this.peek();
   }
 
@@ -117,8 +121,7 @@ export class Translation<T extends SettingsTable> {
     const rule = rules.get(key);
     if (rule === undefined) {
       if (Object.hasOwn(this.#table, key)) return this.set(key, value, entry);
-      const near = nearest(key, [...rules.keys(), ...Object.keys(this.#table)]);
-      return this.refuse(entry, `is not a known key; did you mean ${near}?`);
+      return this.#takeUnknown(entry, rules);
     }
     // `mqbroker -p` prints a key without a value in this way.
     if (value === '') return;
@@ -127,6 +130,16 @@ export class Translation<T extends SettingsTable> {
     else if (rule.kind === 'unneeded') this.skip(rule.reason, entry);
     else if (acceptsValue(rule, value)) this.skip('RaftMQ always behaves this way', entry);
     else this.refuse(entry, `is not supported with this value: ${rule.remedy}. Remove the key`);
+  }
+
+  #takeUnknown(entry: Entry, rules: KeyRules): void {
+    const { key, from } = entry;
+    const { meant, isHarmless } = assessUnknownKey(key, rules, Object.keys(this.#table));
+    const hint = meant === undefined ? null : `; did you mean ${meant}?`;
+    if (isHarmless && from !== COMMAND_LINE)
+      return this.note(`warning: ${key} (${from}) is not a known key, and is ignored${hint ?? ''}`);
+    const risk = isHarmless ? '' : ', and ignoring it could weaken security or durability';
+    this.refuse(entry, `is not a known key${risk}${hint ?? '; correct or remove it'}`);
   }
 
   #takeClientAuth(): void {

@@ -267,7 +267,8 @@ export function nearest(word: string, candidates: readonly string[]): string {
   return best;
 }
 
-function editDistance(a: string, b: string): number {
+/** The number of characters to insert, delete or replace to turn `a` into `b`. */
+export function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {
     const next = [i];
