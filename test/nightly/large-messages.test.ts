@@ -105,7 +105,7 @@ test('a follower forwards its send, POP, query and dead letter', async () => {
   ];
   const offset = found[0]!.physicalOffset;
   await client.ok('CONSUMER_SEND_MSG_BACK', { group: topic, offset, delayLevel: -1 });
-  await cluster.run('dlq', 'resend', topic, '--all', '--yes');
+  await cluster.run('dlq', 'resend', topic, '--all');
   found.push(...(await client.pull(`%RETRY%${topic}`, { consumerGroup: topic })));
   expect(found.map((one) => crc32(one.body))).toEqual([checksum, checksum, checksum]);
 });

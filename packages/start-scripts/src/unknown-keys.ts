@@ -33,7 +33,7 @@ export function assessUnknownKey(
   const name = normalized(key);
   const known = [...rules.keys(), ...settings];
   const distances = known.map((one) => editDistance(name, normalized(one)));
-  const distance = Math.min(...distances, Math.max(2, Math.floor(name.length / 4)));
+  const distance = Math.min(...distances, Math.max(2, Math.ceil(name.length / 4)));
   const similar = known.filter((_, i) => distances[i] === distance);
   const needed = similar.filter((one) => rules.get(one)?.kind !== 'unneeded');
   const protective = needed.find((one) => PROTECTIVE.test(normalized(one)));

@@ -18,7 +18,7 @@ test('both protocols send above 4 MiB once the upgrade is finalized', async () =
     () => producer.send({ topic: 'large', body }),
   ];
   for (const send of sends) await expect(send()).rejects.toThrow('upgrade finalize');
-  await cluster.run('cluster', 'upgrade', 'finalize', '--yes');
+  await cluster.run('cluster', 'upgrade', 'finalize');
   for (const send of sends) await send();
 });
 
