@@ -10,6 +10,7 @@ import { archiveLog } from '../harness/archive.js';
 import { raftmqInProcess, startCluster, type Cluster } from '../harness/index.js';
 import { messagingClient, PROTOCOLS } from '../harness/messaging.js';
 import { pullFields } from '../harness/remoting-client.js';
+import { hasTools } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
 jest.setTimeout(300_000);
@@ -20,6 +21,11 @@ const checksum = crc32(body);
 let cluster: Cluster;
 
 beforeAll(async () => {
+  // Compiling blocks this process, so it must not have open connections.
+  if (hasTools(['jdk', 'maven'])) {
+    javaSdk.program('large');
+    remotingJava('5.5.0');
+  }
   cluster = await startCluster({
     replicas: 3,
     nameserver: true,
