@@ -79,6 +79,7 @@ function start() {
   const table = new ArchiveTable({ changed: () => undefined, dropped: () => undefined });
   const world = { saves: true, sources: [2], inUse: '', expiredEnd: 0, leaderId: 0, fatal: 0 };
   const gaps = new Map<number, PositionRange[]>();
+  const fileGaps = new Map<number, PositionRange[]>([[2, []]]);
   const peerOf = (id: number) => ({
     id,
     state: 'replicate',
@@ -109,7 +110,7 @@ function start() {
     peers: {
       read: async (id: number, { at }: PartRequest) =>
         world.sources.includes(id) ? CONTENT.subarray(at) : null,
-      gaps: async (id: number) => gaps.get(id) ?? null,
+      gaps: async (id: number, filesOnly = false) => (filesOnly ? fileGaps : gaps).get(id) ?? null,
     },
     isInUse: (name: string) => name === world.inUse,
     mayDeleteUnarchived: async ({ end }: { end: number }) => end <= world.expiredEnd,
@@ -118,7 +119,7 @@ function start() {
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
   sync.start();
   return {
-    ...{ ...options, sync, world, status, gaps },
+    ...{ ...options, sync, world, status, gaps, fileGaps },
     list: (file: ArchiveFileInfo, ...remove: string[]) => table.replace(remove, file, 0),
     /** Lets time pass, and returns the start of the log and the local files. */
     after: async (durationMs = 1_000) => {
@@ -148,6 +149,30 @@ test('keeps segments and older files until it holds their replacement intact', a
   expect([await after(6_000), await codes()]).toEqual(['500 b', '']);
 });
 
+test('keeps a segment until a majority of the voters or the bucket has its files', async () => {
+  const { archive, status, fileGaps, list, after } = start();
+  list(archive.add(fileOf('a', 0, 100, 's3://bucket/a')));
+  list(archive.add(fileOf('b', 100, 250)));
+  list(archive.add(fileOf('c', 250, 400)));
+  status.members[2]!.voter = false;
+  expect(await after()).toBe('100 a b c');
+  fileGaps.set(1, [fileOf('', 250, 400)]);
+  expect(await after()).toBe('200 a b c');
+  status.members[2]!.voter = true;
+  expect(await after()).toBe('400 a b c');
+});
+
+test('confirms only the files that it has, and that its durable catalog lists', async () => {
+  const { archive, world, sync, list, after } = start();
+  const starts = () => after().then(() => sync.gaps(true).map((gap) => gap.fromPosition));
+  [world.saves, world.sources] = [false, []];
+  list(archive.add(fileOf('a', 0, 100)));
+  list(fileOf('b', 100, 200));
+  expect(await starts()).toEqual([0]);
+  world.saves = true;
+  expect(await starts()).toEqual([100, 200]);
+});
+
 test('keeps what the next start and the slowest follower need', async () => {
   const { archive, world, status, stateSource, settings, list, after } = start();
   archive.add(fileOf('old', 0, 100));
@@ -165,6 +190,7 @@ test.each<[string, (f: ReturnType<typeof start>) => unknown, boolean]>([
   ['nothing needs it', () => null, false],
   ['a job uses it', (f) => (f.world.inUse = 'a'), true],
   ['its proposal is undecided', (f) => f.status.term++, true],
+  ['the log is replayed', (f) => f.state.appliedIndex--, true],
   ['the log lacks its range', (f) => (f.log.firstPosition = 100), true],
   ['the log is damaged', (f) => f.log.damage.push(fileOf('', 5, 6)), true],
   ['a snapshot is incomplete', (f) => (f.state.filling = true), true],

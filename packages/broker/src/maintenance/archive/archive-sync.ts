@@ -4,7 +4,7 @@
  *
  *   inventory.ts  what this replica lacks
  *   fetcher.ts    copies it from other replicas or the bucket
- *   cleaner.ts    deletes redundant segments and files
+ *   cleaner.ts    deletes redundant segments and files, once a majority has the files (file-quorum.ts)
  *   segments.ts   closes the active segment, and tells which segments are still needed
  *   copies.ts     what the other replicas can read; the transfer of leadership
  */
@@ -126,9 +126,12 @@ export class ArchiveSync {
     return this.#server.read(request);
   }
 
-  /** The positions that this replica cannot read, in order. The last range follows its log. */
-  gaps(): PositionRange[] {
-    return this.copies.gaps();
+  /**
+   * The positions that this replica cannot read, in order. The last range has no end.
+   * @param filesOnly counts only the listed files, which a snapshot install keeps
+   */
+  gaps(filesOnly = false): PositionRange[] {
+    return filesOnly ? this.#cleaner.fileGaps() : this.copies.gaps();
   }
 
   progress(): ArchiveProgress {

@@ -3,7 +3,7 @@
  *
  * Invariant: it never deletes the replica's last copy of a live message. Data is redundant only if it
  * precedes the catalog, or other intact local data covers its range, according to a catalog that is
- * in the durable checkpoint.
+ * in the durable checkpoint. A segment also waits until a majority has its files.
  */
 
 import { errorText, LogRateLimiter } from '@raftmq/base';
@@ -14,7 +14,8 @@ import {
   type PositionRange,
   type SegmentRange,
 } from '@raftmq/broker-store';
-import { isCovered, isRemote, overlaps } from './inventory.js';
+import { FileQuorum } from './file-quorum.js';
+import { isCovered, isHeld, isRemote, overlaps } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
 import { type Segments } from './segments.js';
 
@@ -33,6 +34,8 @@ const LOG_INTERVAL_MS = 30_000;
 export class Cleaner {
   readonly #context: SyncContext;
   readonly #segments: Segments;
+  readonly #quorum: FileQuorum;
+  readonly #lastIndexAtStart: number;
   readonly #holds = new Map<string, HeldData & { readonly untilMs: number }>();
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   /** A restart loads this catalog or a later one. */
@@ -43,6 +46,17 @@ export class Cleaner {
   constructor(context: SyncContext, segments: Segments) {
     this.#context = context;
     this.#segments = segments;
+    this.#quorum = new FileQuorum(context);
+    this.#lastIndexAtStart = context.log.lastIndex;
+  }
+
+  /** The ranges for which this replica has no file that its durable catalog lists, in order. */
+  fileGaps(): PositionRange[] {
+    const { files = [], endPosition: end = 0 } = this.#durable ?? {};
+    return files
+      .filter((file) => !isHeld(this.#context.archive, file))
+      .map(({ fromPosition, endPosition }) => ({ fromPosition, endPosition }))
+      .concat({ fromPosition: end, endPosition: Number.MAX_SAFE_INTEGER });
   }
 
   /** See `ArchiveSync.hold`. */
@@ -81,22 +95,28 @@ export class Cleaner {
   }
 
   async #deleteRedundant(): Promise<void> {
-    const { state, archive } = this.#context;
+    const { state } = this.#context;
     const { catalog } = state.tables.archive;
     const isNew = catalog !== this.#durable;
     if (isNew && (catalog.endPosition === 0 || (await this.#isDurable(state.appliedIndex))))
       this.#durable = catalog;
     if (catalog !== this.#durable) return;
-    await this.#deleteSegments(
-      (segment) =>
-        isCovered(archive, catalog, { fromPosition: segment.start, endPosition: segment.end }) &&
-        !this.#segments.isInDedupWindow(segment),
-    );
+    this.#quorum.reset();
+    await this.#deleteSegments((segment) => this.#isReplaced(segment, catalog));
     await this.#deleteUnlisted(catalog);
     // An S3 outage must not delay the next pass.
     this.#deletingUploaded ??= this.#deleteAllUploaded(catalog)
       .catch(this.#context.onFatal)
       .finally(() => (this.#deletingUploaded = null));
+  }
+
+  async #isReplaced(segment: SegmentRange, catalog: ArchiveCatalog): Promise<boolean> {
+    const { archive } = this.#context;
+    const range = { fromPosition: segment.start, endPosition: segment.end };
+    if (!isCovered(archive, catalog, range) || this.#segments.isInDedupWindow(segment)) return false;
+    if (this.#segments.hasArchivedDamage()) return true;
+    // A file can be found damaged during the wait.
+    return (await this.#quorum.has(catalog, range)) && isCovered(archive, catalog, range);
   }
 
   async #deleteAllUploaded({ files }: ArchiveCatalog): Promise<void> {
@@ -175,8 +195,10 @@ export class Cleaner {
   }
 
   #isRedundant({ fromPosition, endPosition }: PositionRange, catalog: ArchiveCatalog): boolean {
-    const { archive, log } = this.#context;
+    const { archive, log, state } = this.#context;
     if (endPosition <= catalog.startPosition) return true;
+    // A replay of the log may list the file again, and other replicas may have counted this copy.
+    if (state.appliedIndex < Math.min(this.#lastIndexAtStart, log.lastIndex)) return false;
     const listed = { fromPosition, endPosition: Math.min(endPosition, catalog.endPosition) };
     const rest = { fromPosition: Math.max(fromPosition, catalog.endPosition), endPosition };
     const isRestInLog =

@@ -36,7 +36,7 @@ export function lacksPart(
   return !archive.holds(file.name, part) && (part === 'index' || !isRemote(archive, file));
 }
 
-function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
+export function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
   return !lacksPart(archive, file, 'index') && !lacksPart(archive, file, 'data');
 }
 

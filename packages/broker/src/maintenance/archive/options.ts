@@ -24,7 +24,7 @@ export interface ArchivePeers {
   /** Calls `ArchiveSync.serve`. The result is empty if the replica has no intact copy. */
   read(nodeId: NodeId, request: PartRequest): Promise<Buffer | null>;
   /** Calls `ArchiveSync.gaps`. */
-  gaps(nodeId: NodeId): Promise<readonly PositionRange[] | null>;
+  gaps(nodeId: NodeId, filesOnly?: boolean): Promise<readonly PositionRange[] | null>;
 }
 
 export const SYNC_LIMITS = {

@@ -12,8 +12,8 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
   return {
     read: async (nodeId, request) =>
       (await peers.ask(nodeId, 'ReadArchivePart', request, READ_TIMEOUT_MS))?.content ?? null,
-    gaps: async (nodeId) =>
-      (await peers.ask(nodeId, 'ListArchiveGaps', {}, GAPS_TIMEOUT_MS))?.gaps ?? null,
+    gaps: async (nodeId, filesOnly = false) =>
+      (await peers.ask(nodeId, 'ListArchiveGaps', { filesOnly }, GAPS_TIMEOUT_MS))?.gaps ?? null,
   };
 }
 
@@ -25,6 +25,6 @@ export function archiveHandlers(sync: ArchiveSync): UnaryHandlers<peerProto.Peer
         return { content: (await sync.serve({ ...request, part })) ?? Buffer.alloc(0) };
       },
     },
-    ListArchiveGaps: { unary: () => ({ gaps: sync.gaps() }) },
+    ListArchiveGaps: { unary: ({ filesOnly }) => ({ gaps: sync.gaps(filesOnly) }) },
   };
 }

@@ -58,7 +58,7 @@ export class Segments {
    */
   isNeededByPeers({ lastIndex }: SegmentRange): boolean {
     const { driver, stateSource } = this.#context;
-    if (this.#hasArchivedDamage()) return false;
+    if (this.hasArchivedDamage()) return false;
     return (
       lastIndex >= stateSource.keepFromIndex ||
       driver.status().peers.some((peer) => this.#isWaitedFor(peer) && peer.matchIndex < lastIndex)
@@ -69,7 +69,7 @@ export class Segments {
   isInDedupWindow({ end, lastStoreTimestampMs }: SegmentRange): boolean {
     const { log, state, settings, clock } = this.#context;
     const { sendDedupWindowMs, sendDedupRebuildBytes, archiveAfterMs } = settings;
-    if (this.#hasArchivedDamage()) return false;
+    if (this.hasArchivedDamage()) return false;
     return (
       end > state.tables.archive.catalog.startPosition &&
       clock.wallMs() - lastStoreTimestampMs < Math.min(sendDedupWindowMs, archiveAfterMs) &&
@@ -79,7 +79,7 @@ export class Segments {
   }
 
   /** Only deletion ends such damage, and no follower can be sent the log across it. */
-  #hasArchivedDamage(): boolean {
+  hasArchivedDamage(): boolean {
     const { archive, driver, log, state } = this.#context;
     const [first] = log.damage;
     if (first === undefined) return false;

@@ -60,6 +60,8 @@ export class ArchiveChecker {
   readonly #oracle: LogOracle;
   readonly #objects: ReadonlyMap<string, Buffer>;
   readonly #files = new Map<string, WrittenFile>();
+  /** The last committed entry when a node last lost its disk. */
+  readonly #wipedAt = new Map<BrokerNode, number>();
   #endPosition = 0;
 
   constructor(world: World, oracle: LogOracle, objects: ReadonlyMap<string, Buffer>) {
@@ -131,6 +133,7 @@ export class ArchiveChecker {
 
   /** A fault destroys one file of a node, or all its files. */
   destroyed(node: BrokerNode, name?: string): void {
+    if (name === undefined) this.#wipedAt.set(node, this.#oracle.lastIndex);
     for (const { info, destroyedOn, listedAt } of this.#files.values())
       if (name === undefined ? listedAt === Infinity : name === info.name) destroyedOn.add(node);
   }
@@ -157,6 +160,28 @@ export class ArchiveChecker {
         `with "${what}", n${node.id} loses its only copy of ${describeMessage(lost)}, as of entry ${index}`,
       );
     });
+  }
+
+  /** Also checks that a majority has the messages in files, apart from what faults have destroyed. */
+  checkSegmentDeletion(node: BrokerNode, nodes: readonly BrokerNode[], what: string, effect: () => void): void {
+    const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
+    const before = this.live().filter(isInLog);
+    // While a process starts, a snapshot install may leave the copies to that majority.
+    if (node.application === null) effect();
+    else this.checkDeletion(node, what, effect);
+    const counts = (one: BrokerNode, file: WrittenFile): boolean =>
+      file.locatedAt < Infinity ||
+      file.destroyedOn.has(one) ||
+      file.listedAt <= (this.#wipedAt.get(one) ?? 0) ||
+      (file.listedAt < Infinity && PARTS.every((part) => this.hasPart(one, file.info, part)));
+    for (const message of before.filter((one) => !isInLog(one))) {
+      const { length } = nodes.filter((one) => message.files.some((file) => counts(one, file)));
+      if (length > nodes.length / 2) continue;
+      return this.#world.report(
+        'keeps-live-messages',
+        `with "${what}", n${node.id} deletes ${describeMessage(message)}, which only ${length} of the replicas have in a file`,
+      );
+    }
   }
 
   /** Whether the node has every live message that Raft may be unable to replicate again. */

@@ -121,10 +121,8 @@ export class ArchiveLoad extends BrokerLoad {
       faults.count('disk error');
       return 'EIO';
     }
-    // While a process starts, a snapshot install may replace the whole log.
-    const isInstall = step === 'delete segment' && node.application === null;
-    if (step?.startsWith('delete') === true && !isInstall)
-      checker.checkDeletion(node, label, effect);
+    if (step === 'delete segment') checker.checkSegmentDeletion(node, this.#nodes, label, effect);
+    else if (step?.startsWith('delete') === true) checker.checkDeletion(node, label, effect);
     else effect();
     if (step?.startsWith('fetch: rename') === true) checker.checkFetched(node, label);
     if (step !== undefined) faults.after(step, node);

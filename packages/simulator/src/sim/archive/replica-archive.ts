@@ -233,7 +233,7 @@ export class ReplicaArchive implements OpenedArchive {
   #peers(): ArchivePeers {
     const { faults } = this.#site;
     return {
-      gaps: (id) => this.#call(id, async ({ sync }) => sync.gaps()),
+      gaps: (id, filesOnly) => this.#call(id, async ({ sync }) => sync.gaps(filesOnly)),
       read: async (id, request) => {
         const chunk = await this.#call(id, async (peer) => {
           const bytes = await peer.sync.serve(request).catch(() => null);

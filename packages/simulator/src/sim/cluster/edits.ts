@@ -450,6 +450,11 @@ export const sourceMutations = {
     'if (!isHeld(archive, files[i])) return false;',
     '',
   ]),
+  'deleted-before-majority': inArchive('a segment is deleted before a majority has its files', [
+    'broker/src/maintenance/archive/file-quorum.ts',
+    'files.length === 0',
+    'true',
+  ]),
   'catalog-not-saved': inArchive('data is deleted before the catalog is in a durable checkpoint', [
     CLEANER,
     'await this.#isDurable(state.appliedIndex)',

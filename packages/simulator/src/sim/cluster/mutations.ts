@@ -221,6 +221,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'fetch-unverified': 0,
   'job-before-checkpoint': 0,
   'deleted-before-fetch': 1,
+  'deleted-before-majority': 0,
   'catalog-not-saved': 1,
   'undecided-file-deleted': 0,
   'stale-job-listed': 2,
