@@ -25,6 +25,7 @@ export { messagingServiceSettings, type MessagingServiceSettings } from './leade
 export { producerGroupOf, type ProducerLink } from './leader/transactions/producers.js';
 export { type DeliveryGrant, type DeliveryOutcome } from './state/deliveries/delivery.js';
 export { ArchiveSync } from './maintenance/archive/archive-sync.js';
+export { archivedAt } from './maintenance/archive/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
 export { RetentionGuard } from './maintenance/retention-guard.js';
 export { StorageFaults } from './maintenance/storage-faults.js';

@@ -3,12 +3,14 @@ import {
   FileConsumeQueueStore,
   KvStateStore,
   ReadFailure,
-  type ArchiveReader,
+  type ArchiveFiles,
+  type CommitLog,
   type JournalLimits,
   type PortableState,
   type StateStore,
 } from '@raftmq/broker-store';
 import {
+  archivedAt,
   Checkpoints,
   MessagingService,
   openBrokerState,
@@ -22,7 +24,7 @@ import {
   type StorageFaults,
   type TimerSettings,
 } from '@raftmq/broker/internal';
-import { type Proposal, type StateMachine } from '@raftmq/raft';
+import { type DamagedRange, type Proposal, type StateMachine } from '@raftmq/raft';
 import { type CallContext, type RemotingHandler } from '@raftmq/rpc';
 import {
   type Application,
@@ -82,7 +84,7 @@ export interface ArchiveParts extends Pick<Parts, 'state' | 'checkpoints' | 'con
 
 /** The archive of a process, with its loops. */
 export interface OpenedArchive {
-  readonly store: ArchiveReader;
+  readonly store: ArchiveFiles;
   /** Called after the driver is created. */
   attach(application: BrokerApplication): void;
   start(): void;
@@ -310,6 +312,11 @@ export class BrokerApplication implements Application {
     if (!(error instanceof ReadFailure)) return false;
     this.#parts.faults!.failed(error);
     return true;
+  }
+
+  archivedAt(range: DamagedRange, log: CommitLog): 'here' | 'peers' | null {
+    const { archive, state } = this.#parts;
+    return archive && archivedAt({ archive: archive.store, state }, log, range);
   }
 
   started(): void {

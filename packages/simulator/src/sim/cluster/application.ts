@@ -1,6 +1,6 @@
 import { type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type CommitLog, type InstallInbox, type PortableState } from '@raftmq/broker-store';
-import { type Proposal, type RaftStatus, type StateMachine } from '@raftmq/raft';
+import { type DamagedRange, type Proposal, type RaftStatus, type StateMachine } from '@raftmq/raft';
 import { type SimDisk } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
 
@@ -52,6 +52,8 @@ export interface Application {
   attach(proposer: Proposer): void;
   /** Whether the application deals with an error that would end the process. */
   handles?(error: unknown): boolean;
+  /** See `LogRepairParts.archivedAt`. */
+  archivedAt?(range: DamagedRange, log: CommitLog): 'here' | 'peers' | null;
   /** The driver runs. */
   started(): void;
   /** The first step of a clean shutdown: stops serving requests. */

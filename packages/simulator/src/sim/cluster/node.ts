@@ -524,6 +524,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
           return manifest.markLogUnverified(null);
         },
         reopen: () => this.#restartProcess(),
+        archivedAt: (range) => application.archivedAt?.(range, log) ?? null,
       },
       acceptsLoss: this.trustsLog,
       // As in the broker, a master that may have lost entries waits for its slave.
