@@ -271,3 +271,12 @@ test('only diskRetention all empties a segment, and only if it cannot be archive
   retention.archiverLacksSpace = () => true;
   expect(await trimmed(20)).toEqual([about(80)]);
 });
+
+test.each(['backlog', 'history'])('emptying a segment spares a %s that fits', async (kind) => {
+  const { trimmed, group, retention, segment } = await start({ kept: 5, T: 82 });
+  await consume('T');
+  if (kind === 'history') await keep('kept').then(() => consume('kept'));
+  Object.assign(segment, { start: 0, end: 80 * UNIT_BYTES });
+  [retention.archiverLacksSpace, group.diskRetention] = [() => true, 'all'];
+  expect(await trimmed()).toEqual([0, about(75)]);
+});

@@ -112,21 +112,25 @@ export function* oldestTrims(
 /**
  * Trims the messages before the end of a segment, except in topics with history in the bucket.
  * @param keptBytes what small backlogs together may keep
+ * @param spaceBytes the space for archive files; if all backlogs fit into half of it, they are kept
  */
 export function* segmentTrims(
   logQueues: ReadableQueues,
   usages: readonly TopicUsage[],
   endPosition: number,
-  keptBytes: number,
+  { keptBytes, spaceBytes }: { keptBytes: number; spaceBytes: number },
 ): Steps<Trim[]> {
+  const keepsHeld = totalOf(usages, heldBytes) <= spaceBytes / 2;
   const smallBytes = keptBytes / usages.length;
   const trims: Trim[] = [];
   for (const usage of usages.filter((one) => one.s3Bytes === 0 && one.localBytes > smallBytes)) {
     const { topic, consumedEnds } = usage;
+    const isKept = keepsHeld || heldBytes(usage) <= smallBytes;
+    if (isKept && keepsHistory(usage)) continue;
     const starts: number[] = [];
     for (const [queueId, consumedEnd] of consumedEnds.entries()) {
       const offset = offsetAtPosition(logQueues, topic.config.name, queueId, endPosition);
-      starts.push(heldBytes(usage) > smallBytes ? offset : Math.min(offset, consumedEnd));
+      starts.push(isKept ? Math.min(offset, consumedEnd) : offset);
       yield;
     }
     const isLoss = keepsHistory(usage) || starts.some((start, id) => start > consumedEnds[id]!);
