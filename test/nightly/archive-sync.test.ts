@@ -74,4 +74,6 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
     'no file is damaged',
     async () => (await cluster.metricSum(/^raftmq_archive_(damaged|missing)_files/)) === 0,
   );
+  for (const { dataDir } of cluster.brokers())
+    expect(readdirSync(`${dataDir}/archive.damaged`).join()).toMatch(/\.data,.*\.index/);
 });

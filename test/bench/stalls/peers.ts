@@ -144,6 +144,7 @@ export const PEER_ROWS: Rows = {
   ...row('GetRetention'),
   ...row('RetryRepair'),
   ...row('ListArchiveGaps'),
+  ...row('KeepPartialCopies'),
   ...row('ReadArchivePart', archivedPart, ({ content }) => content.length >= 512 * 1024, {
     cluster: { settings: { archiveAfterMs: '1s' } },
   }),

@@ -252,7 +252,7 @@ export class Servers {
         ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
-        ...archiveHandlers(this.#parts.archive.sync),
+        ...archiveHandlers(this.#parts.archive),
         ...admin.losses.peerHandlers(),
         ...this.#parts.nameGuard.peerHandlers(),
         ReportDisk: {

@@ -16,7 +16,7 @@ export const raftAcceptLossCommand: Command = {
   },
   notes: [
     'Refused while a replica is down, or may have an intact copy. Consumers then skip the lost offsets, and all other messages keep theirs.',
-    'This cannot be undone. Each replica keeps damaged log entries in commitlog/quarantine, and deletes damaged archive files.',
+    'This cannot be undone. Each replica keeps damaged log entries in commitlog/quarantine, and its partial copies of archive files in archive.damaged.',
   ],
   run: ({ positionals: [group = ''], options, output }) =>
     withAdmin(options, async ({ replicas }) => {
@@ -90,7 +90,8 @@ function archiveLines(group: string, loss: Loss): readonly string[] {
     archiveFiles.every(({ hasIndex }) => hasIndex)
       ? 'Lost: at most the messages above.'
       : 'Lost: at most the messages that were stored at these times. Some offsets are unknown, because an index is lost.',
-    `What replica ${writerId} can still read of the files is kept. All other copies are deleted, even if they have less damage.`,
+    `Consumers get only what replica ${writerId} can still read of the files, even if the partial copy of another replica has more.`,
+    'Each replica keeps its partial copies in the directory archive.damaged, until you delete it.',
   ];
 }
 

@@ -1,9 +1,10 @@
 /* `raftmq raft accept-loss` for archive files of which no replica has an intact copy. */
 
-import { eachInSteps, runYielding, type Logger, type Steps } from '@raftmq/base';
-import { type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
+import { eachInSteps, errorText, runYielding, type Logger, type Steps } from '@raftmq/base';
+import { type ArchiveFileInfo, type ArchiveFiles, type CommitLog, type PositionRange } from '@raftmq/broker-store';
 import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { type Archiver } from '../../leader/archive/archiver.js';
 import { type RemoteArchive } from '../../leader/tier/remote-archive.js';
 import { type Tables } from '../../state/tables/tables.js';
@@ -11,22 +12,26 @@ import { type LostFiles } from '../loss-acceptance.js';
 import { refusal } from '../loss-plan.js';
 import { type ArchiveCopies } from './copies.js';
 import { type ArchivePeers } from './options.js';
+import { keepPartialCopies } from './partial-copies.js';
 
 interface ArchiveLossOptions {
   readonly settings: { readonly brokerGroup: string };
   readonly archive: ArchiveFiles;
+  readonly log: CommitLog;
   readonly state: { readonly tables: Tables };
   readonly driver: Pick<RaftDriver, 'status'>;
   readonly copies: Pick<ArchiveCopies, 'lostWithout'>;
   readonly archiver: Pick<Archiver, 'salvage'>;
   readonly remote: Pick<RemoteArchive, 'isMissing'>;
   readonly peers: ArchivePeers;
+  readonly calls: Pick<PeerCalls, 'ask'>;
   readonly faults: { readonly lossAccepted: () => void };
   readonly logger: Logger;
 }
 
 /** Further files need another request, so that each ends within its deadline. */
 const FILES_MAX = 200;
+const KEEP_TIMEOUT_MS = 5_000;
 const EXTENTS_PER_STEP = 256;
 
 export class ArchiveLoss {
@@ -63,7 +68,15 @@ export class ArchiveLoss {
 
   /** Replaces each file with what this replica can still read of it. */
   async accept({ archiveFiles }: LostFiles): Promise<void> {
-    const { archiver, faults, logger } = this.#options;
+    const { archiver, faults, logger, state, driver, calls } = this.#options;
+    const { id: ownId, members } = driver.status();
+    const ranges = archiveFiles.flatMap(({ name }) => state.tables.archive.file(name) ?? []);
+    await this.keepPartialCopies(ranges);
+    for (const { id } of members.filter((member) => member.id !== ownId))
+      if ((await calls.ask(id, 'KeepPartialCopies', { ranges }, KEEP_TIMEOUT_MS)) === null)
+        throw refusal(
+          `replica ${id} did not set its partial copies aside, so nothing was given up: read its log, and run the command again`,
+        );
     for (const { name, fromMs, throughMs } of archiveFiles) {
       await archiver.salvage(name);
       logger.error(
@@ -71,6 +84,17 @@ export class ArchiveLoss {
         'loss of an archive file accepted by an operator',
       );
       faults.lossAccepted();
+    }
+  }
+
+  /** @throws MqError PRECONDITION_FAILED after an error of the disk */
+  async keepPartialCopies(ranges: readonly PositionRange[]): Promise<void> {
+    const { archive, log, logger } = this.#options;
+    try {
+      await keepPartialCopies(archive, log, ranges);
+    } catch (error) {
+      logger.error({ error: errorText(error) }, 'partial copies cannot be set aside');
+      throw refusal(`partial copies cannot be set aside (${errorText(error)}): check the disk, and run the command again`);
     }
   }
 

@@ -2,6 +2,7 @@
 
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { type ArchiveLoss } from './archive-loss.js';
 import { type ArchiveSync } from './archive-sync.js';
 import { type ArchivePeers } from './options.js';
 
@@ -17,7 +18,8 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
   };
 }
 
-export function archiveHandlers(sync: ArchiveSync): UnaryHandlers<peerProto.Peer> {
+export function archiveHandlers(loops: { sync: ArchiveSync; loss: ArchiveLoss }): UnaryHandlers<peerProto.Peer> {
+  const { sync, loss } = loops;
   return {
     ReadArchivePart: {
       unary: async (request) => {
@@ -25,6 +27,7 @@ export function archiveHandlers(sync: ArchiveSync): UnaryHandlers<peerProto.Peer
         return { content: (await sync.serve({ ...request, part })) ?? Buffer.alloc(0) };
       },
     },
+    KeepPartialCopies: { unary: ({ ranges }) => loss.keepPartialCopies(ranges).then(() => ({})) },
     ListArchiveGaps: { unary: ({ filesOnly }) => ({ gaps: sync.gaps(filesOnly) }) },
   };
 }
