@@ -9,6 +9,7 @@
 
 import { isMqError, MqError } from '@raftmq/base';
 import {
+  type ArchiveCatalog,
   type ArchiveFileInfo,
   type ArchiveReader,
   type CommitLogReader,
@@ -25,6 +26,12 @@ export type LocalLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'> &
   Pick<LogByPosition, 'firstPosition' | 'endPosition' | 'entryAt'> & {
     readonly damage?: readonly PositionRange[];
   };
+
+/** Whether retention below format version 5 explains a log that starts after the catalog. */
+export function precedesArchive(catalog: ArchiveCatalog, firstPosition: number): boolean {
+  const { files, endPosition, enabled } = catalog;
+  return files.length === 0 && firstPosition > endPosition && firstPosition <= (enabled?.position ?? Infinity);
+}
 
 export function isArchiveUnavailable(
   error: unknown,
@@ -79,9 +86,9 @@ export class CombinedLog {
   /** null if the archive has nothing before the log, or has not started yet. */
   get archive(): ArchiveReader | null {
     if (this.#archive === null) return null;
-    const { startPosition, files } = this.#archive.catalog;
+    const { catalog } = this.#archive;
     const { firstPosition } = this.#log;
-    return startPosition < firstPosition && files.length > 0 ? this.#archive : null;
+    return catalog.startPosition < firstPosition && !precedesArchive(catalog, firstPosition) ? this.#archive : null;
   }
 
   /** Everything before this position is deleted. */

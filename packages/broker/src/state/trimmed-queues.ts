@@ -1,4 +1,4 @@
-import { assert } from '@raftmq/base';
+import { assert, MqError } from '@raftmq/base';
 import { type ArchivedQueue, type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
 import { type CombinedLog } from './combined-log.js';
 import { type Tables } from './tables/tables.js';
@@ -99,8 +99,11 @@ export class TrimmedQueues implements ReadableQueues {
         low = probe + 1;
       else high = probe;
     }
-    if (low === all.low || timeMs > log.fileOf(log.logPosition - 1)!.throughMs)
-      return { ...all, low };
+    if (low === all.low) return all;
+    if (timeMs > (log.fileOf(log.logPosition - 1)?.throughMs ?? -Infinity)) {
+      if (log.logPosition <= log.archive.catalog.endPosition) return { ...all, low };
+      throw new MqError('ARCHIVE_UNAVAILABLE', `this replica has lost the log before position ${log.logPosition}`);
+    }
     const offset = Math.max(all.low, log.archive.offsetAt(this.#archived(topic, queueId), timeMs));
     return { low: offset, high: offset };
   }

@@ -13,6 +13,7 @@ import {
 } from '@raftmq/broker-store';
 import { type TopicConfig } from '../../messaging.js';
 import { CombinedLog } from '../../state/combined-log.js';
+import { TrimmedQueues } from '../../state/trimmed-queues.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { ObjectMissing } from '../tier/bucket-calls.js';
@@ -223,6 +224,7 @@ test.each([
 test('the catalog begins after a log that was shortened earlier, whose messages are trimmed', async () => {
   await send('TT');
   await deleteLog();
+  f.state.tables.archive.enable(log.endPosition, f.clock.wallMs());
   await send('T');
   expect(await after()).toEqual(['T2+1']);
   expect(catalog().startPosition).toBe(log.firstPosition);
@@ -245,6 +247,16 @@ test('a segment that was deleted by hand becomes a missing file, and the archive
   await archiver.salvage(catalog().files[1]!.name);
   expect(catalog().files.map(({ hasLoss }) => hasLoss)).toEqual([false, true, false]);
   expect(f.state.tables.topics.get('T')!.queues[0]!.startOffset).toBe(0);
+});
+
+test('a segment that was deleted by hand is not taken for retention while the catalog is empty', async () => {
+  await send('TT');
+  await deleteLog();
+  await send('T');
+  const queues = new TrimmedQueues(f.consumeQueues, f.state.tables, new CombinedLog(log, archive));
+  expect(() => queues.rangeAt('T', 0, 1)).toThrow('has lost the log');
+  expect([await after(), await after(30_000), errors()]).toEqual([[], ['', 'T2+1'], '']);
+  expect(queues.minOffset('T', 0)).toBe(0);
 });
 
 test('a segment that does not fit leaves free space, and is archived after a purge', async () => {

@@ -1,4 +1,5 @@
 import { type ArchiveCatalog, type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
+import { precedesArchive } from '../../state/combined-log.js';
 import { type JobPlan } from './jobs.js';
 import { type ArchiverOptions } from './options.js';
 
@@ -13,22 +14,23 @@ export function hasRequiredParts(
 }
 
 /**
- * Describes the positions between the last listed file and the log as a file that no replica has.
+ * Describes the positions between the catalog and the log as a file that no replica has.
  * They exist if this replica lost segments before they were archived; otherwise the result is null.
  */
 export function lostLogFile(
-  { files }: ArchiveCatalog,
+  catalog: ArchiveCatalog,
   log: Pick<Sources['log'], 'firstPosition' | 'oldestSegment'>,
 ): ArchiveFileInfo | null {
-  const last = files.at(-1);
-  if (last === undefined || log.firstPosition <= last.endPosition) return null;
+  const { files, endPosition, enabled } = catalog;
+  if (log.firstPosition <= endPosition || precedesArchive(catalog, log.firstPosition)) return null;
+  const fromMs = files.at(-1)?.throughMs ?? enabled!.atMs;
   return {
-    name: `${String(last.endPosition).padStart(16, '0')}-lost-log`,
-    fromPosition: last.endPosition,
+    name: `${String(endPosition).padStart(16, '0')}-lost-log`,
+    fromPosition: endPosition,
     endPosition: log.firstPosition,
-    fromMs: last.throughMs,
-    throughMs: Math.max(last.throughMs, log.oldestSegment.firstStoreTimestampMs),
-    data: { sizeBytes: log.firstPosition - last.endPosition, checksum: 0 },
+    fromMs,
+    throughMs: Math.max(fromMs, log.oldestSegment.firstStoreTimestampMs),
+    data: { sizeBytes: log.firstPosition - endPosition, checksum: 0 },
     index: { sizeBytes: 1, checksum: 0 },
     hasLoss: false,
     location: '',

@@ -7,6 +7,7 @@ import {
   type Logger,
   type Steps,
 } from '@raftmq/base';
+import { precedesArchive } from '../../state/combined-log.js';
 import { type CommitLogReader, ReadFailure } from '@raftmq/broker-store';
 import { retryTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
@@ -153,8 +154,7 @@ export class UnreadCounter {
   /** Whether the log has lost messages that were neither trimmed nor archived. */
   get #reportsLog(): boolean {
     const { tables, log } = this.#options;
-    const { files, endPosition } = tables.archive.catalog;
-    return files.length === 0 && log.firstPosition > endPosition && this.#isActive;
+    return precedesArchive(tables.archive.catalog, log.firstPosition) && this.#isActive;
   }
 
   #before(command: Command): void {

@@ -2,6 +2,7 @@ import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
+import { precedesArchive } from '../../state/combined-log.js';
 import { lackedFiles, neededFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
@@ -35,8 +36,9 @@ export class ArchiveCopies {
     };
     for (const { file, isReadable } of lackedFiles(this.#context))
       if (!isReadable) add(file.fromPosition, file.endPosition);
-    const { files, endPosition } = state.tables.archive.catalog;
-    if (files.length === 0 && endPosition < log.firstPosition) add(endPosition, log.firstPosition);
+    const { catalog } = state.tables.archive;
+    const { endPosition } = catalog;
+    if (precedesArchive(catalog, log.firstPosition)) add(endPosition, log.firstPosition);
     add(Math.max(endPosition, log.endPosition), Number.MAX_SAFE_INTEGER);
     return gaps;
   }
@@ -165,8 +167,8 @@ export class ArchiveCopies {
 
   /** The voters that can take over, each with the number of files that it cannot read, best first. */
   async #rank(): Promise<{ id: NodeId; count: number }[]> {
-    const { driver, settings, state } = this.#context;
-    if (state.tables.archive.catalog.files.length === 0) return [];
+    const { driver, settings } = this.#context;
+    if (neededFiles(this.#context).length === 0) return [];
     const status = driver.status();
     const slow = status.peers.filter(({ isSlow }) => isSlow).map(({ id }) => id);
     const counts = await Promise.all(
