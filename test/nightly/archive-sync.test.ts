@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
+import { archiveLog, segmentStartsOf } from '../harness/archive-log.js';
 import { startCluster, type Cluster, type ClusterNode } from '../harness/index.js';
 import { messagingClient } from '../harness/messaging.js';
 
@@ -76,4 +77,27 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
   );
   for (const { dataDir } of cluster.brokers())
     expect(readdirSync(`${dataDir}/archive.damaged`).join()).toMatch(/\.data,.*\.index/);
+});
+
+test('a rebuild of the ConsumeQueues passes log damage that the archive covers', async () => {
+  const cluster = await startCluster({ replicas: 3, settings: { segmentSizeBytes: '1MiB' } });
+  await cluster.createTopic('orders');
+  // The leader keeps its archived segments for the stopped follower.
+  const [leader, stopped] = [await cluster.leader(), await cluster.follower()];
+  await stopped.stop();
+  const client = messagingClient(cluster, 'gRPC');
+  const bodies = BODIES.slice(0, 10);
+  for (const body of bodies) await client.send('orders', { body });
+  await archiveLog(cluster, cluster.brokers().filter((node) => node !== leader && node !== stopped));
+  await leader.stop();
+  const path = `${leader.dataDir}/commitlog/${'0'.repeat(20)}`;
+  writeFileSync(path, readFileSync(path).fill(0, 100_000, 100_010));
+  rmSync(`${leader.dataDir}/queues`, { recursive: true });
+  await (await leader.start()).ready();
+  expect(segmentStartsOf(leader)[0]).toBeGreaterThan(0);
+  await cluster.eventually('the repaired replica leads', async () => {
+    await cluster.cli(`raft transfer broker-a --to ${leader.id}`);
+    return (await cluster.leader()) === leader;
+  });
+  expect(await client.consume('orders', bodies.length, { group: 'all' })).toEqual(bodies);
 });

@@ -119,6 +119,7 @@ export interface Replica {
   readonly driver: RaftDriver;
   /** Whether the driver waits for `hold(false)` before it leads. */
   readonly startsHeld: boolean;
+  readonly reopen: () => void;
 }
 
 /**
@@ -349,6 +350,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     transport,
     driver,
     startsHeld: isHeld,
+    reopen,
   };
 }
 

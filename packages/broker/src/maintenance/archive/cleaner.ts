@@ -15,7 +15,7 @@ import {
   type SegmentRange,
 } from '@raftmq/broker-store';
 import { FileQuorum } from './file-quorum.js';
-import { isCovered, isHeld, isRemote, overlaps } from './inventory.js';
+import { isCovered, isHeld, isRemote, overlaps, replacedThrough } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
 import { type Segments } from './segments.js';
 
@@ -74,13 +74,29 @@ export class Cleaner {
   /** @throws if a segment cannot be deleted */
   async run(): Promise<void> {
     const { state, log, archive, disk } = this.#context;
-    if (state.filling || state.appliedIndex + 1 < log.firstIndex) return;
+    if (state.filling) return this.#unblockRebuild();
+    if (state.appliedIndex + 1 < log.firstIndex) return;
     const [{ firstPosition }, { sizeBytes }] = [log, archive];
     if (this.#segments.areArchived) await this.#deleteRedundant();
     else await this.#deleteSegments((segment) => this.#isExpired(segment));
     // A checkpoint drops the index entries of the deleted segments.
     if (log.firstPosition > firstPosition) await this.#save();
     if (archive.sizeBytes < sizeBytes) await disk.check();
+  }
+
+  /** A rebuild of the ConsumeQueues cannot pass damage. Its catalog is from the saved state. */
+  async #unblockRebuild(): Promise<void> {
+    const { log, logger, reopen } = this.#context;
+    if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
+    const endPosition = replacedThrough(this.#context, log, log.damage[0]!);
+    if (endPosition === null) return;
+    while (log.firstPosition < endPosition) {
+      const { start, lastIndex } = log.oldestSegment;
+      await log.compactThrough(lastIndex);
+      if (log.firstPosition === start) break;
+    }
+    logger.warn({ endPosition }, 'archived log with damage deleted; rebuilding the ConsumeQueues again');
+    reopen();
   }
 
   /** The checkpoint reports its own failure. */

@@ -90,18 +90,31 @@ export function isCovered(
   return true;
 }
 
+/** The end of the last segment of a damaged range, if local files replace the whole log through it. */
+export function replacedThrough(
+  { archive, state }: Pick<SyncContext, 'archive' | 'state'>,
+  log: Pick<CommitLog, 'firstPosition' | 'segmentsIn'>,
+  { fromPosition, endPosition }: PositionRange,
+): number | null {
+  const last = log.segmentsIn(fromPosition, endPosition).at(-1);
+  if (last === undefined || last.isActive) return null;
+  const range = { fromPosition: log.firstPosition, endPosition: last.end };
+  return isCovered(archive, state.tables.archive.catalog, range) ? last.end : null;
+}
+
 /** For `LogRepairParts.archivedAt`. */
 export function archivedAt(
   { archive, state }: Pick<SyncContext, 'archive' | 'state'>,
-  log: Pick<CommitLog, 'isIncomplete' | 'segmentsIn'>,
+  log: Pick<CommitLog, 'isIncomplete' | 'firstPosition' | 'segmentsIn'>,
   range: PositionRange,
 ): 'here' | 'peers' | null {
+  if (state.filling) return replacedThrough({ archive, state }, log, range) === null ? null : 'here';
   const { catalog } = state.tables.archive;
   // With an incomplete log, the replica applies nothing, so its catalog cannot grow.
   const last = log.isIncomplete
     ? log.segmentsIn(range.fromPosition, range.endPosition).at(-1)
     : undefined;
-  if (state.filling || (last?.end ?? range.endPosition) > catalog.endPosition) return null;
+  if ((last?.end ?? range.endPosition) > catalog.endPosition) return null;
   return isCovered(archive, catalog, range) ? 'here' : 'peers';
 }
 

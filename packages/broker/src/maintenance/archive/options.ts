@@ -49,6 +49,7 @@ export interface ArchiveSyncOptions {
     | 'endPosition'
     | 'termAt'
     | 'damage'
+    | 'segmentsIn'
     | 'roll'
     | 'compactThrough'
     | 'segmentLimitBytes'
@@ -68,6 +69,8 @@ export interface ArchiveSyncOptions {
   readonly mayDeleteUnarchived: (segment: SegmentRange) => Promise<boolean>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
+  /** Closes the data directory, and opens it again. */
+  readonly reopen: () => void;
   /** May change at any time. */
   readonly settings: Pick<
     BrokerSettings,

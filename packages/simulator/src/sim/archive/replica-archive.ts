@@ -180,6 +180,7 @@ export class ReplicaArchive implements OpenedArchive {
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
       mayDeleteUnarchived: async () => false,
+      reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
     } satisfies Partial<ArchiveSyncOptions>;
   }
