@@ -88,7 +88,10 @@ test('a rebuild of the ConsumeQueues passes log damage that the archive covers',
   const client = messagingClient(cluster, 'gRPC');
   const bodies = BODIES.slice(0, 10);
   for (const body of bodies) await client.send('orders', { body });
-  await archiveLog(cluster, cluster.brokers().filter((node) => node !== leader && node !== stopped));
+  await archiveLog(
+    cluster,
+    cluster.brokers().filter((node) => node !== leader && node !== stopped),
+  );
   await leader.stop();
   const path = `${leader.dataDir}/commitlog/${'0'.repeat(20)}`;
   writeFileSync(path, readFileSync(path).fill(0, 100_000, 100_010));

@@ -351,7 +351,10 @@ export class DiskRetention {
       end > state.tables.archive.catalog.endPosition &&
       end - start > spaceBytes;
     if (!isStuck || !isAbove(own, backlogPercent(own)) || isFilledByOthers(own)) return false;
-    const steps = segmentTrims(logQueues, usages, end, { keptBytes: smallStoreBytes(own), spaceBytes });
+    const steps = segmentTrims(logQueues, usages, end, {
+      keptBytes: smallStoreBytes(own),
+      spaceBytes,
+    });
     const trimmed = await this.#trim(steps, usages, basis);
     this.#noteLoss(trimmed.filter(({ keeps }) => keeps === 'nothing'));
     return trimmed.length > 0;

@@ -79,7 +79,14 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     sync,
     archiver,
     s3,
-    loss: new ArchiveLoss({ ...common, copies: sync.copies, archiver, peers, calls: parts.peers, remote: s3.remote }),
+    loss: new ArchiveLoss({
+      ...common,
+      copies: sync.copies,
+      archiver,
+      peers,
+      calls: parts.peers,
+      remote: s3.remote,
+    }),
     start: () => {
       sync.start();
       lifecycle.opened('archive sync', () => sync.close());

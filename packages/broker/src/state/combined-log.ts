@@ -30,7 +30,11 @@ export type LocalLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'> &
 /** Whether retention below format version 5 explains a log that starts after the catalog. */
 export function precedesArchive(catalog: ArchiveCatalog, firstPosition: number): boolean {
   const { files, endPosition, enabled } = catalog;
-  return files.length === 0 && firstPosition > endPosition && firstPosition <= (enabled?.position ?? Infinity);
+  return (
+    files.length === 0 &&
+    firstPosition > endPosition &&
+    firstPosition <= (enabled?.position ?? Infinity)
+  );
 }
 
 export function isArchiveUnavailable(
@@ -88,7 +92,9 @@ export class CombinedLog {
     if (this.#archive === null) return null;
     const { catalog } = this.#archive;
     const { firstPosition } = this.#log;
-    return catalog.startPosition < firstPosition && !precedesArchive(catalog, firstPosition) ? this.#archive : null;
+    return catalog.startPosition < firstPosition && !precedesArchive(catalog, firstPosition)
+      ? this.#archive
+      : null;
   }
 
   /** Everything before this position is deleted. */

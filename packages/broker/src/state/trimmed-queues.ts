@@ -102,7 +102,10 @@ export class TrimmedQueues implements ReadableQueues {
     if (low === all.low) return all;
     if (timeMs > (log.fileOf(log.logPosition - 1)?.throughMs ?? -Infinity)) {
       if (log.logPosition <= log.archive.catalog.endPosition) return { ...all, low };
-      throw new MqError('ARCHIVE_UNAVAILABLE', `this replica has lost the log before position ${log.logPosition}`);
+      throw new MqError(
+        'ARCHIVE_UNAVAILABLE',
+        `this replica has lost the log before position ${log.logPosition}`,
+      );
     }
     const offset = Math.max(all.low, log.archive.offsetAt(this.#archived(topic, queueId), timeMs));
     return { low: offset, high: offset };

@@ -117,7 +117,13 @@ export declare namespace peerProto {
   interface HandCommandResponse {
     /** False when the client has no stream here, or does not read it. */ readonly written: boolean;
   }
-  interface ListArchiveGapsRequest { }
+  interface KeepPartialCopiesRequest {
+    /** Ascending. */ readonly ranges: readonly ArchiveGap[];
+  }
+  interface KeepPartialCopiesResponse { }
+  interface ListArchiveGapsRequest {
+    /** Only the files of the durable catalog count as readable. */ readonly filesOnly: boolean;
+  }
   interface ListArchiveGapsResponse {
     /** Ascending. The last one follows the log. */ readonly gaps: readonly ArchiveGap[];
   }
@@ -213,6 +219,7 @@ export declare namespace peerProto {
     /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
     /** Bytes of an archive file, for a replica that lacks it. */ ReadArchivePart: { kind: 'unary'; request: ReadArchivePartRequest; response: ReadArchivePartResponse };
     /** The log positions that this replica can read neither from its log nor from archive files. */ ListArchiveGaps: { kind: 'unary'; request: ListArchiveGapsRequest; response: ListArchiveGapsResponse };
+    /** Keeps the local files and segments of ranges that an operator gives up, in `archive.damaged`. */ KeepPartialCopies: { kind: 'unary'; request: KeepPartialCopiesRequest; response: KeepPartialCopiesResponse };
   }
   interface PullPosition { readonly group: string; readonly topic: string; readonly queueId: number; readonly offset: number; }
   interface ReadArchivePartRequest {

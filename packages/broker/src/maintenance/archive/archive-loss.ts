@@ -1,7 +1,12 @@
 /* `raftmq raft accept-loss` for archive files of which no replica has an intact copy. */
 
 import { eachInSteps, errorText, runYielding, type Logger, type Steps } from '@raftmq/base';
-import { type ArchiveFileInfo, type ArchiveFiles, type CommitLog, type PositionRange } from '@raftmq/broker-store';
+import {
+  type ArchiveFileInfo,
+  type ArchiveFiles,
+  type CommitLog,
+  type PositionRange,
+} from '@raftmq/broker-store';
 import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
@@ -94,7 +99,9 @@ export class ArchiveLoss {
       await keepPartialCopies(archive, log, ranges);
     } catch (error) {
       logger.error({ error: errorText(error) }, 'partial copies cannot be set aside');
-      throw refusal(`partial copies cannot be set aside (${errorText(error)}): check the disk, and run the command again`);
+      throw refusal(
+        `partial copies cannot be set aside (${errorText(error)}): check the disk, and run the command again`,
+      );
     }
   }
 

@@ -95,7 +95,10 @@ export class Cleaner {
       await log.compactThrough(lastIndex);
       if (log.firstPosition === start) break;
     }
-    logger.warn({ endPosition }, 'archived log with damage deleted; rebuilding the ConsumeQueues again');
+    logger.warn(
+      { endPosition },
+      'archived log with damage deleted; rebuilding the ConsumeQueues again',
+    );
     reopen();
   }
 
@@ -129,7 +132,8 @@ export class Cleaner {
   async #isReplaced(segment: SegmentRange, catalog: ArchiveCatalog): Promise<boolean> {
     const { archive } = this.#context;
     const range = { fromPosition: segment.start, endPosition: segment.end };
-    if (!isCovered(archive, catalog, range) || this.#segments.isInDedupWindow(segment)) return false;
+    if (!isCovered(archive, catalog, range) || this.#segments.isInDedupWindow(segment))
+      return false;
     if (this.#segments.hasArchivedDamage()) return true;
     // A file can be found damaged during the wait.
     return (await this.#quorum.has(catalog, range)) && isCovered(archive, catalog, range);

@@ -48,7 +48,8 @@ export class FileQuorum {
     let count = 0;
     return new Promise((resolve, reject) => {
       const asked = voters.map(async (id) => {
-        const holds = id === ownId || (peersConnected.includes(id) && (await this.#holds(id, files)));
+        const holds =
+          id === ownId || (peersConnected.includes(id) && (await this.#holds(id, files)));
         if (holds && ++count > voters.length / 2) resolve(true);
       });
       Promise.all(asked).then(() => resolve(false), reject);

@@ -108,7 +108,8 @@ export function archivedAt(
   log: Pick<CommitLog, 'isIncomplete' | 'firstPosition' | 'segmentsIn'>,
   range: PositionRange,
 ): 'here' | 'peers' | null {
-  if (state.filling) return replacedThrough({ archive, state }, log, range) === null ? null : 'here';
+  if (state.filling)
+    return replacedThrough({ archive, state }, log, range) === null ? null : 'here';
   const { catalog } = state.tables.archive;
   // With an incomplete log, the replica applies nothing, so its catalog cannot grow.
   const last = log.isIncomplete

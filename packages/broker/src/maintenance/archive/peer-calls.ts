@@ -18,7 +18,10 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
   };
 }
 
-export function archiveHandlers(loops: { sync: ArchiveSync; loss: ArchiveLoss }): UnaryHandlers<peerProto.Peer> {
+export function archiveHandlers(loops: {
+  sync: ArchiveSync;
+  loss: ArchiveLoss;
+}): UnaryHandlers<peerProto.Peer> {
   const { sync, loss } = loops;
   return {
     ReadArchivePart: {

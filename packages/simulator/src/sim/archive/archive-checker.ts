@@ -163,7 +163,12 @@ export class ArchiveChecker {
   }
 
   /** Also checks that a majority has the messages in files, apart from what faults have destroyed. */
-  checkSegmentDeletion(node: BrokerNode, nodes: readonly BrokerNode[], what: string, effect: () => void): void {
+  checkSegmentDeletion(
+    node: BrokerNode,
+    nodes: readonly BrokerNode[],
+    what: string,
+    effect: () => void,
+  ): void {
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
     // While a process starts, a snapshot install may leave the copies to that majority.
