@@ -123,6 +123,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     return (await testMutations(parsed.tested, parsed.seedsFor)) ? 0 : 1;
   const runSeed = mutatedProgram(parsed.mutation);
   const startedAtMs = performance.now();
+  let reportedAtMs = startedAtMs;
   const totals: Totals = {
     seeds: 0,
     virtualMs: 0,
@@ -155,7 +156,10 @@ export async function main(argv: readonly string[]): Promise<number> {
       failed = result;
       break;
     }
-    if (totals.seeds % 10 === 0) progress(totals, runs.length, performance.now() - startedAtMs);
+    if (performance.now() - reportedAtMs >= (process.stderr.isTTY ? 200 : 15_000)) {
+      reportedAtMs = performance.now();
+      progress(totals, runs.length, reportedAtMs - startedAtMs);
+    }
     // Yield to the event loop, for signals and output.
     await new Promise<void>((resolve) => setImmediate(resolve));
   }
@@ -251,7 +255,7 @@ function add(totals: Totals, result: RunResult): void {
 function progress(totals: Totals, count: number, elapsedMs: number): void {
   const line = `${totals.seeds}/${count} seeds, ${((totals.seeds / elapsedMs) * 1000).toFixed(1)}/s, ${totals.faults} faults, ${totals.entries} entries`;
   if (process.stderr.isTTY) process.stderr.write(`\r${line}  `);
-  else if (totals.seeds % 100 === 0) process.stderr.write(line + '\n');
+  else process.stderr.write(line + '\n');
 }
 
 function summary(
