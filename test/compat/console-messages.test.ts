@@ -122,9 +122,9 @@ describeWith('chromium')('the console: messages', () => {
     await page.getByText('Skipped 1,000 bodies that are not JSON.').waitFor();
     await page.getByText('Skipped 1 body above 256 KiB.').waitFor();
     await row(page, '{"orderId":7}').waitFor();
-    await page.getByLabel('Body filter').fill('orderId = 0');
+    await page.getByLabel('Body filter').fill("$ CONTAINS 'ex'");
     await page.keyboard.press('Enter');
-    await row(page, '{"orderId":0}').waitFor();
+    await row(page, 'text').first().waitFor();
   });
 
   test('20 of 1,000 dead letters are selected by reason, and resent to the failing group only', async () => {
