@@ -134,14 +134,8 @@ const BENCH: Readonly<Record<string, Program>> = {
   peers: {
     source: 'bench/peers/main.ts',
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
-    nightlyArgs: '--warm-up-seconds 2 --rounds 1',
+    nightlyArgs: '--warm-up-seconds 2 --rounds 1 --turn-seconds 0.5',
     tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
-  },
-  'peers-remoting': {
-    source: 'bench/peers/remoting.ts',
-    summary: "comparison with RocketMQ, using RocketMQ's benchmark programs",
-    nightlyArgs: '--rounds 1',
-    tools: ['jdk', 'maven', 'namespaces'],
   },
   failover: {
     source: 'bench/failover.ts',

@@ -11,7 +11,6 @@ export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports
 export { main } from './main.js';
 export { NodeProcess } from './dev/node-process.js';
 export { type ProcessPlan } from './dev/plan.js';
-export { RemotingBroker } from './migrate/remoting-broker.js';
 export { Migration } from './migrate/migration.js';
 export { TopicCopy } from './copy/topic-copy.js';
 export { Mirror } from './mirror/mirror.js';

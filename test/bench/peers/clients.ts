@@ -5,6 +5,7 @@
  *   create TOPIC TOPICS
  *   send MILLISECONDS COUNT SIZE BATCH CONCURRENCY RATE
  *   read MILLISECONDS COUNT MODE
+ *   store FILE BATCH
  *
  * The Java clients read as the consumer groups `readers-0`, `readers-1` and so on.
  */
@@ -31,10 +32,21 @@ const COMMANDS = {
 
 export type ClientName = keyof typeof COMMANDS;
 
-/** Starts a load generator. */
-export function startClient(name: ClientName): LoadClient & { stop(): void } {
+interface Client extends LoadClient {
+  /** Sends each line as a message, one batch at a time. The `bench` client lacks this command. */
+  store(file: string, batch: number): Promise<unknown>;
+  stop(): void;
+}
+
+/**
+ * Starts a load generator.
+ *
+ * @param disk in a row that measures disk use, `plain` or `compressed`
+ */
+export function startClient(name: ClientName, disk = ''): Client {
+  const env = { ...process.env, DISK_ROW: disk };
   const [command, ...args] = COMMANDS[name]();
-  const child = spawn(command!, args, { stdio: ['pipe', 'pipe', 'inherit'] });
+  const child = spawn(command!, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   const run = async (...words: (string | number)[]): Promise<BenchResult> => {
     child.stdin.write(`${words.join(' ')}\n`);
@@ -47,6 +59,7 @@ export function startClient(name: ClientName): LoadClient & { stop(): void } {
     send: ({ durationMs, count, sizeBytes, batch, concurrency, rate }) =>
       run('send', durationMs, count, sizeBytes, batch, concurrency, rate),
     read: ({ durationMs, count, mode }) => run('read', durationMs, count, mode),
+    store: (file, batch) => run('store', file, batch),
     stop: () => void child.kill('SIGKILL'),
   };
 }

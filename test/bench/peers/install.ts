@@ -1,30 +1,37 @@
 import { existsSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
 import { buildJava } from '../../conformance/harness/maven.js';
 import { runTool } from '../../tools.js';
 
-/** Where the other brokers are kept between runs. */
-export const PEERS_DIR = join(CHECKOUT, '.build', 'peers');
-export const NATS_CLIENT = join(PEERS_DIR, 'nats-load');
+export const NATS_VERSION = '2.15.3';
+export const RABBIT_VERSION = '4.2.5';
+
+/** All checkouts share these servers, as they share the jars in Maven's local repository. */
+const CACHE = join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'raftmq-peers');
+export const NATS_DIR = join(CACHE, `nats-${NATS_VERSION}`);
+export const RABBIT_DIR = join(CACHE, `rabbitmq-${RABBIT_VERSION}`);
+export const NATS_CLIENT = join(CHECKOUT, '.build', 'nats-load');
 const SOURCES = join(CHECKOUT, 'test', 'bench', 'peers');
 
 /** The Maven profiles in `java/`, and their versions. `Kafka` and `Remoting` include the server. */
 export const JARS = {
   Kafka: '4.4.0',
-  Remoting: '5.5.0',
-  Proxy: '5.5.0',
+  Remoting: '5.5.1',
+  Proxy: '5.5.1',
   Grpc: '5.2.2',
   Rabbit: '5.38.0',
+  /** The `Remoting` profile in the version that the conformance tests compare with. */
+  Reference: '5.5.0',
 } as const;
-export const NATS_VERSION = '2.15.3';
-export const RABBIT_VERSION = '4.2.5';
 
 export type JavaClient = keyof typeof JARS;
 
 const CLASSES: Readonly<Record<JavaClient, readonly string[]>> = {
   Kafka: ['Load', 'Kafka'],
-  Remoting: ['Load', 'Remoting', 'Pulls'],
+  Remoting: ['Load', 'Remoting'],
+  Reference: [],
   Proxy: [],
   Grpc: ['Load', 'Grpc'],
   Rabbit: ['Load', 'Rabbit'],
@@ -34,17 +41,19 @@ const CLASSES: Readonly<Record<JavaClient, readonly string[]>> = {
 export const classPath = (client: JavaClient): string =>
   buildJava({
     directory: join(SOURCES, 'java'),
-    mavenArgs: [`-P${client}`, `-Dpeer.version=${JARS[client]}`],
+    mavenArgs: [
+      `-P${client === 'Reference' ? 'Remoting' : client}`,
+      `-Dpeer.version=${JARS[client]}`,
+    ],
     classes: CLASSES[client],
   });
 
 /** Downloads a client and its server if they are missing, and compiles the load program. */
 export function install(client: JavaClient): void {
   classPath(client);
-  const prefix = join(PEERS_DIR, 'rabbitmq');
-  if (client !== 'Rabbit' || existsSync(prefix)) return;
+  if (client !== 'Rabbit' || existsSync(join(RABBIT_DIR, 'lib/rabbitmq/sbin'))) return;
   const server = `rabbitmq-server=${RABBIT_VERSION}`;
-  runTool('micromamba', ['create', '-qy', '-p', prefix, '-c', 'conda-forge', server]);
+  runTool('micromamba', ['create', '-qy', '-p', RABBIT_DIR, '-c', 'conda-forge', server]);
 }
 
 /** The same for the v5 Java SDK and RocketMQ's proxy. */
@@ -56,8 +65,8 @@ export function installGrpc(): void {
 /** The same for NATS and its Go client. */
 export function installNats(): void {
   const server = `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`;
-  if (!existsSync(join(PEERS_DIR, 'nats-server')))
-    runTool('go', ['install', server], { env: { GOBIN: PEERS_DIR } });
+  if (!existsSync(join(NATS_DIR, 'nats-server')))
+    runTool('go', ['install', server], { env: { GOBIN: NATS_DIR } });
   const cwd = join(SOURCES, 'nats-load');
   runTool('go', ['build', '-mod=readonly', '-o', NATS_CLIENT, '.'], { cwd });
 }

@@ -14,6 +14,8 @@ export const NAMESPACES = [
   '--kill-child',
 ];
 
+/** For the start of a child, and for each request. */
+const RESPONSE_TIMEOUT_MS = 900_000;
 const REMOVE_ATTEMPTS = 50;
 const REMOVE_PAUSE_MS = 200;
 
@@ -31,8 +33,8 @@ function remove(directory: string): void {
 }
 
 /** A child that {@link startIsolated} has started. */
-interface Isolated<Question, Response> {
-  /** Sends one request at a time. */
+export interface Isolated<Question, Response> {
+  /** Sends one request at a time. If the child ends or hangs, stops it and rejects. */
   readonly request: (question: Question) => Promise<Response>;
   /** Ends all its processes, and deletes its directory. */
   readonly stop: () => Promise<void>;
@@ -41,7 +43,9 @@ interface Isolated<Question, Response> {
 /**
  * Restarts this program with further arguments, in new Linux namespaces and a temporary directory.
  * Its ports are not reachable from the host, and none of its processes outlives this process. The
- * child calls {@link respondIsolated}. If it ends by itself, this process exits with code 1.
+ * child calls {@link respondIsolated}.
+ *
+ * @throws if the child ends or hangs before it is ready
  */
 export async function startIsolated<Question extends object, Response>(
   ...words: string[]
@@ -49,7 +53,7 @@ export async function startIsolated<Question extends object, Response>(
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-peers-'));
   const child = spawn('unshare', [...NAMESPACES, ...process.argv, ...words], {
     cwd,
-    stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
+    stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
   const fail = (): never => process.exit(1);
   const cleanUp = (): void => {
@@ -57,19 +61,31 @@ export async function startIsolated<Question extends object, Response>(
     remove(cwd);
   };
   process.on('SIGINT', fail).on('SIGTERM', fail).on('exit', cleanUp);
-  child.on('exit', fail);
-  await once(child, 'message');
+  const exited = once(child, 'exit');
+  const stop = async (): Promise<void> => {
+    child.kill('SIGKILL');
+    await exited;
+    process.off('SIGINT', fail).off('SIGTERM', fail).off('exit', cleanUp);
+    cleanUp();
+  };
+  const response = async (): Promise<Response> => {
+    const signal = AbortSignal.timeout(RESPONSE_TIMEOUT_MS);
+    const message = await Promise.race([
+      once(child, 'message', { signal }).catch(() => `no response in ${RESPONSE_TIMEOUT_MS} ms`),
+      exited.then(() => 'its process ended; see the output above'),
+    ]);
+    if (typeof message !== 'string') return message[0] as Response;
+    await stop();
+    throw new Error(message);
+  };
+  await response();
   return {
-    request: async (question) => {
-      child.send(question);
-      return ((await once(child, 'message')) as [Response])[0];
+    request: (question) => {
+      // A send fails only if the child has ended, which `response` reports.
+      child.send(question, () => undefined);
+      return response();
     },
-    stop: async () => {
-      child.off('exit', fail).kill('SIGKILL');
-      await once(child, 'exit');
-      process.off('SIGINT', fail).off('SIGTERM', fail).off('exit', cleanUp);
-      cleanUp();
-    },
+    stop,
   };
 }
 

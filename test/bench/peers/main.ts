@@ -6,19 +6,37 @@
  *   npm run bench -- peers [--rows NAME,…] [--peers NAME,…] [--warm-up-seconds 30] [--rounds 9]
  *                          [--turn-seconds 1] [--write]
  *
- * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go, micromamba, 16 GiB of memory and 30 GB
- * of disk. `--write` replaces the table on that page with the table of this run.
+ * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go, micromamba, 16 GiB of memory and 40 GB
+ * of disk. `--write` saves each finished row in results.json, and regenerates that page and the
+ * charts. After a failure, the other systems and rows continue, and the exit code is 1.
  */
+import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { errorText } from '@raftmq/base';
+import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
+import { runTool } from '../../tools.js';
 import { numberOf, selected, takeTurns } from '../turns.js';
+import { measureDiskUse, type DiskUse } from './disk-use.js';
 import { install, installGrpc, installNats } from './install.js';
-import { respondIsolated, startIsolated, workIsolated } from './isolated.js';
-import { putInto, rounded, table, warnings, type RowResult } from './report.js';
+import { respondIsolated, startIsolated, workIsolated, type Isolated } from './isolated.js';
+import { BENCHMARK_FILES, report } from './report.js';
+import {
+  cellOf,
+  readResults,
+  RESULTS_FILE,
+  withRow,
+  writeResults,
+  type Cell,
+  type Cells,
+  type Results,
+  type RowResult,
+} from './results.js';
 import { prepareTurns, type Turn } from './row-turns.js';
 import { ROWS, type Row, type RowName } from './rows.js';
-import { SYSTEMS, type SystemName } from './systems.js';
+import { SYSTEMS, type System, type SystemName } from './systems.js';
 
 const { values } = parseArgs({
   options: {
@@ -56,53 +74,119 @@ function installAll(): void {
   if (rows.some(({ clients }) => clients.raftmq === 'Grpc')) installGrpc();
 }
 
-async function measure(name: RowName): Promise<RowResult> {
+type Measurement = Pick<RowResult, 'cells' | 'conditions'>;
+
+const failedRows = new Set<RowName>();
+
+function fail(name: RowName, what: string, error: unknown): undefined {
+  failedRows.add(name);
+  say(`FAILED: ${name}, ${what}: ${errorText(error)}`);
+}
+
+/** Starts a system. After its first failure, which is reported, it responds with undefined. */
+async function start<Response>(
+  name: RowName,
+  system: SystemName,
+): Promise<Isolated<object, Response | undefined>> {
+  say(`${name}: starting ${SYSTEMS[system].title}`);
+  let child: Isolated<object, Response> | undefined;
+  const giveUp = (error: unknown): undefined => (child = fail(name, system, error));
+  child = await startIsolated<object, Response>('--isolated', `${name},${system}`).catch(giveUp);
+  return {
+    request: async (question) => child?.request(question).catch(giveUp),
+    stop: async () => child?.stop(),
+  };
+}
+
+function withVersion(system: SystemName, cell: Cell): Cell {
+  const { version }: System = SYSTEMS[system];
+  return version === undefined ? cell : { version, ...cell };
+}
+
+async function measureSpeed(name: RowName): Promise<Measurement> {
   const row: Row = ROWS[name];
   const systems = systemsOf(row);
   const sides = [];
   // Sequentially: a system that starts on a busy machine can elect leaders again and again.
-  for (const system of systems) {
-    say(`${name}: starting ${SYSTEMS[system].title}`);
-    const child = await startIsolated<{ durationMs: number }, Turn>(
-      '--isolated',
-      `${name},${system}`,
-    );
-    sides.push({ ...child, system });
-  }
+  for (const system of systems) sides.push(await start<Turn>(name, system));
   const durationMs = Math.round(1_000 * turnSeconds * (row.turnScale ?? 1));
   const warmUpRounds = Math.ceil((1_000 * warmUpSeconds) / durationMs);
   const all = await takeTurns(sides, warmUpRounds + rounds, (side) => side.request({ durationMs }));
   for (const side of sides) await side.stop();
+  const cells: Cells = {};
+  let ours: Turn[] | undefined;
   for (const [i, system] of systems.entries()) {
-    const rates = all[i]!.map(({ messagesPerSecond }) => rounded(messagesPerSecond));
+    const turns = all[i]!.filter((turn) => turn !== undefined);
+    const rates = turns.map(({ messagesPerSecond }) => Math.round(messagesPerSecond));
     const warmUp = rates.splice(0, warmUpRounds);
     say(`${name}, ${system}, messages per second: (${warmUp.join(' ')}) ${rates.join(' ')}`);
+    const measured = turns.slice(warmUpRounds).filter(({ ok }) => ok > 0);
+    if (measured.length < rounds) {
+      fail(name, system, `messages succeeded in ${measured.length} of ${rounds} rounds`);
+      continue;
+    }
+    if (system === 'raftmq') ours = measured;
+    cells[system] = withVersion(system, cellOf(row, measured, ours ?? measured));
   }
-  return { row, turns: new Map(systems.map((one, i) => [one, all[i]!.slice(warmUpRounds)])) };
+  const turnLength = turnSeconds === 1 ? '' : ` of ${turnSeconds} times the usual length`;
+  const machine = `${availableParallelism()} cores, Node.js ${process.versions.node}`;
+  const conditions = `${rounds} rounds${turnLength} after ${warmUpSeconds} s of warm-up, ${machine}`;
+  return { cells, conditions };
+}
+
+async function measureDisks(name: RowName): Promise<Measurement> {
+  const cells: Cells = {};
+  let conditions = '';
+  for (const system of systemsOf(ROWS[name])) {
+    const side = await start<DiskUse>(name, system);
+    const use = await side.request({});
+    await side.stop();
+    if (use === undefined) continue;
+    say(`${name}, ${system}, bytes per message: ${use.diskBytes}`);
+    cells[system] = withVersion(system, { diskBytes: use.diskBytes });
+    const [count, size] = [use.messages, use.meanBodyBytes].map((n) => n.toLocaleString('en-US'));
+    conditions = `${count} messages with a mean body of ${size} B`;
+  }
+  return { cells, conditions };
+}
+
+function currentCommit(): string {
+  const git = (...args: string[]): string => runTool('git', args).trim();
+  const changes = git('status', '--porcelain', 'packages', 'test/bench', `:!${RESULTS_FILE}`);
+  return git('rev-parse', '--short=8', 'HEAD') + (changes === '' ? '' : ' with local changes');
+}
+
+function save(name: RowName, result: RowResult): void {
+  try {
+    writeResults(withRow(readResults(), name, result));
+    for (const [path, generate] of BENCHMARK_FILES) writeFileSync(join(CHECKOUT, path), generate());
+  } catch (error) {
+    fail(name, '--write', error);
+  }
 }
 
 async function compare(): Promise<void> {
+  const commit = currentCommit();
   installAll();
-  const results: RowResult[] = [];
-  for (const name of rowNames) results.push(await measure(name));
-  const day = new Date().toISOString().slice(0, 10);
-  const text = [
-    table(results),
-    `${rounds} rounds on ${day}, after ${warmUpSeconds} s of warm-up per system and row: ` +
-      `${availableParallelism()} cores for servers and client together.`,
-    ...results.flatMap(warnings),
-  ].join('\n\n');
-  say(text);
-  if (results.some(({ turns }) => [...turns.values()].flat().some(({ ok }) => ok === 0))) {
-    say('FAILED: no message succeeded in a measured turn');
-    process.exitCode = 1;
-  } else if (values.write === true) putInto('docs/concepts/benchmarks.md', 'peers', text);
+  const results: Results = {};
+  for (const name of rowNames) {
+    const startMs = performance.now();
+    const measurement = await ('disk' in ROWS[name] ? measureDisks : measureSpeed)(name);
+    results[name] = { date: new Date().toISOString().slice(0, 10), commit, ...measurement };
+    if (values.write === true) save(name, results[name]);
+    say(`${name}: took ${Math.round((performance.now() - startMs) / 1_000)} s`);
+  }
+  say(report(results));
+  if (failedRows.size === 0) return;
+  say(`\nFAILED: to repeat the incomplete rows, use --rows ${[...failedRows].join()}`);
+  process.exitCode = 1;
 }
 
 async function serve(name: RowName, system: SystemName): Promise<never> {
   const row: Row = ROWS[name];
-  // Turns of less than a second only check that a row runs, which a smaller backlog does faster.
+  // Turns of less than a second only check that a row runs, which fewer messages do faster.
   const share = Math.min(1, turnSeconds);
+  if (row.disk !== undefined) return respondIsolated(() => measureDiskUse(system, row, share));
   const reads = row.reads && { ...row.reads, backlog: Math.ceil(share * row.reads.backlog) };
   const turn = await prepareTurns(system, { ...row, ...(reads && { reads }) });
   return respondIsolated(({ durationMs }: { durationMs: number }) => turn(durationMs));

@@ -1,4 +1,5 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 
 const TICK_US = 10_000;
 
@@ -21,6 +22,19 @@ export function useOf(pids: readonly string[]): Use {
     use.residentMb += mb(/VmRSS:\s*(\d+)/);
   }
   return use;
+}
+
+/**
+ * The size of these files and directories without preallocated space: neither the holes of a sparse
+ * file nor the blocks that are reserved after the end of a file count.
+ */
+export function writtenBytes(paths: readonly string[]): number {
+  return paths.reduce((total, path) => {
+    const stat = statSync(path, { throwIfNoEntry: false });
+    if (stat === undefined) return total;
+    if (!stat.isDirectory()) return total + Math.min(stat.size, stat.blocks * 512);
+    return total + writtenBytes(readdirSync(path).map((name) => join(path, name)));
+  }, 0);
 }
 
 /** Returns the server processes. The caller must be the first process of a PID namespace. */

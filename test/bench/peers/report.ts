@@ -1,80 +1,127 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+/* Generates the results section of the benchmarks page. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { median } from '../../percentile.js';
 import { CHECKOUT } from '../../checkout.js';
-import { medianRatio } from '../turns.js';
-import { type Turn } from './row-turns.js';
-import { type Row } from './rows.js';
+import { chart } from './chart.js';
+import { readResults, type Cell, type Results, type RowResult } from './results.js';
+import { ROW_NAMES, ROWS, type RowName } from './rows.js';
 import { SYSTEMS, type SystemName } from './systems.js';
 
-export interface RowResult {
-  readonly row: Row;
-  /** The measured turns of each system, by round. */
-  readonly turns: ReadonlyMap<SystemName, readonly Turn[]>;
+const PAGE = 'docs/concepts/benchmarks.md';
+const COLUMNS = Object.keys(SYSTEMS) as SystemName[];
+
+type Measured = RowResult & { readonly name: RowName };
+
+const number = (value: number): string => value.toLocaleString('en-US');
+const codeList = (names: readonly string[]): string => names.map((one) => `\`${one}\``).join(', ');
+
+function cellText(cell: Cell): string {
+  const line = (value: number | undefined, before: string, after: string): string[] =>
+    value === undefined ? [] : [before + number(value) + after];
+  return [
+    ...line(cell.messagesPerSecond, '', '/s'),
+    ...line(cell.p50Ms, 'p50 ', ' ms'),
+    ...line(cell.p99Ms, 'p99 ', ' ms'),
+    ...line(cell.cpuUs, '', ` µs, ${number(cell.memoryMb ?? 0)} MB`),
+    ...line(cell.diskBytes, '', ' B'),
+    ...(cell.ratio === undefined ? [] : [`RaftMQ: ${cell.ratio.toFixed(2)} ×`]),
+    ...line(cell.failedMessages, '', ' failed'),
+  ].join('<br>');
 }
 
-/** A system whose later rounds are this much faster than its earlier rounds was not warm. */
-const MAX_SPEEDUP = 1.15;
-
-export const rounded = (value: number): string =>
-  value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
-
-/** Replaces what stands between `<!-- mark -->` and `<!-- /mark -->` on a page of the checkout. */
-export function putInto(page: string, mark: string, text: string): void {
-  const path = join(CHECKOUT, page);
-  const between = new RegExp(`(?<=<!-- ${mark} -->).*(?=<!-- /${mark} -->)`, 's');
-  writeFileSync(path, readFileSync(path, 'utf8').replace(between, `\n\n${text}\n\n`));
-}
-
-/** A Markdown table whose columns are right-aligned, except for the first. */
-export function markdownTable(head: readonly string[], rows: readonly string[][]): string {
-  return [head, head.map((_, i) => (i === 0 ? '---' : '--:')), ...rows]
+function table(rows: readonly Measured[]): string {
+  return [
+    ['Load', ...COLUMNS.map((system) => SYSTEMS[system].title)],
+    ['---', ...COLUMNS.map(() => '--:')],
+    ...rows.map(({ name, cells }) => [
+      `${ROWS[name].title}<br>\`${name}\``,
+      ...COLUMNS.map((system) => {
+        if (cells[system] !== undefined) return cellText(cells[system]);
+        return system in ROWS[name].clients ? 'not measured' : '';
+      }),
+    ]),
+  ]
     .map((cells) => `| ${cells.join(' | ')} |`)
     .join('\n');
 }
 
-const ratesOf = (turns: readonly Turn[]): number[] => turns.map((turn) => turn.messagesPerSecond);
-
-function cell({ row, turns: bySystem }: RowResult, system: SystemName): string {
-  const turns = bySystem.get(system);
-  if (turns === undefined) return '';
-  const of = (value: (turn: Turn) => number): string => rounded(median(turns.map(value)));
-  const isPaced = (row.sends?.rate ?? 0) > 0;
-  const hasRate = !isPaced || row.reads !== undefined;
-  const ratio = medianRatio(ratesOf(bySystem.get('raftmq')!), ratesOf(turns));
-  const failed = turns.reduce((total, turn) => total + turn.failed, 0);
-  return [
-    hasRate && `${of((turn) => turn.messagesPerSecond)}/s`,
-    isPaced && `p50 ${of((turn) => turn.latencyMs.p50)} ms`,
-    isPaced && `p99 ${of((turn) => turn.latencyMs.p99)} ms`,
-    `${of((turn) => turn.cpuUs)} µs, ${of((turn) => turn.memoryMb)} MB`,
-    hasRate && system !== 'raftmq' && `RaftMQ: ${ratio.toFixed(2)} ×`,
-    failed > 0 && `${failed} failed`,
-  ]
-    .filter((line) => line !== false)
-    .join('<br>');
+/** One item for each set of rows with the same date, commit and conditions. */
+function origins(rows: readonly Measured[]): string[] {
+  const originOf = ({ date, commit, conditions }: Measured): string =>
+    `${date}, commit ${commit}; ${conditions}`;
+  return [...new Set(rows.map(originOf))].map((origin) => {
+    const alike = rows.filter((row) => originOf(row) === origin);
+    const versions = COLUMNS.flatMap((system) =>
+      alike
+        .flatMap(({ cells }) => cells[system]?.version ?? [])
+        .map((version) => `${SYSTEMS[system].title} ${version}`),
+    );
+    const peers = [...new Set(versions)].join(', ') || 'no peers';
+    return `- ${codeList(alike.map(({ name }) => name))}: ${origin}; ${peers}.`;
+  });
 }
 
-/** The medians of the rounds, with one column per system. */
-export function table(results: readonly RowResult[]): string {
-  const systems = (Object.keys(SYSTEMS) as SystemName[]).filter((system) =>
-    results.some(({ turns }) => turns.has(system)),
-  );
-  return markdownTable(
-    ['Load', ...systems.map((system) => SYSTEMS[system].title)],
-    results.map((result) => [result.row.title, ...systems.map((system) => cell(result, system))]),
-  );
-}
-
-/** One sentence for each system that was still getting faster while it was measured. */
-export function warnings({ row, turns }: RowResult): string[] {
-  return [...turns].flatMap(([system, all]) => {
-    const half = all.length >> 1;
-    const speedup = median(ratesOf(all.slice(-half))) / median(ratesOf(all.slice(0, half)));
-    if (half === 0 || speedup <= MAX_SPEEDUP) return [];
+function warnings({ name, cells }: Measured): string[] {
+  return COLUMNS.flatMap((system) => {
+    const speedup = cells[system]?.speedup;
+    if (speedup === undefined) return [];
     return (
-      `In "${row.title}", ${SYSTEMS[system].title} was ${speedup.toFixed(2)} times as fast in ` +
-      'its later rounds as in its earlier rounds, so it may need a longer warm-up.'
+      `- In \`${name}\`, ${SYSTEMS[system].title} was ${speedup} times as fast in its later ` +
+      'rounds as in its earlier rounds, so it may need a longer warm-up.'
     );
   });
 }
+
+const isLower =
+  (figure: Exclude<keyof Cell, 'version'>) =>
+  (peer: Cell, ours: Cell): boolean =>
+    (peer[figure] ?? Infinity) < (ours[figure] ?? 0);
+
+const PEER_IS_BETTER = {
+  throughput: ({ ratio = 1 }: Cell) => ratio < 1,
+  'median latency': isLower('p50Ms'),
+  'p99 latency': isLower('p99Ms'),
+  'disk space': isLower('diskBytes'),
+  'CPU time': isLower('cpuUs'),
+  memory: isLower('memoryMb'),
+};
+
+function losses({ name, cells }: Measured): string[] {
+  const lost = Object.entries(PEER_IS_BETTER).flatMap(([figure, isBetter]) => {
+    const peers = COLUMNS.filter((system) => isBetter(cells[system] ?? {}, cells.raftmq ?? {}));
+    const titles = peers.map((system) => SYSTEMS[system].title).join(', ');
+    return peers.length === 0 ? [] : `${figure} (${titles})`;
+  });
+  return lost.length === 0 ? [] : [`- **${ROWS[name].title}:** ${lost.join('; ')}.`];
+}
+
+/** The table, the origin of each row, and the rows that RaftMQ loses, in Markdown. */
+export function report(results: Results): string {
+  const rows = ROW_NAMES.flatMap((name) => (results[name] ? { name, ...results[name] } : []));
+  const absent = ROW_NAMES.filter((name) => !(name in results));
+  return [
+    table(rows),
+    [
+      ...origins(rows),
+      ...rows.flatMap(warnings),
+      ...(absent.length === 0 ? [] : [`- Not measured: ${codeList(absent)}.`]),
+    ].join('\n'),
+    '### Where RaftMQ loses',
+    'This list has every figure of the table in which another broker is better, by any margin.',
+    rows.flatMap(losses).join('\n') || 'There is none.',
+  ].join('\n\n');
+}
+
+/** The files that show the saved results, each with a function that returns its content. */
+export const BENCHMARK_FILES: readonly [path: string, generate: () => string][] = [
+  [
+    PAGE,
+    () =>
+      readFileSync(join(CHECKOUT, PAGE), 'utf8').replace(
+        /(?<=<!-- peers -->).*(?=<!-- \/peers -->)/s,
+        `\n\n${report(readResults())}\n\n`,
+      ),
+  ],
+  ['docs/images/benchmark.svg', () => chart(readResults(), 'en')],
+  ['docs/images/benchmark-zh.svg', () => chart(readResults(), 'zh')],
+];

@@ -5,11 +5,14 @@ import { type SystemName } from './systems.js';
 
 export interface Row {
   readonly title: string;
+  readonly titleZh: string;
   /** The systems that have this load, and the client of each. */
   readonly clients: Readonly<Partial<Record<SystemName, ClientName>>>;
   /** With `reads`, they go to another topic from another process. */
   readonly sends?: Sends;
   readonly reads?: { readonly mode: ReadMode; readonly backlog: number; readonly writtenBy: Sends };
+  /** The row measures disk use instead of speed. */
+  readonly disk?: 'plain' | 'compressed';
   /** Default: 1. */
   readonly topics?: number;
   /** The length of a turn as a multiple of the usual length. Default: 1. */
@@ -39,23 +42,32 @@ const backlog = (mode: ReadMode): NonNullable<Row['reads']> => ({
 export const ROWS = {
   'batch-128': {
     title: '16 batches of 500 × 128 B in flight',
+    titleZh: '批量发送 500 × 128 B，16 个并发请求',
     clients: OWN_CLIENTS,
     sends: sendsOf(128, 500, 16),
   },
   'batch-1k': {
     title: '16 batches of 100 × 1 KiB in flight',
+    titleZh: '批量发送 100 × 1 KiB，16 个并发请求',
     clients: OWN_CLIENTS,
     sends: BATCHES,
   },
-  send: { title: '256 single sends in flight', clients: OWN_CLIENTS, sends: SINGLES },
+  send: {
+    title: '256 single sends in flight',
+    titleZh: '单条发送，256 个并发请求',
+    clients: OWN_CLIENTS,
+    sends: SINGLES,
+  },
   'send-500': {
     title: '500 single sends per second',
+    titleZh: '单条发送，每秒 500 条',
     clients: OWN_CLIENTS,
     sends: sendsOf(1024, 1, 64, 500),
     turnScale: 2,
   },
   'queues-1000': {
     title: '256 single sends in flight, to 1,000 queues',
+    titleZh: '单条发送到 1,000 个队列，256 个并发请求',
     clients: OWN_CLIENTS,
     sends: SINGLES,
     topics: 1_000,
@@ -64,21 +76,25 @@ export const ROWS = {
   },
   consume: {
     title: 'consume and acknowledge',
+    titleZh: '消费并确认',
     clients: ownClients('raftmq', 'nats', 'rabbitmq'),
     reads: backlog('ack'),
   },
   'consume-confirmed': {
     title: 'consume, with one confirmed acknowledgment per message',
+    titleZh: '消费，逐条确认并等待响应',
     clients: ownClients('raftmq', 'nats'),
     reads: backlog('confirm'),
   },
   pull: {
     title: 'read without acknowledgments',
+    titleZh: '拉取消息，不确认',
     clients: ownClients('raftmq', 'rocketmq', 'kafka', 'nats'),
     reads: backlog('pull'),
   },
   backlog: {
     title: 'read a backlog beside 1,000 single sends per second',
+    titleZh: '读取堆积消息，同时每秒发送 1,000 条',
     clients: ownClients('raftmq', 'rocketmq', 'kafka', 'nats'),
     reads: backlog('pull'),
     sends: sendsOf(1024, 1, 256, 1_000),
@@ -86,19 +102,35 @@ export const ROWS = {
   },
   'sdk-send': {
     title: 'v5 Java SDK: 256 single sends in flight',
+    titleZh: '5.x Java SDK：单条发送，256 个并发请求',
     clients: sameClient('Grpc'),
     sends: SINGLES,
   },
   'sdk-consume': {
     title: 'v5 Java SDK: receive, and acknowledge each message',
+    titleZh: '5.x Java SDK：接收并逐条确认',
     clients: sameClient('Grpc'),
     reads: { mode: 'confirm', backlog: 50_000, writtenBy: SINGLES },
   },
   'remoting-send': {
     title: 'Java remoting client: single sends from 128 threads',
+    titleZh: 'Java Remoting 客户端：128 个线程单条发送',
     clients: sameClient('RemotingThreads'),
     sends: sendsOf(1024, 1, 128),
+  },
+  disk: {
+    title: 'disk bytes per JSON message, uncompressed',
+    titleZh: '每条 JSON 消息的磁盘占用，未压缩',
+    clients: { ...OWN_CLIENTS, raftmq: 'Remoting' },
+    disk: 'plain',
+  },
+  'disk-compressed': {
+    title: 'disk bytes per JSON message, archived or compressed',
+    titleZh: '每条 JSON 消息的磁盘占用，归档或压缩后',
+    clients: { ...ownClients('kafka', 'nats'), raftmq: 'Remoting' },
+    disk: 'compressed',
   },
 } satisfies Record<string, Row>;
 
 export type RowName = keyof typeof ROWS;
+export const ROW_NAMES = Object.keys(ROWS) as RowName[];

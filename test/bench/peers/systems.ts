@@ -4,20 +4,29 @@ import { once } from 'node:events';
 import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { AdminClient } from '@raftmq/client';
 import { requestCode } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { RAFTMQ } from '../../soak/programs.js';
 import {
   classPath,
-  PEERS_DIR,
+  NATS_DIR,
+  RABBIT_DIR,
   JARS,
   type JavaClient,
   NATS_VERSION,
   RABBIT_VERSION,
 } from './install.js';
+import { writtenBytes } from './processes.js';
 
 export interface System {
   readonly title: string;
+  /** Of a peer. */
+  readonly version?: string;
+  /** The files of a replica that count as its disk use. */
+  readonly dataDir: (id: number) => string;
+  /** Moves the stored messages into the files in which they are measured. */
+  readonly finishStoring?: (isCompressed: boolean) => Promise<void>;
   /** Its idle servers use so much CPU that they are stopped between its turns. */
   readonly isPaused?: true;
   /** Its backlog has to be written again after a turn of reads. */
@@ -28,11 +37,13 @@ export interface System {
   start(servesGrpc: boolean): Promise<unknown>;
 }
 
-const IDS = [0, 1, 2];
+export const IDS = [0, 1, 2];
 const HOST = '127.0.0.1';
 const START_MS_MAX = 180_000;
-/** Per replica. Without a limit, the two fastest systems would fill the disk while they warm up. */
+/** Per replica. Without a limit, Kafka would fill the disk while it warms up. */
 const RETENTION_BYTES = 2 ** 30;
+/** An idle RaftMQ replica can keep this much log that is archived. */
+const IDLE_LOG_BYTES = 2 ** 20;
 
 /**
  * Starts a program that logs to `NAME.log`. Waits for `ready`, or for exit code 0 if it is null.
@@ -100,27 +111,38 @@ async function nats(id: number): Promise<void> {
     jetstream: `{ store_dir: nats-${id}, sync_interval: always }`,
     cluster: `{ name: peers, listen: ${HOST}:${6222 + id}, routes: ${routes} }`,
   });
-  await launch(`nats-${id}`, [join(PEERS_DIR, 'nats-server'), '-c', file], /metadata leader/);
+  await launch(`nats-${id}`, [join(NATS_DIR, 'nats-server'), '-c', file], /metadata leader/);
   // Waits until the leader knows the storage capacity of each server.
   await pause(3_000);
 }
 
+function launchRabbit(id: number, words: readonly string[], ready: RegExp | null): Promise<void> {
+  const name = `rabbit-${id}`;
+  return launch(name, words, ready, {
+    PATH: `${RABBIT_DIR}/bin:${RABBIT_DIR}/lib/rabbitmq/sbin:${process.env['PATH']}`,
+    RABBITMQ_NODENAME: `${name}@localhost`,
+    RABBITMQ_NODE_PORT: 5672 + id,
+    RABBITMQ_MNESIA_BASE: resolve(name),
+    RABBITMQ_LOG_BASE: resolve('logs'),
+    RABBITMQ_ENABLED_PLUGINS_FILE: resolve('plugins'),
+  });
+}
+
 async function rabbit(): Promise<void> {
-  const PATH = `${PEERS_DIR}/rabbitmq/bin:${PEERS_DIR}/rabbitmq/lib/rabbitmq/sbin:${process.env['PATH']}`;
   for (const id of IDS) {
-    const name = `rabbit-${id}`;
-    const variables = {
-      PATH,
-      RABBITMQ_NODENAME: `${name}@localhost`,
-      RABBITMQ_NODE_PORT: 5672 + id,
-      RABBITMQ_MNESIA_BASE: resolve(name),
-      RABBITMQ_LOG_BASE: resolve(name),
-      RABBITMQ_ENABLED_PLUGINS_FILE: resolve('plugins'),
-    };
-    await launch(name, ['rabbitmq-server'], /completed with/, variables);
-    if (id > 0)
-      await launch(name, ['rabbitmqctl', 'join_cluster', 'rabbit-0@localhost'], null, variables);
+    await launchRabbit(id, ['rabbitmq-server'], /completed with/);
+    if (id > 0) await launchRabbit(id, ['rabbitmqctl', 'join_cluster', 'rabbit-0@localhost'], null);
   }
+}
+
+/** Moves the messages from the write-ahead log into segments, so that each is stored once. */
+async function rollRabbitLogs(): Promise<void> {
+  for (const id of IDS)
+    await launchRabbit(
+      id,
+      ['rabbitmqctl', 'eval', 'ra_log_wal:force_roll_over(ra_log_wal).'],
+      null,
+    );
 }
 
 /** A master and two slaves. With DLedger, RocketMQ would acknowledge a send before syncing it. */
@@ -136,12 +158,6 @@ export const SYNC_GROUP = IDS.map((brokerId) => ({
   maxTransferBytesOnMessageInMemory: 1024 * 1024,
 }));
 
-/** The heap of RocketMQ's `runbroker.sh`, without `AlwaysPreTouch`, so only used memory counts. */
-export const RELEASED_HEAP = [
-  ...['-Xms8g', '-Xmx8g', '-XX:+UseG1GC', '-XX:G1HeapRegionSize=16m', '-XX:G1ReservePercent=25'],
-  ...['-XX:InitiatingHeapOccupancyPercent=30', '-XX:SoftRefLRUPolicyMSPerMB=0'],
-];
-
 /**
  * A NameServer at port 9876, and a broker for each of these settings.
  *
@@ -149,14 +165,10 @@ export const RELEASED_HEAP = [
  */
 export async function rocketMq(
   brokers: readonly object[],
-  jvmFlags: readonly string[] = [],
+  jars: JavaClient = 'Reference',
   hasProxy = false,
 ): Promise<void> {
-  await launch(
-    'namesrv',
-    java('Remoting', 'org.apache.rocketmq.namesrv.NamesrvStartup'),
-    /boot success/,
-  );
+  await launch('namesrv', java(jars, 'org.apache.rocketmq.namesrv.NamesrvStartup'), /boot success/);
   for (const [id, settings] of brokers.entries()) {
     const name = `broker-${id}`;
     const file = settingsFile(name, {
@@ -169,25 +181,44 @@ export async function rocketMq(
       ...settings,
     });
     const broker = ['org.apache.rocketmq.broker.BrokerStartup', '-c', file];
-    if (hasProxy && id === 0) await proxy(name, file, jvmFlags);
-    else await launch(name, java('Remoting', ...jvmFlags, ...broker), /boot success/);
+    if (hasProxy && id === 0) await proxy(name, file);
+    else await launch(name, java(jars, ...broker), /boot success/);
   }
 }
 
-function proxy(name: string, brokerFile: string, jvmFlags: readonly string[]): Promise<void> {
+function proxy(name: string, brokerFile: string): Promise<void> {
   writeFileSync('proxy.json', JSON.stringify({ rocketMQClusterName: 'DefaultCluster' }));
   const words = [
     ...['org.apache.rocketmq.proxy.ProxyStartup', '-pm', 'local', '-n', `${HOST}:9876`],
     ...['-pc', resolve('proxy.json'), '-bc', brokerFile],
   ];
-  return launch(name, java('Proxy', ...jvmFlags, ...words), /startup successfully/);
+  return launch(name, java('Proxy', ...words), /startup successfully/);
 }
 
 /** Three replicas, with the same limit on a pull as in {@link SYNC_GROUP}, and these settings. */
 export function raftMq(...settings: string[]): Promise<void> {
   const flags = ['maxRemotingPullMessages=512', ...settings].flatMap((one) => ['--set', one]);
-  const words = [process.execPath, RAFTMQ, 'dev', '--no-console', ...flags];
+  const words = [
+    process.execPath,
+    RAFTMQ,
+    'dev',
+    '--no-console',
+    '--data',
+    resolve('raftmq'),
+    ...flags,
+  ];
   return launch('raftmq', words, /Ctrl-C stops/);
+}
+
+const raftMqDir = (id: number): string => `raftmq/broker-a-${id}`;
+
+async function archiveRaftMqLog(): Promise<void> {
+  const admin = new AdminClient({ endpoints: `${HOST}:8081` });
+  await admin.settings.set('archiveAfterMs', '1s');
+  while (IDS.some((id) => writtenBytes([join(raftMqDir(id), 'commitlog')]) > IDLE_LOG_BYTES))
+    await pause(500);
+  await admin.settings.unset('archiveAfterMs');
+  admin.close();
 }
 
 async function createRocketMqGroup(groupName: string): Promise<void> {
@@ -204,16 +235,43 @@ async function createRocketMqGroup(groupName: string): Promise<void> {
 const PAUSED_GROUP = SYNC_GROUP.map((broker) => ({ ...broker, haHousekeepingInterval: 600_000 }));
 
 export const SYSTEMS = {
-  raftmq: { title: 'RaftMQ', start: () => raftMq(`retentionBytes=${RETENTION_BYTES}`) },
+  raftmq: {
+    title: 'RaftMQ',
+    dataDir: raftMqDir,
+    finishStoring: async (isCompressed) => (isCompressed ? archiveRaftMqLog() : undefined),
+    // With `retentionBytes`, or on a disk that is 60% full, RaftMQ would archive its log early, and
+    // take CPU time from the turns of the other systems.
+    start: () => raftMq('retentionDiskPercent=89'),
+  },
   rocketmq: {
-    title: `Apache RocketMQ ${JARS.Remoting}`,
+    title: 'Apache RocketMQ',
+    version: JARS.Remoting,
+    dataDir: (id) => `broker-${id}`,
     isPaused: true,
     createGroup: createRocketMqGroup,
-    start: (servesGrpc) => rocketMq(PAUSED_GROUP, [], servesGrpc),
+    start: (servesGrpc) => rocketMq(PAUSED_GROUP, 'Remoting', servesGrpc),
   },
-  kafka: { title: `Kafka ${JARS.Kafka}`, start: () => Promise.all(IDS.map(kafka)) },
-  nats: { title: `NATS JetStream ${NATS_VERSION}`, start: () => Promise.all(IDS.map(nats)) },
-  rabbitmq: { title: `RabbitMQ ${RABBIT_VERSION}`, deletesWhenRead: true, start: rabbit },
+  kafka: {
+    title: 'Kafka',
+    version: JARS.Kafka,
+    dataDir: (id) => `kafka-${id}`,
+    start: () => Promise.all(IDS.map(kafka)),
+  },
+  nats: {
+    title: 'NATS JetStream',
+    version: NATS_VERSION,
+    // Without the Raft log, which has a second copy of the most recent messages.
+    dataDir: (id) => `nats-${id}/jetstream/$G`,
+    start: () => Promise.all(IDS.map(nats)),
+  },
+  rabbitmq: {
+    title: 'RabbitMQ',
+    version: RABBIT_VERSION,
+    dataDir: (id) => `rabbit-${id}`,
+    finishStoring: rollRabbitLogs,
+    deletesWhenRead: true,
+    start: rabbit,
+  },
 } satisfies Record<string, System>;
 
 export type SystemName = keyof typeof SYSTEMS;

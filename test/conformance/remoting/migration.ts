@@ -39,7 +39,7 @@ async function move(): Promise<boolean> {
       [RAFTMQ, 'migrate', '--from', OLD, '--to', fresh, '--until-safe'],
       OLD,
     );
-  const applications = remotingJava(JARS.Remoting)(OLD, 'Moving', fresh);
+  const applications = remotingJava(JARS.Reference)(OLD, 'Moving', fresh);
   await waitForLine(applications, /^RUNNING/);
   const first = migrate();
   await waitForLine(first, /^copied [1-9].*are connected/);

@@ -14,7 +14,7 @@ import { remotingJava } from './java.js';
 const ALIKE = { traceTopicEnable: true, enablePropertyFilter: true };
 
 async function play(namesrv: string): Promise<readonly string[]> {
-  const { lines, ended } = remotingJava(JARS.Remoting)(namesrv, 'Tools');
+  const { lines, ended } = remotingJava(JARS.Reference)(namesrv, 'Tools');
   await ended;
   return lines;
 }

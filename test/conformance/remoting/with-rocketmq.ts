@@ -16,8 +16,8 @@ interface Outcome<T> {
 /** Installs Apache RocketMQ, and then calls {@link runInNamespaces}. */
 export function runWithRocketMq<T>(source: string): Promise<Outcome<T>> {
   // The namespaces have no network, so everything is downloaded first.
-  install('Remoting');
-  remotingJava(JARS.Remoting);
+  install('Reference');
+  remotingJava(JARS.Reference);
   return runInNamespaces(source);
 }
 

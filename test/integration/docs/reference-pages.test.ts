@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
 import { adminApiPage } from '../../../scripts/reference/admin-api-page.js';
-import { benchmarkChart } from '../../../scripts/reference/benchmark-chart.js';
 import { cliPage } from '../../../scripts/reference/cli-page.js';
 import { errorsPage } from '../../../scripts/reference/errors-page.js';
 import { fieldsPage } from '../../../scripts/reference/fields-page.js';
@@ -16,6 +15,7 @@ import {
 } from '../../../scripts/reference/metrics-page.js';
 import { rocketMqKeysPage } from '../../../scripts/reference/rocketmq-keys-page.js';
 import { settingsPage } from '../../../scripts/reference/settings-page.js';
+import { BENCHMARK_FILES } from '../../bench/peers/report.js';
 import { startCluster } from '../../harness/index.js';
 
 test.each<[string, () => string | Promise<string>]>([
@@ -28,7 +28,7 @@ test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/admin-api.md', adminApiPage],
   ['docs/reference/http-api.md', httpApiPage],
   ['packages/console/openapi.json', openApiDocument],
-  ['docs/images/benchmark.svg', benchmarkChart],
+  ...BENCHMARK_FILES,
 ])('%s is up to date (to update it: npm run docs:generate)', async (path, generate) => {
   const expected = await generate();
   if (process.env['REWRITE'] === '1') writeFileSync(join(CHECKOUT, path), expected);

@@ -1,5 +1,6 @@
 import java.time.Duration;
 import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.IntConsumer;
@@ -33,9 +34,9 @@ public class Grpc extends Load {
         .setTopics(topics.toArray(String[]::new)).setMaxAttempts(1).build();
   }
 
-  CompletableFuture<?> send(String topic, byte[] body, int count) {
-    if (count != 1) throw new IllegalArgumentException("this SDK has no batches");
-    return producer.sendAsync(provider.newMessageBuilder().setTopic(topic).setBody(body)
+  CompletableFuture<?> send(String topic, List<byte[]> bodies) {
+    if (bodies.size() != 1) throw new IllegalArgumentException("this SDK has no batches");
+    return producer.sendAsync(provider.newMessageBuilder().setTopic(topic).setBody(bodies.get(0))
         .setTag("TagA").setKeys("order-" + orders++).addProperty("region", "eu-west-1").build());
   }
 

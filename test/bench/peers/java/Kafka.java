@@ -15,6 +15,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /** A topic has one partition: Kafka syncs a log per partition, the others one log for all queues. */
 public class Kafka extends Load {
   private static final int SETUP_TIMEOUT_MS = 600_000;
+  private static final String DISK_ROW = System.getenv("DISK_ROW");
   private final String address;
   private KafkaProducer<byte[], byte[]> producer;
 
@@ -35,25 +36,32 @@ public class Kafka extends Load {
     // The producer allocates a whole batch per partition, so many partitions need the default size.
     int batchBytes = topics.size() == 1 ? 1000 * 1000 : 16 * 1024;
     producer = new KafkaProducer<>(
-        Map.of("bootstrap.servers", address, "acks", "all", "linger.ms", 0, "batch.size", batchBytes,
+        Map.of("bootstrap.servers", address, "acks", "all", "batch.size", batchBytes,
+            // Compression depends on the size of a batch, so in a disk row only `flush` ends one.
+            "linger.ms", DISK_ROW.isEmpty() ? 0 : 1_000,
+            "compression.type", DISK_ROW.equals("compressed") ? "zstd" : "none",
             "max.block.ms", SETUP_TIMEOUT_MS, "delivery.timeout.ms", SETUP_TIMEOUT_MS,
             // Requests are synced sequentially, so more requests in flight would only make each
             // one smaller.
             "max.in.flight.requests.per.connection", 1),
         new ByteArraySerializer(), new ByteArraySerializer());
-    for (var first : topics.stream().map(topic -> send(topic, new byte[1], 1)).toList()) first.get();
+    for (var first : topics.stream().map(topic -> send(topic, List.of(new byte[1]))).toList()) first.get();
   }
 
-  CompletableFuture<?> send(String topic, byte[] body, int count) {
+  CompletableFuture<?> send(String topic, List<byte[]> bodies) {
     CompletableFuture<?> done = new CompletableFuture<>();
-    for (int i = 1; i <= count; i++) {
-      boolean isLast = i == count;
-      producer.send(new ProducerRecord<>(topic, body), (place, error) -> {
+    for (int i = 1; i <= bodies.size(); i++) {
+      boolean isLast = i == bodies.size();
+      producer.send(new ProducerRecord<>(topic, bodies.get(i - 1)), (place, error) -> {
         if (error != null) done.completeExceptionally(error);
         else if (isLast) done.complete(null);
       });
     }
     return done;
+  }
+
+  void flush() {
+    producer.flush();
   }
 
   /** Assigns the partition and commits no offsets, as the other systems' readers do. */

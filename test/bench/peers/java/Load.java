@@ -1,4 +1,7 @@
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Random;
 import java.util.Scanner;
@@ -28,7 +31,10 @@ abstract class Load {
   abstract void createTopics() throws Exception;
 
   /** Done when the broker has acknowledged all of them. */
-  abstract CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception;
+  abstract CompletableFuture<?> send(String topic, List<byte[]> bodies) throws Exception;
+
+  /** Sends what the client has buffered. */
+  void flush() {}
 
   /** Reads from the beginning and reports message counts, until it is closed. */
   abstract AutoCloseable read(String topic, String group, IntConsumer got) throws Exception;
@@ -44,12 +50,24 @@ abstract class Load {
         System.out.println("{}");
       } else if (command.equals("send")) {
         timeSends(in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt());
+      } else if (command.equals("store")) {
+        store(Path.of(in.next()), in.nextInt());
       } else {
         timeReads(in.nextInt(), in.nextInt());
         // Each Java client has only one read mode.
         in.next();
       }
     }
+  }
+
+  private void store(Path file, int batch) throws Exception {
+    List<byte[]> bodies = Files.readAllLines(file).stream().map(String::getBytes).toList();
+    for (int from = 0; from < bodies.size(); from += batch) {
+      CompletableFuture<?> done = send(topics.get(0), bodies.subList(from, from + batch));
+      flush();
+      done.get(TIMEOUT_SECONDS, TimeUnit.SECONDS);
+    }
+    System.out.println("{}");
   }
 
   /** The results of the sends of one turn. Any thread may record. */
@@ -77,7 +95,7 @@ abstract class Load {
   }
 
   void timeSends(int durationMs, int count, int size, int batch, int concurrency, int rate) throws Exception {
-    byte[] body = randomBody(size);
+    List<byte[]> bodies = Collections.nCopies(batch, randomBody(size));
     Semaphore places = new Semaphore(concurrency);
     Sends sends = new Sends();
     for (long sent = 0; (count == 0 || sent < count) && System.nanoTime() - sends.startNs < durationMs * 1e6; sent += batch) {
@@ -85,7 +103,7 @@ abstract class Load {
       long dueNs = rate == 0 ? System.nanoTime() : sends.startNs + sent * 1_000_000_000 / rate;
       while (System.nanoTime() < dueNs) LockSupport.parkNanos(dueNs - System.nanoTime());
       nextTopic = (nextTopic + 1) % topics.size();
-      send(topics.get(nextTopic), body, batch).whenComplete((ignored, error) -> {
+      send(topics.get(nextTopic), bodies).whenComplete((ignored, error) -> {
         sends.record(dueNs, error);
         places.release();
       });

@@ -4,6 +4,7 @@ import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
 import com.rabbitmq.client.MessageProperties;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentSkipListMap;
@@ -37,10 +38,10 @@ public class Rabbit extends Load {
       sending.queueDeclare(topic, true, false, false, Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3));
   }
 
-  CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception {
+  CompletableFuture<?> send(String topic, List<byte[]> bodies) throws Exception {
     CompletableFuture<?> done = new CompletableFuture<>();
-    open.put(sending.getNextPublishSeqNo() + count - 1, done);
-    for (int i = 0; i < count; i++) sending.basicPublish("", topic, MessageProperties.MINIMAL_PERSISTENT_BASIC, body);
+    open.put(sending.getNextPublishSeqNo() + bodies.size() - 1, done);
+    for (byte[] body : bodies) sending.basicPublish("", topic, MessageProperties.MINIMAL_PERSISTENT_BASIC, body);
     return done;
   }
 

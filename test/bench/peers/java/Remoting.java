@@ -3,7 +3,6 @@ import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.IntConsumer;
-import java.util.stream.Stream;
 import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendCallback;
@@ -37,7 +36,7 @@ public class Remoting extends Load {
   void createTopics() throws Exception {
     producer.setDefaultTopicQueueNums(topics.size() == 1 ? QUEUES : 1);
     for (String topic : topics) {
-      for (int second = 0; send(topic, new byte[1], 1).handle((ok, error) -> error != null).get(); second++) {
+      for (int second = 0; send(topic, List.of(new byte[1])).handle((ok, error) -> error != null).get(); second++) {
         if (second == 90) throw new IllegalStateException("the broker takes no message");
         Thread.sleep(1_000);
       }
@@ -71,7 +70,7 @@ public class Remoting extends Load {
     return result.getSendStatus() == SendStatus.SEND_OK ? null : new IllegalStateException(result.getSendStatus().name());
   }
 
-  CompletableFuture<?> send(String topic, byte[] body, int count) throws Exception {
+  CompletableFuture<?> send(String topic, List<byte[]> bodies) throws Exception {
     CompletableFuture<?> done = new CompletableFuture<>();
     SendCallback callback = new SendCallback() {
       public void onSuccess(SendResult result) {
@@ -84,8 +83,8 @@ public class Remoting extends Load {
         done.completeExceptionally(error);
       }
     };
-    List<Message> messages = Stream.generate(() -> new Message(topic, body)).limit(count).toList();
-    if (count == 1) producer.send(messages.get(0), callback);
+    List<Message> messages = bodies.stream().map(body -> new Message(topic, body)).toList();
+    if (messages.size() == 1) producer.send(messages.get(0), callback);
     else producer.send(messages, callback);
     return done;
   }

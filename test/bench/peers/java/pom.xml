@@ -64,17 +64,6 @@
           <artifactId>rocketmq-tools</artifactId>
           <version>${peer.version}</version>
         </dependency>
-        <dependency>
-          <groupId>org.apache.rocketmq</groupId>
-          <artifactId>rocketmq-example</artifactId>
-          <version>${peer.version}</version>
-          <exclusions>
-            <exclusion>
-              <groupId>*</groupId>
-              <artifactId>*</artifactId>
-            </exclusion>
-          </exclusions>
-        </dependency>
       </dependencies>
     </profile>
   </profiles>

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -65,6 +66,9 @@ func connectToLeader(cluster *jetstream.ClusterInfo) jetstream.JetStream {
 
 func create(name string, topics int) string {
 	config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}, Replicas: 3}
+	if os.Getenv("DISK_ROW") == "compressed" {
+		config.Compression = jetstream.S2Compression
+	}
 	stream = must(connect(os.Args[1]).CreateStream(background, config))
 	subjects = make([]string, topics)
 	for i := range subjects {
@@ -74,9 +78,9 @@ func create(name string, topics int) string {
 }
 
 // Publishes a batch, and returns the number of messages that were not acknowledged.
-func publish(js jetstream.JetStream, subject string, body []byte, batch int) (failed int) {
-	futures := make([]jetstream.PubAckFuture, batch)
-	for i := range futures {
+func publish(js jetstream.JetStream, subject string, bodies [][]byte) (failed int) {
+	futures := make([]jetstream.PubAckFuture, len(bodies))
+	for i, body := range bodies {
 		futures[i] = must(js.PublishAsync(subject, body))
 	}
 	for _, future := range futures {
@@ -89,10 +93,21 @@ func publish(js jetstream.JetStream, subject string, body []byte, batch int) (fa
 	return failed
 }
 
+func store(file string, batch int) string {
+	js := connectToLeader(must(stream.Info(background)).Cluster)
+	for bodies := range slices.Chunk(bytes.Split(must(os.ReadFile(file)), []byte("\n")), batch) {
+		if publish(js, subjects[0], bodies) > 0 {
+			panic("a message was not acknowledged")
+		}
+	}
+	return "{}"
+}
+
 func send(duration time.Duration, count, size, batch, concurrency, rate int) string {
 	js := connectToLeader(must(stream.Info(background)).Cluster)
 	body := make([]byte, size)
 	must(rand.Read(body))
+	bodies := slices.Repeat([][]byte{body}, batch)
 	var requests atomic.Int64
 	var workers sync.WaitGroup
 	var lock sync.Mutex
@@ -111,7 +126,7 @@ func send(duration time.Duration, count, size, batch, concurrency, rate int) str
 					return
 				}
 				time.Sleep(time.Until(due))
-				lost := publish(js, subjects[request%len(subjects)], body, batch)
+				lost := publish(js, subjects[request%len(subjects)], bodies)
 				lock.Lock()
 				failed += lost
 				latencies = append(latencies, time.Since(due))
@@ -190,6 +205,8 @@ func main() {
 		switch words[0] {
 		case "create":
 			fmt.Println(create(words[1], at(2)))
+		case "store":
+			fmt.Println(store(words[1], at(2)))
 		case "send":
 			fmt.Println(send(time.Duration(at(1))*time.Millisecond, at(2), at(3), at(4), at(5), at(6)))
 		default:

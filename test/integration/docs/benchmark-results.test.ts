@@ -1,0 +1,40 @@
+import { expect, test } from '@jest/globals';
+import { chart } from '../../bench/peers/chart.js';
+import { report } from '../../bench/peers/report.js';
+import { withRow, type Cells, type RowResult } from '../../bench/peers/results.js';
+
+const row = (date: string, cells: Cells): RowResult => ({
+  date,
+  commit: 'abc',
+  conditions: '9 rounds',
+  cells,
+});
+const won = row('2026-01-01', { raftmq: {}, rocketmq: { version: '5.5.0', ratio: 2 } });
+const lost = row('2026-02-02', { raftmq: {}, rocketmq: { version: '5.5.1', ratio: 0.5 } });
+
+test('a new row replaces only itself, and each row keeps its date and versions', () => {
+  const results = withRow({ send: won, pull: won }, 'pull', lost);
+  expect(report(results)).toMatch(
+    /^- `send`: 2026-01-01.* 5\.5\.0\.\n- `pull`: 2026-02-02.* 5\.5\.1\.$/m,
+  );
+  expect(chart(results, 'zh')).toMatch(
+    /5\.5\.0 – 5\.5\.1.*2026-01-01 – 2026-02-02.*2\.00 ×.*0\.50 ×/s,
+  );
+});
+
+test('a row that lacks RaftMQ or a saved system is not saved', () => {
+  expect(() => withRow({ send: won }, 'send', row('', { raftmq: {} }))).toThrow('for rocketmq');
+  expect(() => withRow({}, 'send', row('', { kafka: {} }))).toThrow('for raftmq');
+});
+
+test('the losses are the lower rates and the higher costs', () => {
+  const disk = row('', {
+    raftmq: { diskBytes: 2 },
+    kafka: { diskBytes: 1 },
+    nats: { diskBytes: 3 },
+  });
+  expect(report({ send: won, pull: lost, disk }).match(/(?<=:\*\* ).*/g)).toEqual([
+    'throughput (Apache RocketMQ).',
+    'disk space (Kafka).',
+  ]);
+});
