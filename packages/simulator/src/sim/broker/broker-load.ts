@@ -276,6 +276,9 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   async verdict(): Promise<void> {
+    for (const { id, serving } of this.#nodes)
+      if (serving && this.#hosts.get(id)!.failingReads?.mustReopen === true)
+        this.#world.violate('reopens-on-read-error', `n${id} still serves after a failed read`);
     for (const node of this.#nodes) await checkQueues(this.#world, node, this.watch.oracle);
     this.#eachSendOnce();
     this.#deadLettersOnce();

@@ -61,6 +61,8 @@ export interface BrokerScenario {
   readonly topics: readonly TopicConfig[];
   readonly groups: readonly SimGroup[];
   readonly producers: number;
+  /** The calls that a producer makes at once to a NORMAL topic. Absent = one. */
+  readonly concurrentSends?: number;
   readonly messagesPerSendMax: number;
   readonly bodyBytesMax: number;
   readonly tagNames: readonly string[];
@@ -220,6 +222,20 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
       base.faults.length === 0 || base.leaderStays
         ? Infinity
         : unitMs * random.fork('read faults').pick([1, 4, ...Array<number>(6).fill(Infinity)]),
+  };
+}
+
+/** Send calls share a run only if they wait for the same log entry, and the entry has space. */
+export function withSharedRuns(scenario: BrokerScenario): BrokerScenario {
+  const { cluster, topics, unitMs } = scenario;
+  const driver = { ...cluster.driver, maxUnsyncedEntries: 1, maxBatchRecords: 64 };
+  return {
+    ...scenario,
+    cluster: { ...cluster, driver, thinkMs: unitMs * 0.3 },
+    topics: topics.map((one) => (one.type === 'PRIORITY' ? { ...one, type: 'NORMAL' } : one)),
+    concurrentSends: 4,
+    messagesPerSendMax: 2,
+    clientLatencyMs: unitMs * 0.001,
   };
 }
 

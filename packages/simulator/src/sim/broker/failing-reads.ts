@@ -20,6 +20,8 @@ const FAULTS_MAX = 4;
 export class FailingReads {
   /** The handler of the running process. */
   handler!: StorageFaults;
+  /** A read of the running process has failed without damage. */
+  mustReopen = false;
   #record: FaultRecord = {
     logDamage: [],
     rebuilding: [],
@@ -77,6 +79,7 @@ export class FailingReads {
       if (machineDisk.directory.inode(path) !== null) machineDisk.directory.unlink(path);
     };
     this.#planned = null;
+    this.mustReopen = false;
     const onFatal = (): void => context.restart('kill');
     this.handler = new StorageFaults({ file, deleteFile, clock, logger, onFatal });
     await this.handler.watchLog(log);
@@ -125,6 +128,7 @@ export class FailingReads {
     if (planned?.store !== store) return null;
     this.#planned = null;
     this.#faults++;
+    this.mustReopen ||= planned.fault === 'error';
     return planned.fault;
   }
 }

@@ -33,6 +33,10 @@ export class Producer extends SimClient {
       const { name, type } = this.random.pick(scenario.topics);
       if (type === 'DELAY') await this.#sendTimed(name);
       else if (type === 'TRANSACTION') await this.#transact(name);
+      else if (type === 'NORMAL' && scenario.concurrentSends !== undefined)
+        await Promise.all(
+          Array.from({ length: scenario.concurrentSends }, () => this.#send(name, {})),
+        );
       else await this.#send(name, this.#place(type));
     }
   }

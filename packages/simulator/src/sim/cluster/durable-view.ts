@@ -60,6 +60,14 @@ export class DurableView {
       : this.#disk.isDurable(path, offset, entry.frame);
   }
 
+  /** The bytes that follow `entry` in its segment file; 0 if the file lacks the entry. */
+  bytesAfter(entry: Entry): number {
+    if (!this.holds(entry, true)) return 0;
+    const { start, path } = this.#segmentOf(entry.position)!;
+    const end = this.#headSizeBytes! + entry.position - start + entry.frame.length;
+    return this.#disk.writtenBytes(path)!.length - end;
+  }
+
   /** The term and vote that a restart after a power loss would find. */
   vote(): HardState {
     let newest = { sequence: 0, term: 0, votedFor: null as number | null };

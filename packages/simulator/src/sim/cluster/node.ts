@@ -500,8 +500,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         ...scenario.driver,
         core: mutation === 'links-overfilled' ? withoutLinkWindow(scenario.core) : scenario.core,
       },
-      log: new WatchedLog(mutation === 'ack-before-sync' ? new EarlyAckLog(log) : log, (entries) =>
-        this.#appending(entries),
+      log: new WatchedLog(
+        mutation === 'ack-before-sync' ? new EarlyAckLog(log) : log,
+        (entries) => this.#appending(entries),
+        (last) => this.#replaced(last),
       ),
       hardState: mutation === 'vote-not-synced' ? new EarlyAckHardStateStore(hardState) : hardState,
       time: groupClock,
@@ -645,6 +647,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       const checksum = this.chain.append(entry);
       for (const invariant of invariants) invariant.appended?.(this, entry, checksum);
     }
+  }
+
+  #replaced(last: Entry): void {
+    const staleBytes = this.durable.bytesAfter(last);
+    if (staleBytes === 0) return;
+    this.#broken('tail-truncated', `${staleBytes} replaced bytes follow entry ${last.index}`);
   }
 
   /** Handles a fatal error: an injected disk error, or else a violation of `invariant`. */

@@ -4,10 +4,18 @@ import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 export class WatchedLog implements LogStorage {
   readonly #log: LogStorage;
   readonly #appending: (entries: readonly Entry[]) => void;
+  readonly #replaced: ((last: Entry) => void) | undefined;
+  #appends = 0;
 
-  constructor(log: LogStorage, appending: (entries: readonly Entry[]) => void) {
+  /** @param replaced called when an append has replaced entries, unless another one follows it */
+  constructor(
+    log: LogStorage,
+    appending: (entries: readonly Entry[]) => void,
+    replaced?: (last: Entry) => void,
+  ) {
     this.#log = log;
     this.#appending = appending;
+    this.#replaced = replaced;
   }
 
   get firstIndex(): number {
@@ -44,7 +52,15 @@ export class WatchedLog implements LogStorage {
 
   append(entries: readonly Entry[]): Promise<void> {
     this.#appending(entries);
-    return this.#log.append(entries);
+    const number = ++this.#appends;
+    if (entries[0]!.index > this.lastIndex) return this.#log.append(entries);
+    const last = entries.at(-1)!;
+    const written = this.#log.append(entries);
+    written.then(
+      () => number === this.#appends && this.#replaced?.(last),
+      () => undefined,
+    );
+    return written;
   }
 
   compactThrough(index: number): Promise<void> {

@@ -10,7 +10,11 @@ import { ArchiveLoad } from '../archive/archive-load.js';
 import { withArchive } from '../archive/archive-scenario.js';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
-import { drawBrokerScenario, type BrokerScenario } from '../broker/broker-scenario.js';
+import {
+  drawBrokerScenario,
+  withSharedRuns,
+  type BrokerScenario,
+} from '../broker/broker-scenario.js';
 import {
   withChangingSubscriptions,
   withOnlyDeployments,
@@ -148,7 +152,8 @@ function adapted({ workload }: RunOptions, scenario: Scenario): Scenario {
 const PAIRS = ['lossy', undefined, 'lossy', 'lossless'] as const;
 
 function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng): BrokerScenario {
-  const scenario = drawBrokerScenario(seed, random.fork('broker scenario'));
+  const drawn = drawBrokerScenario(seed, random.fork('broker scenario'));
+  const scenario = workload === 'broker' && seed % 20 === 10 ? withSharedRuns(drawn) : drawn;
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
   if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
   const changes = random.fork('changing subscriptions');
