@@ -113,7 +113,7 @@ function withPast(own: readonly HistoryPoint[], past: readonly HistorySample[]):
   const covered = new Set(own.filter(isKnown).map(intervalOf));
   const added = past.filter((sample) => !covered.has(intervalOf(sample)));
   const filled = new Set(added.map(intervalOf));
-  const all = [
+  const all: HistoryPoint[] = [
     ...own.filter((point) => !filled.has(intervalOf(point))),
     ...added.map(({ timeMs, inRate, outRate, lag }) => ({
       timeMs,
@@ -123,6 +123,8 @@ function withPast(own: readonly HistoryPoint[], past: readonly HistorySample[]):
       lagMs: null,
     })),
   ].sort((a, b) => a.timeMs - b.timeMs);
+  // During an outage, the legend must not show an old sample as the current value.
+  if (own.length === 0 && all.length > 0) all.push({ ...UNKNOWN, timeMs: Date.now() });
   return all.flatMap((point, i) => {
     const previousMs = (all[i - 1] ?? point).timeMs;
     return point.timeMs - previousMs > MAX_GAP_MS
