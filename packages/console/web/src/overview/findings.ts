@@ -542,7 +542,9 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
     reason: access.has(reason) ? access(reason) : reason,
     ...('count' in parameters && { count: Number(parameters['count']) }),
   };
-  return { problem: problem(code, values), remedy: remedy(code, values) };
+  // A failed login has no action and no resource, which would leave a comma before the period.
+  const text = problem(code, values).replace(/[,，]\s*([.。])$/, '$1');
+  return { problem: text, remedy: remedy(code, values) };
 }
 
 /** The page on which a finding can be examined or resolved. */
