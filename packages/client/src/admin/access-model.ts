@@ -153,7 +153,7 @@ export interface RoleScope {
  * - `consumer`: Sub on the topics and the consumer groups.
  * - `owner`: for the person who runs an application. Get and List on the topics, the consumer groups
  *   and their dead-letter topics, and Sub and Update on the consumer groups, to change them, reset
- *   their offsets and resend their dead letters.
+ *   their offsets and resend or discard their dead letters.
  * - `read-only`: Get and List on the topics and consumer groups. If the scope omits both lists,
  *   on all of them and on the cluster, which includes users, ACLs and the audit log. Get on a topic
  *   includes querying its messages.
