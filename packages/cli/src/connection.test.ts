@@ -30,10 +30,11 @@ test.each<[string[], Record<string, string>, object]>([
   expect(addressesOf(optionsOf(words, environment))).toEqual(addresses);
 });
 
-test('every command that takes --endpoints also takes --namesrv and NAMESRV_ADDR', async () => {
+test('every command that connects to --endpoints also takes --namesrv and NAMESRV_ADDR', async () => {
   for (const { name, load } of COMMANDS) {
-    const options = (await load?.())?.options ?? {};
-    if ('endpoints' in options)
+    const command = await load?.();
+    const options = command?.options ?? {};
+    if ('endpoints' in options && !command?.isOffline)
       expect([name, options['namesrv']?.env]).toEqual([name, ['RAFTMQ_NAMESRV', 'NAMESRV_ADDR']]);
   }
 });
