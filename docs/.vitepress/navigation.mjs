@@ -35,7 +35,7 @@ const sections = [
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    mqadmin admin-fields fields limitations glossary`,
+    mqadmin admin-fields fields limitations limits glossary`,
     true,
   ),
   section(
@@ -69,9 +69,10 @@ export const english = {
 
 const chineseSections = [
   section('入门', 'zh/start', 'quickstart java spring-boot'),
-  section('运维', 'zh/operate', 'migration'),
+  section('开发', 'zh/develop', 'normal-messages ordered-messages delayed-messages transactional-messages'),
+  section('运维', 'zh/operate', 'install rocketmq-scripts console security migration'),
   section('概念', 'zh/concepts', 'guarantees'),
-  section('参考', 'zh/reference', 'limitations glossary'),
+  section('参考', 'zh/reference', 'limitations limits glossary'),
 ];
 
 export const chinese = {

@@ -6,9 +6,9 @@ import { code, page, pageHead, table } from './markdown.js';
 const CLIENT_REMEDIES = {
   BAD_REQUEST: 'Correct the field that the error message names.',
   ILLEGAL_TOPIC:
-    'Use letters, digits, `%`, `|`, `_` and `-`, and avoid the names of system topics. See [limits](limitations.md#limits).',
+    'Use letters, digits, `%`, `|`, `_` and `-`, and avoid the names of system topics. See [limits](limits.md).',
   ILLEGAL_CONSUMER_GROUP:
-    'Use letters, digits, `%`, `|`, `_` and `-`. See [limits](limitations.md#limits).',
+    'Use letters, digits, `%`, `|`, `_` and `-`. See [limits](limits.md).',
   ILLEGAL_MESSAGE_TAG: 'Use a tag that is not blank and contains no `|` or control character.',
   ILLEGAL_MESSAGE_KEY: 'Use keys that are not blank and contain no control character.',
   ILLEGAL_MESSAGE_GROUP: 'Use a shorter message group without control characters.',
@@ -48,16 +48,16 @@ const CLIENT_REMEDIES = {
   NOT_FOUND: 'Check the name with `raftmq user list` or `raftmq acl list`.',
   OFFSET_NOT_FOUND:
     'Continue from the first offset that `raftmq topic describe` shows. To keep messages longer, raise the retention.',
-  PAYLOAD_TOO_LARGE: 'Split the batch. See [limits](limitations.md#limits).',
+  PAYLOAD_TOO_LARGE: 'Split the batch. See [limits](limits.md).',
   MESSAGE_BODY_TOO_LARGE:
-    'Store the payload elsewhere and send a reference to it. See [limits](limitations.md#limits).',
+    'Store the payload elsewhere and send a reference to it. See [limits](limits.md).',
   MESSAGE_BODY_EMPTY: 'Send at least one byte.',
   PRECONDITION_FAILED:
     'Resolve the conflict that the error message names, then repeat the request.',
   TOO_MANY_REQUESTS:
     'This is backpressure: back off and retry. If it persists, run `raftmq doctor`, and raise the limit or [quota](../operate/quotas.md) that the error message names, or [add capacity](../operate/scaling.md).',
   MESSAGE_PROPERTIES_TOO_LARGE:
-    'Move data from the properties into the body. See [limits](limitations.md#limits).',
+    'Move data from the properties into the body. See [limits](limits.md).',
   INTERNAL_ERROR: 'Retry. Find the cause in the log of the broker, and report it as a bug.',
   ARCHIVE_UNAVAILABLE:
     'Retry. If it persists, `raftmq doctor` names the archive file or the S3 bucket, and the remedy.',

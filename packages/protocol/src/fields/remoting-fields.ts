@@ -95,7 +95,7 @@ export const REQUEST_HEADERS: Readonly<Record<string, FieldRules>> = {
     'exp expType': FILTER,
     initMode: {
       honored:
-        'With 1, a new group starts as with [`CONSUME_FROM_LAST_OFFSET`](limitations.md#remoting-clients).',
+        'With 1, a new group starts as with [`CONSUME_FROM_LAST_OFFSET`](remoting.md#limitations).',
     },
     order: { honored: 'Needs a FIFO group, whose deliveries are always ordered.' },
     attemptId: { honored: 'A FIFO group that repeats a request gets the same messages.' },
