@@ -69,7 +69,11 @@ export const english = {
 
 const chineseSections = [
   section('入门', 'zh/start', 'quickstart java spring-boot'),
-  section('开发', 'zh/develop', 'normal-messages ordered-messages delayed-messages transactional-messages'),
+  section(
+    '开发',
+    'zh/develop',
+    'normal-messages ordered-messages delayed-messages transactional-messages',
+  ),
   section('运维', 'zh/operate', 'install rocketmq-scripts console security migration'),
   section('概念', 'zh/concepts', 'guarantees'),
   section('参考', 'zh/reference', 'limitations limits glossary'),

@@ -7,8 +7,7 @@ const CLIENT_REMEDIES = {
   BAD_REQUEST: 'Correct the field that the error message names.',
   ILLEGAL_TOPIC:
     'Use letters, digits, `%`, `|`, `_` and `-`, and avoid the names of system topics. See [limits](limits.md).',
-  ILLEGAL_CONSUMER_GROUP:
-    'Use letters, digits, `%`, `|`, `_` and `-`. See [limits](limits.md).',
+  ILLEGAL_CONSUMER_GROUP: 'Use letters, digits, `%`, `|`, `_` and `-`. See [limits](limits.md).',
   ILLEGAL_MESSAGE_TAG: 'Use a tag that is not blank and contains no `|` or control character.',
   ILLEGAL_MESSAGE_KEY: 'Use keys that are not blank and contain no control character.',
   ILLEGAL_MESSAGE_GROUP: 'Use a shorter message group without control characters.',

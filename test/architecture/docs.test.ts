@@ -37,3 +37,12 @@ test.each(markdownFiles('docs/zh'))('%s has as many sections as its English orig
   const sections = (path: string) => readPage(path).match(/^##+ /gm)?.length;
   expect(sections(page)).toBe(sections(page.replace('/zh/', '/')));
 });
+
+// The tutorials are left out: `included-code.test.ts` and the tests of the examples check their code.
+test.each([...markdownFiles('docs/zh/develop'), ...markdownFiles('docs/zh/operate')])(
+  '%s has the code blocks of its English original',
+  (page) => {
+    const blocks = (path: string) => readPage(path).match(/^ *```[^]*?^ *```/gm);
+    expect(blocks(page)).toEqual(blocks(page.replace('/zh/', '/')));
+  },
+);
