@@ -34,7 +34,7 @@ export class Segments {
   /** Adapts the size of new segments to the disk and the settings. */
   limitSize(): void {
     const { log, settings } = this.#context;
-    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#shareBytes(DISK_SHARE));
+    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#shareBytes());
   }
 
   async rollIfDue(): Promise<void> {
@@ -73,7 +73,7 @@ export class Segments {
     return (
       end > state.tables.archive.catalog.startPosition &&
       clock.wallMs() - lastStoreTimestampMs < Math.min(sendDedupWindowMs, archiveAfterMs) &&
-      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes(1)) &&
+      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes()) &&
       !this.#isSpaceShort()
     );
   }
@@ -87,10 +87,10 @@ export class Segments {
     return hasRepairFailed && isCovered(archive, state.tables.archive.catalog, first);
   }
 
-  #shareBytes(diskShare: number): number {
+  #shareBytes(): number {
     const { disk, settings } = this.#context;
     const shareBytes = Math.min(
-      (disk.totalBytes || Infinity) * diskShare,
+      (disk.totalBytes || Infinity) * DISK_SHARE,
       (settings.retentionBytes || Infinity) * BYTES_SHARE,
     );
     return Math.max(SEGMENT_LIMIT_MIN_BYTES, Math.floor(shareBytes));
