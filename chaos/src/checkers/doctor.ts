@@ -20,6 +20,7 @@ const UNRELATED: readonly string[] = [
   'client-would-be-refused',
   'transactions-parked',
   'subscriptions-differ',
+  'dead-lettering',
   // S3 outages overlap the faults.
   's3-backlog',
   's3-failing',

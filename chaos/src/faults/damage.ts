@@ -2,7 +2,7 @@
  * Faults that damage the files of all replicas at once. One intact copy of each log entry remains,
  * so the brokers must repair everything by themselves. The only operator action is a scrub.
  */
-import { closeSync, openSync, readSync, statSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readSync, statSync, writeSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Prng } from '@raftmq/base';
@@ -18,6 +18,7 @@ import {
 } from './fault.js';
 import { commonEntries, lastEntry, placeOf, separateRanges, type Range } from './log-files.js';
 
+const FIRST_SEGMENT = '0'.repeat(20);
 const BLOCK_SIZES_BYTES = [512, 4096];
 /** A broker gives up a disk that keeps needing rebuilds, unless a minute passes without one. */
 const REBUILD_PAUSE_MS = 65_000;
@@ -92,7 +93,15 @@ function inFiles(pattern: RegExp): Chooser {
     });
 }
 
-const inState = inFiles(/^state\/.*\.sst$/);
+/** A log without its first segment cannot rebuild the state, so one state store must stay intact. */
+const inState: Chooser = async (context) => {
+  const places = await inFiles(/^state\/.*\.sst$/)(context);
+  const isWhole = (machine: Machine): boolean => existsSync(join(logOf(machine), FIRST_SEGMENT));
+  return () => {
+    const spared = machinesOf(context).every(isWhole) ? null : context.victim;
+    return places().filter(({ machine }) => machine !== spared);
+  };
+};
 const inDerived = inFiles(/^(queues\/|index\/|commitlog\/\d+\.idx$)/);
 
 /** On one replica only, so that the others have an intact copy. */
