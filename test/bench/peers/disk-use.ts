@@ -32,7 +32,7 @@ async function steadyBytesPerReplica(system: System): Promise<number> {
 }
 
 /**
- * Measures the growth after a first pass over the bodies, so files of a fixed size do not count.
+ * Measures the growth after the bodies were sent once, so files of a fixed size do not count.
  *
  * @param share of the usual number of messages
  */

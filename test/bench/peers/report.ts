@@ -45,10 +45,10 @@ function table(rows: readonly Measured[]): string {
     .join('\n');
 }
 
-/** One item for each set of rows with the same date, commit and conditions. */
+/** One item for each set of rows with the same date and conditions. */
 function origins(rows: readonly Measured[]): string[] {
-  const originOf = ({ date, commit, conditions }: Measured): string =>
-    `${date}, commit ${commit}; ${conditions}`;
+  const originOf = ({ date, conditions }: Measured): string =>
+    `${date}; ${conditions}`;
   return [...new Set(rows.map(originOf))].map((origin) => {
     const alike = rows.filter((row) => originOf(row) === origin);
     const versions = COLUMNS.flatMap((system) =>

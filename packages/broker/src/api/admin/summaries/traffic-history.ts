@@ -23,7 +23,7 @@ import { groupProgress, type ProgressSource } from '../../common/consumer-progre
 import { ReadBudget } from '../../common/filtered-backlog.js';
 import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { groupBy, total } from './group-summary.js';
-import { ROWS_PER_KIND_MAX, SAMPLE_INTERVAL_MS, SampleTable, SERIES_MAX } from './sample-table.js';
+import { ROWS_PER_KIND_MAX, SAMPLE_INTERVAL_MS, SampleTable } from './sample-table.js';
 
 const SLICE_MS = 0.2;
 const TOPICS_PER_STEP = 32;
@@ -74,7 +74,7 @@ export class TrafficHistory {
   }
 
   metrics(): ProbedMetric[] {
-    const help = `Series of rates and lag that this replica keeps for the console's charts. Beyond ${SERIES_MAX}, the least recently active one is dropped.`;
+    const help = "Series of rates and lag that this replica keeps for the console's charts. At the limit, the least recently active one is dropped.";
     return [gauge('raftmq_traffic_history_series', help, () => this.samples.seriesCount)];
   }
 
