@@ -8,7 +8,7 @@
 # must be root, or have sudo without a password. To choose the user, set SSH_USER.
 set -eu
 
-directory=$(cd "$(dirname "$0")" && pwd)
+directory=$(CDPATH= cd "$(dirname "$0")" && pwd)
 fail() {
   echo "deploy.sh: $*" >&2
   exit 1

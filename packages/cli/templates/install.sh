@@ -64,6 +64,15 @@ add_user() {
   id "$1" &>/dev/null || useradd --system --user-group --shell /usr/sbin/nologin "$1"
 }
 
+# An operator may have installed a certificate with another key, or replaced the CA.
+is_renewal() {
+  case $1 in
+    tls.crt) [[ $(<$etc/ca.crt) == *"$(<ca.crt)"* ]] ;;
+    console.crt) [[ $(<$etc/console.key) == "$(<console.key)" ]] ;;
+    *) false ;;
+  esac
+}
+
 # put MODE GROUP DIRECTORY FILE...: installs the files that this host has. Replaces only certificates.
 put() {
   local file
@@ -71,7 +80,7 @@ put() {
     [[ -e $file ]] || continue
     if [[ -e $3/$file ]]; then
       if [[ $(<"$file") == "$(<"$3/$file")" ]]; then continue; fi
-      if [[ $file != tls.crt && $file != console.crt ]]; then
+      if ! is_renewal "$file"; then
         echo "kept $3/$file, which differs from your copy"
         continue
       fi
@@ -112,7 +121,7 @@ await_service() {
   until is_open "${ports[$1]}"; do
     if ((SECONDS > start_timeout_s)); then
       if uses_compose; then compose logs --tail 20 "$1"; else journalctl --no-pager -n 20 -u "raftmq-$1"; fi >&2
-      fail "the $1 did not open port ${ports[$1]} within $start_timeout_s s; correct the error above, and run the script again"
+      fail "the $1 did not open port ${ports[$1]} within $start_timeout_s s; correct the error above on this host, whose settings are in $etc, and run the script again"
     fi
     sleep 0.5
   done
