@@ -41,7 +41,7 @@ import {
 export const TIMER_QUEUE_ID = -1;
 
 const RECORDS_PER_CALL = 4_096;
-/** A call ends with the record that reaches this size. */
+/** Only a call with a single record exceeds this size. */
 const BYTES_PER_CALL = 2 * 1024 * 1024;
 const PERMANENT_ERRORS =
   /^(BAD_REQUEST|CONFIG_INVALID|ILLEGAL_|MESSAGE_BODY_TOO_LARGE|UNAUTHORIZED|FORBIDDEN|UNSUPPORTED)/;
