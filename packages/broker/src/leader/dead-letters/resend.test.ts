@@ -350,6 +350,16 @@ describe('a discard', () => {
     expect(await discard(...(await list()))).toEqual([true]);
   });
 
+  test('frees the ranges of purged dead letters', async () => {
+    await makeDeadLetters('a', 'b');
+    await discard((await list())[0]!);
+    const { resolved } = fixture.state.tables.topics.get('%DLQ%g')!;
+    for (let i = 1; i < 10_000; i++) resolved.add(10 * i);
+    await fixture.service.retention.purge('%DLQ%g', Infinity, false);
+    await makeDeadLetters('c');
+    expect(await discard(...(await list()))).toEqual([true]);
+  });
+
   test('needs format version 5', async () => {
     fixture.service.stop();
     fixture = await ServiceFixture.start({ initialFormatVersion: 4 });

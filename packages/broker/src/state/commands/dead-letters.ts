@@ -77,6 +77,7 @@ export const markDiscardedKind: CommandKind<MarkDiscarded> = {
     if (row?.epoch !== topicEpoch)
       return new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted while this request ran`);
     const { resolved, discarded } = row;
+    resolved.dropBelow(minOffset);
     discarded.dropBelow(minOffset);
     const marked: number[] = [];
     for (const offset of offsets) {
