@@ -107,7 +107,7 @@ test("RocksDB's diagnostic logs take bounded space", async () => {
 
   const log = join(path, 'LOG');
   appendFileSync(log, randomBytes(2_000_000));
-  (intervals.mock.lastCall![0] as () => void)();
+  intervals.mock.lastCall![0]();
   intervals.mockRestore();
   while ((await stat(log)).size > 2_000_000);
   await writeTable(engine);

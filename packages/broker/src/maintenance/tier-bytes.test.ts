@@ -15,7 +15,7 @@ test('a failed measurement is logged', async () => {
     clock: { monotonicMs: () => 0 },
     logger: { warn },
   } as never);
-  tiers.metrics('broker-a')[0]!.read();
+  await tiers.metrics('broker-a')[0]!.read();
   await settle();
   expect(warn).toHaveBeenCalledTimes(1);
 });
