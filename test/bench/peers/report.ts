@@ -47,8 +47,7 @@ function table(rows: readonly Measured[]): string {
 
 /** One item for each set of rows with the same date and conditions. */
 function origins(rows: readonly Measured[]): string[] {
-  const originOf = ({ date, conditions }: Measured): string =>
-    `${date}; ${conditions}`;
+  const originOf = ({ date, conditions }: Measured): string => `${date}; ${conditions}`;
   return [...new Set(rows.map(originOf))].map((origin) => {
     const alike = rows.filter((row) => originOf(row) === origin);
     const versions = COLUMNS.flatMap((system) =>

@@ -74,7 +74,8 @@ export class TrafficHistory {
   }
 
   metrics(): ProbedMetric[] {
-    const help = "Series of rates and lag that this replica keeps for the console's charts. At the limit, the least recently active one is dropped.";
+    const help =
+      "Series of rates and lag that this replica keeps for the console's charts. At the limit, the least recently active one is dropped.";
     return [gauge('raftmq_traffic_history_series', help, () => this.samples.seriesCount)];
   }
 
