@@ -275,7 +275,7 @@ test('only diskRetention all empties a segment, and only if it cannot be archive
 test.each(['backlog', 'history'])('emptying a segment spares a %s that fits', async (kind) => {
   const { trimmed, group, retention, segment } = await start({ kept: 5, T: 82 });
   await consume('T');
-  if (kind === 'history') await keep('kept').then(() => consume('kept'));
+  if (kind === 'history') await keep('kept', UNLIMITED_RETENTION_MS).then(() => consume('kept'));
   Object.assign(segment, { start: 0, end: 80 * UNIT_BYTES });
   [retention.archiverLacksSpace, group.diskRetention] = [() => true, 'all'];
   expect(await trimmed()).toEqual([0, about(75)]);

@@ -235,9 +235,9 @@ describe('dlq', () => {
   test('list shows the origin, the reason, and whether each was resent', async () => {
     const { data } = await run('dlq', 'list', 'g');
     expect(data).toMatch(
-      /m0 +broker-a +0 +orders 2\/40 +17 +2023-11-14T22:13:20.000Z +no +attempts/,
+      /m0 +broker-a +0 +orders 2\/40 +17 +2023-11-14T22:13:20.000Z +waiting +attempts/,
     );
-    expect(data).toMatch(/m2 .* yes /);
+    expect(data).toMatch(/m2 .* resent /);
     const filtered = await run('dlq', 'list', 'g', '--filter', 'shop=even', '--waiting', '--json');
     const json = JSON.parse(filtered.data) as { letters: { messageId: string }[]; more: boolean };
     expect(json.letters.map(({ messageId }) => messageId)).toEqual(['m0']);

@@ -16,9 +16,11 @@ async function start(options: { initialFormatVersion?: number } = {}, queues = 1
   await f.send('a', 'b', 'c', 'd');
 }
 
-/** Deletes the log up to here. The ConsumeQueues still list its messages. */
-const deleteLog = (): unknown =>
+/** Deletes the log up to here, as retention did before the archive. The ConsumeQueues keep it listed. */
+function deleteLog(): void {
   Object.assign(f.node.log, { firstPosition: f.node.log.endPosition });
+  f.state.tables.archive.enable(f.node.log.endPosition, f.clock.wallMs());
+}
 const commit = (group: string, offset: number): Promise<number> =>
   f.service.consumers.updateOffset({ group, topic: 'T', queueId: 0 }, offset);
 const counts = ({ deletedUnread } = f.state.tables): object =>
