@@ -46,7 +46,6 @@ for (const kind of ['minio', 'garage'] as const)
           archiveBucket: `s3://${server.bucket}/mq`,
           localRetentionMs: 0,
           segmentSizeBytes: '1MiB',
-          sendDedupWindowMs: 0,
         },
       });
       await cluster.start();

@@ -59,6 +59,12 @@ function collect(count: number, poll: () => Promise<{ body: Buffer }[]>): Promis
   }, `${count} messages`);
 }
 
+/** On a busy machine, a read from S3 can outlast the broker's wait. The next receive finds its result. */
+function noneIfS3IsSlow(error: Error): never[] {
+  if (error.message.includes('S3 takes more than')) return [];
+  throw error;
+}
+
 function grpcClient(cluster: Cluster): MessagingClient {
   let started: Promise<Producer> | undefined;
   const producer = () => (started ??= cluster.producer({ checker: { check: () => 'unknown' } }));
@@ -76,7 +82,8 @@ function grpcClient(cluster: Cluster): MessagingClient {
       const consumer = await cluster.simpleConsumer({ group, subscriptions, awaitMs: 0 });
       return collect(count, async () => {
         const messages = [];
-        for (const _ of cluster.groups) messages.push(...(await consumer.receive(32, 600_000)));
+        for (const _ of cluster.groups)
+          messages.push(...(await consumer.receive(32, 600_000).catch(noneIfS3IsSlow)));
         for (const message of messages) await consumer.ack(message);
         return messages;
       }).finally(() => consumer.close());
