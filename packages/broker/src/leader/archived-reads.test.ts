@@ -17,6 +17,7 @@ import { settle } from '../testing/single-node.js';
 import { MessageQueries } from './query/message-queries.js';
 import { MessageTraces } from './query/message-trace.js';
 import { querySettings } from './query/settings.js';
+import { QueueShares } from './receive/queue-shares.js';
 
 const UNAVAILABLE = 'ARCHIVE_UNAVAILABLE';
 const SQL = parseMessageFilter(filterType.SQL, "TAGS <> 'b'", true);
@@ -218,6 +219,19 @@ describe.each(['outage', 'hang', 'missing index'] as const)('during a fault: %s'
     expect(reads.mock.calls.length).toBeLessThan(20);
     await repair();
     expect(await polled).toBe('a2');
+  });
+
+  test('a queue that remoting consumers no longer hold backs off too', async () => {
+    await send('a');
+    await receive({ invisibleMs: 1 });
+    await fault();
+    const reads = jest.spyOn(archived.store, 'readQueue');
+    // Holding the queue after 50 reads ends a busy loop.
+    const heldFor = jest
+      .spyOn(QueueShares.prototype, 'heldFor')
+      .mockReturnValue(() => (reads.mock.calls.length < 50 ? -1 : 1_000));
+    await codeOf(during(receive({ pollingMs: 900 }), 2_000)).finally(() => heldFor.mockRestore());
+    expect(reads.mock.calls.length).toBeLessThan(20);
   });
 
   test('a message becomes a dead letter only once it can be copied', async () => {

@@ -177,7 +177,7 @@ export class Planner {
     let limitedQueues = 0;
     for (let i = 0; i < queues.length && messages < batchSize && scanBudget.left > 0; i++) {
       const lock = queues[(first + i) % queues.length]!;
-      const heldMs = heldFor?.(lock.queueId) || this.#backoffMs(call, lock);
+      const heldMs = Math.max(0, heldFor?.(lock.queueId) ?? 0) || this.#backoffMs(call, lock);
       if (heldMs > 0) {
         recheckAtMs = Math.min(recheckAtMs, this.#options.clock.wallMs() + heldMs);
         continue;
