@@ -21,6 +21,11 @@ Give a v5 SDK the gRPC address of the brokers, such as \`127.0.0.1:8081\`. There
 - The Node.js and Rust SDKs take one address, not such a list. In production, give them a [load balancer](../operate/load-balancers.md) or a
   Kubernetes Service, so that they can start while a broker is down. (The Rust SDK also parses IP addresses separated by commas.)
 
+## Limitations of the SDKs
+
+- After a broker restarts, the Go SDK gets no transaction checks for up to five minutes, and the Python SDK 5.1.2 for up to ten. Undecided transactions wait.
+- The C++ and C# SDKs are not in the test suite.
+
 ## Test results
 
 Each cell has the results of two runs against three replicas: the first without faults, and the second with the leader killed halfway.
