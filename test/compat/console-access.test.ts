@@ -1,4 +1,4 @@
-/* The console in Chromium on a secured cluster with sample traffic: permissions and accessibility. */
+/* The console in Chromium on a secured cluster with sample traffic: permissions and logins. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
@@ -8,14 +8,10 @@ import { type Page } from 'playwright-core';
 import { CHECKOUT } from '../checkout.js';
 import { ConsoleTab } from '../console/browser.js';
 import { useConsole } from '../console/fixture.js';
-import { everyView } from '../console/views.js';
+import { ACTIONS, everyView } from '../console/views.js';
 import { describeWith } from '../with-tools.js';
 
 const PASSWORD = 'dummy-viewer-secret';
-const EXCESS_WIDTH_PX = `Math.max(...[...document.querySelectorAll('html, .table-scroll')]
-  .map((one) => one.scrollWidth - one.clientWidth))`;
-/** The buttons that open the dialog of a change. */
-const ACTIONS = '[data-changes]';
 
 describeWith('chromium')('the console on a secured cluster', () => {
   const app = useConsole({ secure: true });
@@ -39,21 +35,6 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await page.getByRole('button', { name: user }).waitFor();
     await tab.loaded();
     return page;
-  }
-
-  /** Checks both themes in English. Colors do not depend on the language. */
-  async function violations(tab: ConsoleTab, language: 'en' | 'zh'): Promise<string[]> {
-    if (language === 'zh') return tab.accessibilityViolations('without colors');
-    const found: string[] = [];
-    for (const colorScheme of ['dark', 'light'] as const) {
-      await tab.page.emulateMedia({ colorScheme });
-      await tab.page.locator(`html[data-mantine-color-scheme=${colorScheme}]`).waitFor();
-      const rules = colorScheme === 'dark' ? 'colors' : 'all';
-      found.push(
-        ...(await tab.accessibilityViolations(rules)).map((one) => `${colorScheme} ${one}`),
-      );
-    }
-    return found;
   }
 
   test('a read-only user sees every page, is offered no change, and the API refuses one', async () => {
@@ -116,27 +97,6 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await page.locator('main a[href*="/dead-letters"]').first().click();
     await page.getByRole('cell', { name: 'the card has expired' }).first().waitFor();
   });
-
-  test.each(['en', 'zh'] as const)(
-    'every view fits into 1280 px, and passes axe-core: %s',
-    async (language) => {
-      const tab = await ConsoleTab.create(app.browser, app.url, { language, widthPx: 1280 });
-      await tab.open('/');
-      const found = await violations(tab, language);
-      const page = await logIn('admin', '/', tab);
-      let actions = 0;
-      for await (const view of everyView(tab)) {
-        found.push(...(await violations(tab, language)).map((one) => `${view} ${one}`));
-        const excessPx = await page.evaluate<number>(EXCESS_WIDTH_PX);
-        if (excessPx > 0) found.push(`${view} scrolls sideways by ${excessPx} px`);
-        actions += await page.locator(ACTIONS).count();
-      }
-      expect(await page.getAttribute('html', 'lang')).toContain(language);
-      await page.close();
-      expect([...found, ...tab.problems]).toEqual([]);
-      expect(actions).toBeGreaterThan(0);
-    },
-  );
 
   test('an administrator creates a user, grants a role, and finds both in the audit log', async () => {
     const page = await logIn('admin', '/access');

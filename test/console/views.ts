@@ -48,3 +48,6 @@ export async function* everyView(tab: ConsoleTab, only = /./): AsyncGenerator<st
     }
   }
 }
+
+/** The buttons that open the dialog of a change. */
+export const ACTIONS = '[data-changes]';
