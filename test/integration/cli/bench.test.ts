@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { startCluster } from '../../harness/index.js';
 
 test('bench pull and bench consume get what bench produce sent, and end with it', async () => {
-  const cluster = await startCluster({ settings: { autoCreateTopic: true } });
+  const cluster = await startCluster({ nameserver: true, settings: { autoCreateTopic: true } });
   const bench = async (...words: string[]): Promise<{ ok: number }> =>
     JSON.parse(await cluster.run('bench', ...words, '--json')) as { ok: number };
   const { ok } = await bench('produce', '--batch=20', '--rate=4000', '--duration=300ms');
@@ -14,7 +14,7 @@ test('bench pull and bench consume get what bench produce sent, and end with it'
 });
 
 test('bench consume says when it waited for messages, which lowers its rate', async () => {
-  const cluster = await startCluster({ settings: { autoCreateTopic: true } });
+  const cluster = await startCluster({ nameserver: true, settings: { autoCreateTopic: true } });
   const consume = async (duration: string): Promise<string> =>
     (await cluster.cli(['bench', 'consume', '--duration', duration])).stderr;
   expect(await consume('200ms')).toContain('no messages arrived: check --topic and --group');
