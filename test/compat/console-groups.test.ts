@@ -234,9 +234,9 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
     await page.getByRole('button', { name: 'Lag', exact: true }).click();
     await page.locator('th[aria-sort=descending]', { hasText: 'Lag' }).waitFor();
     await page.getByText(/^1–50 of 2,0\d\d$/).waitFor();
-    const first = page.locator('tbody tr').first();
+    const first = page.locator('tbody .row-name').first();
     await waitFor(
-      async () => (await first.innerText()).startsWith(`g-${LAGGING_TOPICS - 1}\t`),
+      async () => (await first.innerText()) === `g-${LAGGING_TOPICS - 1}`,
       'the group with the largest lag comes first',
     );
     expect(await calls('SummarizeGroups')).toBeGreaterThan(before.lists);
