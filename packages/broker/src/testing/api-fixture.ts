@@ -126,6 +126,7 @@ export interface ApiFixtureOptions {
   /** Creates a topic at other groups; by default there are none. */
   readonly spread?: (topic: TopicConfig) => Promise<readonly RemoteGroupRoute[]>;
   readonly channel?: (address: string) => RpcChannel;
+  readonly mayBundle?: boolean;
   readonly autoCreateTopic?: boolean;
   readonly holdMs?: number;
   readonly inFlightMax?: number;
@@ -188,7 +189,7 @@ export class ApiFixture {
       clock,
       holdMs: options.holdMs ?? 5_000,
       inFlightMax: options.inFlightMax ?? 100,
-      mayBundle: true,
+      mayBundle: options.mayBundle ?? true,
     });
     this.registry = new ClientRegistry({
       clock,

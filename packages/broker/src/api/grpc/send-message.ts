@@ -30,7 +30,7 @@ import { FIELDS_BYTES_MAX, isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/la
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
-import { isMisrouted, otherWritable, splitSend } from './send-placement.js';
+import { isMisrouted, leaderMayHave, otherWritable, splitSend } from './send-placement.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /** How often one request is redirected to another broker group during a reassignment. */
@@ -78,9 +78,8 @@ export function sendMessage(services: ApiServices): RawMethod {
         slicer,
       );
     const { metadata } = services.messaging;
-    const isHere = metadata.topic(topic) !== null;
-    const storesLocally =
-      isHere && (call.hops > 0 || metadata.brokerGroupState(services.ownGroup) === 'active');
+    const isHere = (): boolean => metadata.topic(topic) !== null || leaderMayHave(services, topic);
+    const storesLocally = owners === null && isHere() && (call.hops > 0 || !isInactive());
     const group =
       owners?.[0] ??
       (storesLocally ? services.ownGroup : await otherWritable(services, topic, turn++));
@@ -89,7 +88,8 @@ export function sendMessage(services: ApiServices): RawMethod {
       services.quotas.admitSend(call.caller, topic, group, send.messages.length, sizeBytes);
     }
     const hasMoved = (): boolean =>
-      moves < MOVES_MAX && isMisrouted(metadata, topic, send.messages, group);
+      moves < MOVES_MAX &&
+      ((storesLocally && !isHere()) || isMisrouted(metadata, topic, send.messages, group));
     const store = async (): Promise<Buffer> => {
       const { messages } = send;
       const creation = admitSend(

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { FORWARDED_HEADER } from '@raftmq/auth';
 import {
   decodeSendMessageRequest,
@@ -11,6 +11,7 @@ import {
   type SendResponse,
 } from '@raftmq/protocol';
 import { RpcError, type RpcChannel } from '@raftmq/rpc';
+import { type ClusterTopic } from '../../messaging.js';
 import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
 import { testMessage } from '../../testing/service-fixture.js';
 import { sendMessage } from './send-message.js';
@@ -23,11 +24,13 @@ const messageGroups = Array.from({ length: 20 }, (_, i) => `order-${i}`);
 let api: ApiFixture;
 /** Message groups that each broker group got. */
 let storedByGroup: Map<string, string[]>;
+let calledAddresses: string[];
 let isDown: boolean;
 let registered: readonly string[];
 
 beforeEach(() => {
   storedByGroup = new Map(names.map((name) => [name, []]));
+  calledAddresses = [];
   isDown = false;
   registered = names;
   const group = (name: string, host: string) => ({
@@ -44,7 +47,12 @@ beforeEach(() => {
   };
   api = new ApiFixture({
     lookup: () => Promise.resolve(registered.map((name, i) => group(name, `10.0.${i}.1`))),
-    channel: () => ({ unary }) as unknown as RpcChannel,
+    channel: (address) => {
+      calledAddresses.push(address);
+      return { unary } as unknown as RpcChannel;
+    },
+    replicas: [0, 1].map((nodeId) => ({ nodeId, host: '10.0.0.1', port: 8081 + nodeId })),
+    mayBundle: false,
     holdMs: 0,
   });
   api.addTopic({ name: 'orders', type: 'FIFO' });
@@ -56,13 +64,13 @@ afterEach(() => {
 });
 
 async function send(
-  messageGroupsOfCall: readonly string[],
+  messageGroupsOfCall: readonly (string | null)[],
   headers: Readonly<Record<string, string>> = {},
 ): Promise<SendResponse> {
   const method = sendMessage(api.services);
   const messages = messageGroupsOfCall.map((messageGroup) => ({
-    ...testMessage(messageGroup, { messageGroup }),
-    messageType: messageType.FIFO,
+    ...testMessage(messageGroup ?? 'plain', { messageGroup }),
+    messageType: messageGroup === null ? messageType.NORMAL : messageType.FIFO,
     deliveryTimestampMs: null,
     liteTopic: null,
     priority: null,
@@ -118,4 +126,24 @@ test('a broker group that no NameServer names any more keeps its message groups'
 test('a forwarded send is stored at the broker group that receives it', async () => {
   for (const messageGroup of messageGroups) await send([messageGroup], { [FORWARDED_HEADER]: '1' });
   expect(storedByGroup.get('broker-a')).toEqual(messageGroups);
+});
+
+describe('a follower that has not applied the creation of the topic', () => {
+  beforeEach(() => {
+    api.messaging.topicMap.delete('orders');
+    api.follow(1);
+  });
+
+  test('sends to its own leader, where a retry of the send will arrive too', async () => {
+    expect((await send([null])).status.code).toBe(statusCode.OK);
+    expect(calledAddresses).toEqual(['10.0.0.1:8082']);
+  });
+
+  test('sends to another broker group once it knows that only that one has the topic', async () => {
+    const elsewhere = { brokerGroups: ['broker-b'] } as unknown as ClusterTopic;
+    api.messaging.clusterTopic = () => (calledAddresses.length > 0 ? elsewhere : null);
+    isDown = true;
+    await send([null]);
+    expect(calledAddresses.slice(1)).toEqual(['10.0.1.1:8081']);
+  });
 });

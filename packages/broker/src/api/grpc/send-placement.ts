@@ -15,6 +15,15 @@ import { placementKeyOf, type PlacedMessage } from '../common/message-owners.js'
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
 /**
+ * Whether this follower may lack a topic only because it lags. Its leader must then get the send:
+ * another broker group would store a second copy of a retried message.
+ */
+export function leaderMayHave({ messaging, ownGroup }: ApiServices, topic: string): boolean {
+  if (messaging.role.writable) return false;
+  return messaging.metadata.clusterTopic(topic)?.brokerGroups?.includes(ownGroup) ?? true;
+}
+
+/**
  * The broker group for messages without a message group, when this one lacks the topic or is being
  * decommissioned.
  */
