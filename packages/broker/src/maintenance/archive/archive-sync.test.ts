@@ -162,6 +162,19 @@ test('keeps a segment until a majority of the voters or the bucket has its files
   expect(await after()).toBe('400 a b c');
 });
 
+test.each([
+  ['lost its disk', { recovery: 'lost-disk' }],
+  ['is a learner', { members: [{ id: 0, voter: false }] }],
+])('a replica that %s copies the log before the files', async (_, change) => {
+  const { log, status, list, after } = start();
+  log.firstPosition = 200;
+  Object.assign(status, change, { leaderId: 1, writable: false, leaderCommitIndex: 1_001 });
+  list(fileOf('a', 0, 100));
+  expect(await after()).toBe('200');
+  log.lastIndex++;
+  expect(await after()).toBe('200 a');
+});
+
 test('confirms only the files that it has, and that its durable catalog lists', async () => {
   const { archive, world, sync, list, after } = start();
   const starts = () => after().then(() => sync.gaps(true).map((gap) => gap.fromPosition));

@@ -97,9 +97,18 @@ export class Fetcher {
     for (const { running } of this.#queues) await running;
   }
 
+  /** Until this replica votes, the group tolerates one failure less, so the log has priority. */
+  #needsLogToVote(): boolean {
+    const { driver, log } = this.#context;
+    const { id, members, recovery, leaderId, leaderCommitIndex } = driver.status();
+    const votes = recovery !== 'lost-disk' && members.some((one) => one.id === id && one.voter);
+    return !votes && leaderId !== null && log.lastIndex < leaderCommitIndex;
+  }
+
   async #drain(queue: FetchQueue): Promise<void> {
     const { clock } = this.#context;
     for (let next = queue.waiting.pop(); next !== undefined; next = queue.waiting.pop()) {
+      if (queue.isRebuild && this.#needsLogToVote()) return;
       const { file } = next;
       const isDue = (this.#failures.get(file)?.retryAtMs ?? -Infinity) <= clock.monotonicMs();
       if (!isDue || !this.#isWanted(next) || this.isFetching(file.name)) continue;
