@@ -92,14 +92,15 @@ async function firstStoredAt(
   let isExact = true;
   // The first probe is at the start, because most due times have few timers.
   for (let probeId = 0; id < endId; probeId = Math.floor((id + endId) / 2)) {
-    const rows = await cold.range(timerKey(dueMs, probeId), timerKey(dueMs, endId), PROBE_ROWS);
+    const [from, end] = [timerKey(dueMs, probeId), timerKey(dueMs, endId)];
+    const rows = await cold.range(from, end, PROBE_ROWS, PAGE.bytesMax);
     const earlier = rows.filter(({ value }) => storedStoreTimestampMs(value) < storedMs);
     const last = earlier.at(-1);
     if (last !== undefined) {
       id = timerOfKey(last.key).id + 1;
       isExact = !isCopy(last.value);
     }
-    if (earlier.length < PROBE_ROWS) endId = probeId;
+    if (last === undefined || earlier.length < rows.length) endId = probeId;
   }
   return { id, isExact };
 }
