@@ -24,7 +24,7 @@ Each of these requests opens its own connection to the brokers. For throughput, 
 ## Conventions
 
 - **Authentication.** If the cluster enforces authentication, add \`-u USER\` to curl (HTTP Basic). Each request has the [permissions](permissions.md) of that user.
-- **Requests.** A body is a JSON object with \`Content-Type: application/json\`, of at most 6 MiB (22 MiB to send a message). While the console is receiving 64 MiB, it refuses further large bodies with status 429. An unknown field or query parameter is an error. Percent-encode the names in a path: \`%DLQ%billing\` becomes \`%25DLQ%25billing\`.
+- **Requests.** A body is a JSON object with \`Content-Type: application/json\`, of at most 6 MiB (22 MiB to send a message). While the requests in flight have 64 MiB of bodies, the console refuses further large bodies with status 429. An unknown field or query parameter is an error. Percent-encode the names in a path: \`%DLQ%billing\` becomes \`%25DLQ%25billing\`.
 - **Dry runs.** A route that destroys something takes \`?dryRun=true\`. It then changes nothing, and responds with a preview.
 - **Values.** An unknown value is \`null\`, unless the field says otherwise. Times are Unix milliseconds. Message bodies are strings and are never parsed, so a 64-bit number in a body keeps every digit.
 - **Freshness.** Some lists can be a few seconds old. The console stops reusing its responses after every change that it handles.

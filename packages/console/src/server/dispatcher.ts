@@ -30,6 +30,7 @@ export class Dispatcher {
   /** Requests that need no login have their own limit, so that neither kind blocks the other. */
   readonly #inFlight = { api: 0, login: 0 };
   readonly #users = new WeakMap<FastifyRequest, ShareUser>();
+  readonly #bodyBytes = new WeakMap<FastifyRequest, number>();
   readonly #options: Required<ConsoleOptions>;
   readonly #authenticator: Authenticator;
 
@@ -51,12 +52,11 @@ export class Dispatcher {
   }
 
   /** Reads the body of an admitted request. */
-  readBody(request: FastifyRequest, stream: Readable): Promise<string> {
-    return this.bodies.read(
-      stream,
-      request.routeOptions.bodyLimit,
-      this.#users.get(request) ?? null,
-    );
+  async readBody(request: FastifyRequest, stream: Readable): Promise<string> {
+    const user = this.#users.get(request) ?? null;
+    const text = await this.bodies.read(stream, request.routeOptions.bodyLimit, user);
+    this.#bodyBytes.set(request, Buffer.byteLength(text));
+    return text;
   }
 
   async #admit(route: AnyRoute, request: FastifyRequest): Promise<Admission> {
@@ -72,7 +72,7 @@ export class Dispatcher {
     const admission = await this.#admit(route, request);
     let leave: (() => void) | undefined;
     try {
-      leave = this.#enter(route, admission);
+      leave = this.#enter(route, admission, this.#bodyBytes.get(request) ?? 0);
       return await this.#respond(route, request, reply, admission);
     } catch (error) {
       if (!isMqError(error) || error.code !== 'UNAUTHORIZED') throw error;
@@ -86,7 +86,7 @@ export class Dispatcher {
   }
 
   /** Counts a request until the returned function is called. */
-  #enter(route: AnyRoute, admission: Admission): () => void {
+  #enter(route: AnyRoute, admission: Admission, bodyBytes: number): () => void {
     const { maxRequests } = this.#options;
     const pool = route.withoutLogin ? 'login' : 'api';
     if (this.#inFlight[pool] >= maxRequests) {
@@ -97,6 +97,7 @@ export class Dispatcher {
     const add = (amount: number): void => {
       this.#inFlight[pool] += amount;
       this.userShares.add(name, amount);
+      this.bodies.add(name, amount * bodyBytes);
     };
     this.userShares.check(name);
     add(1);

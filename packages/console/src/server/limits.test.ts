@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import { expect, test } from '@jest/globals';
 import { toJson } from '../json.js';
 import { Callers } from './callers.js';
+import { Dispatcher } from './dispatcher.js';
 import { LoginLimiter } from './login-limiter.js';
 import { ResponseCache } from './response-cache.js';
 import { SESSION_MS, Sessions } from './sessions.js';
@@ -90,4 +91,19 @@ test("a body beyond its user's share is refused, and then holds no memory", asyn
   await expect(read('a')).rejects.toThrow('user a has 15000 bytes');
   expect(reader.userShares.heldBy('a')).toBe(0);
   expect(await read(null)).toHaveLength(30_000);
+});
+
+test('a body counts toward the limit until its handler has finished', async () => {
+  const admission = { identity: { mode: 'off' }, caller: {}, release: () => undefined };
+  const authenticator = { admit: async () => admission, sessionOf: () => null };
+  const dispatcher = new Dispatcher({ maxRequests: 10 } as never, authenticator as never);
+  const request = { method: 'GET', query: {}, params: {}, routeOptions: { bodyLimit: Infinity } };
+  const read = () =>
+    dispatcher.readBody(request as never, Readable.from([Buffer.alloc(33 * 2 ** 20)]));
+  const route = { cacheMs: 0, handle: () => read().then(() => 'read', String) };
+  await read();
+  expect(await dispatcher.dispatch(route as never, request as never, {} as never)).toContain(
+    'holds 64 MiB',
+  );
+  await read();
 });
