@@ -160,7 +160,15 @@ export function disabledContextWarnings(variables: Variables, options?: ParsedOp
     .filter((flag) => options?.isGiven(flag) ?? true)
     .flatMap((flag) => CONTEXT_OPTIONS[flag]!.env ?? [])
     .filter((name) => variables[name]);
-  const current = names.length === 0 ? null : readContexts(variables).current;
+  if (names.length === 0) return [];
+  let current;
+  try {
+    current = readContexts(variables).current;
+  } catch (error) {
+    // The command has an address, so it does not need the file.
+    if (error instanceof UsageError) return [error.message];
+    throw error;
+  }
   if (current === null) return [];
   return [
     `the current context ${current} is not used while ${names.join(' or ')} is set; run "unset ${names.join(' ')}", or add --context ${current}`,

@@ -6,6 +6,7 @@ import { type OptionTable, parseCommandLine, type ParsedOptions } from './comman
 import {
   addressesOf,
   ADMIN_OPTIONS,
+  disabledContextWarnings,
   securityOf,
   sideOf,
   TWO_CLUSTER_OPTIONS,
@@ -111,6 +112,13 @@ test.each([
   expect(output.noteLines.join().includes('prod is not used while NAMESRV_ADDR is set')).toBe(
     warns,
   );
+});
+
+test('a malformed file is only a warning if NAMESRV_ADDR names the cluster', () => {
+  const variables = { HOME: join(HOME, 'malformed'), NAMESRV_ADDR: 'other:1' };
+  writeContexts(variables, { current: null, byName: new Map() });
+  writeFileSync(contextsPath(variables)!, '{');
+  expect(disabledContextWarnings(variables)).toEqual([expect.stringContaining('is malformed')]);
 });
 
 test('the commands edit a private file and never print a password', async () => {
