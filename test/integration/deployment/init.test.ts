@@ -65,6 +65,7 @@ test('a refused command changes nothing', async () => {
   const before = filesOf(root);
   for (const [line, directory, error] of [
     ['--hosts a', 'elsewhere/prod', 'the context prod exists'],
+    ['--hosts a', 'prod', `${path('')} exists`],
     ['--hosts a', 'prod/hosts', 'hosts exists'],
     ['--hosts a,b', 'new', 'needs 1, 3 or 5'],
     ['--hosts a,b,A', 'new', 'the host a twice'],

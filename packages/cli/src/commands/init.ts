@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { VERSION } from '@raftmq/base';
 import {
@@ -63,7 +63,8 @@ export const initCommand: Command = {
     const layout = newLayout(options);
     const name = layout.context;
     const contexts = readContexts(variables);
-    if (contexts.byName.has(name))
+    // `create` reports an existing directory. Deleting the context would not help then.
+    if (contexts.byName.has(name) && !existsSync(directory.path))
       throw new UsageError(
         `the context ${name} exists, and is not overwritten; use another --dir, or run "raftmq context delete ${name}"`,
       );
