@@ -391,7 +391,8 @@ export const nodeSettings = {
     }),
     maxReceiveFrameBytes: bytes({
       default: 130 * 1024 * 1024,
-      min: 8 * 1024 * 1024,
+      // Any `maxMessageBytes` fits.
+      min: 17 * 1024 * 1024,
       max: 1024 * 1024 * 1024,
       advanced: true,
       doc: 'Maximum request size. Larger requests are rejected before they are buffered.',
