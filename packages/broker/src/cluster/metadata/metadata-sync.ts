@@ -351,7 +351,9 @@ export class MetadataSync {
     if (joined.length === 0 && !joinAlone && (silent.length > 0 || !isComplete)) {
       if (silent.length > 0) this.#waitsFor = `no response from ${names}`;
       this.#warn(
-        'new broker group is waiting for the metadata of the other broker groups; if they are permanently lost, start it once with --join-alone true',
+        silent.length === 0
+          ? 'new broker group is waiting for a NameServer'
+          : 'new broker group is waiting for the metadata of the other broker groups; if they are permanently lost, start it once with --join-alone true',
         this.#waitsFor,
       );
       return;
