@@ -135,6 +135,8 @@ export interface StateSource {
    * been closed.
    */
   open(): Promise<StateReader | null>;
+  /** Whether this failure of `open` or of a reader ends only the transfer, and not the replica. */
+  isRecoverable?(error: unknown): boolean;
 }
 
 export interface StateReader {

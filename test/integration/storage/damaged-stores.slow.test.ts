@@ -156,6 +156,23 @@ test('a master reports its damaged state store until its slave is back, and then
   expect([await cluster.converged(), await countDelayed(cluster)]).toEqual([master, TIMERS]);
 });
 
+test('a master keeps serving when the snapshot for its empty slave is damaged', async () => {
+  const cluster = await startCluster({ pair: 'ASYNC_MASTER', settings: SHORT_LOG });
+  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  await sendDelayed(cluster);
+  await compactLog(cluster, master);
+  await slave.stop();
+  rmSync(slave.dataDir, { recursive: true });
+  await damageState(master);
+  await slave.start();
+  await waitFor(
+    async () => (await master.metric('raftmq_store_state_damaged')) === 1,
+    'the snapshot has met the damage',
+  );
+  await (await cluster.producer()).send({ topic: 'filler', body: 'still accepted' });
+  expect(isSetAside(master)).toBe(false);
+});
+
 test('a single replica with a compacted log keeps its damaged state store, and says what to do', async () => {
   const cluster = await startCluster({ settings: SHORT_LOG });
   const node = cluster.node();
@@ -166,6 +183,9 @@ test('a single replica with a compacted log keeps its damaged state store, and s
   await expect(countDelayed(cluster)).rejects.toMatchObject({ retryable: true });
   await node.restart();
   expect(await cluster.transcript('doctor')).toMatch(/^1 FAILING: .* restore a backup/);
+  expect(await cluster.transcript('raft add broker-a 1@127.0.0.1:1@127.0.0.1:2')).toContain(
+    'damaged state store',
+  );
   await (await cluster.producer()).send({ topic: 'filler', body: 'still accepted' });
   await node.stop();
   for (const path of filesBelow(join(node.dataDir, 'state')))

@@ -6,6 +6,7 @@ import {
   type PortableState,
   type StateSnapshot,
 } from '../ports.js';
+import { ReadFailure } from '../read-failure.js';
 import { encodeEnd, encodeHead, encodeRows } from './state-blocks.js';
 
 /** Maximum row bytes per block. A single larger row gets its own block. */
@@ -62,6 +63,11 @@ export class SavedStateSource implements StateSource {
       // and a new checkpoint is needed.
       if (appliedIndex > lastIndex) return null;
     }
+  }
+
+  /** The state store has already reported a failed read to its `onReadFailure`. */
+  isRecoverable(error: unknown): boolean {
+    return error instanceof ReadFailure;
   }
 
   /** @returns null while the entry is damaged */

@@ -199,6 +199,11 @@ export class StorageFaults {
     return this.#file.record;
   }
 
+  /** Whether the state store that is in use has known damage. */
+  get isStateDamaged(): boolean {
+    return this.#stateDamage !== null;
+  }
+
   /** Whether the log alone can rebuild the state: it begins at entry 1, and has no known damage. */
   get hasWholeLog(): boolean {
     return this.#log?.firstIndex === 1 && this.#log.damage.length === 0;
@@ -231,7 +236,7 @@ export class StorageFaults {
       gauge(
         'raftmq_store_state_damaged',
         '1 while the replica uses a damaged state store, because nothing can replace it.',
-        () => Number(this.#stateDamage !== null),
+        () => Number(this.isStateDamaged),
       ),
       gauge(
         'raftmq_store_rebuilding',

@@ -463,6 +463,7 @@ export class Servers {
         settings,
         driver,
         transport: replica.transport,
+        faults: replica.faults,
         copies: parts.archive.sync.copies,
         formatVersion: () => messaging.format.version,
         removed: () => log.membership?.removed ?? [],

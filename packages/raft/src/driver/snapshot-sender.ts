@@ -56,14 +56,19 @@ export class SnapshotSender {
     if (transfer.last?.block === block) return this.#respond(request, transfer.last);
     if (block !== (transfer.last?.block ?? -1) + 1) return;
     transfer.busy = true;
-    this.#track(this.#sendNextBlock(transfer, request));
+    const abort = (error: unknown): void => {
+      if (this.#options.source.isRecoverable?.(error) !== true) throw error;
+      transfer.busy = false;
+      this.#close(from, transfer);
+    };
+    this.#track(this.#sendNextBlock(transfer, request).catch(abort));
   }
 
   /** Resolves when all readers are closed. */
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const [peer, transfer] of this.#transfers) this.#close(peer, transfer);
-    await Promise.all(this.#work);
+    while (this.#work.size > 0) await Promise.all(this.#work);
   }
 
   async #sendNextBlock(transfer: Transfer, request: StateRequest): Promise<void> {
