@@ -67,7 +67,7 @@ export const DIFFERENCES: readonly Difference[] = [
   {
     commands: /^getBrokerConfig/,
     hidden:
-      /(?<=^(diskMaxUsedSpaceRatio|deleteWhen|timerMaxDelaySec|recallMessageEnable|flushIntervalCommitLog|shutdownWaitTimeSeconds) =).*/g,
+      /(?<=^(diskMaxUsedSpaceRatio|deleteWhen|mappedFileSizeCommitLog|timerMaxDelaySec|recallMessageEnable|flushIntervalCommitLog|shutdownWaitTimeSeconds) =).*/g,
     reason: 'RaftMQ has its own defaults, which docs/reference/settings.md lists',
   },
   {
