@@ -225,9 +225,10 @@ test('a log that the old build has shortened is archived with all its remaining 
   for (const body of bodies) await producer.send({ topic: 'kept', body: body.padEnd(60_000) });
   await expectStored('kept', bodies, 'first');
   await admin.settings.set('retentionBytes', '3MiB');
+  // In the old build, each replica deletes on its own, and the next leader may have deleted more.
   await waitFor(
-    () => group.every((node) => segmentStartsOf(node)[0]! > 0),
-    'retention deletes segments',
+    () => group.every((node) => segmentStartsOf(node).length <= 3),
+    'retention has reached its limit on every replica',
   );
   await admin.settings.unset('retentionBytes');
   await cluster.converged(group);
