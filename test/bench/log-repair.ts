@@ -15,8 +15,8 @@ import { say } from '../say.js';
 const MIB = 1024 * 1024;
 const SHARE_MAX = 0.01;
 const TOPIC = 'log-repair';
-/** A byte of the first segment that is within the first batch of messages. */
-const DAMAGED_OFFSET = 100_000;
+/** A byte of the third batch of messages. The leader may have the oldest one in its cache. */
+const DAMAGED_OFFSET = 2.5 * MIB;
 
 const { values } = parseArgs({ options: { mib: { type: 'string', default: '1024' } } });
 
@@ -49,7 +49,8 @@ async function main(): Promise<boolean> {
 
     flipBit(join(leader.dataDir, 'commitlog', '0'.repeat(20)));
     const bytesBefore = loopbackBytes();
-    await consumer.receive(16, 10_000).catch(() => undefined);
+    for (let received = 0; received < 3 * batch.length; received += 16)
+      await consumer.receive(16, 60_000).catch(() => undefined);
     const repairedBytes = await cluster.eventually('the entry is repaired', async () => {
       const bytes = await leader.metric('raftmq_store_log_repaired_bytes_total');
       return bytes > 0 && bytes;
