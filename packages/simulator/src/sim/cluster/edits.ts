@@ -347,10 +347,6 @@ export const sourceMutations = {
     'this.#options.deleteFile(path);',
     '',
   ]),
-  'failed-read-ignored': inBroker(
-    'a replica keeps leading after a read that failed without damage',
-    [FAULTS, 'this.#reopenFor(failure);', 'if (isDamage) this.#reopenFor(failure);'],
-  ),
   'receipts-unsigned': inBroker('the signature of a receipt handle is not verified', [
     'protocol/src/handles/receipt-handle.ts',
     'wrong === 0',
