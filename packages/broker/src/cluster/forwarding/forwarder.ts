@@ -518,8 +518,12 @@ export class Forwarder {
   #scan(): void {
     this.#cancelScan = null;
     const nowMs = this.#options.clock.monotonicMs();
+    // Thousands of long polls can wait at one leader.
+    const leaders = new Map<string, string | null>();
     for (const entry of this.#inFlight) {
-      const leader = this.#options.leaderAddress(entry.group);
+      let leader = leaders.get(entry.group);
+      if (leader === undefined)
+        leaders.set(entry.group, (leader = this.#options.leaderAddress(entry.group)));
       if (leader === null || leader === entry.address) {
         entry.abortAtMs = null;
         if (nowMs >= entry.suspectAtMs) this.#options.suspect(entry.group);
