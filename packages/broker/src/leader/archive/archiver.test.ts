@@ -401,3 +401,12 @@ test('a file in S3 is downloaded for a rewrite, and a stalled bucket blocks no o
   await waitFor(() => archive.holds(name, 'data'), 'the download');
   expect([await after(), archiver.isInUse(name)]).toEqual([['U0+1', 'U1+1'], false]);
 });
+
+test('with many topics, passes without work are less frequent', async () => {
+  let passes = 0;
+  archiver.runNow = async () => (passes++, false);
+  Object.defineProperty(f.state.tables.topics, 'size', { value: 10_000 });
+  archiver.start();
+  await f.clock.advance(12_000);
+  expect(passes).toBe(3);
+});

@@ -65,6 +65,8 @@ interface Term {
 const LOG = '';
 /** Without new entries, the topics are read again after this many intervals. */
 const IDLE_INTERVALS = 10;
+/** A pass reads every topic, so the pause after one that found no work grows with their number. */
+const TOPICS_PER_INTERVAL = 2_000;
 /**
  * The share of `regenerateAfterMs` for a file whose range is in the log. While it is missing, no
  * later segment can be deleted, so every new file doubles the space of its messages.
@@ -198,10 +200,13 @@ export class Archiver {
   #schedule(delayMs: number): void {
     if (this.#isClosed) return;
     this.#cancel = this.#options.clock.setTimer(delayMs, () => {
-      void this.runNow().then((hasChanged) =>
-        this.#schedule(hasChanged ? 0 : this.#limits.intervalMs),
-      );
+      void this.runNow().then((hasChanged) => this.#schedule(hasChanged ? 0 : this.#intervalMs()));
     });
+  }
+
+  #intervalMs(): number {
+    const intervals = this.#options.state.tables.topics.size / TOPICS_PER_INTERVAL;
+    return this.#limits.intervalMs * Math.max(1, Math.min(IDLE_INTERVALS, intervals));
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
