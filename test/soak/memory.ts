@@ -11,7 +11,8 @@ import { startCluster, type Cluster } from '../harness/index.js';
 import { say } from '../say.js';
 import { bench, BODIES_ONLY, verdict } from './programs.js';
 
-const MEMORY_MB_MAX = 300;
+/** The allowance in docs/operate/production.md. The leader runs the archive jobs, so it is largest. */
+const MEMORY_MB_MAX = 500;
 const PARTS = 6;
 /**
  * The allowed growth of the peak from the second period to the last. The first fills the caches.
@@ -52,7 +53,8 @@ async function main(): Promise<void> {
   const { values } = parseArgs({ options: { minutes: { type: 'string', default: '60' } } });
   const cluster = await startCluster({
     dev: true,
-    settings: { retentionBytes: 4 * 1024 ** 3 },
+    // Archiving must begin in the first period, or its memory would count as growth.
+    settings: { retentionBytes: 4 * 1024 ** 3, archiveAfterMs: '20s' },
     autoRestart: false,
   });
   await run(cluster, Number(values.minutes)).finally(() => cluster.stop());
