@@ -12,6 +12,8 @@ import { say } from '../../say.js';
 
 /** The delay until DNS names and Services reflect a pod change. */
 const PUBLISH_DELAY_MS = 1_000;
+/** The grace period of a broker is 30 days, which is more than `setTimeout` accepts. */
+const STOP_MS_MAX = 300_000;
 
 interface Running {
   readonly pod: Pod;
@@ -146,7 +148,7 @@ export class LocalPods {
     running.ready = false;
     this.#changed();
     const graceMs = pod.set.spec.template.spec.terminationGracePeriodSeconds * 1_000;
-    const killing = setTimeout(() => running.child.kill('SIGKILL'), graceMs);
+    const killing = setTimeout(() => running.child.kill('SIGKILL'), Math.min(graceMs, STOP_MS_MAX));
     await pause((pod.container.lifecycle?.preStop.sleep.seconds ?? 0) * 1_000);
     running.child.kill('SIGTERM');
     await once(running.child, 'exit');
