@@ -15,8 +15,10 @@ import { say } from '../say.js';
 const MIB = 1024 * 1024;
 const SHARE_MAX = 0.01;
 const TOPIC = 'log-repair';
-/** A byte of the third batch of messages. The leader may have the oldest one in its cache. */
-const DAMAGED_OFFSET = 2.5 * MIB;
+/** Reading these batches of 1 MiB evicts the entries that the leader has cached. */
+const INTACT_BATCHES = 13;
+/** A byte of the next batch, which is still in the first segment. */
+const DAMAGED_OFFSET = (INTACT_BATCHES + 0.5) * MIB;
 
 const { values } = parseArgs({ options: { mib: { type: 'string', default: '1024' } } });
 
@@ -46,10 +48,12 @@ async function main(): Promise<boolean> {
     const logBytes = await leader.metric('raftmq_store_log_bytes');
     const subscriptions = { [TOPIC]: '*' };
     const consumer = await cluster.simpleConsumer({ group: TOPIC, subscriptions, awaitMs: 0 });
+    for (let received = 0; received < INTACT_BATCHES * batch.length;)
+      received += (await consumer.receive(16, 60_000)).length;
 
     flipBit(join(leader.dataDir, 'commitlog', '0'.repeat(20)));
     const bytesBefore = loopbackBytes();
-    for (let received = 0; received < 3 * batch.length; received += 16)
+    for (let received = 0; received < batch.length; received += 16)
       await consumer.receive(16, 60_000).catch(() => undefined);
     const repairedBytes = await cluster.eventually('the entry is repaired', async () => {
       const bytes = await leader.metric('raftmq_store_log_repaired_bytes_total');
