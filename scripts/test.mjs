@@ -4,7 +4,7 @@
 //
 // With Jest arguments, such as a path or `-t NAME`, only the matching tests run.
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { build, checkNode, ensureInstalled, root, runNode, verify } from './run.mjs';
 
 /** The projects that need only Node.js. */
@@ -35,6 +35,9 @@ const CI_BACKGROUND = {
   jestArgs: ['--testTimeout=3600000'],
 };
 
+/** Repeated before the totals, because the failures are hard to find in a long output. */
+const failedNames = [];
+
 /** Runs the tests of one tier. A run that fails without a failed test counts as one failure. */
 async function runTier(name, tier, jestArgs) {
   const { projects, maySkip = false, workers = 2, jestArgs: tierArgs = [], inBackground } = tier;
@@ -61,6 +64,10 @@ async function runTier(name, tier, jestArgs) {
   } catch (error) {
     console.error(`Jest wrote no results for the ${name} tier: ${error.message}`);
     return { passed: 0, failed: 1, skipped: 0 };
+  }
+  for (const file of report.testResults.filter(({ status }) => status === 'failed')) {
+    const tests = file.assertionResults.filter(({ status }) => status === 'failed');
+    failedNames.push(relative(root, file.name), ...tests.map(({ fullName }) => `  ${fullName}`));
   }
   const passed = report.numPassedTests;
   const failed = Math.max(
@@ -99,7 +106,11 @@ const totals = { passed: 0, failed: 0, skipped: 0 };
 const add = (counts) => Object.entries(counts).forEach(([key, count]) => (totals[key] += count));
 const background = tiers.includes('ci')
   ? [
-      verify().then((passed) => add({ failed: passed ? 0 : 1 })),
+      verify().then((passed) => {
+        if (passed) return;
+        failedNames.push('npm run verify');
+        add({ failed: 1 });
+      }),
       runTier('ci-background', CI_BACKGROUND, jestArgs).then(add),
     ]
   : [];
@@ -110,6 +121,7 @@ for (const name of tiers) {
 if (tiers.includes('ci')) add(await runTier('ci-slow', CI_SLOW, jestArgs));
 await Promise.all(background);
 const { passed, failed, skipped } = totals;
+if (failedNames.length > 0) console.error(['Failed:', ...failedNames].join('\n  '));
 if (passed + failed === 0) console.error('No test ran.');
 console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
 process.exit(failed === 0 && passed > 0 ? 0 : 1);
