@@ -20,7 +20,11 @@ export const javaSdk: Sdk = {
   column: 'Java `rocketmq-client-java` 5.2.2',
   scenarios: scenarios.map(({ id }) => id),
   singleAddress: false,
-  parallel: 12,
+  // A JVM needs several seconds of CPU time to start, which the brokers then lack.
+  parallel: 6,
+  // After a timeout, a program sends again with a new message id, and the checks see a duplicate.
+  // The default of 3 s would therefore make them depend on the speed of the machine.
+  scenarioOptions: ['--request-timeout', '30000'],
   tools: ['jdk', 'maven'],
   prepare: () => void classPath(),
   operator: { verify: 'consumed', stack: 'java.lang.Thread.run' },

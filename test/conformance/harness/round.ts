@@ -51,6 +51,7 @@ async function runBatch(
       ...['--timeout', String(TIMEOUT_MS)],
       ...(kill ? ['--halt'] : []),
       ...EXTRA_OPTIONS,
+      ...(sdk.scenarioOptions ?? []),
     ];
     const timeoutMs = PROGRAM_TIMEOUT_MS;
     return new Program({

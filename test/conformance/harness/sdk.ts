@@ -13,6 +13,8 @@ export interface Sdk {
   readonly singleAddress: boolean;
   /** How many programs run at the same time. */
   readonly parallel: number;
+  /** Further options of the programs of `scenarios`. */
+  readonly scenarioOptions?: readonly string[];
   /** What has to be installed to build and run the programs. */
   readonly tools: readonly Tool[];
   /**

@@ -200,7 +200,7 @@ final class Sdk {
 
   static ClientConfiguration configuration(String namespace) {
     ClientConfigurationBuilder builder = ClientConfiguration.newBuilder().setEndpoints(endpoints()).enableSsl(flag("tls"))
-        .setRequestTimeout(Duration.ofSeconds(3));
+        .setRequestTimeout(Duration.ofMillis(number("request-timeout", 3_000)));
     String accessKey = System.getenv().getOrDefault("ACCESS_KEY", "");
     if (!accessKey.isEmpty()) builder.setCredentialProvider(new StaticSessionCredentialsProvider(accessKey, System.getenv("SECRET_KEY")));
     if (!namespace.isEmpty()) builder.setNamespace(namespace);
