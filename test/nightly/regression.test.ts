@@ -23,14 +23,12 @@ setInterval(() => {
 const directory = mkdtempSync(join(tmpdir(), 'raftmq-slow-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-/** Writes a `raftmq` command that is this build, except that its child processes are slower. */
+/** Writes a `raftmq` command that is this build, except that it is slower. */
 function writeSlowBuild(): void {
-  const preload = join(directory, 'preload');
-  writeFileSync(preload, SLOW_DOWN);
   mkdirSync(dirname(launcherOf(directory)), { recursive: true });
   writeFileSync(
     launcherOf(directory),
-    `process.env.NODE_OPTIONS = ${JSON.stringify(`--require "${preload}"`)};
+    `${SLOW_DOWN}
     require((process.argv[1] = ${JSON.stringify(launcherOf(CHECKOUT))}));`,
   );
 }
