@@ -187,6 +187,8 @@ export class Installation {
       command,
       image: this.#site.clientsImage,
       env: Object.entries(variables).map(([key, value]) => ({ name: key, value })),
+      // Without a request, the pod gets almost no CPU while others start, and its probes time out.
+      resources: { requests: { cpu: '100m' } },
       volumeMounts: [{ name: 'tmp', mountPath: '/tmp' }],
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
     };
