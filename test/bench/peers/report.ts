@@ -61,14 +61,12 @@ function origins(rows: readonly Measured[]): string[] {
 }
 
 function warnings({ name, cells }: Measured): string[] {
-  return COLUMNS.flatMap((system) => {
+  const faster = COLUMNS.flatMap((system) => {
     const speedup = cells[system]?.speedup;
-    if (speedup === undefined) return [];
-    return (
-      `- In \`${name}\`, ${SYSTEMS[system].title} was ${speedup} times as fast in its later ` +
-      'rounds as in its earlier rounds, so it may need a longer warm-up.'
-    );
+    return speedup === undefined ? [] : `${SYSTEMS[system].title} ${speedup} ×`;
   });
+  if (faster.length === 0) return [];
+  return [`- In \`${name}\`, later rounds were faster than earlier ones: ${faster.join(', ')}.`];
 }
 
 const isLower =
