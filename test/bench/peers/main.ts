@@ -3,10 +3,10 @@
  * systems start with empty disks, run at the same time, warm up, and take turns.
  * docs/concepts/benchmarks.md describes the method.
  *
- *   npm run bench -- peers [--rows NAME,…] [--peers NAME,…] [--warm-up-seconds 30] [--rounds 9]
+ *   npm run bench -- peers [--rows NAME,…] [--peers NAME,…] [--warm-up-seconds 120] [--rounds 9]
  *                          [--turn-seconds 1] [--write]
  *
- * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go, micromamba, 16 GiB of memory and 40 GB
+ * Needs Linux with `unshare` and `ip`, Java 17, Maven, Go, micromamba, 16 GiB of memory and 130 GB
  * of disk. `--write` saves each finished row in results.json, and regenerates that page and the
  * charts. After a failure, the other systems and rows continue, and the exit code is 1.
  */
@@ -42,7 +42,7 @@ const { values } = parseArgs({
   options: {
     rows: { type: 'string', default: '' },
     peers: { type: 'string', default: '' },
-    'warm-up-seconds': { type: 'string', default: '30' },
+    'warm-up-seconds': { type: 'string', default: '120' },
     rounds: { type: 'string', default: '9' },
     'turn-seconds': { type: 'string', default: '1' },
     write: { type: 'boolean' },
