@@ -89,6 +89,26 @@ test('so does a TLS connection', async () => {
   socket.destroy();
 });
 
+test('connections that yielded are resumed in order, 16 per iteration', async () => {
+  jest.resetModules();
+  const { readSecured } = await import('./protocol-sniffer.js');
+  const sockets = Array.from({ length: 40 }, () => new Socket());
+  let nowMs = 1_000;
+  const now = jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  for (const socket of sockets) readSecured(socket, () => (nowMs += 10));
+  const resumed: number[][] = [];
+  for (let iteration = 0; iteration < 3; iteration++) {
+    for (const socket of sockets)
+      while (!socket.isPaused()) socket.emit('data', Buffer.alloc(64 * 1024));
+    await new Promise((resolve) => setImmediate(resolve));
+    resumed.push([...sockets.keys()].filter((i) => !sockets[i]!.isPaused()));
+  }
+  now.mockRestore();
+  const range = (from: number, to: number): number[] => [...sockets.keys()].slice(from, to);
+  expect(resumed).toEqual([range(0, 16), range(16, 32), [...range(0, 8), ...range(32, 40)]]);
+  for (const socket of sockets) socket.destroy();
+});
+
 test('reads grow while they are handled quickly, and shrink when they are not', async () => {
   jest.resetModules();
   const socket = new Socket();

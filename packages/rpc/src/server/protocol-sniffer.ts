@@ -46,6 +46,8 @@ const READING_MS_MAX = 4;
 const SECURED_CHECK_BYTES = 16 * 1024;
 /** A throttled client is read in small parts, and so is one whose reads take long to handle. */
 const SMALL_READ_BYTES = 8 * 1024;
+/** A resumed socket is read at least once, however long the iteration already is. */
+const RESUMED_PER_TURN_MAX = 16;
 
 /**
  * Measures the time spent reading in this event loop iteration. Node.js keeps reading one socket
@@ -63,6 +65,23 @@ const readingTurn = {
   },
 };
 
+/** The sockets that yielded with more to read, oldest first. */
+const yielded = new Set<Socket>();
+
+function resumeLater(socket: Socket): void {
+  if (yielded.size === 0) setImmediate(resumeOldest);
+  yielded.add(socket);
+}
+
+function resumeOldest(): void {
+  let count = 0;
+  for (const socket of yielded) {
+    if (count++ === RESUMED_PER_TURN_MAX) return void setImmediate(resumeOldest);
+    yielded.delete(socket);
+    resumeUnlessPaused(socket);
+  }
+}
+
 /** Reads a TLS socket, which yields to other connections as a plaintext one does. */
 export function readSecured(socket: Socket, receive: ByteReceiver): void {
   let uncheckedBytes = 0;
@@ -72,7 +91,7 @@ export function readSecured(socket: Socket, receive: ByteReceiver): void {
     uncheckedBytes = 0;
     if (!readingTurn.isLong()) return;
     socket.pause();
-    setImmediate(resumeUnlessPaused, socket);
+    resumeLater(socket);
   });
 }
 
@@ -120,7 +139,7 @@ export class ProtocolSniffer {
       this.#window = this.#buffer.subarray(0, Math.max(SMALL_READ_BYTES, sizeBytes / 2));
     else if (2 * tookMs < READING_MS_MAX) this.#window = this.#buffer.subarray(0, 2 * sizeBytes);
     if (!readingTurn.isLong() && tookMs <= READING_MS_MAX) return true;
-    setImmediate(resumeUnlessPaused, this.socket);
+    resumeLater(this.socket);
     return false;
   }
 
