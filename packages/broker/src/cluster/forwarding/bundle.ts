@@ -51,8 +51,9 @@ export class Bundle {
   readonly path: string;
   /** Unix milliseconds. */
   earliestDeadlineMs = Infinity;
+  /** The size of the requests and their client headers. */
+  sizeBytes = 0;
   #latestDeadlineMs = 0;
-  #sizeBytes = 0;
   readonly #spreadMs: number;
   readonly #group: string;
   readonly #calls: WaitingCall[] = [];
@@ -68,7 +69,7 @@ export class Bundle {
   hasSpaceFor({ deadlineMs }: ApiCall, request: Buffer): boolean {
     return (
       this.#calls.length < CALLS_MAX &&
-      this.#sizeBytes + request.length <= BUNDLE_BYTES_MAX &&
+      this.sizeBytes + request.length <= BUNDLE_BYTES_MAX &&
       deadlineMs - this.earliestDeadlineMs <= this.#spreadMs &&
       this.#latestDeadlineMs - deadlineMs <= this.#spreadMs
     );
@@ -80,7 +81,7 @@ export class Bundle {
     const isSame = last !== undefined && isSameClient(last.call, call);
     const headers = isSame ? last.headers : this.#headersOf(call);
     const ageMs = Math.round(nowMs - call.receivedAtMs);
-    this.#sizeBytes += request.length;
+    this.sizeBytes += request.length;
     this.earliestDeadlineMs = Math.min(this.earliestDeadlineMs, call.deadlineMs);
     this.#latestDeadlineMs = Math.max(this.#latestDeadlineMs, call.deadlineMs);
     this.#calls.push({ call, request, headers, ageMs, listener });
@@ -133,7 +134,7 @@ export class Bundle {
     for (const name of CLIENT_HEADERS) {
       const value = call.context.header(name);
       if (value !== null) headers.set(name, value);
-      this.#sizeBytes += value?.length ?? 0;
+      this.sizeBytes += value?.length ?? 0;
     }
     return headers;
   }

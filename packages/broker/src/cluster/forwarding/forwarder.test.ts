@@ -427,6 +427,16 @@ describe('bundled calls', () => {
     expect(peers.calls[1]!.settings.deadlineMs).toBe(early.deadlineMs - 50);
   });
 
+  it('are sent in order, about 2 MiB per turn', async () => {
+    follow();
+    const responses = [...'abcde'].map((letter) => bundled(letter.repeat(1024 * 1024)));
+    for (const sent of ['ab', 'abcd', 'abcde']) {
+      await new Promise(setImmediate);
+      expect(peers.calls.map(({ request: bytes }) => String(bytes)[0]).join('')).toBe(sent);
+    }
+    await Promise.all(responses);
+  });
+
   it('lose at most a tenth of their time to the earlier deadline of another call', async () => {
     follow();
     const within = (timeMs: number): ApiCall => call(undefined, api.clock.wallMs() + timeMs);

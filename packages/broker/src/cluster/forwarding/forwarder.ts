@@ -77,6 +77,8 @@ const OLD_LEADER_GRACE_MS = 250;
 /** A dead machine sends no error, and other broker groups do not announce a new leader to us. */
 const SUSPECT_AFTER_MS = 500;
 const SCAN_INTERVAL_MS = 50;
+/** Bundles are copied and signed when they are sent, and an election releases all held calls. */
+const SENT_PER_TURN_BYTES = 2 * 1024 * 1024;
 
 /**
  * Executes a request at the leader, locally or by forwarding its bytes. While no leader is
@@ -102,7 +104,7 @@ export class Forwarder {
   readonly #lost = new WeakSet<ApiCall>();
   /** The end of each user's last offset query beyond its share. */
   readonly #queuedQueries = new Map<ShareUser, Promise<void>>();
-  /** The bundles of this turn of the event loop, in the order of their calls. */
+  /** The bundles that wait to be sent, in the order of their calls. */
   readonly #unsent: { readonly bundle: Bundle; readonly entry: InFlight }[] = [];
   /** The bundles that have not ended, each of which is in `#inFlight`, and their open calls. */
   #bundles = 0;
@@ -417,7 +419,10 @@ export class Forwarder {
   }
 
   readonly #sendBundles = (): void => {
-    for (const { bundle, entry } of this.#unsent.splice(0)) {
+    for (let sentBytes = 0; this.#unsent.length > 0;) {
+      if (sentBytes >= SENT_PER_TURN_BYTES) return void setImmediate(this.#sendBundles);
+      const { bundle, entry } = this.#unsent.shift()!;
+      sentBytes += bundle.sizeBytes;
       const channel = (): RpcChannel => this.#options.channel(entry.address);
       const deadlineMs = bundle.earliestDeadlineMs - DEADLINE_MARGIN_MS;
       void bundle.send(channel, deadlineMs, entry.cancellation).then(() => {
