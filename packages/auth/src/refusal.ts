@@ -30,6 +30,15 @@ export interface Refusal {
   readonly isEnforced: boolean;
 }
 
+/** One shared error: in audit mode, every request of a client without credentials needs it. */
+const NO_CREDENTIALS = new MqError(
+  'UNAUTHORIZED',
+  encodeReason(
+    'no-credentials',
+    'This cluster requires credentials: give the client an access key (the user name) and a secret key (the password).',
+  ),
+);
+
 /** @param hasToken the remoting request has a security token */
 export function authenticationError(
   failure: AuthenticationFailure,
@@ -38,13 +47,7 @@ export function authenticationError(
 ): MqError {
   switch (failure) {
     case 'no_credentials':
-      return new MqError(
-        'UNAUTHORIZED',
-        encodeReason(
-          'no-credentials',
-          'This cluster requires credentials: give the client an access key (the user name) and a secret key (the password).',
-        ),
-      );
+      return NO_CREDENTIALS;
     case 'unknown_user':
     case 'wrong_signature':
       return new MqError(
