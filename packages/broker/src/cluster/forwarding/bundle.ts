@@ -1,6 +1,6 @@
 /*
- * A bundle: the short calls of one method that a follower receives in one turn of the event loop.
- * It forwards them in one call, with one signature.
+ * A bundle: the short calls of one method that a follower receives in one turn of the event loop,
+ * or while earlier bundles wait. It forwards them in one call, with one signature.
  *
  * Invariant: each call ends as if it had been forwarded alone: with the leader's response, or with
  * the `RpcError` that the call, or else the whole bundle, ended with. The only

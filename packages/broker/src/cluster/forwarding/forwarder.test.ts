@@ -437,6 +437,15 @@ describe('bundled calls', () => {
     await Promise.all(responses);
   });
 
+  it('go to the new leader if it was elected before they were sent', async () => {
+    follow();
+    peers.responses.set('10.0.0.2:8081', (recorded) => Promise.resolve(recorded.request));
+    const response = bundled('a');
+    api.follow(2);
+    expect(await response).toBe('a');
+    expect(peers.calls.map(({ address }) => address)).toEqual(['10.0.0.2:8081']);
+  });
+
   it('lose at most a tenth of their time to the earlier deadline of another call', async () => {
     follow();
     const within = (timeMs: number): ApiCall => call(undefined, api.clock.wallMs() + timeMs);

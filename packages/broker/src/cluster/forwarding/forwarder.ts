@@ -419,10 +419,14 @@ export class Forwarder {
   }
 
   readonly #sendBundles = (): void => {
-    for (let sentBytes = 0; this.#unsent.length > 0;) {
-      if (sentBytes >= SENT_PER_TURN_BYTES) return void setImmediate(this.#sendBundles);
-      const { bundle, entry } = this.#unsent.shift()!;
-      sentBytes += bundle.sizeBytes;
+    let count = 0;
+    for (let sizeBytes = 0; count < this.#unsent.length && sizeBytes < SENT_PER_TURN_BYTES; count++)
+      sizeBytes += this.#unsent[count]!.bundle.sizeBytes;
+    if (count < this.#unsent.length) setImmediate(this.#sendBundles);
+    const leader = this.#options.leaderAddress(this.#options.ownGroup);
+    for (const { bundle, entry } of this.#unsent.splice(0, count)) {
+      // The calls of a cancelled bundle are retried at the new leader.
+      if (leader !== null && leader !== entry.address) entry.cancellation.abort();
       const channel = (): RpcChannel => this.#options.channel(entry.address);
       const deadlineMs = bundle.earliestDeadlineMs - DEADLINE_MARGIN_MS;
       void bundle.send(channel, deadlineMs, entry.cancellation).then(() => {
