@@ -111,6 +111,8 @@ export const ROWS = {
     titleZh: '5.x Java SDK：接收并逐条确认',
     clients: sameClient('Grpc'),
     reads: { mode: 'confirm', backlog: 50_000, writtenBy: SINGLES },
+    // Up to 512 messages in flight at the end of a turn are not counted, which penalizes a slow system.
+    turnScale: 5,
   },
   'remoting-send': {
     title: 'Java remoting client: single sends from 128 threads',
