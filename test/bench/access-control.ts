@@ -8,9 +8,7 @@
  * Two processes of one build also differ by a few percent, so the clusters are started several times.
  *
  *   npm run bench -- access-control [--replicas 3] [--starts 3] [--rounds 21] [--waves 80]
- *     [--in-flight 64] [--margin-percent 0]
- *
- * Exits with code 1 if a cost exceeds its limit by more than the margin, in percentage points.
+ *     [--in-flight 64]
  */
 import { parseArgs } from 'node:util';
 import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq/client';
@@ -22,7 +20,7 @@ import { MESSAGING, signedHeaders } from '../harness/grpc-caller.js';
 import { say } from '../say.js';
 import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
-import { medianRatio, numberOf, takeTurns } from './turns.js';
+import { medianRatio, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {
@@ -31,10 +29,8 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '21' },
     waves: { type: 'string', default: '80' },
     'in-flight': { type: 'string', default: '64' },
-    'margin-percent': { type: 'string', default: '0' },
   },
 });
-const marginPercent = numberOf('--margin-percent', values['margin-percent'], 0);
 
 const TOPIC = 'tenant-7-orders';
 const ENTRIES = 1_000;
@@ -160,7 +156,7 @@ async function main(): Promise<void> {
       `${protocol}: ${median(open).toFixed(1)} µs open, ${median(secured).toFixed(1)} µs secured; ` +
         `${percent.toFixed(1)}% more, limit ${LIMITS_PERCENT[protocol]}%`,
     );
-    if (percent > LIMITS_PERCENT[protocol] + marginPercent) process.exitCode = 1;
+    if (percent > LIMITS_PERCENT[protocol]) process.exitCode = 1;
   }
 }
 

@@ -100,8 +100,6 @@ const BENCH: Readonly<Record<string, Program>> = {
   'access-control': {
     source: 'bench/access-control.ts',
     summary: 'CPU cost of authentication and 1,000 ACL entries per send',
-    // Remoting is 1 to 2 points above its limit, and the result varies by more than that.
-    nightlyArgs: '--margin-percent 5',
   },
   console: {
     source: 'bench/console.ts',
