@@ -104,7 +104,6 @@ export class TransactionChecker {
   #nextDue = 0;
   #active = 0;
   readonly #topics = new Map<string, TopicProducers>();
-  #turn = 0;
   #sent: { readonly row: HalfRow; readonly checksBefore: number }[] = [];
   #counting = false;
   /** Parkings in flight. Parking a row twice would create a second copy. */
@@ -258,7 +257,7 @@ export class TransactionChecker {
     const command = this.#encodeCheck(row, message, checksBefore + 1);
     while (topic.list.length > 0) {
       if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
-      const producer = this.#choose(row, topic.list);
+      const producer = nextProducer(row, topic.list);
       const written = await this.#producers.sendCheck(producer, command);
       if (term !== this.#term) return;
       if (written) return this.#count(row, checksBefore);
@@ -282,11 +281,6 @@ export class TransactionChecker {
       return encodeTransactionCheck(record, { number: row.number, storeHost, brokerGroup });
     const recoveryMs = row.recoveryMs === 0 ? null : row.recoveryMs;
     return encodeRecoverOrphanedTransaction(record, row.transactionId, recoveryMs);
-  }
-
-  #choose(row: HalfRow, producers: readonly ReachableProducer[]): ReachableProducer {
-    const own = row.checks === 0 ? producers.find((p) => p.clientId === row.clientId) : undefined;
-    return own ?? producers[this.#turn++ % producers.length]!;
   }
 
   /** Producers of a topic, looked up at most once a second. */
@@ -421,6 +415,16 @@ export class TransactionChecker {
     });
     return { copy, queueId: 0, transactionFlag: 0, preparedTransactionOffset: 0 };
   }
+}
+
+/**
+ * Each transaction has its own position in the round robin. With a shared position, transactions
+ * that are due together could each reach the same producer every time, even an unresponsive one.
+ */
+function nextProducer(row: HalfRow, producers: readonly ReachableProducer[]): ReachableProducer {
+  const sender = producers.findIndex(({ clientId }) => clientId === row.clientId);
+  const first = sender >= 0 ? sender : row.number;
+  return producers[(first + row.checks) % producers.length]!;
 }
 
 /** Only an SDK that accepts large frames can have sent a large half message. */

@@ -523,6 +523,23 @@ describe('check-back', () => {
     expect(producers.checksSent.at(-1)).toMatchObject({ clientId: 'client-2', id: 'b' });
   });
 
+  test.each([
+    { sender: 'is connected', clientIds: ['client-2', 'client-1', 'client-3'] },
+    { sender: 'has left', clientIds: ['client-2', 'client-3', 'client-4'] },
+  ])(
+    'each of several transactions is checked by every producer when its sender $sender',
+    async ({ clientIds }) => {
+      producers.producers = clientIds.map((clientId) => ({ clientId, nodeId: 0 }));
+      const ids = ['a', 'b', 'c'];
+      for (const id of ids) await send(id);
+      await clock.advance(150_000);
+      for (const id of ids) {
+        const firstRound = producers.checksSent.filter((check) => check.id === id).slice(0, 3);
+        expect(new Set(firstRound.map(({ clientId }) => clientId))).toEqual(new Set(clientIds));
+      }
+    },
+  );
+
   test('a check that cannot be written is not counted, and goes to the next producer', async () => {
     producers.producers = [one, two];
     producers.unwritable.add('client-1');
