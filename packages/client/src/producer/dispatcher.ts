@@ -42,6 +42,14 @@ interface Attempt {
   readonly moveOn: boolean;
 }
 
+/** Where the earlier attempts of one request went. */
+interface Attempted {
+  /** The addresses that were used since the last backoff. */
+  addresses: string[];
+  /** The broker group of the last attempt; null before the first. */
+  brokerName: string | null;
+}
+
 /**
  * Retries the messages of one request until each is stored, permanently rejected, or out of
  * attempts. A retry keeps the message ID, so that the broker group can deduplicate it. Broker
@@ -50,7 +58,8 @@ interface Attempt {
 export class SendDispatcher {
   readonly #core: ClientCore;
   readonly #attemptsMax: number;
-  #nextBroker = Math.floor(Math.random() * 1024);
+  /** The round-robin position of each topic that has a cached route. */
+  readonly #turns = new Map<string, number>();
 
   constructor(core: ClientCore, attemptsMax: number) {
     this.#core = core;
@@ -68,7 +77,7 @@ export class SendDispatcher {
   ): Promise<readonly SendOutcome[]> {
     const results: SendOutcome[] = new Array<SendOutcome>(messages.length);
     let left = messages.map((_, i) => i);
-    let attempted: string[] = [];
+    const attempted: Attempted = { addresses: [], brokerName: null };
     let unknown = false;
     for (let attempt = 1; left.length > 0; attempt++) {
       const batch = left.map((i) => messages[i]!);
@@ -84,7 +93,7 @@ export class SendDispatcher {
       left = again;
       if (left.length === 0 || attempt >= this.#attemptsMax || !this.#core.running) break;
       if (!outcome.moveOn) {
-        attempted = [];
+        attempted.addresses = [];
         await pause(jitter(backoffMs(this.#core.settings, attempt)));
       }
     }
@@ -94,7 +103,7 @@ export class SendDispatcher {
   async #attempt(
     topic: string,
     batch: readonly OutgoingMessage[],
-    attempted: string[],
+    attempted: Attempted,
     place: BrokerTarget | null,
   ): Promise<Attempt> {
     let route: Route;
@@ -105,15 +114,17 @@ export class SendDispatcher {
       checkTypes(route, batch, this.#core.settings.validateMessageType);
       broker =
         place === null
-          ? this.#chooseBroker(route, batch[0]!.messageGroup)
+          ? this.#chooseBroker(route, batch[0]!.messageGroup, attempted.brokerName)
           : (route.writable.find(({ name }) => name === place.name) ?? place);
       request = encodeSendMessageRequest(this.#core.resource(topic), batch);
     } catch (error) {
       return failed(batch, callFailure(error));
     }
     const addresses = this.#core.rpc.pool.preferred(broker.addresses);
-    const address = addresses.find((candidate) => !attempted.includes(candidate)) ?? addresses[0]!;
-    attempted.push(address);
+    const isUnused = (candidate: string): boolean => !attempted.addresses.includes(candidate);
+    const address = addresses.find(isUnused) ?? addresses[0]!;
+    attempted.addresses.push(address);
+    attempted.brokerName = broker.name;
     let response: SendResponse;
     try {
       response = decodeSendMessageResponse(
@@ -126,7 +137,7 @@ export class SendDispatcher {
         ...failed(batch, callFailure(error)),
         unknown,
         mayBeAt: unknown ? broker : null,
-        moveOn: isTransportFailure(error) && addresses.some((other) => !attempted.includes(other)),
+        moveOn: isTransportFailure(error) && addresses.some(isUnused),
       };
     }
     return this.#readResponse(response, topic, broker, batch);
@@ -162,8 +173,11 @@ export class SendDispatcher {
     return { outcomes, unknown, mayBeAt: open ? broker : null, moveOn: false };
   }
 
-  /** Chooses round robin, except that a message group goes to its owning broker group. */
-  #chooseBroker(route: Route, messageGroup: string | null): BrokerTarget {
+  /**
+   * Chooses round robin, except that a message group goes to its owning broker group.
+   * @param previous the broker group of the last attempt; a retry continues with the next one
+   */
+  #chooseBroker(route: Route, messageGroup: string | null, previous: string | null): BrokerTarget {
     const { writable } = route;
     if (writable.length === 0) {
       this.#core.routes.refresh(route.topic);
@@ -177,12 +191,21 @@ export class SendDispatcher {
       return writable.find(({ name }) => name === owner)!;
     }
     const { pool } = this.#core.rpc;
-    const start = this.#nextBroker++;
+    const start =
+      previous === null
+        ? this.#nextTurn(route.topic)
+        : writable.findIndex(({ name }) => name === previous) + 1;
     for (let i = 0; i < writable.length; i++) {
       const broker = writable[(start + i) % writable.length]!;
       if (broker.addresses.some((address) => !pool.isIsolated(address))) return broker;
     }
     return writable[start % writable.length]!;
+  }
+
+  #nextTurn(topic: string): number {
+    const turn = this.#turns.get(topic) ?? Math.floor(Math.random() * 1024);
+    this.#turns.set(topic, turn + 1);
+    return turn;
   }
 }
 

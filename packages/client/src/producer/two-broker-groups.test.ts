@@ -81,12 +81,23 @@ test('a send with an unknown outcome is not retried at another broker group', as
   expect(missing).toEqual([]);
 });
 
-test('a refused send is retried at the other broker group', async () => {
-  groups[0]!.onSend = () => refusal(statusCode.HA_NOT_AVAILABLE);
+test('a refused send is retried at the other broker group, also among concurrent sends', async () => {
+  const refused: string[] = [];
+  groups[0]!.onSend = (messages) => {
+    refused.push(...messages.map(({ messageId }) => messageId));
+    return refusal(statusCode.HA_NOT_AVAILABLE);
+  };
   await Promise.all(
     Array.from({ length: 8 }, (_, n) => producer.sendBatch([{ topic: 'topic', body: `${n}` }])),
   );
+  expect(refused).toHaveLength(4);
   expect(groups[1]!.stored).toHaveLength(8);
+});
+
+test('each of two topics that are used alternately reaches both broker groups', async () => {
+  for (const topic of ['one', 'two', 'one', 'two']) await producer.send({ topic, body: topic });
+  for (const group of groups)
+    expect(group.stored.map(({ body }) => String(body)).sort()).toEqual(['one', 'two']);
 });
 
 test('an unresponsive broker group leaves the outcome unknown', async () => {
