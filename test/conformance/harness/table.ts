@@ -25,7 +25,7 @@ Give a v5 SDK the gRPC address of the brokers, such as \`127.0.0.1:8081\`. There
 
 - After a broker restarts, the Go SDK gets no transaction checks for up to five minutes, and the Python SDK 5.1.2 for up to ten. Undecided transactions wait.
 - A producer of the Node.js SDK 1.0.8 keeps the route of its first send to a topic. Restart it after you add or remove broker groups, or move replicas to other addresses.
-- That producer also keeps its connection to a machine that is lost without closing it. Sends can then wait for the request timeout of 3 seconds before each retry,
+- After a power loss or a network partition, that producer keeps using its connection to the unreachable broker. Sends can then wait for the request timeout of 3 seconds before each retry,
   although the broker group has a new leader. Restart the producer, or use a [load balancer](../operate/load-balancers.md) that closes connections to failed brokers.
 - The C++ and C# SDKs are not in the test suite.
 
