@@ -28,7 +28,7 @@ export { ArchiveSync } from './maintenance/archive/archive-sync.js';
 export { archivedAt } from './maintenance/archive/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
 export { RetentionGuard } from './maintenance/retention-guard.js';
-export { StorageFaults } from './maintenance/storage-faults.js';
+export { StorageFaults } from './maintenance/damage/storage-faults.js';
 export { Checkpoints } from './state/checkpoints.js';
 export {
   decodeCommand,

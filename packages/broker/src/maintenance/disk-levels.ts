@@ -2,7 +2,7 @@
 
 import { type peerProto } from '@raftmq/rpc';
 import { type BrokerSettings } from '../config/settings.js';
-import { HYSTERESIS_PERCENT } from './disk-watermark.js';
+import { HYSTERESIS_PERCENT } from './health/disk-watermark.js';
 
 /** The disk of one replica, with the thresholds of that replica. */
 export type DiskSpace = peerProto.DiskSpace;

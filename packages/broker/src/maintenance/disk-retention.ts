@@ -30,7 +30,7 @@ import { type AgePolicy, type Trim } from '../leader/retention/topic-retention.j
 import { findWaiting } from '../leader/retention/waiting-messages.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
-import { type DiskOutlook, type Holder } from './disk-findings.js';
+import { type DiskOutlook, type Holder } from './health/disk-findings.js';
 import { DiskForecast } from './disk-forecast.js';
 import {
   BACKLOG_MARGIN_PERCENT,

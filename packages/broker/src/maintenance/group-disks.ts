@@ -1,7 +1,12 @@
 import { gauge, MqError, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { type BrokerSettings } from '../config/settings.js';
-import { backlogRemedy, refusedText, unreachableText, type Holder } from './disk-findings.js';
+import {
+  backlogRemedy,
+  refusedText,
+  unreachableText,
+  type Holder,
+} from './health/disk-findings.js';
 import {
   backlogPercent,
   cleanupPercent,
@@ -10,7 +15,7 @@ import {
   isShort,
   type DiskSpace,
 } from './disk-levels.js';
-import { HYSTERESIS_PERCENT, type DiskWatermark } from './disk-watermark.js';
+import { HYSTERESIS_PERCENT, type DiskWatermark } from './health/disk-watermark.js';
 
 type Report = peerProto.ReportDiskRequest;
 

@@ -2,9 +2,9 @@ import { afterEach, describe, expect, it } from '@jest/globals';
 import { silentLogger, type DiskUsage } from '@raftmq/base';
 import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
 import { FakeClock } from '../testing/api-fixture.js';
-import { DiskWatermark } from './disk-watermark.js';
+import { DiskWatermark } from './health/disk-watermark.js';
 import { ApiProbe } from '../api/common/api-probe.js';
-import { Readiness } from './readiness.js';
+import { Readiness } from './health/readiness.js';
 
 const leader: RoleStatus = { role: 'leader', term: 1, leaderId: 0, writable: true };
 const follower: RoleStatus = { role: 'follower', term: 1, leaderId: 1, writable: false };

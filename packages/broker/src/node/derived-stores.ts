@@ -5,7 +5,7 @@ import {
   openRocksDb,
   ReadFailure,
 } from '@raftmq/broker-store';
-import { type StorageFaults } from '../maintenance/storage-faults.js';
+import { type StorageFaults } from '../maintenance/damage/storage-faults.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 
 /** The first attempt, and one after discarding each of the two stores. */

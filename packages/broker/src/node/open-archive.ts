@@ -16,7 +16,7 @@ import { ArchiveLoss } from '../maintenance/archive/archive-loss.js';
 import { ArchiveSync } from '../maintenance/archive/archive-sync.js';
 import { archivePeers } from '../maintenance/archive/peer-calls.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
-import { type DiskWatermark } from '../maintenance/disk-watermark.js';
+import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { openTier, type S3Tier } from './open-tier.js';
 import { type Replica } from './replica.js';
 

@@ -5,7 +5,7 @@ import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { DiskRetention } from '../maintenance/disk-retention.js';
-import { type DiskWatermark } from '../maintenance/disk-watermark.js';
+import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
 import { GroupRetention } from '../maintenance/group-retention.js';
 import { RemoteReaders } from '../maintenance/remote-readers.js';

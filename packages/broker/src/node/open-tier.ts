@@ -13,7 +13,7 @@ import { NextOffsets, RecordsProposer } from '../leader/common/proposals.js';
 import { ArchiveTier } from '../leader/tier/archive-tier.js';
 import { RemoteArchive } from '../leader/tier/remote-archive.js';
 import { tierFindings, tierMetrics } from '../leader/tier/tier-health.js';
-import { type ScrubTarget } from '../maintenance/scrub.js';
+import { type ScrubTarget } from '../maintenance/damage/scrub.js';
 import { type Replica } from './replica.js';
 
 interface TierParts {

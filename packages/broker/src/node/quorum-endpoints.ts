@@ -7,7 +7,7 @@ import { adminStub } from '../cluster/peers/peer-calls.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Apis } from './apis.js';
-import { StopCheck } from '../maintenance/stop-check.js';
+import { StopCheck } from '../maintenance/stopping/stop-check.js';
 import { type Replica } from './replica.js';
 
 const STATUS_TIMEOUT_MS = 2_000;

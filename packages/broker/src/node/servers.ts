@@ -48,29 +48,33 @@ import { formatHandlers } from '../cluster/peers/replica-formats.js';
 import { peerHandlers } from '../api/grpc/peer-service.js';
 import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type MessagingService } from '../leader/messaging-service.js';
-import { type ClientDrain } from '../maintenance/client-drain.js';
-import { type DiskWatermark } from '../maintenance/disk-watermark.js';
+import { type ClientDrain } from '../maintenance/stopping/client-drain.js';
+import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
 import { type GroupRetention } from '../maintenance/group-retention.js';
 import { type RemoteReaders } from '../maintenance/remote-readers.js';
 import { archiveHandlers } from '../maintenance/archive/peer-calls.js';
 import { type ArchiveLoops } from './open-archive.js';
-import { type Scrub } from '../maintenance/scrub.js';
-import { type MemoryWatermark } from '../maintenance/memory-watermark.js';
+import { type Scrub } from '../maintenance/damage/scrub.js';
+import { type MemoryWatermark } from '../maintenance/health/memory-watermark.js';
 import { Summaries } from '../api/admin/summaries/summaries.js';
-import { refusalFindings, shareFindings, userFindings } from '../maintenance/access-findings.js';
-import { HANGING_MS } from '../maintenance/disk-findings.js';
-import { findings, type Vitals } from '../maintenance/findings.js';
-import { LossAcceptance } from '../maintenance/loss-acceptance.js';
-import { nodeFacts } from '../maintenance/node-facts.js';
-import { Readiness } from '../maintenance/readiness.js';
+import {
+  refusalFindings,
+  shareFindings,
+  userFindings,
+} from '../maintenance/health/access-findings.js';
+import { HANGING_MS } from '../maintenance/health/disk-findings.js';
+import { findings, type Vitals } from '../maintenance/health/findings.js';
+import { LossAcceptance } from '../maintenance/damage/loss-acceptance.js';
+import { nodeFacts } from '../maintenance/health/node-facts.js';
+import { Readiness } from '../maintenance/health/readiness.js';
 import { type TierBytes } from '../maintenance/tier-bytes.js';
 import { ConsumerProgress } from '../api/common/consumer-progress.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
-import { type StopCheck } from '../maintenance/stop-check.js';
+import { type StopCheck } from '../maintenance/stopping/stop-check.js';
 import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { type BrokerSettings } from '../config/settings.js';

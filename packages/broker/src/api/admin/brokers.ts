@@ -2,7 +2,7 @@ import { SUPER_USER, onCluster, onGroup, onTopic } from '@raftmq/auth';
 import { MqError, measureProcess, errorText, type DebugInfo } from '@raftmq/base';
 import { NAMESRV_SERVICE } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { unreadFindings } from '../../maintenance/unread-findings.js';
+import { unreadFindings } from '../../maintenance/health/unread-findings.js';
 import { operations } from './operation.js';
 
 const MEASURE_MS_MAX = 10_000;

@@ -2,7 +2,7 @@ import { onCluster } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { type ScrubPass } from '@raftmq/broker-store';
 import { type adminProto } from '@raftmq/rpc';
-import { type Scrub } from '../../maintenance/scrub.js';
+import { type Scrub } from '../../maintenance/damage/scrub.js';
 import { operations } from './operation.js';
 
 const BYTES_PER_SECOND_MIN = 64 * 1024;

@@ -11,7 +11,7 @@
 
 import { counter, gauge, withLabels, type CancelTimer, type ProbedMetric } from '@raftmq/base';
 import { type PositionRange } from '@raftmq/broker-store';
-import { type StorageCondition } from '../storage-faults.js';
+import { type StorageCondition } from '../damage/storage-faults.js';
 import { Cleaner, type HeldData } from './cleaner.js';
 import { ArchiveCopies } from './copies.js';
 import { Fetcher } from './fetcher.js';

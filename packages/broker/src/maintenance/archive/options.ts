@@ -10,7 +10,7 @@ import { type NodeId, type RaftStatus } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
-import { type DiskWatermark } from '../disk-watermark.js';
+import { type DiskWatermark } from '../health/disk-watermark.js';
 
 export interface PartRequest {
   readonly name: string;

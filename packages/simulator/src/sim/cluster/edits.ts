@@ -24,7 +24,7 @@ const inDisks = inWorkload('disks');
 const inPairs = inWorkload('pairs');
 const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
-const FAULTS = 'broker/src/maintenance/storage-faults.ts';
+const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
 const PULLS = 'broker/src/leader/offsets/client-managed-offsets.ts';
 const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;

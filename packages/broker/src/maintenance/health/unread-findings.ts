@@ -1,5 +1,5 @@
 import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type UnreadTable } from '../state/tables/unread-table.js';
+import { type UnreadTable } from '../../state/tables/unread-table.js';
 
 const HOUR_MS = 3_600_000;
 /** A deletion needs attention for an hour, and is mentioned for a day. */

@@ -1,6 +1,6 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { FakeClock } from '../testing/api-fixture.js';
+import { FakeClock } from '../../testing/api-fixture.js';
 import { memoryLimit, MemoryWatermark } from './memory-watermark.js';
 
 const MIB = 1024 * 1024;

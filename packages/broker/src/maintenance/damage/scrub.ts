@@ -24,7 +24,7 @@ import {
   type ScrubProgress,
   type Verifiable,
 } from '@raftmq/broker-store';
-import { type BrokerSettings } from '../config/settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 
 /** A kind of stored data. */
 export interface ScrubTarget extends Verifiable {

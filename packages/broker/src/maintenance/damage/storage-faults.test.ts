@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
 import { FaultFile, ReadFailure, type CommitLog } from '@raftmq/broker-store';
 import { type PeerStatus } from '@raftmq/raft';
-import { ManualClock } from '../testing/single-node.js';
+import { ManualClock } from '../../testing/single-node.js';
 import { StorageFaults, type WatchedReplica } from './storage-faults.js';
 
 const STATE_DAMAGE = new ReadFailure('state', '/data/state', 'block checksum mismatch');

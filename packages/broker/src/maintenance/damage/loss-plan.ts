@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type LossFacts } from '@raftmq/raft';
-import { type OffsetRange } from '../state/lost-entries.js';
+import { type OffsetRange } from '../../state/lost-entries.js';
 import { type LossReport } from './loss-report.js';
 
 type Range = LossReport['ranges'][number];

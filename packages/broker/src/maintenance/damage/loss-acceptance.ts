@@ -11,7 +11,7 @@
 
 import { type Logger } from '@raftmq/base';
 import { type adminProto, type peerProto, type UnaryHandlers } from '@raftmq/rpc';
-import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { planLoss, refusal, type LossPlan } from './loss-plan.js';
 import { lossReport, type DamagedReplica, type LossReport } from './loss-report.js';
 

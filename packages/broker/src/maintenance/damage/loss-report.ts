@@ -11,11 +11,11 @@ import {
   type RaftDriver,
 } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
-import { type Checkpoints } from '../state/checkpoints.js';
-import { decodeCommand, isCommandOfKind } from '../state/commands/index.js';
-import { type OffsetRange } from '../state/lost-entries.js';
-import { type BrokerStateMachine } from '../state/state-machine.js';
-import { type Tables } from '../state/tables/tables.js';
+import { type Checkpoints } from '../../state/checkpoints.js';
+import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
+import { type OffsetRange } from '../../state/lost-entries.js';
+import { type BrokerStateMachine } from '../../state/state-machine.js';
+import { type Tables } from '../../state/tables/tables.js';
 
 const READ_BYTES = 1024 * 1024;
 

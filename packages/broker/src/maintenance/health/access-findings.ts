@@ -1,8 +1,8 @@
 import { type UserShares } from '@raftmq/base';
 import { type RefusalRow } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type BrokerSettings } from '../config/settings.js';
-import { isEnabledSuperUser, type UserStore } from '../leader/users/user-store.js';
+import { type BrokerSettings } from '../../config/settings.js';
+import { isEnabledSuperUser, type UserStore } from '../../leader/users/user-store.js';
 
 /** A client keeps being refused if it was refused this often, and again recently. */
 const REFUSALS_MIN = 5;

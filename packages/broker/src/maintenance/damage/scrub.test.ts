@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { type ScrubProgress } from '@raftmq/broker-store';
-import { ManualClock } from '../testing/single-node.js';
+import { ManualClock } from '../../testing/single-node.js';
 import { Scrub, SLICE_BYTES, type ScrubTarget } from './scrub.js';
 import { verifyLog } from './scrub-targets.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { ManualClock } from '../testing/single-node.js';
+import { ManualClock } from '../../testing/single-node.js';
 import { LogFreshness } from './log-freshness.js';
 
 function follower(electionTimeoutMs = 1_000) {

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { requestCode } from '@raftmq/protocol';
-import { ManualClock } from '../testing/single-node.js';
+import { ManualClock } from '../../testing/single-node.js';
 import { ClientDrain } from './client-drain.js';
 
 const USUAL = {
