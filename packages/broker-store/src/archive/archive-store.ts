@@ -85,7 +85,17 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
   }
 
   get sizeBytes(): number {
-    return this.#total(({ data, index }) => (data?.sizeBytes ?? 0) + (index?.sizeBytes ?? 0));
+    const { dataBytes, indexBytes } = this.#local.sizes;
+    return dataBytes + indexBytes;
+  }
+
+  get indexBytes(): number {
+    return this.#local.sizes.indexBytes;
+  }
+
+  get version(): number {
+    // The comparison with a new catalog can find damage.
+    return this.coverage().version;
   }
 
   local(): { readonly name: string; readonly info: ArchiveFileInfo | null }[] {
@@ -200,11 +210,5 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
     // This compares the local parts with the catalog.
     this.coverage();
     return this.#local.files.get(name);
-  }
-
-  #total(valueOf: (file: LocalFile) => number): number {
-    let total = 0;
-    for (const file of this.#local.files.values()) total += valueOf(file);
-    return total;
   }
 }

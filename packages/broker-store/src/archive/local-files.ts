@@ -1,4 +1,4 @@
-import { errorText, type Disk, type Logger } from '@raftmq/base';
+import { Cached, errorText, type Disk, type Logger } from '@raftmq/base';
 import { type CacheBudget } from './cache.js';
 import { FileIndex } from './file-index.js';
 import { isUnavailable, LocalPart, unavailable } from './local-part.js';
@@ -41,6 +41,8 @@ export class LocalFiles {
   readonly #options: LocalFilesOptions;
   readonly #pages: CacheBudget;
   readonly #receiving = new Set<string>();
+  readonly #sizes = new Cached<Record<`${ArchivePart}Bytes`, number>>();
+  readonly #names = new Cached<readonly string[]>();
   #lastChange: Promise<unknown> = Promise.resolve();
   #isClosed = false;
   /** Whether the sync of the directory failed at startup. */
@@ -58,6 +60,22 @@ export class LocalFiles {
     this.#options = options;
     this.handles = handles;
     this.#pages = pages;
+  }
+
+  get sizes(): Readonly<Record<`${ArchivePart}Bytes`, number>> {
+    return this.#sizes.get([this.version], () => {
+      const sizes = { dataBytes: 0, indexBytes: 0 };
+      for (const { data, index } of this.files.values()) {
+        sizes.dataBytes += data?.sizeBytes ?? 0;
+        sizes.indexBytes += index?.sizeBytes ?? 0;
+      }
+      return sizes;
+    });
+  }
+
+  /** The names of the files, sorted. */
+  get names(): readonly string[] {
+    return this.#names.get([this.version], () => [...this.files.keys()].sort());
   }
 
   async load(): Promise<void> {

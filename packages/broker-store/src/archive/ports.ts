@@ -151,6 +151,10 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   readonly directory: string;
   /** The size of all local parts. */
   readonly sizeBytes: number;
+  /** The share of the index parts in `sizeBytes`. */
+  readonly indexBytes: number;
+  /** Increases when a local part is added, removed, damaged or repaired. */
+  readonly version: number;
   /** Every file with a local part, listed or not. A range is unknown without the index part. */
   local(): Iterable<{ readonly name: string; readonly info: ArchiveFileInfo | null }>;
   holds(name: string, part: ArchivePart): boolean;

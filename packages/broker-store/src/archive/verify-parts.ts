@@ -2,6 +2,7 @@ import { crc32 } from '@raftmq/base';
 import { type VerifiedSlice } from '../ports.js';
 import { type LocalFile, type LocalFiles } from './local-files.js';
 import { type LocalPart } from './local-part.js';
+import { firstWhere } from './paged-table.js';
 import { isSamePart } from './part.js';
 import { type ArchiveCatalog, type ArchivePart, type PartInfo } from './ports.js';
 
@@ -45,7 +46,12 @@ function expectedPart(
   file: LocalFile,
   part: ArchivePart,
 ): PartInfo | undefined {
-  return (catalog.files.find(({ name }) => name === file.name) ?? file.tables?.info)?.[part];
+  const { files } = catalog;
+  const own = file.tables?.info;
+  if (own === undefined) return files.find(({ name }) => name === file.name)?.[part];
+  const listed =
+    files[firstWhere(0, files.length, (i) => files[i]!.endPosition > own.fromPosition)];
+  return (listed?.name === file.name ? listed : own)[part];
 }
 
 /** Extends the size and the checksum of the bytes read so far; null if the part is unreadable or removed. */
@@ -65,9 +71,6 @@ async function readSlice(
   }
 }
 
-function nameAfter(local: LocalFiles, previous: string): string | null {
-  let next: string | null = null;
-  for (const name of local.files.keys())
-    if (name > previous && (next === null || name < next)) next = name;
-  return next;
+function nameAfter({ names }: LocalFiles, previous: string): string | null {
+  return names[firstWhere(0, names.length, (i) => names[i]! > previous)] ?? null;
 }

@@ -27,14 +27,23 @@ class FakeArchive {
   readonly damaged = new Set<string>();
   readRemote: (() => Promise<Buffer>) | null = null;
   content = CONTENT;
-  local = () => [...new Set(this.parts.values())].map((info) => ({ name: info.name, info }));
+  /** The number of times that a part was looked up. */
+  visits = 0;
+  local = () => {
+    this.visits += this.parts.size;
+    return [...new Set(this.parts.values())].map((info) => ({ name: info.name, info }));
+  };
   holds = (name: string, part: string) =>
-    this.parts.has(`${name}.${part}`) && !this.damaged.has(name);
+    ++this.visits > 0 && this.parts.has(`${name}.${part}`) && !this.damaged.has(name);
   isDamaged = (name: string) => this.damaged.has(name);
   markDamaged = (name: string) => this.damaged.add(name);
   readPart = async (_: string, _part: string, at: number, size: number) =>
     this.content.subarray(at, at + size);
   sourcesOf = () => this.local().map(({ info }) => info);
+
+  get version() {
+    return [...this.parts.keys(), '', ...this.damaged].join();
+  }
 
   add(file: ArchiveFileInfo): ArchiveFileInfo {
     for (const part of ['index', 'data']) this.parts.set(`${file.name}.${part}`, file);
@@ -359,4 +368,16 @@ test('retention decides below format version 5, and a failed deletion is fatal',
   expect(await after()).toBe('300');
   [world.expiredEnd, log.compactThrough] = [400, () => Promise.reject(new Error('EIO'))];
   expect([await after(5_000), world.fatal]).toEqual(['300', 1]);
+});
+
+test('an idle replica does not visit its files, and still notices damage', async () => {
+  const { archive, list, after, clock, sync } = start();
+  for (let i = 0; i < 100; i++) list(archive.add(fileOf(`f${i}`, i * 10, i * 10 + 10)));
+  await after();
+  archive.visits = 0;
+  await clock.advance(10_000);
+  expect([sync.condition, sync.gaps().length, sync.gaps(true).length]).toEqual(['', 1, 1]);
+  expect(archive.visits).toBe(0);
+  archive.damaged.add('f7');
+  expect(sync.condition).toBe('damaged');
 });

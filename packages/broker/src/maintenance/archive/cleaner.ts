@@ -15,7 +15,7 @@ import {
   type SegmentRange,
 } from '@raftmq/broker-store';
 import { FileQuorum } from './file-quorum.js';
-import { isCovered, isHeld, isRemote, overlaps, replacedThrough } from './inventory.js';
+import { differences, isCovered, overlaps, replacedThrough } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
 import { type Segments } from './segments.js';
 
@@ -52,9 +52,9 @@ export class Cleaner {
 
   /** The ranges for which this replica has no file that its durable catalog lists, in order. */
   fileGaps(): PositionRange[] {
-    const { files = [], endPosition: end = 0 } = this.#durable ?? {};
-    return files
-      .filter((file) => !isHeld(this.#context.archive, file))
+    const catalog = this.#durable;
+    const end = catalog?.endPosition ?? 0;
+    return (catalog === null ? [] : differences(this.#context.archive, catalog).unheld)
       .map(({ fromPosition, endPosition }) => ({ fromPosition, endPosition }))
       .concat({ fromPosition: end, endPosition: Number.MAX_SAFE_INTEGER });
   }
@@ -139,10 +139,9 @@ export class Cleaner {
     return (await this.#quorum.has(catalog, range)) && isCovered(archive, catalog, range);
   }
 
-  async #deleteAllUploaded({ files }: ArchiveCatalog): Promise<void> {
-    for (const file of files)
-      if (!this.#isClosed && isRemote(this.#context.archive, file) && this.#hasData(file))
-        await this.#deleteUploaded(file);
+  async #deleteAllUploaded(catalog: ArchiveCatalog): Promise<void> {
+    for (const file of differences(this.#context.archive, catalog).uploaded)
+      if (!this.#isClosed && this.#hasData(file)) await this.#deleteUploaded(file);
   }
 
   /**
@@ -203,14 +202,10 @@ export class Cleaner {
     const { archive, state } = this.#context;
     const isUnlisted = ({ name }: { name: string }): boolean =>
       state.tables.archive.file(name) === undefined;
-    const unlisted = [...archive.local()].filter(isUnlisted);
-    if (unlisted.length === 0) return;
-    const durableNames = new Set(catalog.files.map(({ name }) => name));
-    for (const file of unlisted) {
+    for (const file of differences(archive, catalog).unlisted) {
       // A file without its index part may have any range.
       const range = file.info ?? { fromPosition: 0, endPosition: catalog.endPosition + 1 };
-      if (isUnlisted(file) && !durableNames.has(file.name) && this.#isRedundant(range, catalog))
-        await this.#remove(file.name);
+      if (isUnlisted(file) && this.#isRedundant(range, catalog)) await this.#remove(file.name);
     }
   }
 

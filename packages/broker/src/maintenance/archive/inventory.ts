@@ -1,5 +1,6 @@
 /* Compares a catalog with the files and the log of this replica. */
 
+import { Cached } from '@raftmq/base';
 import {
   type ArchiveCatalog,
   type ArchiveFileInfo,
@@ -40,6 +41,37 @@ export function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
   return !lacksPart(archive, file, 'index') && !lacksPart(archive, file, 'data');
 }
 
+/** Where the local files differ from a catalog. The lists are empty at an idle, complete replica. */
+interface Differences {
+  /** The listed files that are not held, in log order. */
+  readonly unheld: readonly ArchiveFileInfo[];
+  /** The listed files that have a local data part although they are read from the bucket. */
+  readonly uploaded: readonly ArchiveFileInfo[];
+  /** The local files that are not listed. */
+  readonly unlisted: readonly { readonly name: string; readonly info: ArchiveFileInfo | null }[];
+}
+
+const lastDifferences = new WeakMap<ArchiveCatalog, Cached<Differences>>();
+
+/**
+ * Visits the files only after the catalog or a local part has changed. Periodic work starts from this
+ * result, so that it does not grow with the history.
+ */
+export function differences(archive: ArchiveFiles, catalog: ArchiveCatalog): Differences {
+  if (!lastDifferences.has(catalog)) lastDifferences.set(catalog, new Cached());
+  return lastDifferences.get(catalog)!.get([archive, archive.version, archive.readRemote], () => {
+    const { files } = catalog;
+    const names = new Set(files.map(({ name }) => name));
+    const hasData = ({ name }: ArchiveFileInfo): boolean =>
+      archive.holds(name, 'index') && (archive.holds(name, 'data') || archive.isDamaged(name));
+    return {
+      unheld: files.filter((file) => !isHeld(archive, file)),
+      uploaded: files.filter((file) => isRemote(archive, file) && hasData(file)),
+      unlisted: [...archive.local()].filter(({ name }) => !names.has(name)),
+    };
+  });
+}
+
 /** The listed files, and one for the segments after them that this replica has lost. */
 export function neededFiles({ state, log }: SyncContext): readonly ArchiveFileInfo[] {
   const { catalog } = state.tables.archive;
@@ -50,13 +82,14 @@ export function neededFiles({ state, log }: SyncContext): readonly ArchiveFileIn
 /** In log order. */
 export function lackedFiles(context: SyncContext): LackedFile[] {
   const { archive, state, log } = context;
-  const table = state.tables.archive;
-  const { catalog } = table;
-  const lacked = neededFiles(context).filter((file) => !isHeld(archive, file));
+  const { catalog } = state.tables.archive;
+  const { unheld, unlisted } = differences(archive, catalog);
+  const lost = lostLogFile(catalog, log);
+  const lacked = lost === null || isHeld(archive, lost) ? unheld : [...unheld, lost];
   if (lacked.length === 0) return [];
   const withOlder = new Set<ArchiveFileInfo | undefined>();
-  for (const { name, info } of archive.local())
-    if (info !== null && info.endPosition > catalog.startPosition && table.file(name) === undefined)
+  for (const { info } of unlisted)
+    if (info !== null && info.endPosition > catalog.startPosition)
       withOlder.add(catalog.files[firstEndingAfter(catalog.files, info.fromPosition)]);
   return lacked.map((file) => {
     let readableEnd = file.fromPosition;
