@@ -1,19 +1,17 @@
 /* Replicas of one broker group that keep different amounts of the log. */
 
 import { expect, test } from '@jest/globals';
-import { responseCode } from '@raftmq/protocol';
 import { shiftedClock } from '../../harness/clocks.js';
 import { createCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
-import { bodiesIn, pull, QUEUE, run, send, TOPIC } from './pairs.js';
+import { bodiesIn, pull, run, send, TOPIC } from './pairs.js';
 
 const COUNT = 12;
 
 /** A pair with a backlog that exceeds the `retentionBytes` of the slave. */
 async function startPair(
-  initialFormatVersion: number,
   clock = shiftedClock(),
 ): Promise<[Cluster, ClusterNode, ClusterNode]> {
-  const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000, initialFormatVersion };
+  const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000 };
   const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings, inject: { clock } });
   const [master, slave] = [cluster.node(0), cluster.node(1)];
   slave.settings = { ...slave.settings, retentionBytes: '128KiB' };
@@ -27,7 +25,7 @@ async function startPair(
 
 test('a replica keeps the unconsumed messages that another one keeps, also after a failover and a restart', async () => {
   const clock = shiftedClock();
-  const [cluster, master, slave] = await startPair(5, clock);
+  const [cluster, master, slave] = await startPair(clock);
   const clean = () => cluster.remoting(slave).ok('DELETE_EXPIRED_COMMITLOG', {});
   await clean();
   await master.stop();
@@ -41,32 +39,4 @@ test('a replica keeps the unconsumed messages that another one keeps, also after
   clock.aheadMs += 11_000;
   await clean();
   expect(bodiesIn(await pull(slave, { maxMsgNums: 1 })).map(Number)).toEqual([0]);
-});
-
-test('without the archive, a slave does not move a consumer past messages that only its master has', async () => {
-  const [cluster, master, slave] = await startPair(4);
-  await cluster.remoting(master).ok('UPDATE_CONSUMER_OFFSET', { ...QUEUE, commitOffset: COUNT });
-  slave.disk = { totalBytes: 4_000_000, otherBytes: 2_650_000 };
-  await cluster.eventually(
-    'the slave deletes consumed messages',
-    async () => (await slave.metric('raftmq_store_log_bytes')) < 200_000,
-  );
-  await master.stop();
-  const late = { ...QUEUE, consumerGroup: 'late' };
-  await cluster.eventually(
-    'the slave serves',
-    async () => (await pull(slave, { ...late, queueOffset: COUNT - 1 })).code === 0,
-  );
-  const client = cluster.remoting(slave);
-  for (const { code, remark } of [
-    await pull(slave, late),
-    await client.call('GET_MIN_OFFSET', late),
-    await client.call('SEARCH_OFFSET_BY_TIMESTAMP', { ...late, timestamp: 1 }),
-  ])
-    expect([code, remark]).toEqual([
-      responseCode.SERVICE_NOT_AVAILABLE,
-      expect.stringContaining('start the master'),
-    ]);
-  // Without an offset, the client would start at the end of the queue.
-  expect((await client.ok('QUERY_CONSUMER_OFFSET', late)).fields['offset']).toBe('0');
 });

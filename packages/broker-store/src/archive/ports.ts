@@ -40,8 +40,6 @@ export interface ArchiveCatalog {
   readonly startPosition: number;
   readonly endPosition: number;
   readonly files: readonly ArchiveFileInfo[];
-  /** The command that enabled the archive. Retention deletes no segment that ends after it. */
-  readonly enabled?: { readonly position: number; readonly atMs: number } | undefined;
 }
 
 /** What is kept of a topic. Nothing is kept of other topics and other epochs. */

@@ -1,12 +1,18 @@
 /* The levels of disk usage at which a broker group archives, trims and refuses. */
 
 import { type peerProto } from '@raftmq/rpc';
-import { type BrokerSettings } from '../config/settings.js';
-import { HYSTERESIS_PERCENT } from './health/disk-watermark.js';
 
 /** The disk of one replica, with the thresholds of that replica. */
 export type DiskSpace = peerProto.DiskSpace;
 
+/** The broker's settings from which all levels follow. They may change at any time. */
+export interface DiskSettings {
+  readonly retentionDiskPercent: number;
+  readonly diskRefusePercent: number;
+}
+
+/** Usage must fall this far below a level to clear it, which prevents flapping. */
+export const HYSTERESIS_PERCENT = 1;
 /** Archiving starts early this far below the cleanup. */
 const ARCHIVE_MARGIN_PERCENT = 10;
 /** Backlogs are refused or deleted this far below the refusal of all sends. */
@@ -14,7 +20,7 @@ export const BACKLOG_MARGIN_PERCENT = 5;
 
 /** The disk usage in percent from which retention frees space. */
 export function cleanupPercent(
-  settings: Pick<BrokerSettings, 'retentionDiskPercent' | 'diskRefusePercent'>,
+  settings: DiskSettings,
 ): number {
   return Math.min(settings.retentionDiskPercent, settings.diskRefusePercent - HYSTERESIS_PERCENT);
 }

@@ -3,7 +3,6 @@ import { MqError, silentLogger } from '@raftmq/base';
 import { type ArchiveExtent } from '@raftmq/broker-store';
 import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
 import { type BrokerSettings } from '../config/settings.js';
-import { encodeLimits } from '../leader/metadata/retention-limits.js';
 import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
 import { settle } from '../testing/single-node.js';
 import { DiskRetention } from './disk-retention.js';
@@ -16,8 +15,8 @@ let sent = 0;
 afterEach(() => f.service.stop());
 
 /** A leader with these numbers of messages by topic. Its disk never frees anything. */
-async function start(counts: Record<string, number>, initialFormatVersion = 5) {
-  f = await ServiceFixture.start({ initialFormatVersion });
+async function start(counts: Record<string, number>) {
+  f = await ServiceFixture.start();
   const { service, state, clock, node } = f;
   await service.cluster.open('broker-a', true);
   const storedMs = clock.wallMs();
@@ -84,7 +83,7 @@ async function consume(...topics: string[]): Promise<void> {
 const commit = (topic: string, offset: number): Promise<number> =>
   f.service.consumers.updateOffset({ group: 'g', topic, queueId: 0 }, offset);
 const keep = (topic: string, retentionMs = 3_650 * 86_400_000): Promise<void> =>
-  f.service.retention.limit(topic, { retentionMs, retentionBytes: 0 }, 0);
+  f.service.retention.limit(topic, { retentionMs, retentionBytes: 0 });
 const about = (count: number): unknown => expect.closeTo(count, -0.7);
 
 test('topics expire by their own limit or the default, and a waiting message holds only its queue', async () => {
@@ -214,32 +213,6 @@ test('a full disk does not trim history in the bucket, whatever the limit of its
   await keep('T', 0);
   expect(await trimmed(30)).toEqual([0]);
   expect(disks.refusedTopics.has('T')).toBe(true);
-});
-
-test('below format version 5, nothing is trimmed, and a segment goes when it is consumed or expired', async () => {
-  const { trimmed, disk, retention, segment } = await start({ T: 10 }, 4);
-  const mayDelete = async (usedPercent: number, seconds = 4): Promise<boolean> => {
-    disk.usedPercent = usedPercent;
-    expect(await trimmed(seconds)).toEqual([0]);
-    return retention.mayDeleteUnarchived(segment);
-  };
-  expect([await mayDelete(80), await mayDelete(10)]).toEqual([false, false]);
-  await consume('T');
-  expect([await mayDelete(80), await mayDelete(10), await mayDelete(10, 600)]).toEqual([
-    true,
-    false,
-    true,
-  ]);
-  await f.receive({ group: 'late' });
-  expect(await mayDelete(10)).toBe(false);
-});
-
-test('below format version 5, a long limit from another broker group keeps its segments', async () => {
-  const { trimmed, retention, segment } = await start({ T: 2 }, 4);
-  const limits = encodeLimits({ retentionMs: 700_000, retentionBytes: 0 });
-  await f.service.cluster.put('retention/T', limits);
-  expect([await trimmed(610), await retention.mayDeleteUnarchived(segment)]).toEqual([[0], false]);
-  expect([await trimmed(100), await retention.mayDeleteUnarchived(segment)]).toEqual([[2], true]);
 });
 
 test('retentionBytes spares a topic whose limit is raised after the scan', async () => {

@@ -12,7 +12,6 @@
 import {
   counter,
   errorText,
-  formatVersionOf,
   gauge,
   LogRateLimiter,
   Slicer,
@@ -57,7 +56,6 @@ import { type GroupRetention } from './group-retention.js';
 import { type RemoteReaders } from './remote-readers.js';
 import { findRetained, type RetainedTopic } from './retained-messages.js';
 import { RetentionGuard } from './retention-guard.js';
-import { findPinned, hasLongerLimit, hasWaiting } from './segment-retention.js';
 import { UsageMeter, type TopicUsage } from './topic-usage.js';
 
 interface DiskRetentionOptions {
@@ -122,10 +120,7 @@ export class DiskRetention {
     this.#options = options;
     this.#guard = new RetentionGuard(log.lastStoreTimestampMs, clock);
     this.meter = new UsageMeter(state.tables, logQueues, archive);
-    messaging.retention.policy = (): AgePolicy | null => {
-      const policy = this.#policy();
-      return this.#knowsLimits ? { ...policy, isDue: policy.isDue && this.#hasArchive } : null;
-    };
+    messaging.retention.policy = (): AgePolicy | null => (this.#knowsLimits ? this.#policy() : null);
   }
 
   start(): void {
@@ -163,12 +158,6 @@ export class DiskRetention {
     return Math.min(...this.#options.disks.all.map(({ totalBytes }) => totalBytes || Infinity));
   }
 
-  /** Whether this replica's disk is above the cleanup threshold. */
-  get isShort(): boolean {
-    const { own } = this.#options.disks;
-    return isAbove(own, own.cleanupPercent);
-  }
-
   get outlook(): DiskOutlook {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [topic, atMs] of this.#lostAtMs)
@@ -181,31 +170,6 @@ export class DiskRetention {
       lostTopics: [...this.#lostAtMs.keys()].sort().slice(0, NAMES_MAX),
       isFilledByOthers: isFilledByOthers(this.#options.disks.own),
     };
-  }
-
-  /**
-   * Below format version 5: whether this replica is to delete its oldest segment, which is closed and
-   * applied. Check the disk after each deletion.
-   */
-  async mayDeleteUnarchived(segment: {
-    end: number;
-    lastStoreTimestampMs: number;
-  }): Promise<boolean> {
-    const { state, log, logQueues, group, messaging } = this.#options;
-    if (this.#hasArchive || !this.#knowsLimits || state.filling) return false;
-    const policy = this.#policy();
-    const isOverLimit =
-      log.endPosition - log.firstPosition > (group.limits.retentionBytes || Infinity) ||
-      (policy.isDue && segment.lastStoreTimestampMs < policy.cutoffMs(policy.defaultMs));
-    const isExpired =
-      isOverLimit &&
-      !(await this.#sliced(hasLongerLimit(state.tables, logQueues, segment.end, policy))) &&
-      !(await this.#sliced(hasWaiting(state.tables, logQueues, segment.end, policy)));
-    const lost = isExpired ? [] : await this.#lostForSpace(segment.end);
-    if (lost === null || !(await messaging.retention.unread.beforeDeletion(segment.end)))
-      return false;
-    this.#noteLoss(lost);
-    return !this.#hasArchive;
   }
 
   metrics(): ProbedMetric[] {
@@ -269,7 +233,6 @@ export class DiskRetention {
     await group.refresh();
     this.#knowsLimits = true;
     await remoteReaders.refresh(isPressed);
-    await messaging.retention.unread.scan();
     const { appliedIndex } = state;
     messaging.retention.rewinds.forgetThrough(appliedIndex);
     if (!isPressed) this.#report([], [], false);
@@ -281,15 +244,12 @@ export class DiskRetention {
     const startedAtMs = clock.monotonicMs();
     if (state.filling || (!isUrgent && startedAtMs - endedAtMs < pauseMs)) return;
     const basis = this.#basis;
-    let usages: TopicUsage[] = [];
-    if (mayTrim || appliedIndex !== this.#scan.appliedIndex) {
-      if (this.#hasArchive) usages = await this.#scanTopics(mayTrim);
-      else await this.#scanSegments(isPressed);
-    }
+    const isStale = mayTrim || appliedIndex !== this.#scan.appliedIndex;
+    const usages = isStale ? await this.#scanTopics(mayTrim) : [];
     const nowMs = clock.monotonicMs();
     Object.assign(this.#scan, { endedAtMs: nowMs, tookMs: nowMs - startedAtMs, appliedIndex });
     this.#forecast.add(startedAtMs, this.#scan.keptBytes);
-    if (!mayTrim || !this.#hasArchive) return;
+    if (!mayTrim) return;
     const isTrimmed = isPressed && (await this.#freeSpace(usages, basis));
     if (!isTrimmed) await this.#limitSize(usages, basis);
   }
@@ -410,35 +370,8 @@ export class DiskRetention {
     return { space, sizeBytes: sizeBytes - capacity(space) + space.totalBytes * TRIM_STEP_SHARE };
   }
 
-  /** Without the archive, the oldest unconsumed message keeps the rest of the log. */
-  async #scanSegments(isPressed: boolean): Promise<void> {
-    const { log, logQueues, group } = this.#options;
-    const pinned = await this.#sliced(findPinned(logQueues, await this.#retained(), 'unconsumed'));
-    const [oldest] = pinned;
-    const keptFrom = group.diskRetention === 'off' ? 0 : (oldest?.position ?? log.endPosition);
-    this.#largest = oldest === undefined ? null : holderOf(oldest);
-    this.#scan.keptBytes = log.endPosition - Math.max(keptFrom, log.firstPosition);
-    const holders = pinned.filter(({ position }) => position < log.oldestSegment.end);
-    if (isPressed) this.#report(holders, [], true);
-  }
-
-  /** The topics that lose unconsumed messages with a segment; null if disk usage does not delete it. */
-  async #lostForSpace(endPosition: number): Promise<readonly RetainedTopic[] | null> {
-    const { logQueues, group, disks, remoteReaders } = this.#options;
-    const { own } = disks;
-    const isForced =
-      group.diskRetention === 'all' && isAbove(own, backlogPercent(own)) && !isFilledByOthers(own);
-    if (!this.isShort || (this.#holders.length > 0 && !isForced)) return null;
-    await remoteReaders.refresh(true);
-    const keepsAll = group.diskRetention === 'off' || remoteReaders.unreachable.length > 0;
-    const needs = keepsAll && !isForced ? 'all' : 'unconsumed';
-    const pinned = await this.#sliced(findPinned(logQueues, await this.#retained(), needs));
-    const lost = pinned.filter(({ position }) => position < endPosition);
-    return isForced || lost.length === 0 ? lost : null;
-  }
-
   #report(
-    holders: readonly RetainedTopic[],
+    holders: readonly TopicUsage[],
     refused: readonly TopicUsage[],
     isPressed: boolean,
   ): void {
@@ -498,14 +431,9 @@ export class DiskRetention {
     return [messaging.role.term, group.diskRetention, retentionMs, retentionBytes].join();
   }
 
-  get #hasArchive(): boolean {
-    return this.#options.state.tables.shared.formatVersion >= formatVersionOf.archive;
-  }
-
   /** Whether this replica has to free disk space. */
   get #isPressed(): boolean {
     const { messaging, disks } = this.#options;
-    if (!this.#hasArchive) return this.isShort;
     return messaging.role.writable && disks.all.some((one) => isAbove(one, one.cleanupPercent));
   }
 
@@ -521,11 +449,11 @@ export class DiskRetention {
 }
 
 /** Names the consumer groups that are at least half as far behind as the slowest. */
-function holderOf(one: RetainedTopic | TopicUsage): Holder {
+function holderOf(one: TopicUsage): Holder {
   const lags = [...one.lags].sort(([, a], [, b]) => b - a).slice(0, NAMES_MAX);
   return {
     topic: one.topic.config.name,
     groups: lags.flatMap(([group, lag]) => (lag * 2 >= lags[0]![1] ? group : [])).sort(),
-    isHistory: 'localBytes' in one && keepsHistory(one) && one.backlogBytes * 2 < one.localBytes,
+    isHistory: keepsHistory(one) && one.backlogBytes * 2 < one.localBytes,
   };
 }

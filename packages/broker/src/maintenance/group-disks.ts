@@ -10,12 +10,13 @@ import {
 import {
   backlogPercent,
   cleanupPercent,
+  HYSTERESIS_PERCENT,
   isAbove,
   isFilledByStore,
   isShort,
   type DiskSpace,
 } from './disk-levels.js';
-import { HYSTERESIS_PERCENT, type DiskWatermark } from './health/disk-watermark.js';
+import { type DiskWatermark } from './health/disk-watermark.js';
 
 type Report = peerProto.ReportDiskRequest;
 

@@ -35,7 +35,6 @@ import { type DiskRetention } from '../maintenance/disk-retention.js';
 import { type GroupDisks } from '../maintenance/group-disks.js';
 import { LogFreshness } from '../maintenance/health/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/health/memory-watermark.js';
-import { type UnreadyReason } from '../maintenance/health/readiness.js';
 import { Scrub } from '../maintenance/damage/scrub.js';
 import { scrubTargets } from '../maintenance/damage/scrub-targets.js';
 import { RegistrationClient } from '../cluster/nameservers/registration-client.js';
@@ -227,10 +226,6 @@ export class Broker {
       logger: this.#logger,
       lifecycle: this.#lifecycle,
     };
-  }
-
-  #isUnready(why: UnreadyReason['reason']): boolean {
-    return this.#servers.readiness.reasons().some(({ reason }) => reason === why);
   }
 
   /** The advertised client address. */
@@ -541,8 +536,6 @@ export class Broker {
       disk,
       diskUsage: this.#diskUsage,
       diskRetention,
-      // Retention may have been made longer while this replica was away.
-      knowsSettings: () => !this.#isUnready('catching-up') || this.#isUnready('disk-full'),
       groupClock: this.#groupClock,
     });
   }

@@ -28,8 +28,6 @@ interface ArchiveParts {
   readonly disk: DiskWatermark;
   readonly diskUsage: Disk['usage'];
   readonly diskRetention: DiskRetention;
-  /** False while the retention settings may be out of date. */
-  readonly knowsSettings: () => boolean;
   readonly groupClock: Clock;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
@@ -70,8 +68,6 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     peers,
     disk: parts.disk,
     isInUse: (name) => archiver.isInUse(name),
-    mayDeleteUnarchived: async (segment) =>
-      parts.knowsSettings() && diskRetention.mayDeleteUnarchived(segment),
     onRepaired: replica.faults.archiveRepaired,
     onFatal: replica.faults.failed,
   });

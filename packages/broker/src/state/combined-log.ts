@@ -9,7 +9,6 @@
 
 import { isMqError, MqError } from '@raftmq/base';
 import {
-  type ArchiveCatalog,
   type ArchiveFileInfo,
   type ArchiveReader,
   type CommitLogReader,
@@ -26,16 +25,6 @@ export type LocalLog = Pick<CommitLogReader, 'cachedRecord' | 'readRecord'> &
   Pick<LogByPosition, 'firstPosition' | 'endPosition' | 'entryAt'> & {
     readonly damage?: readonly PositionRange[];
   };
-
-/** Whether retention below format version 5 explains a log that starts after the catalog. */
-export function precedesArchive(catalog: ArchiveCatalog, firstPosition: number): boolean {
-  const { files, endPosition, enabled } = catalog;
-  return (
-    files.length === 0 &&
-    firstPosition > endPosition &&
-    firstPosition <= (enabled?.position ?? Infinity)
-  );
-}
 
 export function isArchiveUnavailable(
   error: unknown,
@@ -87,14 +76,10 @@ export class CombinedLog {
     return view;
   }
 
-  /** null if the archive has nothing before the log, or has not started yet. */
+  /** null if the archive has nothing before the log. */
   get archive(): ArchiveReader | null {
-    if (this.#archive === null) return null;
-    const { catalog } = this.#archive;
-    const { firstPosition } = this.#log;
-    return catalog.startPosition < firstPosition && !precedesArchive(catalog, firstPosition)
-      ? this.#archive
-      : null;
+    const startPosition = this.#archive?.catalog.startPosition ?? Infinity;
+    return startPosition < this.#log.firstPosition ? this.#archive : null;
   }
 
   /** Everything before this position is deleted. */

@@ -95,8 +95,8 @@ export const TOPIC_OPERATIONS = operations({
       resource: `Topic:${topic}`,
       details: { retentionMs, retentionBytes },
     }),
-    handle: ({ messaging, settings }, { topic, ...limits }) =>
-      messaging.retention.limit(topic, limits, settings.retentionMs),
+    handle: ({ messaging }, { topic, ...limits }) =>
+      messaging.retention.limit(topic, limits),
   },
   PurgeTopic: {
     runsOn: 'leader',

@@ -95,7 +95,7 @@ export const pullMethods: Methods = {
       const queue = namedQueue(services, call);
       const { replicaReads } = services.messaging;
       const offset = call.fields.flag('setZeroIfNotFound', true)
-        ? replicaReads.start(queue, RECENT_LOG_BYTES)
+        ? replicaReads.start(queue)
         : replicaReads.committed(queue);
       return offsetResponse(services, call, queue, offset);
     },

@@ -1,5 +1,4 @@
 import { type Caller, shareUserOf } from '@raftmq/auth';
-import { errorText } from '@raftmq/base';
 import {
   parseTopicType,
   TOPIC_ATTRIBUTES,
@@ -15,7 +14,7 @@ import {
   toolOptionsOf,
   type ToolOptions,
 } from '../../leader/metadata/tool-options.js';
-import { checkLimits, limitsOf, type TopicLimits } from '../../leader/metadata/retention-limits.js';
+import { limitsOf, type TopicLimits } from '../../leader/metadata/retention-limits.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
 import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';
@@ -101,7 +100,7 @@ export async function applyTopicChange(
   await quotas.admitCreation(caller, 'topic', config.name);
   await messaging.metadata.putTopic(config, { here: true, user: shareUserOf(caller) });
   await putToolOptions(messaging.cluster, 'topic', config.name, options);
-  if (limits !== null) await messaging.retention.limit(config.name, limits, settings.retentionMs);
+  if (limits !== null) await messaging.retention.limit(config.name, limits);
 }
 
 /** The topic as RocketMQ's `TopicConfig`. */
@@ -151,7 +150,7 @@ function reserveHours({ retentionMs }: TopicLimits): number {
 
 /** @param text in hours, or `unlimited`; -1, 0 and null select the broker's `retentionMs` */
 function limitsFor(
-  { messaging, settings, tables }: RemotingServices,
+  { messaging }: RemotingServices,
   name: string,
   text: string | null,
 ): TopicLimits | null {
@@ -162,11 +161,5 @@ function limitsFor(
   const old = limitsOf(messaging.cluster.table, name);
   // Tools write back what they read, which was rounded.
   if (hours === reserveHours(old)) return null;
-  const limits = { ...old, retentionMs: Math.min(hours * HOUR_MS, UNLIMITED_RETENTION_MS) };
-  try {
-    checkLimits(limits, settings.retentionMs, tables.shared.formatVersion);
-  } catch (error) {
-    throw unsupportedValue(RESERVE_TIME, hours, `the unit is hours; ${errorText(error)}`);
-  }
-  return limits;
+  return { ...old, retentionMs: Math.min(hours * HOUR_MS, UNLIMITED_RETENTION_MS) };
 }

@@ -344,10 +344,10 @@ test.each(['limit', 'topic'])(
     const { a, b, atA, exchange } = await startTwo();
     const { retention, cluster } = a.fixture.service;
     const none = { retentionMs: 0, retentionBytes: 0 };
-    await retention.limit('orders', { ...none, retentionBytes: 1 }, Infinity);
+    await retention.limit('orders', { ...none, retentionBytes: 1 });
     await exchange();
     b.dropsTombstones = true;
-    if (deleted === 'limit') await retention.limit('orders', none, Infinity);
+    if (deleted === 'limit') await retention.limit('orders', none);
     else await codeOf(atA.deleteTopic('orders'));
     await cluster.merge([], cluster.table.clock);
     await atA.putTopic(orders, { onDemand: true });

@@ -221,16 +221,6 @@ test.each([
   expect(await after()).toEqual([]);
 });
 
-test('the catalog begins after a log that was shortened earlier, whose messages are trimmed', async () => {
-  await send('TT');
-  await deleteLog();
-  f.state.tables.archive.enable(log.endPosition, f.clock.wallMs());
-  await send('T');
-  expect(await after()).toEqual(['T2+1']);
-  expect(catalog().startPosition).toBe(log.firstPosition);
-  expect(f.state.tables.topics.get('T')!.queues[0]!.startOffset).toBe(2);
-});
-
 test('a segment that was deleted by hand becomes a missing file, and the archive stays', async () => {
   await archiveOnly('T');
   await send('T');

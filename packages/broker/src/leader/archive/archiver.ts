@@ -18,7 +18,6 @@ import { posix } from 'node:path';
 import {
   counter,
   errorText,
-  formatVersionOf,
   gauge,
   LogRateLimiter,
   MqError,
@@ -223,7 +222,7 @@ export class Archiver {
   #currentTerm(): Term | null {
     const { state, clock } = this.#options;
     const number = state.role.term;
-    if (!this.#leads(number) || state.tables.shared.formatVersion < formatVersionOf.archive)
+    if (!this.#leads(number))
       return (this.#term = null);
     if (this.#term?.number === number) return this.#term;
     const liveness = new Liveness(this.#options);
@@ -242,8 +241,8 @@ export class Archiver {
   async #pass(term: Term): Promise<boolean> {
     const { state, log } = this.#options;
     term.failures.expire();
-    if (log.firstPosition > state.tables.archive.catalog.endPosition)
-      return term.failures.mayTry(LOG) && this.#reachLog(term);
+    const lost = lostLogFile(state.tables.archive.catalog, log);
+    if (lost !== null) return term.failures.mayTry(LOG) && this.#listLostLog(term, lost);
     let hasChanged = false;
     let conditions = await this.#survey(term);
     for (const step of [
@@ -259,13 +258,8 @@ export class Archiver {
   }
 
   /** Extends the catalog to the start of the log. */
-  async #reachLog(term: Term): Promise<boolean> {
-    const { state, log, clock } = this.#options;
-    const lost = lostLogFile(state.tables.archive.catalog, log);
-    if (lost === null) {
-      await this.#jobs.begin(term.number);
-      return true;
-    }
+  async #listLostLog(term: Term, lost: ArchiveFileInfo): Promise<boolean> {
+    const { clock } = this.#options;
     // A replica that has the segments takes over meanwhile.
     term.logLostSinceMs ??= clock.monotonicMs();
     if (clock.monotonicMs() - term.logLostSinceMs < this.#limits.regenerateAfterMs) return false;

@@ -5,8 +5,6 @@ import {
   type ArchiveJob,
 } from '@raftmq/broker-store';
 import { type Command } from '../../state/commands/index.js';
-import { offsetAtPosition } from '../../state/search.js';
-import { type TopicRow } from '../../state/tables/tables.js';
 import { notLeading } from '../common/leadership.js';
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
 import { type ArchiverOptions } from './options.js';
@@ -21,7 +19,6 @@ export interface JobPlan extends Pick<ArchiveJob, 'fromPosition' | 'endPosition'
 const VERIFY_BYTES = 256 * 1024;
 /** Many small messages or keys end a new file early. The next job continues there. */
 const TABLE_BYTES_MAX = 96 * 1024 * 1024;
-const TRIMS_IN_FLIGHT_MAX = 32;
 
 /** Carries out the changes of the catalog, one at a time. Each belongs to one Raft term. */
 export class Jobs {
@@ -54,21 +51,6 @@ export class Jobs {
 
   isInUse(name: string): boolean {
     return this.#inUse.has(name) || (this.#undecided?.name === name && this.isUndecided);
-  }
-
-  /** Starts the catalog where the log starts, after trimming the messages that the log has deleted. */
-  async begin(term: number): Promise<void> {
-    const { state, log, clock } = this.#options;
-    const { firstPosition } = log;
-    const topics = [...state.tables.topics.values()];
-    const slicer = new Slicer(clock);
-    while (topics.length > 0) {
-      const trims: Command[][] = [];
-      for (const topic of topics.splice(0, TRIMS_IN_FLIGHT_MAX))
-        trims.push(await this.#trimBefore(topic, firstPosition, slicer));
-      await Promise.all(trims.map((commands) => this.#propose(term, commands)));
-    }
-    await this.drop(term, [], firstPosition);
   }
 
   /** Lists a file that was never written, so that it is regenerated or reported as lost. */
@@ -104,19 +86,6 @@ export class Jobs {
     } finally {
       this.#inUse.clear();
     }
-  }
-
-  async #trimBefore(row: TopicRow, position: number, slicer: Slicer): Promise<Command[]> {
-    const { consumeQueues, countUnread } = this.#options;
-    const topic = row.config.name;
-    const startOffsets = await slicer.map(row.queues, (_, id) =>
-      offsetAtPosition(consumeQueues, topic, id, position),
-    );
-    if (startOffsets.every((offset, id) => offset <= (row.queues[id]?.startOffset ?? 0))) return [];
-    return [
-      ...(await countUnread(row, startOffsets)),
-      { kind: 'trim-topic', topic, topicEpoch: row.epoch, startOffsets },
-    ];
   }
 
   /** A job may depend only on entries that a power loss cannot take back. */

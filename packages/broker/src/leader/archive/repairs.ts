@@ -1,5 +1,4 @@
 import { type ArchiveCatalog, type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
-import { precedesArchive } from '../../state/combined-log.js';
 import { type JobPlan } from './jobs.js';
 import { type ArchiverOptions } from './options.js';
 
@@ -21,9 +20,9 @@ export function lostLogFile(
   catalog: ArchiveCatalog,
   log: Pick<Sources['log'], 'firstPosition' | 'oldestSegment'>,
 ): ArchiveFileInfo | null {
-  const { files, endPosition, enabled } = catalog;
-  if (log.firstPosition <= endPosition || precedesArchive(catalog, log.firstPosition)) return null;
-  const fromMs = files.at(-1)?.throughMs ?? enabled!.atMs;
+  const { files, endPosition } = catalog;
+  if (log.firstPosition <= endPosition) return null;
+  const fromMs = files.at(-1)?.throughMs ?? 0;
   return {
     name: `${String(endPosition).padStart(16, '0')}-lost-log`,
     fromPosition: endPosition,

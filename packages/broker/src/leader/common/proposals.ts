@@ -204,8 +204,6 @@ function recordSize(record: EncodedRecord): number {
 
 /** Proposes records; resolves with one result per record once they are applied. */
 export class RecordsProposer {
-  /** Called for each command. What it proposes precedes that command in the log. */
-  beforeCommand: (command: Command) => void = () => undefined;
   /** Called for each command once it is proposed. */
   afterCommand: (command: Command, outcome: Promise<unknown>) => void = () => undefined;
   /** The number of undecided put-topic commands, by topic. */
@@ -233,7 +231,6 @@ export class RecordsProposer {
     for (const record of records) {
       const refusal = 'command' in record ? commandRefusal(this.#tables, record.command) : null;
       if (refusal !== null) return Promise.reject(refusal);
-      if ('command' in record) this.beforeCommand(record.command);
     }
     const outcome = new Promise<readonly unknown[]>((resolve, reject) => {
       this.#proposer.propose(new RecordsProposal(records, this.#offsets, resolve, reject, late));

@@ -1,4 +1,4 @@
-import { formatVersionOf, MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import {
   isNewer,
@@ -29,20 +29,6 @@ export function encodeLimits({ retentionMs, retentionBytes }: TopicLimits): Buff
     writer.varint(limit);
   }
   return writer.finish();
-}
-
-/** @throws MqError PRECONDITION_FAILED if a limit above the default needs a newer format version */
-export function checkLimits(
-  { retentionMs }: TopicLimits,
-  defaultMs: number,
-  formatVersion: number,
-): void {
-  if (retentionMs <= defaultMs || formatVersion >= formatVersionOf.archive) return;
-  throw new MqError(
-    'PRECONDITION_FAILED',
-    `cannot keep a topic longer than retentionMs (${defaultMs} ms) before the upgrade is finalized: that needs format version ${formatVersionOf.archive}, ` +
-      `and this broker group is at ${formatVersion}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
-  );
 }
 
 /** A topic's limits. Ignores those of a deleted topic with the same name, which may arrive late. */

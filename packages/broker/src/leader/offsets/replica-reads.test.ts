@@ -1,6 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { ALL_MESSAGES } from '@raftmq/protocol';
-import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
+import { ServiceFixture } from '../../testing/service-fixture.js';
 
 const QUEUE = { group: 'g', topic: 'T', queueId: 0 };
 let f: ServiceFixture;
@@ -13,15 +12,6 @@ async function createTopic(): Promise<void> {
 beforeEach(async () => {
   f = await ServiceFixture.start();
   await createTopic();
-});
-
-test('a pull does not skip a deleted message that the ConsumeQueue still lists', async () => {
-  const { signal } = new AbortController();
-  const request = { ...QUEUE, filter: ALL_MESSAGES, batchSize: 8, pollingMs: 0, signal };
-  const pull = (offset: number) => codeOf(f.service.replicaReads.pull({ ...request, offset }));
-  const value = f.consumeQueues.read('T', 0, 1, 1).positions[0];
-  Object.defineProperty(f.node.log, 'firstPosition', { value });
-  expect([await pull(0), await pull(1), await pull(3)]).toEqual(['HA_NOT_AVAILABLE', 'OK', 'OK']);
 });
 
 test('an offset that was committed at a slave does not apply to a recreated topic', async () => {

@@ -13,12 +13,10 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type MessagingSettings } from '../common/settings.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type GroupOffsets } from './group-offsets.js';
-import { type CombinedLog } from '../../state/combined-log.js';
 
 export interface ReplicaReadsOptions {
   readonly tables: Tables;
-  readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'maxOffset' | 'read'>;
-  readonly log: Pick<CombinedLog, 'archive' | 'firstPosition' | 'endPosition'>;
+  readonly consumeQueues: Pick<ReadableQueues, 'maxOffset'>;
   readonly groupOffsets: GroupOffsets;
   /** Serves in any role, and allows unknown groups. */
   readonly puller: { pull(request: PullRequest): Promise<PullResult> };
@@ -40,9 +38,6 @@ const OFFSETS_MAX = 100_000;
  * Reads that a follower or slave serves from its own state, which has only committed entries. It
  * cannot write to the log, so offsets that consumers commit stay in memory until a master takes
  * them. If they are lost, consumers get messages again.
- *
- * Invariant: no response moves a consumer past a message that this replica has deleted, because the
- * leader may still have it. Only purges and the limits of a topic apply to all replicas.
  */
 export class ReplicaReads {
   readonly #options: ReplicaReadsOptions;
@@ -62,8 +57,7 @@ export class ReplicaReads {
   /**
    * Reads without long polling.
    * @returns also the epoch of the topic that was read
-   * @throws MqError TOPIC_NOT_FOUND, FORBIDDEN, CONSUMER_GROUP_NOT_FOUND; HA_NOT_AVAILABLE if this
-   *   replica has deleted the message
+   * @throws MqError TOPIC_NOT_FOUND, FORBIDDEN, CONSUMER_GROUP_NOT_FOUND
    */
   async pull(request: PullRequest): Promise<PullResult & { readonly topicEpoch: number }> {
     const { tables, groupOffsets, puller } = this.#options;
@@ -72,27 +66,21 @@ export class ReplicaReads {
     this.#checkGroup(request.group);
     const order = tables.groups.get(request.group)?.config.fifo ? { isOrdered: true as const } : {};
     const result = await puller.pull({ ...request, ...order, pollingMs: 0 });
-    // Check afterward, because retention can delete a segment during the read.
-    this.#requireKept(request.topic, request.queueId, request.offset);
     return { ...result, topicEpoch: epoch };
   }
 
   /** @throws MqError as {@link pull} */
-  async queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
-    const offset = await this.#options.groupOffsets.query(topic, queueId, query);
-    // Only the previous message proves that the leader would not find an earlier one.
-    if (query.kind !== 'end') this.#requireKept(topic, queueId, offset - 1);
-    return offset;
+  queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
+    return this.#options.groupOffsets.query(topic, queueId, query);
   }
 
   /**
    * The offset at which a consumer starts. Without a committed offset, that is the start of the
    * queue wherever the master might not let the client skip to its end.
-   * @param recentBytes a queue that starts this close to the end of the log is read from its start
    * @returns null if the client chooses
    */
-  start(queue: GroupQueue, recentBytes: number): number | null {
-    const { tables, log } = this.#options;
+  start(queue: GroupQueue): number | null {
+    const { tables } = this.#options;
     const { group, topic, queueId } = queue;
     const committed = this.committed(queue);
     if (committed !== null) return committed;
@@ -100,8 +88,7 @@ export class ReplicaReads {
     const readsAll =
       topic === retryTopic(group) ||
       row?.deliveries.has(topic) === true ||
-      row?.config.consumeFrom?.kind === 'timestamp' ||
-      (this.#isDeleted(topic, queueId, 0) && log.endPosition - log.firstPosition < recentBytes);
+      row?.config.consumeFrom?.kind === 'timestamp';
     return readsAll ? this.#startOffset(topic, queueId) : null;
   }
 
@@ -167,25 +154,6 @@ export class ReplicaReads {
   /** The first offset that is not purged. */
   #startOffset(topic: string, queueId: number): number {
     return this.#options.groupOffsets.queueRow(topic, queueId).queues[queueId]?.startOffset ?? 0;
-  }
-
-  /** Whether this replica has deleted a message from `fromOffset` on that is not purged. */
-  #isDeleted(topic: string, queueId: number, fromOffset: number): boolean {
-    const { consumeQueues, log } = this.#options;
-    if (log.archive !== null) return false;
-    const offset = Math.max(fromOffset, this.#startOffset(topic, queueId));
-    if (offset >= consumeQueues.maxOffset(topic, queueId)) return false;
-    if (offset < consumeQueues.minOffset(topic, queueId)) return true;
-    // A ConsumeQueue lists the messages of a deleted segment until the next checkpoint.
-    return consumeQueues.read(topic, queueId, offset, 1).positions[0]! < log.firstPosition;
-  }
-
-  #requireKept(topic: string, queueId: number, offset: number): void {
-    if (!this.#isDeleted(topic, queueId, offset)) return;
-    throw new MqError(
-      'HA_NOT_AVAILABLE',
-      `this slave has deleted offset ${offset} in queue ${queueId} of topic ${topic}, and its master may still have it; start the master, or promote the slave`,
-    );
   }
 
   #checkGroup(group: string): void {

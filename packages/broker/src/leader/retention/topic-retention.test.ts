@@ -18,7 +18,7 @@ beforeEach(async () => {
 afterEach(() => f.service.stop());
 
 const limit = (retentionMs: number, retentionBytes = 0): Promise<void> =>
-  f.service.retention.limit('T', { retentionMs, retentionBytes }, 1e6);
+  f.service.retention.limit('T', { retentionMs, retentionBytes });
 const purge = (beforeMs = Infinity, dryRun = false): Promise<number> =>
   f.service.retention.purge('T', beforeMs, dryRun);
 /** What a group gets; a new one when none is named. */
@@ -108,13 +108,8 @@ test('neither limits nor a purge affect a recreated topic', async () => {
   expect([await received(), f.state.tables.metadata.value('retention/T')]).toEqual(['bc', null]);
 });
 
-test('a limit must not be negative, and one above the default needs format version 5', async () => {
+test('a limit must not be negative', async () => {
   expect(await codeOf(limit(-1))).toBe('BAD_REQUEST');
-  await limit(2e6);
-  f.service.stop();
-  f = await ServiceFixture.start({ initialFormatVersion: 4 });
-  await f.service.metadata.putTopic(T);
-  expect(await codeOf(limit(2e6))).toBe('PRECONDITION_FAILED');
 });
 
 test('sizes over many blocks equal a plain sum, and sampled estimates are close', () => {

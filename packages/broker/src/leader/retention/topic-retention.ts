@@ -28,7 +28,6 @@ import { type RecordsProposer } from '../common/proposals.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import {
-  checkLimits,
   encodeLimits,
   limitsOf,
   type TopicLimits,
@@ -131,7 +130,6 @@ export class TopicRetention {
 
   /** Called when leadership begins. */
   start(): void {
-    this.unread.start();
     this.#schedule();
   }
 
@@ -150,11 +148,10 @@ export class TopicRetention {
 
   /**
    * Sets a topic's retention limits for the whole cluster.
-   * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST, and as `checkLimits`
+   * @throws MqError TOPIC_NOT_FOUND, BAD_REQUEST
    */
-  async limit(name: string, limits: TopicLimits, defaultMs: number): Promise<void> {
+  async limit(name: string, limits: TopicLimits): Promise<void> {
     this.#topic(name);
-    checkLimits(limits, defaultMs, this.#options.tables.shared.formatVersion);
     await this.#options.cluster.put(`retention/${name}`, encodeLimits(limits));
   }
 

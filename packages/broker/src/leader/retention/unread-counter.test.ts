@@ -1,25 +1,25 @@
-import { afterEach, expect, jest, test } from '@jest/globals';
+import { afterEach, expect, test } from '@jest/globals';
 import { liteAction } from '@raftmq/protocol';
 import { Tables } from '../../state/tables/tables.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { MemoryStateStore } from '../../testing/single-node.js';
-import { RecordsProposer, rejectionError } from '../common/proposals.js';
 
 const T = { name: 'T', type: 'NORMAL', queues: 1, permission: 6 } as const;
 let f: ServiceFixture;
 afterEach(() => f.service.stop());
 
-async function start(options: { initialFormatVersion?: number } = {}, queues = 1): Promise<void> {
-  f = await ServiceFixture.start(options);
+async function start(queues = 1): Promise<void> {
+  f = await ServiceFixture.start();
   await f.service.cluster.open('broker-a', true);
   await f.service.metadata.putTopic({ ...T, queues });
   await f.send('a', 'b', 'c', 'd');
 }
 
-/** Deletes the log up to here, as retention did before the archive. The ConsumeQueues keep it listed. */
-function deleteLog(): void {
-  Object.assign(f.node.log, { firstPosition: f.node.log.endPosition });
-  f.state.tables.archive.enable(f.node.log.endPosition, f.clock.wallMs());
+/** Trims a topic, by default all of it. */
+function trim(name = 'T', starts?: number[]): Promise<void> {
+  const topic = f.state.tables.topics.get(name)!;
+  starts ??= Array.from(topic.queues, (queue) => queue?.endOffset ?? 0);
+  return finish(f.service.retention.trimAll([{ topic, starts, keeps: 'nothing' }]));
 }
 const commit = (group: string, offset: number): Promise<number> =>
   f.service.consumers.updateOffset({ group, topic: 'T', queueId: 0 }, offset);
@@ -32,22 +32,19 @@ async function finish(work: Promise<unknown>): Promise<void> {
   void work.finally(() => (isDone = true));
   while (!isDone) await f.clock.advance(1);
 }
-const scan = (): Promise<void> => finish(f.service.retention.unread.scan());
 
 test('each offline group counts its unacknowledged messages once, also under the next leader', async () => {
   await start();
   await f.ack('g', (await f.receive({ batchSize: 3 }))[1]!.handle);
   await commit('pull', 2);
   await commit('done', 4);
-  deleteLog();
+  await trim();
   await f.send('e');
-  await scan();
   expect(counts()).toEqual({ g: 3, pull: 2 });
   f.state.roleChanged({ role: 'follower', term: 2, leaderId: null, writable: false });
-  deleteLog();
-  await scan();
+  await trim();
   f.state.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: true });
-  await scan();
+  await trim();
   expect(counts()).toEqual({ g: 4, pull: 3, done: 1 });
   const loaded = new Tables(new MemoryStateStore());
   loaded.load(new Map([...f.state.tables.rows()].map((row) => [row.key, row.encode()])));
@@ -59,29 +56,13 @@ test('each offline group counts its unacknowledged messages once, also under the
   expect([...f.state.tables.deletedUnread.rows()]).toEqual([]);
 });
 
-test.each([
-  ['receives', () => f.receive()],
-  ['commits', () => commit('g', 5)],
-  ['is reset', () => f.service.consumers.resetOffset('g', 'T', null, { kind: 'end' }, false)],
-])('a group that %s before the next scan is counted first', async (_, move) => {
-  await start();
-  await commit('g', 1);
-  deleteLog();
-  f.consumeQueues.forgetBelow('T', 0, 4);
-  await f.send('e');
-  await move();
-  expect(counts()).toEqual({ g: 3 });
-});
-
 test('a new group does not count earlier deletions, but later ones in every queue', async () => {
-  await start({}, 2);
-  deleteLog();
+  await start(2);
+  await trim();
   await commit('new', 2);
-  await scan();
   expect(counts()).toEqual({});
   await f.send('e', 'f');
-  deleteLog();
-  await scan();
+  await trim();
   expect(counts()).toEqual({ new: 2 });
 });
 
@@ -100,18 +81,10 @@ test('an offline group counts the messages of its own lite topics, each once', a
     await f.publish(testMessage(`${n}`, { liteTopic }));
   await f.ack('g', (await f.receive({ batchSize: 1 }))[0]!.handle);
   consumers.clientGone('client', null);
-  const mayDelete = async (): Promise<boolean> => {
-    const work = retention.unread.beforeDeletion(f.consumeQueues.read('T', 0, 4, 1).positions[0]!);
-    await finish(work);
-    return work;
-  };
-  const propose = jest.spyOn(RecordsProposer.prototype, 'command');
-  propose.mockRejectedValueOnce(rejectionError('overloaded', 0));
-  expect([await mayDelete(), counts()]).toEqual([false, {}]);
-  propose.mockRestore();
-  expect([await mayDelete(), await mayDelete()]).toEqual([true, true]);
+  await trim('T', [4]);
+  await trim('T', [4]);
   expect(counts()).toEqual({ g: 2 });
-  await retention.limit('T', { retentionMs: 1_000, retentionBytes: 0 }, 1e6);
+  await retention.limit('T', { retentionMs: 1_000, retentionBytes: 0 });
   await f.clock.advance(20_000);
   expect(counts()).toEqual({ g: 3 });
 });
@@ -121,26 +94,21 @@ test('retries count before the group has read its retry topic', async () => {
   await commit('g', 4);
   await f.service.metadata.putTopic({ ...T, name: '%RETRY%g' });
   await f.publish(testMessage('again'), '%RETRY%g');
-  deleteLog();
-  await scan();
+  await trim('%RETRY%g');
   expect(f.state.tables.deletedUnread.of('g')).toMatchObject([{ topic: '%RETRY%g', count: 1 }]);
 });
 
 test.each([
-  [4, { retentionMs: 1_000, retentionBytes: 0 }, { g: 2 }],
-  [4, { retentionMs: 0, retentionBytes: 1 }, { g: 2 }],
-  [3, { retentionMs: 1_000, retentionBytes: 0 }, {}],
-])(
-  'in format %i, the limits %j count %j, and a purge nothing',
-  async (version, limits, expected) => {
-    await start({ initialFormatVersion: version });
-    await f.service.metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 5 });
-    await commit('g', 1);
-    await f.service.retention.purge('T', Infinity, false);
-    await f.send('e', 'f');
-    await f.service.retention.limit('T', limits, 1e6);
-    await f.clock.advance(20_000);
-    expect(f.service.queues.minOffset('T', 0)).toBe(6);
-    expect(counts()).toEqual(expected);
-  },
-);
+  { retentionMs: 1_000, retentionBytes: 0 },
+  { retentionMs: 0, retentionBytes: 1 },
+])('the limits %j count, and a purge does not', async (limits) => {
+  await start();
+  await f.service.metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 5 });
+  await commit('g', 1);
+  await f.service.retention.purge('T', Infinity, false);
+  await f.send('e', 'f');
+  await f.service.retention.limit('T', limits);
+  await f.clock.advance(20_000);
+  expect(f.service.queues.minOffset('T', 0)).toBe(6);
+  expect(counts()).toEqual({ g: 2 });
+});

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { crc32, defaultsOf, formatVersionOf, silentLogger } from '@raftmq/base';
+import { crc32, defaultsOf, silentLogger } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart, type PositionRange } from '@raftmq/broker-store';
 import { brokerSettings } from '../../config/settings.js';
 import { ArchiveTable } from '../../state/tables/archive-table.js';
@@ -86,7 +86,7 @@ class FakeLog {
 function start() {
   const [clock, archive, log] = [new ManualClock(), new FakeArchive(), new FakeLog()];
   const table = new ArchiveTable({ changed: () => undefined, dropped: () => undefined });
-  const world = { saves: true, sources: [2], inUse: '', expiredEnd: 0, leaderId: 0, fatal: 0 };
+  const world = { saves: true, sources: [2], inUse: '', leaderId: 0, fatal: 0 };
   const gaps = new Map<number, PositionRange[]>();
   const fileGaps = new Map<number, PositionRange[]>([[2, []]]);
   const peerOf = (id: number) => ({
@@ -101,8 +101,7 @@ function start() {
     members: [0, 1, 2].map((id) => ({ id, voter: true })),
     peers: [1, 2].map(peerOf),
   };
-  const shared = { formatVersion: Number(formatVersionOf.archive) };
-  const state = { tables: { archive: table, shared }, appliedIndex: 1_000, filling: false };
+  const state = { tables: { archive: table }, appliedIndex: 1_000, filling: false };
   const checkpoints = {
     savedIndex: 0,
     saveDurably: async () => void (world.saves && (checkpoints.savedIndex = state.appliedIndex)),
@@ -122,7 +121,6 @@ function start() {
       gaps: async (id: number, filesOnly = false) => (filesOnly ? fileGaps : gaps).get(id) ?? null,
     },
     isInUse: (name: string) => name === world.inUse,
-    mayDeleteUnarchived: async ({ end }: { end: number }) => end <= world.expiredEnd,
     onFatal: () => world.fatal++,
   };
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
@@ -360,14 +358,11 @@ test('reports archiving that keeps failing or is overdue', async () => {
   expect(await codes(3)).toBe('archive-failing archive-overdue');
 });
 
-test('retention decides below format version 5, and a failed deletion is fatal', async () => {
-  const { state, log, world, after } = start();
-  world.expiredEnd = 300;
-  expect(await after()).toBe('0');
-  state.tables.shared.formatVersion--;
-  expect(await after()).toBe('300');
-  [world.expiredEnd, log.compactThrough] = [400, () => Promise.reject(new Error('EIO'))];
-  expect([await after(5_000), world.fatal]).toEqual(['300', 1]);
+test('a failed deletion is fatal', async () => {
+  const { log, archive, world, list, after } = start();
+  log.compactThrough = () => Promise.reject(new Error('EIO'));
+  list(archive.add(fileOf('a', 0, 500)));
+  expect([await after(5_000), world.fatal]).toEqual(['0 a', 1]);
 });
 
 test('an idle replica does not visit its files, and still notices damage', async () => {

@@ -217,7 +217,7 @@ export class ArchiveSync {
     const { clock, state, log } = this.#context;
     const nowMs = clock.monotonicMs();
     const restBytes = this.#unarchived.position - state.tables.archive.catalog.endPosition;
-    if (restBytes <= ARCHIVE_REST_BYTES || !this.#segments.areArchived)
+    if (restBytes <= ARCHIVE_REST_BYTES)
       this.#unarchived = { position: log.endPosition, atMs: nowMs };
     const lacked = lackedFiles(this.#context);
     const before = this.#lackedSinceMs;

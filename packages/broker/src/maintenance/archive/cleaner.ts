@@ -77,8 +77,7 @@ export class Cleaner {
     if (state.filling) return this.#unblockRebuild();
     if (state.appliedIndex + 1 < log.firstIndex) return;
     const [{ firstPosition }, { sizeBytes }] = [log, archive];
-    if (this.#segments.areArchived) await this.#deleteRedundant();
-    else await this.#deleteSegments((segment) => this.#isExpired(segment));
+    await this.#deleteRedundant();
     // A checkpoint drops the index entries of the deleted segments.
     if (log.firstPosition > firstPosition) await this.#save();
     if (archive.sizeBytes < sizeBytes) await disk.check();
@@ -121,7 +120,7 @@ export class Cleaner {
       this.#durable = catalog;
     if (catalog !== this.#durable) return;
     this.#quorum.reset();
-    await this.#deleteSegments((segment) => this.#isReplaced(segment, catalog));
+    await this.#deleteSegments(catalog);
     await this.#deleteUnlisted(catalog);
     // An S3 outage must not delay the next pass.
     this.#deletingUploaded ??= this.#deleteAllUploaded(catalog)
@@ -164,25 +163,14 @@ export class Cleaner {
     return archive.holds(name, 'index') && (archive.holds(name, 'data') || archive.isDamaged(name));
   }
 
-  async #isExpired(segment: SegmentRange): Promise<boolean> {
-    return (
-      (await this.#isDurable(segment.lastIndex)) &&
-      (await this.#context.mayDeleteUnarchived(segment)) &&
-      !this.#segments.areArchived
-    );
-  }
-
-  async #deleteSegments(
-    mayDelete: (segment: SegmentRange) => boolean | Promise<boolean>,
-  ): Promise<void> {
+  async #deleteSegments(catalog: ArchiveCatalog): Promise<void> {
     const { log, disk, logger } = this.#context;
     for (;;) {
       const segment = log.oldestSegment;
-      if (this.#isKept(segment) || !(await mayDelete(segment)) || this.#isKept(segment)) return;
+      if (this.#isKept(segment) || !(await this.#isReplaced(segment, catalog)) || this.#isKept(segment)) return;
       await log.compactThrough(segment.lastIndex);
       if (log.firstPosition === segment.start) return;
-      const reason = this.#segments.areArchived ? 'archived' : 'retention';
-      logger.info({ throughIndex: segment.lastIndex, reason }, 'old commit log segment deleted');
+      logger.info({ throughIndex: segment.lastIndex }, 'old commit log segment deleted');
       await disk.check();
     }
   }

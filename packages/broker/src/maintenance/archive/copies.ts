@@ -2,7 +2,6 @@ import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
-import { precedesArchive } from '../../state/combined-log.js';
 import { lackedFiles, neededFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
@@ -36,9 +35,7 @@ export class ArchiveCopies {
     };
     for (const { file, isReadable } of lackedFiles(this.#context))
       if (!isReadable) add(file.fromPosition, file.endPosition);
-    const { catalog } = state.tables.archive;
-    const { endPosition } = catalog;
-    if (precedesArchive(catalog, log.firstPosition)) add(endPosition, log.firstPosition);
+    const { endPosition } = state.tables.archive.catalog;
     add(Math.max(endPosition, log.endPosition), Number.MAX_SAFE_INTEGER);
     return gaps;
   }

@@ -4,7 +4,6 @@ import {
   type ArchivePart,
   type CommitLog,
   type PositionRange,
-  type SegmentRange,
 } from '@raftmq/broker-store';
 import { type NodeId, type RaftStatus } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
@@ -65,8 +64,6 @@ export interface ArchiveSyncOptions {
   readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes' | 'check'>;
   /** Whether a job or an upload reads or writes this file, or its proposal is undecided. */
   readonly isInUse: (name: string) => boolean;
-  /** Below format version 5: whether retention allows the deletion of the oldest segment. */
-  readonly mayDeleteUnarchived: (segment: SegmentRange) => Promise<boolean>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
   /** Closes the data directory, and opens it again. */
@@ -76,7 +73,6 @@ export interface ArchiveSyncOptions {
     BrokerSettings,
     | 'archiveAfterMs'
     | 'archiveFetchBytesPerSecond'
-    | 'retentionMs'
     | 'retentionBytes'
     | 'retentionDiskPercent'
     | 'diskRefusePercent'

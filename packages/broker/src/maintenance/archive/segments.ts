@@ -1,4 +1,3 @@
-import { formatVersionOf } from '@raftmq/base';
 import { type SegmentRange } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus } from '@raftmq/raft';
 import { isCovered } from './inventory.js';
@@ -6,9 +5,9 @@ import { usedPercent, type SyncContext } from './options.js';
 
 /**
  * Only whole segments are deleted, so a segment is closed at these shares of the disk, of
- * `retentionBytes`, of `retentionMs` and of `archiveAfterMs`.
+ * `retentionBytes` and of `archiveAfterMs`.
  */
-const [DISK_SHARE, BYTES_SHARE, RETENTION_SHARE, ARCHIVE_SHARE] = [1 / 32, 1 / 8, 1 / 20, 1 / 2];
+const [DISK_SHARE, BYTES_SHARE, ARCHIVE_SHARE] = [1 / 32, 1 / 8, 1 / 2];
 const SEGMENT_LIMIT_MIN_BYTES = 1024 * 1024;
 /** A new segment needs a header. Without space for it, the write would stop the process. */
 const ROLL_FREE_MIN_BYTES = 64 * 1024;
@@ -26,11 +25,6 @@ export class Segments {
     this.#context = context;
   }
 
-  /** Whether the format version has archive files. */
-  get areArchived(): boolean {
-    return this.#context.state.tables.shared.formatVersion >= formatVersionOf.archive;
-  }
-
   /** Adapts the size of new segments to the disk and the settings. */
   limitSize(): void {
     const { log, settings } = this.#context;
@@ -42,12 +36,9 @@ export class Segments {
     const { start, sizeBytes, firstStoreTimestampMs } = log.activeSegment;
     this.limitSize();
     if (sizeBytes === 0 || disk.freeBytes < ROLL_FREE_MIN_BYTES) return;
-    const ageMaxMs = this.areArchived
-      ? settings.archiveAfterMs * ARCHIVE_SHARE
-      : settings.retentionMs * RETENTION_SHARE;
     const isDue =
       sizeBytes > log.segmentLimitBytes ||
-      clock.wallMs() - firstStoreTimestampMs > ageMaxMs ||
+      clock.wallMs() - firstStoreTimestampMs > settings.archiveAfterMs * ARCHIVE_SHARE ||
       state.tables.archive.catalog.endPosition > start;
     if (isDue) await log.roll();
   }

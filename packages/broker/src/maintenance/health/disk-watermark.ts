@@ -8,6 +8,7 @@ import {
   gauge,
   type ProbedMetric,
 } from '@raftmq/base';
+import { HYSTERESIS_PERCENT } from '../disk-levels.js';
 
 export interface DiskWatermarkOptions {
   /** The data directory. */
@@ -21,8 +22,6 @@ export interface DiskWatermarkOptions {
   readonly logger: Logger;
 }
 
-/** Usage must fall this far below a watermark to clear it, which prevents flapping. */
-export const HYSTERESIS_PERCENT = 1;
 /** The disk is checked before writes at this rate could fill it, but not more often than this. */
 const WRITE_BYTES_PER_MS = 1_000_000;
 const INTERVAL_MIN_MS = 20;

@@ -1,4 +1,4 @@
-import { checkFormatVersion, formatVersionOf } from '@raftmq/base';
+import { checkFormatVersion } from '@raftmq/base';
 import { type CommandKind } from './command-kind.js';
 
 /** Raises the format version of the broker group. A lower or equal version has no effect. */
@@ -11,12 +11,10 @@ export const setFormatKind: CommandKind<SetFormat> = {
   number: 63,
   write: (writer, command) => writer.varint(command.version),
   read: (reader) => ({ kind: 'set-format', version: reader.varint() }),
-  apply: ({ tables, position, nowMs }, { version }) => {
+  apply: ({ tables }, { version }) => {
     const { shared } = tables;
     if (version <= shared.formatVersion) return null;
     checkFormatVersion('the log of this broker group', version);
-    if (shared.formatVersion < formatVersionOf.archive && version >= formatVersionOf.archive)
-      tables.archive.enable(position, nowMs);
     shared.formatVersion = version;
     tables.changed(shared);
     return null;

@@ -64,21 +64,6 @@ class StartRow implements Row {
   }
 }
 
-/** See `ArchiveCatalog.enabled`. */
-class EnabledRow implements Row {
-  readonly key = 'archive/enabled';
-  changed = false;
-  value: ArchiveCatalog['enabled'];
-
-  encode(): Buffer {
-    const writer = new BinaryWriter();
-    writer.byte(rowVersion);
-    writer.varint(this.value!.position);
-    writer.varint(this.value!.atMs);
-    return writer.finish();
-  }
-}
-
 /** The catalog of archive files. */
 export class ArchiveTable {
   /** Called during apply, after each change. They must only schedule work. */
@@ -86,7 +71,6 @@ export class ArchiveTable {
   readonly bucket: BucketTable;
   readonly #tracker: RowTracker;
   readonly #start = new StartRow();
-  readonly #enabled = new EnabledRow();
   readonly #files = new Map<string, FileRow>();
   #catalog: ArchiveCatalog | null = null;
 
@@ -102,13 +86,7 @@ export class ArchiveTable {
     files.sort((a, b) => a.fromPosition - b.fromPosition);
     const startPosition = this.#start.position;
     const endPosition = files.at(-1)?.endPosition ?? startPosition;
-    return (this.#catalog = { startPosition, endPosition, files, enabled: this.#enabled.value });
-  }
-
-  enable(position: number, atMs: number): void {
-    this.#enabled.value = { position, atMs };
-    this.#tracker.changed(this.#enabled);
-    this.#catalog = null;
+    return (this.#catalog = { startPosition, endPosition, files });
   }
 
   file(name: string): ArchiveFileInfo | undefined {
@@ -150,19 +128,16 @@ export class ArchiveTable {
 
   *rows(): Iterable<Row> {
     if (this.#start.position > 0) yield this.#start;
-    if (this.#enabled.value !== undefined) yield this.#enabled;
     yield* this.#files.values();
     yield* this.bucket.rows();
   }
 
   /** @returns false if the row belongs to another table */
   load(key: string, bytes: Buffer): boolean {
-    if (key !== this.#start.key && key !== this.#enabled.key && !key.startsWith('archive-file/'))
+    if (key !== this.#start.key && !key.startsWith('archive-file/'))
       return this.bucket.load(key, bytes);
     const reader = openRow(bytes, key);
     if (key === this.#start.key) this.#start.position = reader.varint();
-    else if (key === this.#enabled.key)
-      this.#enabled.value = { position: reader.varint(), atMs: reader.varint() };
     else {
       const file = readFileInfo(reader);
       this.#files.set(file.name, new FileRow(file));

@@ -179,7 +179,6 @@ export class ReplicaArchive implements OpenedArchive {
       peers: this.#peers(),
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
-      mayDeleteUnarchived: async () => false,
       reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
     } satisfies Partial<ArchiveSyncOptions>;
