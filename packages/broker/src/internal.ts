@@ -27,7 +27,7 @@ export { type DeliveryGrant, type DeliveryOutcome } from './state/deliveries/del
 export { ArchiveSync } from './maintenance/archive/archive-sync.js';
 export { archivedAt } from './maintenance/archive/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
-export { RetentionGuard } from './maintenance/retention-guard.js';
+export { RetentionGuard } from './leader/retention/retention-guard.js';
 export { StorageFaults } from './maintenance/damage/storage-faults.js';
 export { Checkpoints } from './state/checkpoints.js';
 export {

@@ -30,7 +30,7 @@ import { findWaiting } from '../leader/retention/waiting-messages.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { type ReadableQueues } from '../state/trimmed-queues.js';
 import { type DiskOutlook, type Holder } from './health/disk-findings.js';
-import { DiskForecast } from './disk-forecast.js';
+import { DiskForecast } from '../leader/retention/disk-forecast.js';
 import {
   BACKLOG_MARGIN_PERCENT,
   backlogPercent,
@@ -40,7 +40,7 @@ import {
   isShort,
   smallStoreBytes,
   type DiskSpace,
-} from './disk-levels.js';
+} from '../leader/retention/disk-levels.js';
 import {
   consumedTrims,
   heldBytes,
@@ -50,13 +50,13 @@ import {
   oldestTrims,
   segmentTrims,
   totalOf,
-} from './disk-trims.js';
+} from '../leader/retention/disk-trims.js';
 import { type GroupDisks } from './group-disks.js';
 import { type GroupRetention } from './group-retention.js';
 import { type RemoteReaders } from './remote-readers.js';
-import { findRetained, type RetainedTopic } from './retained-messages.js';
-import { RetentionGuard } from './retention-guard.js';
-import { UsageMeter, type TopicUsage } from './topic-usage.js';
+import { findRetained, type RetainedTopic } from '../leader/retention/retained-messages.js';
+import { RetentionGuard } from '../leader/retention/retention-guard.js';
+import { UsageMeter, type TopicUsage } from '../leader/retention/topic-usage.js';
 
 interface DiskRetentionOptions {
   readonly state: Pick<BrokerStateMachine, 'tables' | 'appliedIndex' | 'filling'>;

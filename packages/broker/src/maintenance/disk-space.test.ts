@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
-import { DiskForecast } from './disk-forecast.js';
+import { DiskForecast } from '../leader/retention/disk-forecast.js';
 import { GroupDisks } from './group-disks.js';
 
 test('a forecast needs sustained growth, and reaches further the longer it has measured', () => {

@@ -15,7 +15,7 @@ import {
   isFilledByStore,
   isShort,
   type DiskSpace,
-} from './disk-levels.js';
+} from '../leader/retention/disk-levels.js';
 import { type DiskWatermark } from './health/disk-watermark.js';
 
 type Report = peerProto.ReportDiskRequest;

@@ -9,7 +9,7 @@ import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { GroupDisks } from '../maintenance/group-disks.js';
 import { GroupRetention } from '../maintenance/group-retention.js';
 import { RemoteReaders } from '../maintenance/remote-readers.js';
-import { TierBytes } from '../maintenance/tier-bytes.js';
+import { TierBytes } from '../leader/retention/tier-bytes.js';
 import { type Replica } from './replica.js';
 
 interface RetentionOptions {

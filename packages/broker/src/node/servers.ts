@@ -69,7 +69,7 @@ import { findings, type Vitals } from '../maintenance/health/findings.js';
 import { LossAcceptance } from '../maintenance/damage/loss-acceptance.js';
 import { nodeFacts } from '../maintenance/health/node-facts.js';
 import { Readiness } from '../maintenance/health/readiness.js';
-import { type TierBytes } from '../maintenance/tier-bytes.js';
+import { type TierBytes } from '../leader/retention/tier-bytes.js';
 import { ConsumerProgress } from '../api/common/consumer-progress.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';

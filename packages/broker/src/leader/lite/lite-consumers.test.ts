@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { liteAction, type LiteStart } from '@raftmq/protocol';
-import { findRetained } from '../../maintenance/retained-messages.js';
+import { findRetained } from '../retention/retained-messages.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { putToolOptions, toolOptionsOf, type ToolOptions } from '../metadata/tool-options.js';

@@ -9,7 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
 import { type DeliveredMessage, type GroupConfig } from '../../messaging.js';
-import { findRetained } from '../../maintenance/retained-messages.js';
+import { findRetained } from '../retention/retained-messages.js';
 import { LiteService } from './lite-service.js';
 import { settle } from '../../testing/single-node.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';

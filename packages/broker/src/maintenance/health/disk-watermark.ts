@@ -8,7 +8,7 @@ import {
   gauge,
   type ProbedMetric,
 } from '@raftmq/base';
-import { HYSTERESIS_PERCENT } from '../disk-levels.js';
+import { HYSTERESIS_PERCENT } from '../../leader/retention/disk-levels.js';
 
 export interface DiskWatermarkOptions {
   /** The data directory. */

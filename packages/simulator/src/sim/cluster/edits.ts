@@ -317,7 +317,7 @@ export const sourceMutations = {
   'retention-by-wall-clock': mutation(
     "retention measures segment age with the machine's wall clock",
     [
-      'broker/src/maintenance/retention-guard.ts',
+      'broker/src/leader/retention/retention-guard.ts',
       'Math.min(nowMs - ageMs, ...passedMs - ageMs))',
       'this.#clock.wallMs() - ageMs',
     ],

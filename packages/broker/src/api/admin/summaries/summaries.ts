@@ -18,7 +18,7 @@ import { type Reply } from '../wire/response.js';
 import { type ApiServices } from '../../common/services.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../common/traffic.js';
 import { type PeerCalls } from '../../../cluster/peers/peer-calls.js';
-import { type TierBytes } from '../../../maintenance/tier-bytes.js';
+import { type TierBytes } from '../../../leader/retention/tier-bytes.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { limitsOf } from '../../../leader/metadata/retention-limits.js';
 import { timestampAt } from '../../../leader/offsets/offset-by-time.js';

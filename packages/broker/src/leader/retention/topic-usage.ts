@@ -1,11 +1,11 @@
 import { type Steps } from '@raftmq/base';
 import { type ArchiveExtent, type ArchiveFileInfo, type ArchiveReader } from '@raftmq/broker-store';
-import { limitsOf } from '../leader/metadata/retention-limits.js';
-import { offsetAtPosition } from '../leader/retention/offset-at-position.js';
-import { TopicSizes } from '../leader/retention/topic-sizes.js';
-import { isArchiveUnavailable } from '../state/combined-log.js';
-import { type Tables, type TopicRow } from '../state/tables/tables.js';
-import { type ReadableQueues } from '../state/trimmed-queues.js';
+import { limitsOf } from '../metadata/retention-limits.js';
+import { offsetAtPosition } from './offset-at-position.js';
+import { TopicSizes } from './topic-sizes.js';
+import { isArchiveUnavailable } from '../../state/combined-log.js';
+import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type RetainedTopic } from './retained-messages.js';
 
 /** The space that the messages of a topic take. Trimmed messages count as freed. */

@@ -1,5 +1,5 @@
 import { expect, jest, test } from '@jest/globals';
-import { settle } from '../testing/single-node.js';
+import { settle } from '../../testing/single-node.js';
 import { TierBytes } from './tier-bytes.js';
 
 test('a failed measurement is logged', async () => {

@@ -2,10 +2,10 @@
 
 import { type Steps } from '@raftmq/base';
 import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
-import { offsetAtPosition, positionOf } from '../leader/retention/offset-at-position.js';
-import { type Trim } from '../leader/retention/topic-retention.js';
-import { type TopicRow } from '../state/tables/tables.js';
-import { type ReadableQueues } from '../state/trimmed-queues.js';
+import { offsetAtPosition, positionOf } from './offset-at-position.js';
+import { type Trim } from './topic-retention.js';
+import { type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { BACKLOG_MARGIN_PERCENT, type DiskSpace } from './disk-levels.js';
 import { startOf, type TopicUsage } from './topic-usage.js';
 

@@ -7,7 +7,7 @@ import {
   type Logger,
   type ProbedMetric,
 } from '@raftmq/base';
-import { type Tables, type TopicRow } from '../state/tables/tables.js';
+import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type TopicUsage, type UsageMeter } from './topic-usage.js';
 
 interface TierBytesOptions {

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
 import { ALL_MESSAGES, liteAction, mirrorGroup } from '@raftmq/protocol';
-import { countRemainingData } from '../leader/reassignment/remaining-data.js';
-import { encodeBrokerGroup } from '../state/tables/config-codec.js';
-import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
+import { countRemainingData } from '../reassignment/remaining-data.js';
+import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
+import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { findRetained } from './retained-messages.js';
 
 let fixture: ServiceFixture;

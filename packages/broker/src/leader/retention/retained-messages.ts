@@ -1,10 +1,10 @@
 import { type Steps } from '@raftmq/base';
 import { isMirrorGroup, TRACE_TOPIC } from '@raftmq/protocol';
-import { liteOffsets } from '../leader/lite/lite-counts.js';
-import { recordedReaders } from '../leader/subscriptions/overlap.js';
-import { type GroupQueue } from '../messaging.js';
-import { type GroupRow, type Tables, type TopicRow } from '../state/tables/tables.js';
-import { type ReadableQueues } from '../state/trimmed-queues.js';
+import { liteOffsets } from '../lite/lite-counts.js';
+import { recordedReaders } from '../subscriptions/overlap.js';
+import { type GroupQueue } from '../../messaging.js';
+import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
 
 /** How far the messages of a topic are consumed. */
 export interface RetainedTopic {
