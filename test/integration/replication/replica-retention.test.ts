@@ -8,9 +8,7 @@ import { bodiesIn, pull, run, send, TOPIC } from './pairs.js';
 const COUNT = 12;
 
 /** A pair with a backlog that exceeds the `retentionBytes` of the slave. */
-async function startPair(
-  clock = shiftedClock(),
-): Promise<[Cluster, ClusterNode, ClusterNode]> {
+async function startPair(clock = shiftedClock()): Promise<[Cluster, ClusterNode, ClusterNode]> {
   const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000 };
   const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings, inject: { clock } });
   const [master, slave] = [cluster.node(0), cluster.node(1)];

@@ -120,7 +120,8 @@ export class DiskRetention {
     this.#options = options;
     this.#guard = new RetentionGuard(log.lastStoreTimestampMs, clock);
     this.meter = new UsageMeter(state.tables, logQueues, archive);
-    messaging.retention.policy = (): AgePolicy | null => (this.#knowsLimits ? this.#policy() : null);
+    messaging.retention.policy = (): AgePolicy | null =>
+      this.#knowsLimits ? this.#policy() : null;
   }
 
   start(): void {

@@ -59,7 +59,6 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     isDiskShort,
     smallestDiskBytes: () => diskRetention.smallestDiskBytes,
     tier: s3.tier,
-    countUnread: (topic, offsets) => messaging.retention.unread.commandsFor(topic, offsets),
   });
   diskRetention.archiverLacksSpace = (): boolean => archiver.lacksSpace;
   const peers = archivePeers(parts.peers);

@@ -95,8 +95,7 @@ export const TOPIC_OPERATIONS = operations({
       resource: `Topic:${topic}`,
       details: { retentionMs, retentionBytes },
     }),
-    handle: ({ messaging }, { topic, ...limits }) =>
-      messaging.retention.limit(topic, limits),
+    handle: ({ messaging }, { topic, ...limits }) => messaging.retention.limit(topic, limits),
   },
   PurgeTopic: {
     runsOn: 'leader',

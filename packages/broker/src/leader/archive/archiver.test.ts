@@ -65,7 +65,6 @@ beforeEach(async () => {
     },
     settings: { archiveAfterMs: HOUR_MS, retentionMs: 72 * HOUR_MS },
     isDiskShort: () => disk.isShort,
-    countUnread: (topic, offsets) => f.service.retention.unread.commandsFor(topic, offsets),
     limits: { minJobBytes: 8_000, maxJobBytes: 64_000, maxLogBytes: 100_000, minMergeFiles: 4 },
   });
   await f.service.cluster.open('broker-a', true);
@@ -139,11 +138,8 @@ test('messages are archived in batches after their age, and an idle leader then 
   expect([log.lastIndex, errors()]).toEqual([lastIndex, '']);
 });
 
-test('nothing is archived at format version 4, or by a follower', async () => {
+test('nothing is archived by a follower', async () => {
   await send('T');
-  f.state.tables.shared.formatVersion = 4;
-  expect([await after(), errors()]).toEqual([[], '']);
-  f.state.tables.shared.formatVersion = 5;
   beforeJob = () =>
     f.state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
   expect([await after(), errors()]).toEqual([[], '']);

@@ -222,8 +222,7 @@ export class Archiver {
   #currentTerm(): Term | null {
     const { state, clock } = this.#options;
     const number = state.role.term;
-    if (!this.#leads(number))
-      return (this.#term = null);
+    if (!this.#leads(number)) return (this.#term = null);
     if (this.#term?.number === number) return this.#term;
     const liveness = new Liveness(this.#options);
     return (this.#term = {

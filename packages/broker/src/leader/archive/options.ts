@@ -6,9 +6,7 @@ import {
   type RunArchiveJob,
 } from '@raftmq/broker-store';
 import { type Checkpoints } from '../../state/checkpoints.js';
-import { type Command } from '../../state/commands/index.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
-import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Proposer } from '../common/proposals.js';
 import { type ArchiveTier } from '../tier/archive-tier.js';
@@ -71,11 +69,6 @@ export interface ArchiverOptions {
   readonly isDiskShort: () => boolean;
   /** The size of the smallest reported disk, which must have space for each file. Default: no limit. */
   readonly smallestDiskBytes?: () => number;
-  /** `UnreadCounter.commandsFor`. */
-  readonly countUnread: (
-    topic: TopicRow,
-    offsets: readonly number[],
-  ) => Promise<readonly Command[]>;
   /** Tells the time of the group. */
   readonly clock: Clock;
   readonly logger: Logger;

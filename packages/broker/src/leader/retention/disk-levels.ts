@@ -19,9 +19,7 @@ const ARCHIVE_MARGIN_PERCENT = 10;
 export const BACKLOG_MARGIN_PERCENT = 5;
 
 /** The disk usage in percent from which retention frees space. */
-export function cleanupPercent(
-  settings: DiskSettings,
-): number {
+export function cleanupPercent(settings: DiskSettings): number {
   return Math.min(settings.retentionDiskPercent, settings.diskRefusePercent - HYSTERESIS_PERCENT);
 }
 

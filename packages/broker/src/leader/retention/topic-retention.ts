@@ -27,11 +27,7 @@ import { type MessagingProbe } from '../common/probe.js';
 import { type RecordsProposer } from '../common/proposals.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
-import {
-  encodeLimits,
-  limitsOf,
-  type TopicLimits,
-} from '../metadata/retention-limits.js';
+import { encodeLimits, limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
 import { Rewinds } from './rewinds.js';
 import { TopicSizes } from './topic-sizes.js';
 import { UnreadCounter } from './unread-counter.js';

@@ -167,7 +167,12 @@ export class Cleaner {
     const { log, disk, logger } = this.#context;
     for (;;) {
       const segment = log.oldestSegment;
-      if (this.#isKept(segment) || !(await this.#isReplaced(segment, catalog)) || this.#isKept(segment)) return;
+      if (
+        this.#isKept(segment) ||
+        !(await this.#isReplaced(segment, catalog)) ||
+        this.#isKept(segment)
+      )
+        return;
       await log.compactThrough(segment.lastIndex);
       if (log.firstPosition === segment.start) return;
       logger.info({ throughIndex: segment.lastIndex }, 'old commit log segment deleted');

@@ -123,7 +123,6 @@ export class ReplicaArchive implements OpenedArchive {
       disk: { usage: async () => this.#usage() },
       tier: this.#tier,
       runJob: (job) => this.#run(job),
-      countUnread: (...trim) => application.messaging.retention.unread.commandsFor(...trim),
       limits: setup.archiver,
     });
     this.sync = new ArchiveSync({ ...shared, ...this.#syncOptions() });
