@@ -36,6 +36,7 @@ export { PartialRunError } from './archive/archive-reads.js';
 export { ArchiveStore } from './archive/archive-store.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';
+export { isInBucket } from './archive/ports.js';
 export { hasRecords } from './archive/layout.js';
 export { diskBackupStore, type BackupStore } from './backup/backup-store.js';
 export { BackupTopic } from './backup/backup-topic.js';

@@ -27,6 +27,13 @@ export interface ArchiveFileInfo extends PositionRange {
   readonly hasLoss: boolean;
   /** Where the bucket has both parts; '' while the replicas store the data. */
   readonly location: string;
+  /** The parts whose objects at `location` are recorded as missing or damaged; absent if none is. */
+  readonly damagedObjects?: readonly ArchivePart[];
+}
+
+/** Whether the bucket counts as a copy of a part. */
+export function isInBucket(file: ArchiveFileInfo, part: ArchivePart = 'data'): boolean {
+  return file.location !== '' && file.damagedObjects?.includes(part) !== true;
 }
 
 export interface PartInfo {

@@ -1,15 +1,19 @@
-import { type ArchiveCatalog, type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
+import {
+  isInBucket,
+  type ArchiveCatalog,
+  type ArchiveFileInfo,
+  type ArchiveFiles,
+} from '@raftmq/broker-store';
 import { type JobPlan } from './jobs.js';
 import { type ArchiverOptions } from './options.js';
 
 type Sources = Pick<ArchiverOptions, 'archive' | 'log'>;
 
-/** An uploaded data part is never required, even if this replica has no access to the bucket. */
-export function hasRequiredParts(
-  archive: ArchiveFiles,
-  { name, location }: ArchiveFileInfo,
-): boolean {
-  return archive.holds(name, 'index') && (location !== '' || archive.holds(name, 'data'));
+/** The data part of an intact object is never required, even if this replica has no access to the bucket. */
+export function hasRequiredParts(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
+  return (
+    archive.holds(file.name, 'index') && (isInBucket(file) || archive.holds(file.name, 'data'))
+  );
 }
 
 /**

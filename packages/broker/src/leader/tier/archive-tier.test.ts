@@ -232,7 +232,7 @@ test('a restored broker group uses its own folder, and leaves the objects of the
   const append = ([entry]: Entry[]) => f.tables.archive.apply(entry!);
   const log = { lastIndex: 1, endPosition: 0, lastStoreTimestampMs: 0, termAt: () => 1, append };
   await forceMembership(log as unknown as LogStorage, 0, { members: [], removed: [] });
-  expect(f.uploaded).toEqual([]);
+  f.local.delete('b.data');
   await f.after();
   expect(f.file('b').location).toBe('s3://one/mq/a-4/b-5');
   await f.replace(['b'], null, 2);

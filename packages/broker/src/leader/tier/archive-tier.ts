@@ -209,7 +209,11 @@ export class ArchiveTier {
 
   #isDue(file: ArchiveFileInfo, ageMs: number, isDiskShort: boolean): boolean {
     const { remote, settings } = this.#options;
-    if (file.location !== '') return PARTS.some((part) => remote.isMissing(file, part));
+    if (file.location !== '')
+      return (
+        !this.#options.table().bucket.owns(file.location) ||
+        PARTS.some((part) => remote.isMissing(file, part))
+      );
     const { sizeBytes } = file.data;
     if (isDiskShort && sizeBytes >= this.#limits.minEarlyBytes) return true;
     const factor = sizeBytes < this.#limits.smallFileBytes ? SMALL_FILE_FACTOR : 1;

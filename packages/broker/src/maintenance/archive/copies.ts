@@ -1,5 +1,5 @@
 import { errorText, MqError } from '@raftmq/base';
-import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
+import { isInBucket, type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
 import { lackedFiles, neededFiles, overlaps } from './inventory.js';
@@ -62,7 +62,7 @@ export class ArchiveCopies {
     if (isComplete) return { files: [], silent: [] };
     const ids = members.map(({ id }) => id).filter((id) => id !== nodeId);
     const { files, silent } = await this.unreadableAt(ids);
-    return { files: files.filter(({ location }) => location === ''), silent };
+    return { files: files.filter((file) => !isInBucket(file)), silent };
   }
 
   /**

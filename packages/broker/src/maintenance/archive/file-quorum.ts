@@ -1,5 +1,5 @@
 import { LogRateLimiter } from '@raftmq/base';
-import { type ArchiveCatalog, type PositionRange } from '@raftmq/broker-store';
+import { isInBucket, type ArchiveCatalog, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
@@ -26,7 +26,7 @@ export class FileQuorum {
   /** @param range this replica has its files */
   async has(catalog: ArchiveCatalog, range: PositionRange): Promise<boolean> {
     const { clock, limits, logger } = this.#context;
-    const files = catalog.files.filter((file) => file.location === '' && overlaps([range], file));
+    const files = catalog.files.filter((file) => !isInBucket(file) && overlaps([range], file));
     if (files.length === 0 || (await this.#hasMajority(files))) {
       this.#waitsSinceMs = null;
       return true;

@@ -2,6 +2,7 @@
 
 import { Cached } from '@raftmq/base';
 import {
+  isInBucket,
   type ArchiveCatalog,
   type ArchiveFileInfo,
   type ArchiveFiles,
@@ -29,12 +30,14 @@ export function isRemote(archive: ArchiveFiles, file: ArchiveFileInfo): boolean 
   return file.location !== '' && archive.readRemote !== null;
 }
 
+/** The data of a damaged object is wanted again, so that the leader can upload it. */
 export function lacksPart(
   archive: ArchiveFiles,
   file: ArchiveFileInfo,
   part: ArchivePart,
 ): boolean {
-  return !archive.holds(file.name, part) && (part === 'index' || !isRemote(archive, file));
+  if (archive.holds(file.name, part)) return false;
+  return part === 'index' || !isRemote(archive, file) || !isInBucket(file);
 }
 
 export function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {

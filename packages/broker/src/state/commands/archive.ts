@@ -1,5 +1,5 @@
 import { formatVersionOf, MqError } from '@raftmq/base';
-import { type ArchiveFileInfo } from '@raftmq/broker-store';
+import { type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 import { readFileInfo, writeFileInfo } from '../tables/archive-table.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
@@ -80,6 +80,38 @@ export const trackObjectsKind: CommandKind<TrackObjects> = {
       );
     bucket.forget(deleted);
     bucket.startUpload(owner, upload, nowMs);
+    return null;
+  },
+};
+
+/** Records the health of an object in the bucket. No effect unless the file is at this location. */
+export interface MarkObject {
+  readonly kind: 'mark-object';
+  readonly name: string;
+  readonly location: string;
+  readonly part: ArchivePart;
+  /** True if it is missing or damaged; false after its whole checksum was verified. */
+  readonly isDamaged: boolean;
+}
+
+export const markObjectKind: CommandKind<MarkObject> = {
+  number: 88,
+  write: (writer, { name, location, part, isDamaged }) => {
+    writer.text(name);
+    writer.text(location);
+    writer.flag(part === 'index');
+    writer.flag(isDamaged);
+  },
+  read: (reader) => ({
+    kind: 'mark-object',
+    name: reader.text(),
+    location: reader.text(),
+    part: reader.flag() ? 'index' : 'data',
+    isDamaged: reader.flag(),
+  }),
+  apply: ({ tables: { archive } }, { name, location, part, isDamaged }) => {
+    const file = archive.file(name);
+    if (file?.location === location) archive.markObject(file, part, isDamaged);
     return null;
   },
 };

@@ -175,6 +175,7 @@ const commands: readonly Command[] = [
     ],
   },
   { kind: 'track-objects', owner: 'o', upload: 's3://b/o/a', deleted: ['s3://b/o/b'] },
+  { kind: 'mark-object', name: 'a', location: 's3://b/o/a', part: 'index', isDamaged: true },
   { kind: 'replace-files', term: 3, remove: ['a'], add: null, dropBefore: 2 ** 40 },
   {
     kind: 'replace-files',

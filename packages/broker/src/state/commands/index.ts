@@ -84,8 +84,10 @@ import {
   type ResumeHalves,
 } from './transactions.js';
 import {
+  markObjectKind,
   replaceFilesKind,
   trackObjectsKind,
+  type MarkObject,
   type ReplaceFiles,
   type TrackObjects,
 } from './archive.js';
@@ -111,6 +113,7 @@ export type Command =
   | TrimTopic
   | ReplaceFiles
   | TrackObjects
+  | MarkObject
   | CountUnread
   | PutGroup
   | DeleteGroup
@@ -155,6 +158,7 @@ const kinds: Kinds = {
   'trim-topic': trimTopicKind,
   'replace-files': replaceFilesKind,
   'track-objects': trackObjectsKind,
+  'mark-object': markObjectKind,
   'count-unread': countUnreadKind,
   'put-group': putGroupKind,
   'delete-group': deleteGroupKind,

@@ -1,4 +1,4 @@
-import { type ArchiveCatalog, type ArchiveFileInfo } from '@raftmq/broker-store';
+import { type ArchiveCatalog, type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
 import { BinaryWriter, type BinaryReader } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
@@ -6,6 +6,9 @@ import { BucketTable } from './bucket-table.js';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
 
+const PARTS: readonly ArchivePart[] = ['data', 'index'];
+
+/** Omits `damagedObjects`, which only the row of a listed file has. */
 export function writeFileInfo(writer: BinaryWriter, file: ArchiveFileInfo): void {
   const { fromPosition, endPosition, fromMs, throughMs, data, index } = file;
   writer.text(file.name);
@@ -32,6 +35,11 @@ export function readFileInfo(reader: BinaryReader): ArchiveFileInfo {
   };
 }
 
+function withDamage(file: ArchiveFileInfo, parts: readonly ArchivePart[]): ArchiveFileInfo {
+  const { damagedObjects: _, ...intact } = file;
+  return parts.length === 0 ? intact : { ...intact, damagedObjects: parts };
+}
+
 class FileRow implements Row {
   readonly key: string;
   changed = false;
@@ -46,6 +54,7 @@ class FileRow implements Row {
     const writer = new BinaryWriter();
     writer.byte(rowVersion);
     writeFileInfo(writer, this.file);
+    for (const part of PARTS) writer.flag(this.file.damagedObjects?.includes(part) === true);
     return writer.finish();
   }
 }
@@ -72,6 +81,7 @@ export class ArchiveTable {
   readonly #tracker: RowTracker;
   readonly #start = new StartRow();
   readonly #files = new Map<string, FileRow>();
+  readonly #damaged = new Map<string, ArchiveFileInfo>();
   #catalog: ArchiveCatalog | null = null;
 
   constructor(tracker: RowTracker) {
@@ -93,17 +103,31 @@ export class ArchiveTable {
     return this.#files.get(name)?.file;
   }
 
+  /** The listed files that have `damagedObjects`, by name. */
+  get damaged(): ReadonlyMap<string, ArchiveFileInfo> {
+    return this.#damaged;
+  }
+
+  /** Records the health of one object of a listed file. */
+  markObject(file: ArchiveFileInfo, part: ArchivePart, isDamaged: boolean): void {
+    const wasDamaged = (one: ArchivePart): boolean => file.damagedObjects?.includes(one) === true;
+    if (wasDamaged(part) === isDamaged) return;
+    const parts = PARTS.filter((one) => (one === part ? isDamaged : wasDamaged(one)));
+    this.replace([], withDamage(file, parts), 0);
+  }
+
   /** The caller has checked that the resulting files have no gaps. */
   replace(remove: readonly string[], add: ArchiveFileInfo | null, startPosition: number): void {
     for (const name of remove) {
       if (name === add?.name) continue;
       this.#tracker.dropped(this.#files.get(name)!);
       this.#files.delete(name);
+      this.#damaged.delete(name);
     }
     if (add !== null) {
       const row = this.#files.get(add.name) ?? new FileRow(add);
-      row.file = add;
-      this.#files.set(add.name, row);
+      row.file = row.file.location === add.location ? add : withDamage(add, []);
+      this.#list(row);
       this.#tracker.changed(row);
     }
     if (startPosition > this.#start.position) {
@@ -114,16 +138,22 @@ export class ArchiveTable {
     for (const watcher of this.watchers) watcher();
   }
 
+  #list(row: FileRow): void {
+    const { file } = row;
+    this.#files.set(file.name, row);
+    if (file.damagedObjects === undefined) this.#damaged.delete(file.name);
+    else this.#damaged.set(file.name, file);
+  }
+
   /**
-   * Applies an entry that has no records. A restore appends a membership without members. It has
-   * written all files to the disks, and the objects belong to the original, which may still run.
+   * Applies an entry that has no records. A restore appends a membership without members. The
+   * objects belong to the original, which may still run, so all listed locations become foreign.
    */
   apply(entry: Entry): void {
     const isRestore = isAfterLoss(entry) && membershipAfter(null, entry)?.members.length === 0;
     if (!isRestore || this.bucket.owner === '') return;
     this.bucket.clear();
-    for (const { file } of this.#files.values())
-      if (file.location !== '') this.replace([], { ...file, location: '' }, 0);
+    this.#catalog = null;
   }
 
   *rows(): Iterable<Row> {
@@ -140,7 +170,8 @@ export class ArchiveTable {
     if (key === this.#start.key) this.#start.position = reader.varint();
     else {
       const file = readFileInfo(reader);
-      this.#files.set(file.name, new FileRow(file));
+      const damaged = PARTS.filter(() => reader.flag());
+      this.#list(new FileRow(withDamage(file, damaged)));
     }
     reader.finish();
     this.#catalog = null;

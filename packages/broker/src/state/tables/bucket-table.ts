@@ -42,11 +42,13 @@ class ObsoleteRow implements Row {
 /**
  * The locations in the bucket that the catalog does not list. A location is first the upload, then
  * possibly listed, and then obsolete. It never goes back, so even a deposed leader may delete an
- * obsolete location.
+ * obsolete location. A foreign location, which a restore leaves in the catalog, is never obsolete.
  */
 export class BucketTable {
   readonly #tracker: RowTracker;
-  readonly #obsolete = new Map<string, ObsoleteRow>();
+  #obsolete = new Map<string, ObsoleteRow>();
+  /** Whether `#obsolete` is ordered by time. Rows are loaded in the order of their keys. */
+  #isSorted = true;
   #row = new OwnerRow();
 
   constructor(tracker: RowTracker) {
@@ -68,6 +70,22 @@ export class BucketTable {
     return this.#obsolete;
   }
 
+  /** False for '' and for a foreign location. */
+  owns(location: string): boolean {
+    return this.owner !== '' && location.split('/').at(-2) === this.owner;
+  }
+
+  /** Up to `countMax` locations that were obsolete at `timeMs`, oldest first. It visits no others. */
+  obsoleteAt(timeMs: number, countMax: number): string[] {
+    if (!this.#isSorted)
+      this.#obsolete = new Map([...this.#obsolete].sort(([, a], [, b]) => a.sinceMs - b.sinceMs));
+    this.#isSorted = true;
+    const locations: string[] = [];
+    for (const [location, { sinceMs }] of this.#obsolete)
+      if (sinceMs > timeMs || locations.push(location) >= countMax) break;
+    return locations;
+  }
+
   /** Abandons the previous upload. `location` may be ''. */
   startUpload(owner: string, location: string, nowMs: number): void {
     this.release(this.upload, nowMs);
@@ -81,9 +99,9 @@ export class BucketTable {
     this.#tracker.changed(this.#row);
   }
 
-  /** Makes a location obsolete, unless it is ''. */
+  /** Makes a location obsolete, if this broker group {@link owns} it. */
   release(location: string, nowMs: number): void {
-    if (location === '') return;
+    if (!this.owns(location)) return;
     const row = new ObsoleteRow(location, nowMs);
     this.#obsolete.set(location, row);
     this.#tracker.changed(row);
@@ -117,6 +135,7 @@ export class BucketTable {
     else {
       const location = key.slice(OBSOLETE_PREFIX.length);
       this.#obsolete.set(location, new ObsoleteRow(location, reader.varint()));
+      this.#isSorted = false;
     }
     reader.finish();
     return true;
