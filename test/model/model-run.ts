@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert';
-import { createPrng, FORMAT_VERSION_MAX, isMqError, type Prng } from '@raftmq/base';
+import { createPrng, isMqError, type Prng } from '@raftmq/base';
 import {
   type DeliveredMessage,
   type PublishMessage,
@@ -71,7 +71,6 @@ export class ModelRun implements ReplicaSurroundings {
     this.#replicas = [await Replica.open(this), await Replica.open(this)];
     this.#connect();
     await settle();
-    await this.#service.format.raise(FORMAT_VERSION_MAX);
     for (const topic of TOPICS) await this.#service.metadata.putTopic(topic);
     for (const { config } of GROUPS) await this.#service.metadata.putGroup(config);
   }

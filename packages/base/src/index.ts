@@ -75,13 +75,5 @@ export { Pacer } from './pacer.js';
 export { atOnce, eachInSteps, runYielding, pauseOn, Slicer, type Steps } from './steps.js';
 export { shareMetrics, UserShares, type ShareUser } from './shares/user-shares.js';
 export { stopSignal } from './stop-signal.js';
-export {
-  checkFormatVersion,
-  FORMAT_VERSION_MAX,
-  FORMAT_VERSION_MIN,
-  FORMAT_VERSION_UNSET,
-  formatVersionOf,
-  refuseOlderFormat,
-  VERSION,
-} from './version.js';
+export { checkFormatVersion, FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, VERSION } from './version.js';
 export { nextSlice } from './next-slice.js';

@@ -12,52 +12,28 @@ const PACKAGE_VERSION = '0.1.0';
  */
 export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
-/** The version of a broker group until its log has a `set-format` command. */
-export const FORMAT_VERSION_UNSET = 1;
-
-/** The oldest format version that this build reads and writes. */
-export const FORMAT_VERSION_MIN = 3;
+/** The oldest format version that this build reads and writes. A new broker group starts with it. */
+export const FORMAT_VERSION_MIN = 6;
 
 /**
  * The newest format version that this build reads and writes. A format version covers everything
  * that a broker group stores and replicates; `docs/internals/formats/index.md` lists the versions.
  */
-export const FORMAT_VERSION_MAX = 5;
-
-/** The first format version with each feature that {@link FORMAT_VERSION_MIN} lacks. */
-export const formatVersionOf = {
-  divergences: 4,
-  toolDeletions: 4,
-  liteOptions: 4,
-  lowerBoundSettings: 4,
-  sortedTransactionIds: 4,
-  subscriptionRecords: 4,
-  archive: 5,
-  discardedLetters: 5,
-  largeMessages: 5,
-} as const;
+export const FORMAT_VERSION_MAX = 6;
 
 /**
  * @param subject what has the version, such as a path
- * @throws MqError VERSION_UNSUPPORTED if this build is too old for the format version
+ * @throws MqError VERSION_UNSUPPORTED if this build cannot read the format version
  */
 export function checkFormatVersion(subject: string, version: number): void {
-  if (version <= FORMAT_VERSION_MAX) return;
+  if (version >= FORMAT_VERSION_MIN && version <= FORMAT_VERSION_MAX) return;
+  const problem =
+    version > FORMAT_VERSION_MAX
+      ? `reads up to ${FORMAT_VERSION_MAX}; start the newer version`
+      : `needs at least ${FORMAT_VERSION_MIN}. A development build wrote this data, and it cannot be upgraded: ` +
+        'use that build to consume its messages, and start this one with an empty data directory';
   throw new MqError(
     'VERSION_UNSUPPORTED',
-    `${subject} has format version ${version}, and RaftMQ ${VERSION} reads up to ${FORMAT_VERSION_MAX}; start the newer version`,
-  );
-}
-
-/**
- * @param subject what has the version, such as a path
- * @throws MqError VERSION_UNSUPPORTED if the format version is too old for this build
- */
-export function refuseOlderFormat(subject: string, version: number): void {
-  if (version >= FORMAT_VERSION_MIN) return;
-  throw new MqError(
-    'VERSION_UNSUPPORTED',
-    `${subject} has format version ${version}, and RaftMQ ${VERSION} needs at least ${FORMAT_VERSION_MIN}; ` +
-      'start this data with an earlier build that supports both versions, and run "raftmq cluster upgrade finalize"',
+    `${subject} has format version ${version}, and RaftMQ ${VERSION} ${problem}`,
   );
 }

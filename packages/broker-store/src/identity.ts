@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { checkFormatVersion, crc32, FORMAT_VERSION_MIN, MqError, type Disk } from '@raftmq/base';
+import { checkSnapshotFormat } from './install/stored-format.js';
 import { readText, writeText } from './text-files.js';
 
 const FILE_NAME = 'identity.json';
@@ -26,7 +27,7 @@ export type ExpectedIdentity = Pick<Identity, 'cluster' | 'group' | 'nodeId'>;
 /**
  * Reads `<data>/identity.json`. Returns null if the file does not exist.
  * @throws MqError DATA_DIRECTORY_MISMATCH if the file is corrupted or names another cluster, group
- *   or node; VERSION_UNSUPPORTED if a newer version created the directory
+ *   or node; VERSION_UNSUPPORTED if this build cannot read the directory
  */
 export async function readIdentity(
   disk: Disk,
@@ -47,14 +48,21 @@ export async function readIdentity(
   return identity;
 }
 
-/** The format version in `<data>/identity.json`; null without that file. Throws like {@link readIdentity}. */
-export async function markedFormatVersion(
-  disk: Disk,
-  dataDirectory: string,
-): Promise<number | null> {
+/**
+ * Checks the format version of a data directory, without writing to it. A restored directory has no
+ * identity before its first start, so its staged snapshot decides.
+ * @throws MqError VERSION_UNSUPPORTED, and like {@link readIdentity}
+ */
+export async function requireSupportedData(disk: Disk, dataDirectory: string): Promise<void> {
   const path = `${dataDirectory}/${FILE_NAME}`;
-  if (!(await disk.exists(path))) return null;
-  return decodeIdentity(path, await readText(disk, path)).formatVersion;
+  if (await disk.exists(path)) {
+    decodeIdentity(path, await readText(disk, path));
+    return;
+  }
+  const snapshot = `${dataDirectory}/install/received`;
+  if (!(await disk.exists(snapshot))) return;
+  const file = await disk.open(snapshot, { create: false });
+  await checkSnapshotFormat(snapshot, file).finally(() => file.close());
 }
 
 /**

@@ -7,19 +7,14 @@ const body = Buffer.alloc(4.5 * 1024 * 1024, 'x');
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ settings: { maxMessageBytes: 2 ** 24, initialFormatVersion: 4 } });
+  cluster = await startCluster({ settings: { maxMessageBytes: 2 ** 24 } });
   await cluster.createTopic('large');
 });
 
-test('both protocols send above 4 MiB once the upgrade is finalized', async () => {
+test('both protocols send above 4 MiB', async () => {
   const producer = await cluster.producer();
-  const sends = [
-    () => cluster.remoting().send('large', body, { UNIQ_KEY: 'stored' }),
-    () => producer.send({ topic: 'large', body }),
-  ];
-  for (const send of sends) await expect(send()).rejects.toThrow('upgrade finalize');
-  await cluster.run('cluster', 'upgrade', 'finalize');
-  for (const send of sends) await send();
+  await cluster.remoting().send('large', body, { UNIQ_KEY: 'stored' });
+  await producer.send({ topic: 'large', body });
 });
 
 test('a send is refused if its delivery or its response might exceed a frame', async () => {

@@ -15,13 +15,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import {
-  FORMAT_VERSION_MAX,
-  FORMAT_VERSION_MIN,
-  formatVersionOf,
-  systemClock,
-  type Clock,
-} from '@raftmq/base';
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock, type Clock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { roleEntries, type SimpleConsumer } from '@raftmq/client';
 import { KvStateStore, openRocksDb } from '@raftmq/broker-store';
@@ -135,7 +129,6 @@ async function writeGolden(version: number): Promise<void> {
   await cluster.start();
   await backUp('backup');
   await save('stopped', 'SIGTERM');
-  if (version < formatVersionOf.archive) return;
   const { archiveAfterMs } = await liveSettingsOf(await cluster.start());
   await cluster.createTopic('filler');
   const producer = await cluster.producer();
@@ -234,7 +227,7 @@ describe.each(VERSIONS)('format version %d', (version) => {
   ];
 
   test.each<Case>([
-    ...(version < formatVersionOf.archive ? [] : archived),
+    ...archived,
     ['the directory of a stopped broker', (to) => copyOf(`${golden}/stopped`, to)],
     [
       'a directory without a checkpoint',

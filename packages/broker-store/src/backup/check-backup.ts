@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { crc32, refuseOlderFormat } from '@raftmq/base';
+import { crc32 } from '@raftmq/base';
 import { PARTS } from '../archive/part.js';
 import { scanEntries } from '../commitlog/scan.js';
 import {
@@ -8,7 +8,7 @@ import {
   SEGMENT_HEAD_SIZE_BYTES,
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
-import { snapshotFormatVersion } from '../install/stored-format.js';
+import { checkSnapshotFormat } from '../install/stored-format.js';
 import { type BackupStore } from './backup-store.js';
 import {
   copyPathOf,
@@ -79,8 +79,9 @@ export async function checkBackup(
   progress: (readBytes: number) => void = () => undefined,
 ): Promise<readonly BackupSegment[]> {
   await checkState(store, directory, manifest);
-  const version = await withPart(store, stateFileOf(directory, manifest), snapshotFormatVersion);
-  refuseOlderFormat(`the backup ${directory}`, version);
+  await withPart(store, stateFileOf(directory, manifest), (file) =>
+    checkSnapshotFormat(`the backup ${directory}`, file),
+  );
   const segments = await segmentsOf(store, directory, manifest);
   let { index: lastIndex, term: lastTerm } = manifest;
   let end = manifest.endPosition;

@@ -1,4 +1,4 @@
-import { errorText, formatVersionOf, type Logger, MqError, nearest } from '@raftmq/base';
+import { errorText, type Logger, MqError, nearest } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
@@ -81,19 +81,14 @@ export class LiveSettings {
    * @returns null if there is nothing to change
    * @throws MqError BAD_REQUEST
    */
-  recordFromOneBroker(
-    name: string,
-    text: string,
-    formatVersion: number,
-  ): [key: string, value: Buffer | null] | null {
+  recordFromOneBroker(name: string, text: string): [key: string, value: Buffer | null] | null {
     const record = this.recordOf(name, text);
     const value = this.#parse(name, text);
     const { current } = this;
     if (name === 'retentionMs' && Number(value) >= current.retentionMs) {
       // Without a value for the whole cluster, another broker may have a longer retention.
       if (this.isClusterWide(name)) return record;
-      if (formatVersion >= formatVersionOf.lowerBoundSettings)
-        return [record[0], Buffer.from(AT_LEAST + String(value))];
+      return [record[0], Buffer.from(AT_LEAST + String(value))];
     }
     const canDelete =
       ['retentionMs', 'retentionBytes', 'diskRetention'].includes(name) ||

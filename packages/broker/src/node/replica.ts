@@ -5,7 +5,6 @@ import {
   createPrng,
   errorText,
   FORMAT_VERSION_MAX,
-  FORMAT_VERSION_MIN,
   formatHostPort,
   isMqError,
   MqError,
@@ -30,6 +29,7 @@ import {
   MessageIndex,
   readRestoredBackupId,
   readIdentity,
+  requireSupportedData,
   SavedStateSource,
   setAsideSuperseded,
   type Identity,
@@ -60,7 +60,6 @@ import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
-import { requireSupportedData } from '../state/supported-data.js';
 import { collectTerms } from '../state/index-terms.js';
 import {
   continueAlone,
@@ -239,7 +238,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   });
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
-  await dataFormat.raise(Math.max(FORMAT_VERSION_MIN, state.tables.shared.formatVersion));
+  await dataFormat.raise(state.tables.shared.formatVersion);
   state.setFormatWatch((version) => void dataFormat.raise(version).catch(onFatal));
   consumeQueues.useJournal();
   const messageIndex = await MessageIndex.open({

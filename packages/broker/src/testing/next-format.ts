@@ -11,6 +11,6 @@ jest.mock('@raftmq/base', () => {
     ...base,
     FORMAT_VERSION_MAX: base.FORMAT_VERSION_MAX + 1,
     checkFormatVersion: (subject: string, version: number) =>
-      base.checkFormatVersion(subject, version - 1),
+      base.checkFormatVersion(subject, version > base.FORMAT_VERSION_MAX ? version - 1 : version),
   };
 });

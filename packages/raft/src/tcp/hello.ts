@@ -183,7 +183,7 @@ export function refusalOf(hello: Hello, self: Identity): string | null {
   }
   const { min, max } = self.versions ?? FIRST_VERSION;
   if (hello.versionMin > max || hello.versionMax < min) {
-    return `VERSION_UNSUPPORTED: node ${hello.from} supports format versions ${hello.versionMin} to ${hello.versionMax}, and node ${self.nodeId} ${min} to ${max}: upgrade the older one`;
+    return `VERSION_UNSUPPORTED: node ${hello.from} supports format versions ${hello.versionMin} to ${hello.versionMax}, and node ${self.nodeId} ${min} to ${max}: run the same version of RaftMQ on both, with data that this version supports`;
   }
   return null;
 }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Caller, shareUserOf } from '@raftmq/auth';
-import { errorText, formatVersionOf } from '@raftmq/base';
+import { errorText } from '@raftmq/base';
 import {
   checkRetryPolicy,
   checkTopicName,
@@ -92,17 +92,16 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
       priorityFactor:
         integerAttribute(attributes, PRIORITY_FACTOR, FACTORS) ?? before.priorityFactor,
       ...(attributes.has(SUB_MODEL) && {
-        liteExclusive: isExclusive(services, attributes.get(SUB_MODEL)!),
+        liteExclusive: isExclusive(attributes.get(SUB_MODEL)!),
       }),
     },
   };
 }
 
-function isExclusive({ messaging }: RemotingServices, model: string | null): boolean {
+function isExclusive(model: string | null): boolean {
   if (model === null || model === 'Shared') return false;
   if (model !== 'Exclusive') throw unsupportedValue(SUB_MODEL, model, 'use Shared or Exclusive');
-  if (messaging.format.version >= formatVersionOf.liteOptions) return true;
-  throw unsupportedValue(SUB_MODEL, model, 'run "raftmq cluster upgrade finalize" first');
+  return true;
 }
 
 /** Creates or updates the consumer group and its retry topic. */

@@ -4,7 +4,7 @@
  *
  * Invariant: a broker group loses messages or offsets only if it has received the request itself.
  */
-import { MqError, formatVersionOf } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { SUCCESS } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { newRecord } from '../../leader/placement/placement-records.js';
@@ -74,7 +74,7 @@ export async function deleteGroup(
  * @throws MqError PRECONDITION_FAILED if a broker group does not respond
  */
 async function deleteOnceAllHaveAsked(
-  { messaging: { metadata, cluster, format }, users, clock }: RemotingServices,
+  { messaging: { metadata, cluster }, users, clock }: RemotingServices,
   { kind, name, brokerGroups, begin, finish }: Deletion,
 ): Promise<FrameContent> {
   const { table } = cluster;
@@ -84,8 +84,7 @@ async function deleteOnceAllHaveAsked(
     .map((group) => group.name)
     .filter((one) => one !== own && metadata.brokerGroupState(one) !== 'left')
     .filter((one) => brokerGroups?.includes(one) !== false);
-  if (others.length === 0 || format.version < formatVersionOf.toolDeletions)
-    return finish().then(() => SUCCESS);
+  if (others.length === 0) return finish().then(() => SUCCESS);
   const subject = `${kind}/${name}`;
   const keyOf = (brokerGroup: string): string => `deleting/${subject}/${brokerGroup}`;
   const hasAsked = (brokerGroup: string): boolean => {

@@ -44,9 +44,8 @@ export async function putSettings(
   { request: { body } }: Call,
 ): Promise<FrameContent> {
   const shown = shownSettings(services);
-  const { version } = services.messaging.format;
   const recordsOf = (name: string, text: string): [key: string, value: Buffer | null][] => {
-    const record = services.live.recordFromOneBroker(name, text, version);
+    const record = services.live.recordFromOneBroker(name, text);
     return record === null ? [] : [record];
   };
   const records = settingsIn(body).flatMap(({ name, value }) => {

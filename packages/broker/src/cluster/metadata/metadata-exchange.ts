@@ -1,4 +1,4 @@
-import { MqError, type Logger } from '@raftmq/base';
+import { FORMAT_VERSION_MIN, MqError, type Logger } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
@@ -69,6 +69,9 @@ export class MetadataExchange {
       });
       const { formatVersion } = response;
       if (!response.open) return { state: 'closed', formatVersion };
+      const state = response.joined ? 'joined' : 'new';
+      // The records of an unsupported version are neither taken nor replaced.
+      if (formatVersion < FORMAT_VERSION_MIN) return { state, formatVersion };
       const remoteRecords = response.records.map(fromWire);
       const versions = new Map(remoteRecords.map(({ key, version }) => [key, version]));
       records = [];
@@ -80,7 +83,7 @@ export class MetadataExchange {
         if (batchEnd(records, 0) < records.length) break;
       }
       await this.#take(response.records, response.forgotten);
-      if (last === undefined) return { state: response.joined ? 'joined' : 'new', formatVersion };
+      if (last === undefined) return { state, formatVersion };
       fromBucket = Math.max(last, fromBucket) + 1;
     }
   }

@@ -3,7 +3,6 @@ import '../../testing/next-format.js';
 import {
   FORMAT_VERSION_MAX as NEXT,
   FORMAT_VERSION_MIN as OLDEST,
-  FORMAT_VERSION_UNSET,
   silentLogger,
 } from '@raftmq/base';
 import { statusCode, type GroupRoute } from '@raftmq/protocol';
@@ -65,7 +64,7 @@ const channel = (address: string): RpcChannel => {
 };
 
 async function start(name: string, options: Partial<MetadataSyncOptions> = {}): Promise<Member> {
-  const fixture = await ServiceFixture.start({ initialFormatVersion: FORMAT_VERSION_UNSET });
+  const fixture = await ServiceFixture.start({ initialFormatVersion: OLDEST });
   const { service, state, clock } = fixture;
   const { topics, groups } = state.tables;
   const sync = new MetadataSync({
@@ -214,12 +213,13 @@ test('a broker group with an older replica does not join a finalized cluster', a
   await until(() => joined(a));
   const b = await start('b', { peers: oldPeer });
   await until(() => b.sync.waitsFor?.includes(`has format version ${NEXT}`) === true);
-  expect([joined(b), formatOf(b)]).toEqual([false, FORMAT_VERSION_UNSET]);
+  expect([joined(b), formatOf(b)]).toEqual([false, OLDEST]);
 });
 
 test('a new broker group does not join a cluster with an unsupported format version', async () => {
-  const a = await start('a', { initialFormatVersion: OLDEST - 1, nameservers: null });
+  const a = await start('a', { nameservers: null });
   await until(() => joined(a));
+  a.fixture.state.tables.shared.formatVersion = OLDEST - 1;
   const b = await start('b');
   await until(() => b.sync.waitsFor?.includes(`needs at least ${OLDEST}`) === true);
   expect(joined(b)).toBe(false);

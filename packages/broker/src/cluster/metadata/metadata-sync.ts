@@ -374,7 +374,7 @@ export class MetadataSync {
       return;
     }
     if (version < FORMAT_VERSION_MIN) {
-      this.#waitsFor = `the cluster has format version ${version}, and this build needs at least ${FORMAT_VERSION_MIN}; finalize the upgrade of the other broker groups`;
+      this.#waitsFor = `the cluster has format version ${version}, and this build needs at least ${FORMAT_VERSION_MIN}; a development build runs the other broker groups, and cannot share a cluster with this one`;
       this.#warn('new broker group is too new for its cluster', this.#waitsFor);
       return;
     }

@@ -12,6 +12,7 @@ import { LogRateLimiter, MqError, nodeDisk, type Logger } from '@raftmq/base';
 import {
   lockDataDirectory,
   readIdentity,
+  requireSupportedData,
   readRestoredBackupId,
   storedNodeId,
 } from '@raftmq/broker-store';
@@ -25,7 +26,6 @@ import {
 import { FileHardStateStore, isDismissed } from '@raftmq/raft';
 import { advertisedHost, configuredPeers, memberAddress } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
-import { requireSupportedData } from '../../state/supported-data.js';
 
 const RESOLVED = { autoMembership: false, survivor: '' };
 const RETRY_MS = 1_000;

@@ -21,7 +21,6 @@ import { type NodeTls, type peerProto, type UnaryHandlers, type UnaryStub } from
 import { type BrokerSettings } from '../../config/settings.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { PEER_SERVICE, PeerChannels } from '../peers/peer-calls.js';
-import { raftStatusAt } from './pair-changes.js';
 
 type Claim = peerProto.NameClaim;
 
@@ -254,16 +253,8 @@ export class NameGuard {
     const ask = async (address: string): Promise<Claim[]> => {
       const stub: UnaryStub<peerProto.Peer> = channels.to(address).service(PEER_SERVICE);
       const deadlineMs = Date.now() + CALL_TIMEOUT_MS;
-      const [claim, status] = await Promise.all([
-        stub.unary('CompareClaims', own, { deadlineMs }).catch(() => null),
-        // An older version has no claim, and its start time is unknown.
-        own.startedAtMs === Number.MAX_SAFE_INTEGER ? raftStatusAt(channels.to(address)) : null,
-      ]);
-      if (claim !== null) return [claim];
-      if (status === null) return [];
-      const { brokerGroup, nodeId } = status;
-      const isLeader = status.role === 'leader';
-      return [{ ...own, ...NO_DATA, startId: '', brokerGroup, nodeId, address, isLeader }];
+      const claim = await stub.unary('CompareClaims', own, { deadlineMs }).catch(() => null);
+      return claim === null ? [] : [claim];
     };
     const claims = await Promise.all([...new Set(addresses)].map(ask));
     channels.close();

@@ -24,7 +24,7 @@ export interface PairChangesOptions {
   readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
   readonly log: Pick<LogStorage, 'lastStoreTimestampMs'>;
   readonly addresses: GroupAddresses;
-  readonly offsets: Pick<ClientManagedOffsets, 'commitFromSlave' | 'promoted'>;
+  readonly offsets: Pick<ClientManagedOffsets, 'commitFromSlave'>;
   readonly tables: Pick<Tables, 'shared' | 'metadata'>;
   /** The number of archive files that this replica has yet to fetch or repair. */
   readonly missingArchiveFiles: () => number;
@@ -111,7 +111,7 @@ export class PairChanges {
    * @throws MqError PRECONDITION_FAILED, and nothing was changed; REQUEST_TIMEOUT
    */
   async promote({ brokerGroup, dryRun }: adminProto.PromoteSlaveRequest): Promise<Promotion> {
-    const { settings, driver, log, addresses, offsets, channel, logger } = this.#options;
+    const { settings, driver, log, addresses, channel, logger } = this.#options;
     if (brokerGroup !== settings.brokerGroup)
       throw new MqError('BAD_REQUEST', `this broker belongs to ${settings.brokerGroup}`);
     this.#check(driver.promote(true));
@@ -132,7 +132,6 @@ export class PairChanges {
     };
     this.#check(driver.promote(dryRun));
     if (dryRun) return promotion;
-    offsets.promoted();
     logger.warn(promotion, 'slave promoted; entries that only the old master has are lost');
     await this.#untilWritable();
     return promotion;

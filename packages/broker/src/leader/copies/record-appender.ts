@@ -9,14 +9,7 @@
  * Callers: api/admin/records.ts.
  */
 
-import {
-  MqError,
-  readInt64,
-  type Clock,
-  Slicer,
-  type ShareUser,
-  formatVersionOf,
-} from '@raftmq/base';
+import { MqError, readInt64, type Clock, Slicer, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
   COPY_CURSOR_ID_MAX,
@@ -33,7 +26,6 @@ import { type SealContext } from '@raftmq/raft';
 import { COMMAND_HEADER_SIZE_BYTES } from '../../state/commands/index.js';
 import { cursorName, type CursorRow } from '../../state/tables/cursor-row.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { OLD_RECORD_BYTES_MAX } from '../../state/tables/timers-row.js';
 import { type Leadership } from '../common/leadership.js';
 import {
   OpenProposals,
@@ -50,7 +42,6 @@ import { skipRecord } from '../timers/timer-proposals.js';
 import { type TimerService } from '../timers/timer-service.js';
 import { requireGeneration, topicChanged } from './record-reader.js';
 import { type LiteShares } from '../lite/lite-shares.js';
-import { largeBeforeUpgrade } from '../common/large-messages.js';
 
 const COPIES_MAX = 4_096;
 const SIZE_BYTES_MAX = 8 * 1024 * 1024;
@@ -119,12 +110,6 @@ export class RecordAppender {
     if (copies.length <= UNSLICED_COPIES_MAX) copies.forEach(check);
     else await new Slicer(this.#options.clock).each(copies, check);
     const cursor = this.#expectedCursor(request);
-    const { formatVersion } = this.#options.tables.shared;
-    if (
-      formatVersion < formatVersionOf.largeMessages &&
-      copies.some(({ record }) => record.length > OLD_RECORD_BYTES_MAX)
-    )
-      throw largeBeforeUpgrade(formatVersion);
     if (cursor !== undefined || copies.length === 0) return this.#propose(request, cursor?.id ?? 0);
     // Copies name the id of their cursor, which is assigned when the cursor is created.
     const created = await this.#propose({ ...request, nextOffset: 0, note: '', copies: [] }, 0);

@@ -359,13 +359,4 @@ describe('a discard', () => {
     await makeDeadLetters('c');
     expect(await discard(...(await list()))).toEqual([true]);
   });
-
-  test('needs format version 5', async () => {
-    fixture.service.stop();
-    fixture = await ServiceFixture.start({ initialFormatVersion: 4 });
-    await fixture.service.metadata.putTopic(topic);
-    await fixture.service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 2 });
-    await makeDeadLetters('a');
-    await expect(discard(...(await list()))).rejects.toThrow('upgrade finalize');
-  });
 });

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce, FORMAT_VERSION_MAX } from '@raftmq/base';
+import { atOnce } from '@raftmq/base';
 import { liteAction, type LiteStart } from '@raftmq/protocol';
 import { findRetained } from '../retention/retained-messages.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
@@ -9,14 +9,12 @@ import { putToolOptions, toolOptionsOf, type ToolOptions } from '../metadata/too
 const { PARTIAL_ADD, PARTIAL_REMOVE, COMPLETE_ADD } = liteAction;
 
 let leader: Leader;
-async function start(formatVersion: number): Promise<void> {
+beforeEach(async () => {
   leader = new Leader();
   await leader.start();
-  await leader.service.format.raise(formatVersion);
   await leader.service.cluster.open('broker-a', true);
   await leader.service.metadata.putTopic({ name: 'L', type: 'LITE', queues: 1, permission: 6 });
-}
-beforeEach(() => start(FORMAT_VERSION_MAX));
+});
 
 function configure<Kind extends 'topic' | 'group'>(
   kind: Kind,
@@ -121,14 +119,6 @@ describe('as in RocketMQ 5.5.1, an offset option', () => {
     expect(await subscribeAgain(option)).toBe(expected);
     await leader.subscribe('one', ['a', 'c'], PARTIAL_ADD, option);
     expect(await consume('one')).toEqual([]);
-  });
-
-  test('is refused below format version 4 if it would move an offset', async () => {
-    await start(3);
-    await expect(subscribeAgain({ kind: 'min' })).rejects.toThrow(/replay a lite topic/);
-    await leader.subscribe('one', ['a'], PARTIAL_ADD, { kind: 'last' });
-    await leader.subscribe('one', ['a', 'b'], PARTIAL_ADD, { kind: 'max' });
-    expect(await consume('one')).toEqual(['a5']);
   });
 
   test('replays for the other subscribers too', async () => {

@@ -13,7 +13,6 @@ import {
   runYielding,
   MqError,
   pauseOn,
-  formatVersionOf,
   type CancelTimer,
   type Logger,
   type Steps,
@@ -135,13 +134,7 @@ export class LiteService {
     if (this.#isKnown(change, kind) && !(exclusive && this.#isShared(change))) return;
     const option = change.start?.kind === 'last' ? null : change.start;
     const starts = kind === 'remove' ? [] : await this.#starts(change, option);
-    // An older format version refuses `resets`, so it is set there only if it has an effect.
-    const resets =
-      kind === 'add' &&
-      option !== null &&
-      starts.length > 0 &&
-      (tables.shared.formatVersion >= formatVersionOf.liteOptions ||
-        this.#movesOffset(change, starts));
+    const resets = kind === 'add' && option !== null && starts.length > 0;
     await this.#propose(change, {
       kind: 'lite-subscribe',
       topic,
@@ -184,26 +177,13 @@ export class LiteService {
     for (const name of names) {
       const id = lite.byName(change.topic, name)?.id;
       if (id === undefined || !client.ids.has(id)) continue;
-      // A subscription from an older format version gets its offset when it is renewed.
-      if (this.#recordsReaders && !groups.get(change.group)!.deliveries.hasOffset(change.topic, id))
-        return false;
+      // A subscription whose group has no offset gets one when it is renewed.
+      if (!groups.get(change.group)!.deliveries.hasOffset(change.topic, id)) return false;
       has++;
     }
     if (kind === 'add') return has === names.length;
     if (kind === 'remove') return has === 0;
     return has === names.length && client.ids.size === new Set(names).size;
-  }
-
-  /** Whether one of `starts` replaces an offset that the group already has. */
-  #movesOffset(change: LiteSubscriptionChange, starts: readonly number[]): boolean {
-    const { topic, group, clientId, names } = change;
-    const { tables } = this.#options;
-    const client = tables.lite.client(topic, group, clientId);
-    return names.some((name, i) => {
-      const id = tables.lite.byName(topic, name)?.id;
-      if (id === undefined || starts[i] === LITE_START_BEGINNING) return false;
-      return client?.ids.has(id) !== true && tables.delivery(group, topic, id) !== undefined;
-    });
   }
 
   /** Whether the group has several subscribers in one of the lite topics. */
@@ -239,11 +219,6 @@ export class LiteService {
     return value === null ? null : { kind: 'time', timestampMs: decodeStart(value) };
   }
 
-  /** Whether a subscription gives its group an offset, which outlasts the subscription. */
-  get #recordsReaders(): boolean {
-    return this.#options.tables.shared.formatVersion >= formatVersionOf.liteOptions;
-  }
-
   /** See {@link LiteSubscribe.starts}. */
   async #starts(change: LiteSubscriptionChange, option: LiteStart | null): Promise<number[]> {
     const { topic, group, names } = change;
@@ -260,7 +235,7 @@ export class LiteService {
       const hasBegun = hasOffset || lite?.subscribers.some((one) => one.group === group) === true;
       const wanted = option ?? (hasBegun ? null : groupStart);
       const start = wanted === null ? LITE_START_BEGINNING : await this.#start(group, lite, wanted);
-      const needsOffset = start === LITE_START_BEGINNING && !hasOffset && this.#recordsReaders;
+      const needsOffset = start === LITE_START_BEGINNING && !hasOffset;
       starts.push(needsOffset ? LITE_START_OFFSET : start);
     }
     return starts.every((start) => start === LITE_START_BEGINNING) ? [] : starts;
@@ -359,7 +334,7 @@ export class LiteService {
 
   /**
    * Whether a reader of the parent may need a lite topic. One without offsets may need any. So may one
-   * without a subscriber: a move, an upgrade or an earlier expiry can have left it without an offset.
+   * without a subscriber: a move or an earlier expiry can have left it without an offset.
    */
   #mayNeed(
     { config, deliveries }: GroupRow,
@@ -368,7 +343,7 @@ export class LiteService {
     subscribed: ReadonlySet<string>,
   ): boolean {
     if (!subscribed.has(config.name)) return true;
-    if (!this.#recordsReaders || config.liteWildcard === true) return true;
+    if (config.liteWildcard === true) return true;
     return deliveries.hasOffset(topic, id) || !deliveries.readsLiteTopics(topic);
   }
 

@@ -83,21 +83,6 @@ test('a leader that never saw a consumer still corrects it in a recreated topic'
   expect(await pull({ ...BROADCASTING, clientId: 'b', connectionId: 'b:1' }, 9)).toBe('moved to 0');
 });
 
-test.each([
-  ['a push consumer', PUSH],
-  // It has not sent a heartbeat yet, and adds no commit to a pull while its route names a slave.
-  ['an unknown push consumer', { ...PUSH, clientId: '', model: '', commitsPeriodically: false }],
-])('after a promotion at format version 3, %s skips no new message', async (_, client) => {
-  a = await brokerGroup('broker-a', { initialFormatVersion: 3 });
-  await a.service.metadata.putTopic(TOPIC);
-  await a.send('a');
-  await a.service.keptOffsets.commit(QUEUE, 1);
-  a.service.keptOffsets.promoted();
-  await a.send('b', 'c');
-  expect(await pull(client, 9)).toBe('moved to 1');
-  expect(await pull(client, 1)).toBe('bc');
-});
-
 test('a topic counts as recreated although a concurrent update replaced its tombstone', async () => {
   const { cluster } = a.service;
   const { record } = cluster.table.row('topic/T')!;

@@ -1,12 +1,4 @@
-import {
-  formatVersionOf,
-  isMqError,
-  MqError,
-  Slicer,
-  type Clock,
-  type Logger,
-  type ShareUser,
-} from '@raftmq/base';
+import { isMqError, MqError, Slicer, type Clock, type Logger, type ShareUser } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type ConsumerMessaging,
@@ -68,8 +60,6 @@ export interface PullClient {
 const OWNS_MS = 15_000;
 /** A consumer needs up to 30 s to move. If it still commits its old offset, notify it again. */
 const NOTIFY_AGAIN_MS = 45_000;
-/** Running consumers find a promoted slave within this time: they refresh routes every 30 s. */
-const PROMOTION_MS = 300_000;
 const SLAVE_OFFSETS_PER_ENTRY = 250;
 
 /**
@@ -81,7 +71,6 @@ const SLAVE_OFFSETS_PER_ENTRY = 250;
  */
 export class ClientManagedOffsets {
   readonly #options: ClientManagedOffsetsOptions;
-  #promotedAtMs = -Infinity;
 
   constructor(options: ClientManagedOffsetsOptions) {
     this.#options = options;
@@ -273,16 +262,6 @@ export class ClientManagedOffsets {
     // A commit fails if its topic or group was deleted.
     await Promise.allSettled(commits);
     leadership.requireLeader();
-  }
-
-  /**
-   * This replica was promoted from a slave. If the format version records no divergence, only this
-   * process knows that clustering consumers must return to the committed offset.
-   */
-  promoted(): void {
-    const { tables, clock } = this.#options;
-    if (tables.shared.formatVersion < formatVersionOf.divergences)
-      this.#promotedAtMs = clock.monotonicMs();
   }
 
   /** Registers a broadcasting member, which may not have pulled from this leader yet. */
@@ -543,7 +522,7 @@ export class ClientManagedOffsets {
   }
 
   /**
-   * Whether the queue was reset, recreated or promoted so recently that a running consumer may have
+   * Whether the queue was reset or recreated so recently that a running consumer may have
    * missed it. The progress of other members says nothing about this consumer.
    */
   async #changedRecently(
@@ -559,11 +538,7 @@ export class ClientManagedOffsets {
       this.#isRecreated(topic) && (await groupOffsets.query(topic, queueId, since)) === 0;
     await entry.settled();
     leadership.requireLeader();
-    return isNew || this.#isRecentlyPromoted || entry.resetOffsets.has(queueId);
-  }
-
-  get #isRecentlyPromoted(): boolean {
-    return this.#options.clock.monotonicMs() < this.#promotedAtMs + PROMOTION_MS;
+    return isNew || entry.resetOffsets.has(queueId);
   }
 
   /**
@@ -572,7 +547,7 @@ export class ClientManagedOffsets {
    */
   #assumedClient(queue: GroupQueue, client: PullClient): PullClient {
     if (!client.isPush || client.model !== '') return client;
-    if (!this.#isRecentlyPromoted && !this.#options.lostOffsets.isActive) return client;
+    if (!this.#options.lostOffsets.isActive) return client;
     const hasOffset = this.#options.groupOffsets.committed(queue) !== null;
     return hasOffset ? { ...client, commitsPeriodically: true } : client;
   }

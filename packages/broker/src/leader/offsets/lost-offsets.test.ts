@@ -161,24 +161,18 @@ test('the handle of a lost delayed message does not recall another with the same
   expect(a.state.tables.timers.pending).toBe(1);
 });
 
-test.each([
-  [3, []],
-  [4, [3_000]],
-])(
-  'at format version %d, a skipped entry diverges at the positions %j',
-  async (initialFormatVersion, positions) => {
-    const { state } = await ServiceFixture.start({ initialFormatVersion });
-    const apply = (type: Entry['type'], term: number): void => {
-      // The records through term 2 depend on the skipped entry.
-      const frame = Buffer.alloc(ENTRY_HEADER_SIZE_BYTES + 8).fill(2, ENTRY_HEADER_SIZE_BYTES + 7);
-      const place = { index: state.appliedIndex + 1, term, position: 1_000 * term };
-      state.apply(sealEntry(frame, { ...place, type, storeTimestampMs: 1, recordCount: 0 }), null);
-    };
-    apply(entryType.skippedTombstone, 1);
-    for (const term of [2, 3, 4]) apply(entryType.noop, term);
-    expect(state.tables.divergences.list.map(({ position }) => position)).toEqual(positions);
-  },
-);
+test('a skipped entry diverges at the first term that does not depend on it', async () => {
+  const { state } = await ServiceFixture.start();
+  const apply = (type: Entry['type'], term: number): void => {
+    // The records through term 2 depend on the skipped entry.
+    const frame = Buffer.alloc(ENTRY_HEADER_SIZE_BYTES + 8).fill(2, ENTRY_HEADER_SIZE_BYTES + 7);
+    const place = { index: state.appliedIndex + 1, term, position: 1_000 * term };
+    state.apply(sealEntry(frame, { ...place, type, storeTimestampMs: 1, recordCount: 0 }), null);
+  };
+  apply(entryType.skippedTombstone, 1);
+  for (const term of [2, 3, 4]) apply(entryType.noop, term);
+  expect(state.tables.divergences.list.map(({ position }) => position)).toEqual([3_000]);
+});
 
 /** A consumer that keeps its offset through every change of the leader. */
 function modelConsumer(client: PullClient, i: number) {

@@ -47,11 +47,8 @@ export const PLACEMENT_RECORD_KINDS = [
   'finished',
 ] as const;
 
-/** The first format version that moves lite topics with fences. */
-const LITE_MOVES_VERSION = 4;
-
 /** Whether messages of the topic can have a message group or a lite topic. */
-function hasPlacement({ type }: TopicConfig): boolean {
+export function hasPlacement({ type }: TopicConfig): boolean {
   return type === 'FIFO' || type === 'MIXED' || type === 'LITE';
 }
 
@@ -75,12 +72,6 @@ export class Placement {
     this.staleRouteGrace = new StaleRouteGrace(clock);
     this.#tables = tables;
     this.#table = tables.metadata;
-  }
-
-  /** Whether the owners of the topic change by moves. */
-  isMovable(topic: TopicConfig): boolean {
-    if (topic.type !== 'LITE') return hasPlacement(topic);
-    return this.#tables.shared.formatVersion >= LITE_MOVES_VERSION || this.of(topic.name) !== null;
   }
 
   /**
@@ -169,7 +160,7 @@ export class Placement {
   ): MqError | null {
     const brokerGroupState = this.brokerGroupState();
     this.staleRouteGrace.recordSend(messages[0]!);
-    if (!this.isMovable(topic) && brokerGroupState === 'active') return null;
+    if (!hasPlacement(topic) && brokerGroupState === 'active') return null;
     const moves = this.of(topic.name);
     const wanted = this.wanted(topic.name);
     const { brokerGroup } = this.#table;
@@ -238,7 +229,7 @@ export class Placement {
    * @returns null if no move is needed
    */
   moveForPut(topic: TopicConfig, known: ClusterTopic | null, here: boolean): MetadataRecord | null {
-    if (!this.isMovable(topic) || !this.#table.isOpen) return null;
+    if (!hasPlacement(topic) || !this.#table.isOpen) return null;
     const now = this.wanted(topic.name);
     const isHere = here && known?.brokerGroups !== null;
     const added = [this.#table.brokerGroup, ...(isHere ? [] : this.brokerGroups)];

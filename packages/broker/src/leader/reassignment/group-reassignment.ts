@@ -30,7 +30,7 @@ import {
   newRecord,
   brokerGroupStateKey,
 } from '../placement/placement-records.js';
-import { type Placement } from '../placement/placement.js';
+import { hasPlacement, type Placement } from '../placement/placement.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { countRemainingData } from './remaining-data.js';
 import { isGone } from '../placement/topic-moves.js';
@@ -186,7 +186,7 @@ export class GroupReassignment {
     if (known === null || !now.includes(brokerGroup) || groupOfGroupTopic(name) !== null) return [];
     const rest = now.filter((other) => successors.includes(other));
     const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, successors)];
-    return this.#options.placement.isMovable(known.topic)
+    return hasPlacement(known.topic)
       ? this.#move(name, () => wanted)
       : this.#queuesAt(name, wanted);
   }
@@ -194,7 +194,7 @@ export class GroupReassignment {
   #move(name: string, to: (now: readonly string[]) => readonly string[]): MetadataRecord[] {
     const { names, placement } = this.#options;
     const now = names.owners(name);
-    if (now === null || !placement.isMovable(names.clusterTopic(name)!.topic)) return [];
+    if (now === null || !hasPlacement(names.clusterTopic(name)!.topic)) return [];
     const wanted = [...new Set(to(now))].sort();
     if (wanted.join() === now.join()) return [];
     return [placement.move(name, now, wanted), ...this.#queuesAt(name, wanted)];

@@ -1,5 +1,4 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
-import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { fifoBrokerGroup, liteAction } from '@raftmq/protocol';
 import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
@@ -18,7 +17,6 @@ let b: Leader;
 async function start(name: string): Promise<Leader> {
   const leader = new Leader();
   await leader.start();
-  await leader.service.format.raise(FORMAT_VERSION_MAX);
   await leader.service.cluster.open(name, true);
   await leader.service.cluster.put(`broker/${name}`, encodeBrokerGroup([]));
   return leader;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { createPrng, FORMAT_VERSION_UNSET, silentLogger, type Prng } from '@raftmq/base';
+import { createPrng, silentLogger, type Prng } from '@raftmq/base';
 import { hashKey, hashMessageId, TermHash } from '@raftmq/broker-store';
 import {
   encodeSendMessageRequest,
@@ -25,8 +25,8 @@ import {
 
 const QUEUES = 4;
 
-async function start(initialFormatVersion?: number): Promise<ServiceFixture> {
-  const fixture = await ServiceFixture.start(initialFormatVersion ? { initialFormatVersion } : {});
+async function start(): Promise<ServiceFixture> {
+  const fixture = await ServiceFixture.start();
   const topic = { name: 'T', type: 'MIXED', queues: QUEUES, permission: READ_WRITE } as const;
   await fixture.service.metadata.putTopic(topic);
   return fixture;
@@ -132,12 +132,6 @@ describe('runs', () => {
     expect(await Promise.all(codes)).toEqual(['HA_NOT_AVAILABLE', 'HA_NOT_AVAILABLE']);
     fixture.node.hold = false;
     expect((await send(fixture, testMessage('c'))).firstQueueOffset).toBe(0);
-  });
-
-  test('have no head until the format version is set', async () => {
-    const fixture = await start(FORMAT_VERSION_UNSET);
-    await Promise.all(['a', 'b'].map((id) => send(fixture, testMessage(id))));
-    expect(heads(fixture)).toBe(0);
   });
 
   test.each([1, 2, 3])('rows give what parsing the records gives (seed %i)', async (seed) => {

@@ -9,14 +9,7 @@
  *   topics therefore share no run: apply decides for each lite topic.
  */
 
-import {
-  FORMAT_VERSION_UNSET,
-  assert,
-  isMqError,
-  LayoutKeeper,
-  type MqError,
-  type Steps,
-} from '@raftmq/base';
+import { assert, isMqError, LayoutKeeper, type MqError, type Steps } from '@raftmq/base';
 import {
   viewOf,
   type PreparedMessage,
@@ -197,7 +190,6 @@ export class MessageRun implements Proposal {
     this.#messageGroup = messageGroup;
     this.#calls = [records];
     this.#mayHaveHead =
-      options.tables.shared.formatVersion !== FORMAT_VERSION_UNSET &&
       topic.config.type !== 'LITE' &&
       (records.sizeBytes <= RUN_RECORD_BYTES_MAX || records.rows !== undefined);
     this.messageCount = records.count;

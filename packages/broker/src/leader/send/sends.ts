@@ -9,19 +9,12 @@
  * Callers: the gRPC and remoting APIs, through the messaging service.
  */
 
+import { assert, isMqError, MqError, type Slicer, type ShareUser } from '@raftmq/base';
 import {
-  assert,
-  isMqError,
-  MqError,
-  type Slicer,
-  type ShareUser,
-  formatVersionOf,
-} from '@raftmq/base';
-import {
+  protocolLimits,
   messageType,
   prepareCopy,
   prepareStoredMessage,
-  protocolLimits,
   topicNotFound,
   validateSendTopic,
   type PlainSend,
@@ -52,8 +45,6 @@ import { PlainRecords } from './call-records.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueSelector } from './queue-selector.js';
 import { type LiteShares } from '../lite/lite-shares.js';
-import { largeBeforeUpgrade } from '../common/large-messages.js';
-import { OLD_RECORD_BYTES_MAX } from '../../state/tables/timers-row.js';
 
 /** How a large send yields to other work. */
 export interface SendSlices {
@@ -123,9 +114,6 @@ export class Sends implements SendMessaging {
     assert(messages.length > 0, 'a send call has messages');
     const { leadership, tables, placement } = this.#options;
     if (!leadership.serves) throw notLeading();
-    const { formatVersion } = tables.shared;
-    if (formatVersion < formatVersionOf.largeMessages && messages.some(isLarge))
-      throw largeBeforeUpgrade(formatVersion);
     const topic = tables.topics.get(name);
     if (user !== null && topic?.config.type === 'LITE' && !messages.some(mayWait)) {
       const names = messages.map(({ liteTopic }) => liteTopic ?? '');
@@ -389,12 +377,6 @@ function isSmallPart(part: readonly SentMessage[]): boolean {
     part.length <= FEW_MESSAGES_MAX &&
     part.reduce((sum, { body }) => sum + body.length, 0) <= SMALL_PART.bytesMax &&
     part.reduce((sum, { keys }) => sum + keys.length, 0) <= SMALL_PART.keysMax
-  );
-}
-
-function isLarge({ body, record }: SentMessage): boolean {
-  return (
-    body.length > (record === undefined ? protocolLimits.bodySizeBytesMax : OLD_RECORD_BYTES_MAX)
   );
 }
 

@@ -1,5 +1,4 @@
 import { describe, expect, test } from '@jest/globals';
-import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { storedBody, tagFilter } from '@raftmq/protocol';
 import { type GroupConfig, type ReceiveRequest } from '../../messaging.js';
 import { bodies, Leader } from '../../testing/lite-fixture.js';
@@ -15,8 +14,7 @@ const filterOf = (id: string) => tagFilter(id.split(''));
 async function start(config: Partial<GroupConfig>, members: Record<string, string[]>) {
   leader = new Leader();
   await leader.start();
-  const { format, cluster, metadata, subscriptions } = leader.service;
-  await format.raise(FORMAT_VERSION_MAX);
+  const { cluster, metadata, subscriptions } = leader.service;
   await cluster.open('broker-a', true);
   await metadata.putTopic({ name: 'L', type: 'LITE', queues: 1, permission: 6 });
   await metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 5, ...config });

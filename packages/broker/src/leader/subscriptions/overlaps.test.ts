@@ -316,13 +316,6 @@ test.each([
   },
 );
 
-test('format version 3 defers messages, but records no subscriptions', async () => {
-  await start({ settings: { initialFormatVersion: 3 } });
-  await send('b1');
-  expect([await consume('old'), await consume('new')]).toEqual(['', 'b1']);
-  expect(f.service.cluster.table.row(RECORD)).toBeUndefined();
-});
-
 test('a follower read, and a client whose filter is unknown, skip nothing', async () => {
   await start();
   await send('b1 a1');

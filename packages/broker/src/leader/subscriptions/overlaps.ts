@@ -15,7 +15,6 @@
 
 import {
   eachInSteps,
-  formatVersionOf,
   isMqError,
   MqError,
   pauseOn,
@@ -387,9 +386,9 @@ export class Overlaps {
   }
 
   #mayWrite(): boolean {
-    const { metadata, shared } = this.#options.tables;
+    const { metadata } = this.#options.tables;
     const { serves } = this.#options.leadership;
-    return serves && metadata.joined && shared.formatVersion >= formatVersionOf.subscriptionRecords;
+    return serves && metadata.joined;
   }
 
   async #write(group: string): Promise<MqError | void> {

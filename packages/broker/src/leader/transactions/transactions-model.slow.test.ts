@@ -1,13 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import {
-  atOnce,
-  createPrng,
-  FORMAT_VERSION_MAX,
-  isMqError,
-  loadConfig,
-  silentLogger,
-  type Prng,
-} from '@raftmq/base';
+import { atOnce, createPrng, isMqError, loadConfig, silentLogger, type Prng } from '@raftmq/base';
 import {
   decodeRecoverOrphanedTransaction,
   isStoredMessage,
@@ -255,7 +247,7 @@ class World implements ProducerLink {
     const topic = this.prng.pick(topics);
     const sent = again ? this.sent.get(this.pick())! : this.next();
     const half = message(sent.id, this.prng.withProbability(0.2) ? 15_000 : null);
-    const key = `${topic.name}/${transactionIdOf(half, sent.clientId, FORMAT_VERSION_MAX)}`;
+    const key = `${topic.name}/${transactionIdOf(half, sent.clientId)}`;
     if (!this.sent.has(key)) this.ids.push(key);
     this.sent.set(key, sent);
     const call = this.service.transactions.send(topic, [half], sent.clientId);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce, FORMAT_VERSION_MAX, isMqError, loadConfig, silentLogger } from '@raftmq/base';
+import { atOnce, isMqError, loadConfig, silentLogger } from '@raftmq/base';
 import {
   decodeRecoverOrphanedTransaction,
   decodeStoredMessage,
@@ -137,7 +137,7 @@ const begun = new Map<string, string>();
 
 async function send(id: string, fields: Partial<SentMessage> = {}): Promise<number> {
   const message = half(id, fields);
-  begun.set(id, transactionIdOf(message, 'client-1', FORMAT_VERSION_MAX));
+  begun.set(id, transactionIdOf(message, 'client-1'));
   const [stored] = await transactions.send(topic, [message], 'client-1');
   return stored!.number;
 }
@@ -172,7 +172,6 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 
 describe('half messages and decisions', () => {
   test('a retry with its properties in another order is the same transaction', async () => {
-    await service.format.raise(4);
     expect(await send('a', { userProperties: ['x', '1', 'y', '2'] })).toBe(1);
     expect(await send('a', { userProperties: ['y', '2', 'x', '1'] })).toBe(1);
     expect(await send('a', { userProperties: ['y', '1', 'x', '2'] })).toBe(2);
@@ -723,7 +722,6 @@ describe('parked transactions', () => {
 
   test("are never discarded, and count toward their user's share under every leader", async () => {
     await startWithLimits('32');
-    await service.format.raise(4);
     let sent = 0;
     const sendAs = (user: string, length: number) =>
       transactions.send(

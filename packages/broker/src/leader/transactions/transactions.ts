@@ -43,7 +43,6 @@ import {
   type TransactionStatus,
 } from '../../messaging.js';
 import { type PutHalfResult } from '../../state/commands/index.js';
-import { HALF_USER_VERSION } from '../../state/commands/transactions.js';
 import {
   decodeOutcome,
   halfKey,
@@ -195,7 +194,7 @@ export class Transactions implements TransactionMessaging {
     assert(messages.length > 0, 'a send call has messages');
     const { tables } = this.#options;
     const prepare = (message: SentMessage) => {
-      const transactionId = transactionIdOf(message, clientId, tables.shared.formatVersion);
+      const transactionId = transactionIdOf(message, clientId);
       const prepared = this.#prepare(topic.name, message, transactionId);
       const record = this.#putHalf(prepared, message, clientId, user);
       return { transactionId, prepared, record, key: outcomeKey(topic.name, transactionId) };
@@ -426,7 +425,7 @@ export class Transactions implements TransactionMessaging {
     clientId: string,
     user: ShareUser,
   ): ProposedRecord {
-    const { settings, tables } = this.#options;
+    const { settings } = this.#options;
     // A duration of 0 means that the message does not specify one.
     const recoveryMs = message.transactionRecoveryMs ?? 0;
     return {
@@ -436,7 +435,7 @@ export class Transactions implements TransactionMessaging {
         recoveryMs,
         firstCheckAfterMs: recoveryMs > 0 ? recoveryMs : settings.transactionCheckFirstMs,
         message: encodeStoredMessage(prepared),
-        ...(user && tables.shared.formatVersion >= HALF_USER_VERSION ? { user } : null),
+        ...(user ? { user } : null),
       },
     };
   }

@@ -2,7 +2,7 @@ import { beforeEach, expect, test } from '@jest/globals';
 import { MemoryStateStore } from '../../testing/single-node.js';
 import { Tables } from '../tables/tables.js';
 import { replaceFilesKind, type ReplaceFiles } from './archive.js';
-import { commandRefusal, type ApplyContext } from './index.js';
+import { type ApplyContext } from './index.js';
 
 let tables: Tables;
 const part = { sizeBytes: 1, checksum: 0xffff_ffff };
@@ -60,11 +60,4 @@ test.each<[string, Partial<ReplaceFiles>]>([
   const { catalog } = tables.archive;
   expect(apply(fields)).toMatchObject({ code: 'PRECONDITION_FAILED' });
   expect(tables.archive.catalog).toBe(catalog);
-});
-
-test('format version 4 has neither the command nor its rows', () => {
-  const old = new Tables(new MemoryStateStore());
-  old.shared.formatVersion = 4;
-  expect(commandRefusal(old, empty)?.code).toBe('PRECONDITION_FAILED');
-  expect([...old.archive.rows()]).toEqual([]);
 });

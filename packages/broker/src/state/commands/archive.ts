@@ -1,4 +1,4 @@
-import { formatVersionOf, MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 import { readFileInfo, writeFileInfo } from '../tables/archive-table.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -25,7 +25,6 @@ export const replaceFilesKind: CommandKind<ReplaceFiles> = {
     if (add !== null) writeFileInfo(writer, add);
     writer.varint(dropBefore);
   },
-  needs: () => ({ version: formatVersionOf.archive, action: 'archive messages' }),
   read: (reader) => ({
     kind: 'replace-files',
     term: reader.varint(),
@@ -64,7 +63,6 @@ export const trackObjectsKind: CommandKind<TrackObjects> = {
     writer.varint(deleted.length);
     for (const location of deleted) writer.text(location);
   },
-  needs: () => ({ version: formatVersionOf.archive, action: 'store messages in S3' }),
   read: (reader) => ({
     kind: 'track-objects',
     owner: reader.text(),

@@ -1,4 +1,4 @@
-import { formatVersionOf, MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { type CommandKind } from './command-kind.js';
 
 /**
@@ -57,7 +57,6 @@ export interface MarkDiscarded {
 
 export const markDiscardedKind: CommandKind<MarkDiscarded> = {
   number: 44,
-  needs: () => ({ version: formatVersionOf.discardedLetters, action: 'discard dead letters' }),
   write: (writer, command) => {
     writer.text(command.topic);
     writer.varint(command.topicEpoch);

@@ -1,4 +1,4 @@
-import { MqError, formatVersionOf } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { newDelivery } from '../deliveries/rows.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
@@ -54,13 +54,6 @@ const changeBits = { CHANGE: 3, RESETS: 4, EXCLUSIVE: 8, ALL: 15 } as const;
 
 export const liteSubscribeKind: CommandKind<LiteSubscribe> = {
   number: 60,
-  needs: ({ resets, exclusive }) =>
-    (resets ?? exclusive)
-      ? {
-          version: formatVersionOf.liteOptions,
-          action: 'replay a lite topic or subscribe to it exclusively',
-        }
-      : null,
   write: (writer, command) => {
     writer.text(command.topic);
     writer.text(command.group);

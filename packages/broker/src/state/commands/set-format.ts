@@ -13,8 +13,8 @@ export const setFormatKind: CommandKind<SetFormat> = {
   read: (reader) => ({ kind: 'set-format', version: reader.varint() }),
   apply: ({ tables }, { version }) => {
     const { shared } = tables;
-    if (version <= shared.formatVersion) return null;
     checkFormatVersion('the log of this broker group', version);
+    if (version <= shared.formatVersion) return null;
     shared.formatVersion = version;
     tables.changed(shared);
     return null;

@@ -27,9 +27,6 @@ export interface PutHalf {
   readonly user?: string;
 }
 
-/** The first format version with `PutHalf.user`. */
-export const HALF_USER_VERSION = 4;
-
 /** The result of `put-half`. A duplicate gets the number of the original. */
 export interface PutHalfResult {
   readonly number: number;
@@ -100,10 +97,6 @@ export const putHalfKind: CommandKind<PutHalf> = {
     writer.bytes(command.message);
     if (command.user !== undefined) writer.text(command.user);
   },
-  needs: ({ user }) =>
-    user === undefined
-      ? null
-      : { version: HALF_USER_VERSION, action: 'record the user of a transaction' },
   read: (reader) => {
     const clientId = reader.text();
     const firstCheckAfterMs = reader.varint();

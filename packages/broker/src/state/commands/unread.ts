@@ -3,9 +3,6 @@ import { type Delivery } from '../deliveries/rows.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 import { type QueuePlace } from './offsets.js';
 
-/** The first format version that counts unread messages. */
-export const COUNT_UNREAD_VERSION = 4;
-
 /**
  * Reports that retention has deleted the messages below these offsets at the leader, and counts
  * those that each consumer group has not acknowledged. It changes no delivery state.
@@ -21,7 +18,6 @@ export interface CountUnread {
 
 export const countUnreadKind: CommandKind<CountUnread> = {
   number: 85,
-  needs: () => ({ version: COUNT_UNREAD_VERSION, action: 'count deleted unread messages' }),
   write: (writer, { topic, topicEpoch, places, liteCounts }) => {
     writer.text(topic);
     writer.varint(topicEpoch);

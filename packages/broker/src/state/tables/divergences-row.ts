@@ -1,4 +1,3 @@
-import { formatVersionOf } from '@raftmq/base';
 import { entryType, isAfterLoss, type Entry } from '@raftmq/raft';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
@@ -36,8 +35,7 @@ export class DivergencesRow implements Row {
    * Applies an entry that has no records.
    * @returns whether the row changed
    */
-  apply(entry: Entry, { formatVersion, skipped, lastLeaseId }: SharedRow): boolean {
-    if (formatVersion < formatVersionOf.divergences) return false;
+  apply(entry: Entry, { skipped, lastLeaseId }: SharedRow): boolean {
     this.#isPending ||= isAfterLoss(entry) || entry.type === entryType.skippedTombstone;
     if (!this.#isPending) return false;
     // Only the time of a leader's entry distinguishes two restores of one backup.

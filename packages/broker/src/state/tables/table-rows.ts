@@ -1,4 +1,4 @@
-import { checkFormatVersion, FORMAT_VERSION_UNSET } from '@raftmq/base';
+import { checkFormatVersion, FORMAT_VERSION_MIN } from '@raftmq/base';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
@@ -155,7 +155,7 @@ export class GroupRow implements Row {
 export class SharedRow implements Row, LeaseSequence {
   readonly key = 'shared/values';
   changed = false;
-  formatVersion = FORMAT_VERSION_UNSET;
+  formatVersion = FORMAT_VERSION_MIN;
   lastLeaseId = 0;
   secret: Buffer | null = null;
   /**

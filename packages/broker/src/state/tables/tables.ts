@@ -446,8 +446,7 @@ export class Tables {
     } else if (table === 'group') {
       const reader = openRow(row, key);
       const config = readGroup(reader);
-      // Rows written by early versions have no epoch.
-      const epoch = reader.remainingBytes > 0 ? reader.varint() : 0;
+      const epoch = reader.varint();
       this.groups.set(name, new GroupRow(config, epoch));
       reader.finish();
     } else if (table === 'queue') {

@@ -2,9 +2,6 @@ import { assert } from '@raftmq/base';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
-/** The largest message before format version 5: its body, its properties and the fixed fields. */
-export const OLD_RECORD_BYTES_MAX = 4 * 1024 * 1024 + 64 * 1024;
-
 /** Identifies a timer. */
 export interface TimerName {
   /** The earliest delivery time, in Unix milliseconds. */
@@ -96,9 +93,7 @@ export class TimersRow {
     this.pending = reader.varint();
     this.lastId = reader.varint();
     this.firedThroughMs = reader.varint();
-    // Older rows end here.
-    if (this.pending > 0)
-      this.recordBytesMax = reader.remainingBytes > 0 ? reader.varint() : OLD_RECORD_BYTES_MAX;
+    if (this.pending > 0) this.recordBytesMax = reader.varint();
     reader.finish();
   }
 }

@@ -1,5 +1,4 @@
 import { hash } from 'node:crypto';
-import { formatVersionOf } from '@raftmq/base';
 import { type PublishMessage } from '../../messaging.js';
 
 /** The hash suffix that follows the message id in a transaction id. */
@@ -10,19 +9,10 @@ const MARK = /~[0-9a-f]{8}$/;
  *
  * Two producers may generate the same message id, and a decision carries only the transaction id,
  * so the hash keeps them apart. A duplicate send gets the same transaction id.
- * @param formatVersion below 4, the id depends on the order of the properties, as in older builds
  */
-export function transactionIdOf(
-  message: PublishMessage,
-  clientId: string,
-  formatVersion: number,
-): string {
+export function transactionIdOf(message: PublishMessage, clientId: string): string {
   const { messageId, body, tag, keys, messageGroup, userProperties } = message;
-  const properties =
-    formatVersion < formatVersionOf.sortedTransactionIds
-      ? userProperties
-      : sortedByName(userProperties);
-  const fields = JSON.stringify([clientId, tag, keys, messageGroup, properties]);
+  const fields = JSON.stringify([clientId, tag, keys, messageGroup, sortedByName(userProperties)]);
   return `${messageId}~${hash('md5', Buffer.concat([Buffer.from(fields), body]), 'hex').slice(0, 8)}`;
 }
 

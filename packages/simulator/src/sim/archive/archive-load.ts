@@ -4,7 +4,7 @@
  *
  * Invariant: a fault destroys data only while another replica has every archived message.
  */
-import { errorText, FORMAT_VERSION_MAX } from '@raftmq/base';
+import { errorText } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type BrokerHost } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
@@ -149,11 +149,10 @@ export class ArchiveLoad extends BrokerLoad {
     });
   }
 
-  /** Finalizes the format, purges topics, and repeats old changes of the catalog. */
+  /** Purges topics, and repeats old changes of the catalog. */
   #operate(leader: BrokerNode): void {
     const { random, faults, checker, setup, unitMs } = this.#site;
     const { messaging, clock } = leader.application!;
-    messaging.format.raise(FORMAT_VERSION_MAX).catch(() => undefined);
     if (checker.changes.length > 0 && faults.strikes(0.05))
       archiveOf(leader)!.proposeStale(random.pick(checker.changes));
     if (!faults.strikes(setup.purgeProbability / 2)) return;

@@ -1,4 +1,4 @@
-import { crc32, FORMAT_VERSION_MAX } from '@raftmq/base';
+import { crc32 } from '@raftmq/base';
 import { type PublishMessage, type SendResult } from '@raftmq/broker/internal';
 import {
   encodeSendMessageRequest,
@@ -25,11 +25,8 @@ export class Producer extends SimClient {
 
   protected override async run(): Promise<void> {
     const { scenario } = this.tools;
-    // A run starts without a format version, and the first producer that gets here sets it.
-    let finalizeAt = this.random.fork('finalize').pick([0, 20, 100, Infinity]);
     while (!this.stopping) {
       await this.pause(scenario.cluster.thinkMs);
-      if (this.#sequence >= finalizeAt && (await this.#finalizeUpgrade())) finalizeAt = Infinity;
       const { name, type } = this.random.pick(scenario.topics);
       if (type === 'DELAY') await this.#sendTimed(name);
       else if (type === 'TRANSACTION') await this.#transact(name);
@@ -39,14 +36,6 @@ export class Producer extends SimClient {
         );
       else await this.#send(name, this.#place(type));
     }
-  }
-
-  async #finalizeUpgrade(): Promise<boolean> {
-    const { kind } = await this.call({
-      label: 'finalize the upgrade',
-      run: (messaging) => messaging.format.raise(FORMAT_VERSION_MAX),
-    });
-    return kind === 'ok';
   }
 
   /** The fields that route a message to a queue, by topic type. */
