@@ -37,6 +37,8 @@ export { ArchiveStore } from './archive/archive-store.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';
 export { isInBucket } from './archive/ports.js';
+export { CacheBudget } from './archive/cache.js';
+export { FileIndex } from './archive/file-index.js';
 export { hasRecords } from './archive/layout.js';
 export { diskBackupStore, type BackupStore } from './backup/backup-store.js';
 export { BackupTopic } from './backup/backup-topic.js';

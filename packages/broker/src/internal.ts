@@ -24,6 +24,7 @@ export { MessagingService } from './leader/messaging-service.js';
 export { messagingServiceSettings, type MessagingServiceSettings } from './leader/settings.js';
 export { producerGroupOf, type ProducerLink } from './leader/transactions/producers.js';
 export { type DeliveryGrant, type DeliveryOutcome } from './state/deliveries/delivery.js';
+export { PairChanges, type PairChangesOptions } from './cluster/replicas/pair-changes.js';
 export { ArchiveSync } from './maintenance/archive/archive-sync.js';
 export { archivedAt } from './maintenance/archive/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';

@@ -18,6 +18,7 @@ export class SendHistory {
   readonly #messages = new Map<string, SentMessage>();
   /** Largest acknowledged offset, by queue; see {@link queueKey}. */
   readonly #ackedOffsets = new Map<string, number>();
+  readonly confirmedIds = new Set<string>();
   #losses = 0;
   ackedCount = 0;
   /** The part of `ackedCount` that remoting producers sent. */
@@ -75,6 +76,11 @@ export class SendHistory {
     this.ackedCount += messageIds.length;
     if (this.known(messageIds[0]!)?.protocol === 'remoting')
       this.remotingAckedCount += messageIds.length;
+  }
+
+  /** Records the response to a send. A synchronous master confirms it unless it reports a failure. */
+  confirmed(messageIds: readonly string[], result: { readonly slaveFailure?: string }): void {
+    if (result.slaveFailure === undefined) for (const id of messageIds) this.confirmedIds.add(id);
   }
 
   refused(messageIds: readonly string[]): void {

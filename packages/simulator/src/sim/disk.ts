@@ -24,6 +24,7 @@ export interface DiskError {
 export type DiskCopy = ReadonlyMap<string, Buffer>;
 
 interface Pending {
+  readonly label: string;
   readonly apply: () => void;
 }
 
@@ -46,6 +47,8 @@ export class SimDisk {
   #planned: DiskError | null = null;
   /** Called when an injected error is reported to the process. */
   onError: (simProcess: SimProcess, label: string, error: Error) => void = () => undefined;
+  /** Called when a process starts an operation. */
+  onStart: (label: string) => void = () => undefined;
   /** Runs the effect of an operation, or returns the error with which the operation fails. */
   perform = (_label: string, effect: () => void): DiskError['code'] | null => {
     effect();
@@ -82,6 +85,12 @@ export class SimDisk {
     for (const pending of this.#pending) if (this.#random.withProbability(0.5)) pending.apply();
     this.#pending.clear();
     this.#planned = null;
+  }
+
+  /** Whether a process has asked to delete the file, which is still there. */
+  isRemoving(path: string): boolean {
+    for (const { label } of this.#pending) if (label === `unlink ${path}`) return true;
+    return false;
   }
 
   /** Writes a small file synchronously and without a sync, as an exiting process may. */
@@ -206,8 +215,9 @@ export class SimDisk {
     const latencyMs = (minMs + this.#random.next() * (maxMs - minMs)) * slow;
     const startMs = Math.max(0, this.#stalledUntilMs - this.#world.nowMs);
     return new Promise<void>((resolve, reject) => {
-      const pending: Pending = { apply: effect };
+      const pending: Pending = { label, apply: effect };
       this.#pending.add(pending);
+      this.onStart(label);
       this.#world.schedule(startMs + latencyMs, null, label, () => {
         if (!this.#pending.delete(pending)) return;
         const code = this.#takePlanned(kind, label) ?? this.perform(label, effect);
@@ -274,7 +284,9 @@ class AttachedDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    if (this.#disk.directory.inode(from) === null) return Promise.reject(missing(from));
+    const { directory } = this.#disk;
+    if (directory.inode(from) === null && !directory.hasDirectory(from))
+      return Promise.reject(missing(from));
     return this.#disk.operate(this.#simProcess, 'write', `rename ${from}`, () =>
       this.#disk.directory.rename(from, to),
     );

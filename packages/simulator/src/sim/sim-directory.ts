@@ -83,6 +83,9 @@ export class SimDirectory {
   /** The changes since the last sync of each directory, in order. */
   readonly #changes = new Map<string, NameChange[]>();
 
+  /** The removed directories whose parents were not synced since. */
+  readonly #removed = new Set<string>();
+
   /** Files in the order of their first `origin` call. */
   readonly #known: SimInode[] = [];
 
@@ -145,7 +148,7 @@ export class SimDirectory {
 
   rename(from: string, to: string): void {
     const inode = this.#names.get(from);
-    if (inode === null) return;
+    if (inode === null) return this.#renameDirectory(from, to);
     this.#change(parentOf(to), [
       [from, null],
       [to, inode],
@@ -156,11 +159,33 @@ export class SimDirectory {
     this.#change(parentOf(path), [[path, null]]);
   }
 
+  /** Changes one name as a faulty file system does, without a sync; null removes it. */
+  setDurably(path: string, inode: SimInode | null): void {
+    for (const names of [this.#names, this.#durable]) apply(names, [[path, inode]]);
+  }
+
+  /** Durable at once, with all names below it. */
+  #renameDirectory(from: string, to: string): void {
+    if (!this.#names.hasDirectory(from)) return;
+    const files = [...this.#names.entries()].filter(([path]) => path.startsWith(from + '/'));
+    this.#names.removeDirectory(from);
+    this.#forget(from);
+    this.makeDirectory(to);
+    for (const [path, inode] of files) this.setDurably(to + path.slice(from.length), inode);
+  }
+
+  #forget(directory: string): void {
+    this.#durable.removeDirectory(directory);
+    for (const other of [...this.#changes.keys()])
+      if (`${other}/`.startsWith(directory + '/')) this.#changes.delete(other);
+  }
+
   /** Removes `directory` and all names below it. */
   removeUnder(directory: string): void {
     const paths = [...this.#names.entries()].map(([path]) => path);
     for (const path of paths.sort()) if (path.startsWith(directory + '/')) this.unlink(path);
     this.#names.removeDirectory(directory);
+    this.#removed.add(directory);
   }
 
   /** How far a sync of `directory` that is called now reaches. */
@@ -170,12 +195,24 @@ export class SimDirectory {
 
   /** Makes the first `count` changes durable. Concurrent syncs of one directory are safe. */
   sync(directory: string, count: number): void {
+    for (const removed of this.#removed)
+      if (parentOf(removed) === directory) this.#syncRemoval(removed);
+    this.#syncChanges(directory, count);
+  }
+
+  #syncRemoval(directory: string): void {
+    this.#removed.delete(directory);
+    if (!this.#names.hasDirectory(directory)) this.#forget(directory);
+  }
+
+  #syncChanges(directory: string, count: number): void {
     const changes = this.#changes.get(directory);
     if (changes === undefined || changes.length === 0) return;
     for (const change of changes.splice(0, count)) apply(this.#durable, change);
   }
 
   syncAll(): void {
+    for (const removed of this.#removed) this.#syncRemoval(removed);
     for (const [directory, changes] of this.#changes) this.sync(directory, changes.length);
   }
 
@@ -183,9 +220,13 @@ export class SimDirectory {
   powerLoss(random: Prng): void {
     for (const directory of [...this.#changes.keys()].sort()) {
       const changes = this.#changes.get(directory)!;
-      this.sync(directory, random.withProbability(0.4) ? 0 : random.integer(0, changes.length));
+      this.#syncChanges(
+        directory,
+        random.withProbability(0.4) ? 0 : random.integer(0, changes.length),
+      );
     }
     this.#changes.clear();
+    this.#removed.clear();
     this.#names.replaceWith(this.#durable);
   }
 

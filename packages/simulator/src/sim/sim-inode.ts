@@ -89,6 +89,28 @@ export class SimInode {
       data.copy(bytes.view(position, data.length));
   }
 
+  /** Gives the file these durable and readable bytes. */
+  reset(data: Buffer): void {
+    this.#unreadable.clear();
+    for (const bytes of [this.#cache, this.#persisted]) {
+      bytes.resize(0);
+      bytes.write(data, 0);
+    }
+  }
+
+  /** @returns a function that takes back the faults since this call, if nothing else has happened */
+  save(): () => void {
+    const saved = [this.#cache, this.#persisted].map(
+      (bytes) => [bytes, Buffer.from(bytes.view(0, bytes.sizeBytes))] as const,
+    );
+    const unreadable = [...this.#unreadable];
+    return () => {
+      for (const [bytes, data] of saved) bytes.write(data, 0);
+      this.#unreadable.clear();
+      for (const page of unreadable) this.#unreadable.add(page);
+    };
+  }
+
   /** Shortens the file as a faulty file system does. */
   cutOff(sizeBytes: number): void {
     for (const bytes of [this.#cache, this.#persisted])

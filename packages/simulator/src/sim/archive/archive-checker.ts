@@ -15,56 +15,61 @@ import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { type LogOracle } from '../../model/log-oracle.js';
 import { type LoggedMessage } from '../../model/logged-message.js';
 import { type BrokerNode } from '../broker/client-network.js';
+import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
+import { blocksOf, type Block, type WrittenFile } from './written-file.js';
 
 export const PARTS: readonly ArchivePart[] = ['data', 'index'];
 
 type ReplaceFiles = Extract<Command, { kind: 'replace-files' }>;
 
-export interface CommittedMessage {
-  readonly logged: LoggedMessage;
+/** A message or a command of the committed log. */
+export interface CommittedRecord {
+  /** Null for a command. */
+  readonly logged: LoggedMessage | null;
   readonly entry: Entry;
-  readonly record: Buffer;
-  /** The files that have it. */
-  readonly files: WrittenFile[];
+  readonly position: number;
+  /** Its place in each file that has it. */
+  readonly blocks: Block[];
 }
 
-interface WrittenFile {
-  readonly info: ArchiveFileInfo;
-  readonly writer: BrokerNode;
-  /** The entries that added it to the catalog, and gave it a location; Infinity until then. */
-  listedAt: number;
-  locatedAt: number;
-  /** The nodes whose copy a fault has destroyed, maybe without their knowledge. */
-  readonly destroyedOn: Set<BrokerNode>;
+export interface CommittedMessage extends CommittedRecord {
+  readonly logged: LoggedMessage;
+  readonly record: Buffer;
+  /** The files that must have it. */
+  readonly files: WrittenFile[];
 }
 
 export function partPath(node: BrokerNode, name: string, part: ArchivePart): string {
   return `/n${node.id}/archive/${name}.${part}`;
 }
 
-export function describeMessage({ logged }: CommittedMessage): string {
+export function describeMessage({ logged }: Pick<CommittedMessage, 'logged'>): string {
   const { messageId, topic, queueId, queueOffset, position } = logged;
   return `${messageId} (offset ${queueOffset} of ${topic}/${queueId}, position ${position})`;
 }
 
 export class ArchiveChecker {
-  readonly messages: CommittedMessage[] = [];
+  messages: CommittedMessage[] = [];
+  /** The committed log. */
+  readonly entries: Entry[] = [];
   /** The committed catalog, by name. */
   readonly listed = new Map<string, ArchiveFileInfo>();
   /** The commands that changed the catalog. */
-  readonly changes: ReplaceFiles[] = [];
+  changes: { readonly index: number; readonly command: ReplaceFiles }[] = [];
   /** The topics that an operator has asked to purge. No other topic may be trimmed. */
   readonly purged = new Set<string>();
   readonly #world: World;
   readonly #oracle: LogOracle;
-  readonly #objects: ReadonlyMap<string, Buffer>;
+  readonly #objects: ReadonlyMap<string, SimInode>;
+  /** By position. */
+  readonly #records = new Map<number, CommittedRecord>();
   readonly #files = new Map<string, WrittenFile>();
   /** The last committed entry when a node last lost its disk. */
   readonly #wipedAt = new Map<BrokerNode, number>();
   #endPosition = 0;
 
-  constructor(world: World, oracle: LogOracle, objects: ReadonlyMap<string, Buffer>) {
+  constructor(world: World, oracle: LogOracle, objects: ReadonlyMap<string, SimInode>) {
     this.#world = world;
     this.#oracle = oracle;
     this.#objects = objects;
@@ -77,20 +82,58 @@ export class ArchiveChecker {
     );
   }
 
+  /** The live messages, and all other records of the listed files. */
+  needed(): CommittedRecord[] {
+    return [...this.#records.values()].filter(
+      ({ logged, blocks }) =>
+        (logged !== null && this.#oracle.deletedAt(logged) === Infinity) ||
+        blocks.some(({ file }) => this.listed.has(file.info.name)),
+    );
+  }
+
+  file(name: string): WrittenFile {
+    return this.#files.get(name)!;
+  }
+
+  /** Whether the committed catalog covers the entry. */
+  isArchived({ position }: Entry): boolean {
+    return position < this.#endPosition;
+  }
+
+  /** A promotion has lost the entries after `index`. */
+  lostBehind(index: number): void {
+    this.entries.length = index;
+    this.messages = this.messages.filter(({ entry }) => entry.index <= index);
+    for (const [position, { entry }] of this.#records)
+      if (entry.index > index) this.#records.delete(position);
+    for (const file of this.#files.values()) {
+      if (file.listedAt > index) file.listedAt = Infinity;
+      if (file.locatedAt > index) file.locatedAt = Infinity;
+    }
+    this.changes = this.changes.filter((change) => change.index <= index);
+    this.listed.clear();
+    this.#endPosition = 0;
+    for (const { command } of this.changes) this.#list(command);
+  }
+
   /** Takes the next committed entry, after the oracle. */
   committed(given: Entry, results: readonly unknown[]): void {
-    if (given.type !== entryType.records) return;
     const entry = { ...given, frame: Buffer.from(given.frame) };
+    this.entries.push(entry);
+    if (entry.type !== entryType.records) return;
     const { frame } = entry;
     for (let i = 0, at = ENTRY_HEADER_SIZE_BYTES; i < entry.recordCount; i++) {
       const record = frame.subarray(at, at + frame.readUInt32BE(at));
       const position = entry.position + at;
       at += record.length;
+      this.#records.set(position, { logged: null, entry, position, blocks: [] });
       if (isMqError(results[i])) continue;
       if (isStoredMessage(record, 0)) {
         const places = this.#oracle.places(storedMessageId(record)!);
         const logged = places.find((one) => one.position === position)!;
-        this.messages.push({ logged, entry, record, files: [] });
+        const message = { logged, entry, position, record, files: [], blocks: [] };
+        this.messages.push(message);
+        this.#records.set(position, message);
       } else if (isCommandMagic(record.readUInt32BE(4))) {
         const command = decodeCommand(record, 0, record.length);
         if (command.kind === 'replace-files') this.#replaced(entry, command);
@@ -117,9 +160,13 @@ export class ArchiveChecker {
   jobEnded(writer: BrokerNode, job: ArchiveJob, info: ArchiveFileInfo): void {
     if (this.#files.has(info.name))
       this.#world.report('catalog-current', `the name ${info.name} is used for a second file`);
-    const destroyedOn = new Set<BrokerNode>();
-    const file = { info, writer, listedAt: Infinity, locatedAt: Infinity, destroyedOn };
+    const damagedOn = new Set<BrokerNode>();
+    const bytesOf = (part: ArchivePart): Buffer =>
+      writer.disk.writtenBytes(partPath(writer, info.name, part))!;
+    const bytes = { data: bytesOf('data'), index: bytesOf('index') };
+    const file = { info, writer, bytes, listedAt: Infinity, locatedAt: Infinity, damagedOn };
     this.#files.set(info.name, file);
+    for (const [position, block] of blocksOf(file)) this.#records.get(position)?.blocks.push(block);
     for (const { logged, files } of this.#within(job)) if (keeps(job, logged)) files.push(file);
   }
 
@@ -131,11 +178,11 @@ export class ArchiveChecker {
     this.#world.report('listed-file-stored', `n${node.id} stores a wrong copy of ${name}.${part}`);
   }
 
-  /** A fault destroys one file of a node, or all its files. */
-  destroyed(node: BrokerNode, name?: string): void {
-    if (name === undefined) this.#wipedAt.set(node, this.#oracle.lastIndex);
-    for (const { info, destroyedOn, listedAt } of this.#files.values())
-      if (name === undefined ? listedAt === Infinity : name === info.name) destroyedOn.add(node);
+  /** A fault destroys all files of a node. */
+  wiped(node: BrokerNode): void {
+    this.#wipedAt.set(node, this.#oracle.lastIndex);
+    for (const file of this.#files.values())
+      if (file.listedAt === Infinity) file.damagedOn.add(node);
   }
 
   /**
@@ -152,7 +199,7 @@ export class ArchiveChecker {
     views.forEach(([invariant, index], i) => {
       const holds = this.#heldBy(node, index);
       const lost = held[i]!.find(
-        (message) => !holds(message) && !message.files.some((file) => file.destroyedOn.has(node)),
+        (message) => !holds(message) && !message.files.some((file) => file.damagedOn.has(node)),
       );
       if (lost === undefined) return;
       this.#world.report(
@@ -171,12 +218,12 @@ export class ArchiveChecker {
   ): void {
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
-    // While a process starts, a snapshot install may leave the copies to that majority.
-    if (node.application === null) effect();
-    else this.checkDeletion(node, what, effect);
+    this.checkDeletion(node, what, effect);
+    // A master is the only voter of its pair.
+    if (nodes.length === 2) return;
     const counts = (one: BrokerNode, file: WrittenFile): boolean =>
       file.locatedAt < Infinity ||
-      file.destroyedOn.has(one) ||
+      file.damagedOn.has(one) ||
       file.listedAt <= (this.#wipedAt.get(one) ?? 0) ||
       (file.listedAt < Infinity && PARTS.every((part) => this.hasPart(one, file.info, part)));
     for (const message of before.filter((one) => !isInLog(one))) {
@@ -187,12 +234,6 @@ export class ArchiveChecker {
         `with "${what}", n${node.id} deletes ${describeMessage(message)}, which only ${length} of the replicas have in a file`,
       );
     }
-  }
-
-  /** Whether the node has every live message that Raft may be unable to replicate again. */
-  isComplete(node: BrokerNode): boolean {
-    const holds = this.#heldBy(node, this.#oracle.lastIndex);
-    return this.live().every((message) => message.files.length === 0 || holds(message));
   }
 
   /** Whether the part is intact on the node's disk, and would survive a power loss. */
@@ -223,10 +264,10 @@ export class ArchiveChecker {
   }
 
   #replaced(entry: Entry, command: ReplaceFiles): void {
-    const { term, remove, add, dropBefore } = command;
+    const { term, remove, add } = command;
     const what = `entry ${entry.index} replaces [${remove.join()}] with ${add?.name ?? 'nothing'}`;
     this.#world.note(null, `${what} ${add?.location ?? ''}`);
-    this.changes.push(command);
+    this.changes.push({ index: entry.index, command });
     // Followers have no data of a file in the bucket, so only the leader would have its messages.
     if (
       add?.location === '' &&
@@ -234,13 +275,13 @@ export class ArchiveChecker {
       remove.some((name) => this.listed.get(name)?.location)
     )
       this.#world.report('listed-file-stored', `${what}, which takes messages out of the bucket`);
-    if (term !== entry.term || !remove.every((name) => this.listed.delete(name)))
+    if (term !== entry.term || !remove.every((name) => this.listed.has(name)))
       this.#world.report(
         'catalog-current',
         `${what}, which was planned for another catalog or term`,
       );
+    this.#list(command);
     if (add !== null) this.#added(entry.index, add, what);
-    this.#endPosition = Math.max(this.#endPosition, dropBefore, add?.endPosition ?? 0);
     for (const message of this.live()) {
       if (message.logged.position >= this.#endPosition) break;
       const count = message.files.filter(({ info }) => this.listed.has(info.name)).length;
@@ -252,13 +293,18 @@ export class ArchiveChecker {
     }
   }
 
+  #list({ remove, add, dropBefore }: ReplaceFiles): void {
+    for (const name of remove) this.listed.delete(name);
+    if (add !== null) this.listed.set(add.name, add);
+    this.#endPosition = Math.max(this.#endPosition, dropBefore, add?.endPosition ?? 0);
+  }
+
   #added(index: number, add: ArchiveFileInfo, what: string): void {
     const file = this.#files.get(add.name)!;
-    this.listed.set(add.name, add);
     const isStored = (part: ArchivePart): boolean =>
       add.location === ''
-        ? file.destroyedOn.has(file.writer) || this.hasPart(file.writer, add, part)
-        : isPart(this.#objects.get(`${add.location}.${part}`) ?? null, add, part);
+        ? file.damagedOn.has(file.writer) || this.hasPart(file.writer, add, part)
+        : isPart(this.#objects.get(`${add.location}.${part}`)?.durableBytes() ?? null, add, part);
     if (!PARTS.every(isStored))
       this.#world.report('listed-file-stored', `${what}, which is not stored durably`);
     file.listedAt = Math.min(file.listedAt, index);

@@ -2,19 +2,23 @@
  * The `archive` workload: the `broker` workload, while the production code moves the log into archive
  * files, copies them between replicas, rewrites them and moves them to a bucket.
  *
- * Invariant: a fault destroys data only while another replica has every archived message.
+ * Invariant of the faults: each record keeps an intact copy somewhere (copies.ts).
  */
-import { errorText } from '@raftmq/base';
+import { errorText, isMqError } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type BrokerHost } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { type BrokerScenario } from '../broker/broker-scenario.js';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type LoadCounts, type Within } from '../cluster/load.js';
+import { damagesLogs } from '../cluster/scenario.js';
+import { LogDamage } from '../cluster/log-damage.js';
 import { type DiskError } from '../disk.js';
-import { ArchiveChecker, describeMessage, partPath, PARTS } from './archive-checker.js';
+import { ArchiveChecker, describeMessage, PARTS } from './archive-checker.js';
 import { drawArchiveSetup } from './archive-scenario.js';
-import { checkRead, mismatch } from './read-checks.js';
+import { Copies, describeRecord } from './copies.js';
+import { PartDamage } from './part-damage.js';
+import { checkRead, mismatch, unrepaired } from './read-checks.js';
 import { archiveOf, ReplicaArchive, type ArchiveSite } from './replica-archive.js';
 import { SimBucket } from './sim-bucket.js';
 import { diskStep, StepFaults } from './steps.js';
@@ -23,6 +27,8 @@ export class ArchiveLoad extends BrokerLoad {
   readonly #site: ArchiveSite;
   readonly #scenario: BrokerScenario;
   readonly #fullUntilMs = new Map<BrokerNode, number>();
+  readonly #damage: PartDamage;
+  #logDamage: LogDamage | null = null;
   #nodes: readonly BrokerNode[] = [];
 
   constructor(...options: ConstructorParameters<typeof BrokerLoad>) {
@@ -40,7 +46,10 @@ export class ArchiveLoad extends BrokerLoad {
     const checker = new ArchiveChecker(world, this.watch.oracle, bucket.objects);
     const freeBytes = (node: BrokerNode): number =>
       world.nowMs < (this.#fullUntilMs.get(node) ?? 0) ? 0 : setup.freeBytes;
-    this.#site = { ...shared, setup, checker, bucket, freeBytes, nodes: () => this.#nodes };
+    const nodes = (): readonly BrokerNode[] => this.#nodes;
+    const copies = new Copies(checker, bucket, nodes);
+    this.#site = { ...shared, setup, checker, bucket, copies, freeBytes, nodes };
+    this.#damage = new PartDamage(this.#site);
   }
 
   override get counts(): LoadCounts {
@@ -50,14 +59,23 @@ export class ArchiveLoad extends BrokerLoad {
   override host(id: number): BrokerHost {
     const host = super.host(id);
     host.openArchive = (parts) => ReplicaArchive.open(this.#site, this.#nodes[id]!, parts);
-    host.allowDiskLoss = () => this.#allowLoss(this.#nodes[id]!);
+    host.allowDiskLoss = () => this.#allowDiskLoss(this.#nodes[id]!);
+    host.allowLogLoss = (...loss) => this.#allowLogLoss(this.#nodes[id]!, ...loss);
     return host;
   }
 
   override start(nodes: readonly BrokerNode[]): void {
     this.#nodes = nodes;
-    for (const node of nodes)
+    const { world, random } = this.#site;
+    if (damagesLogs(this.#scenario.cluster))
+      this.#logDamage = new LogDamage(world, random.fork('log damage'), nodes);
+    for (const node of nodes) {
       node.disk.perform = (label, effect) => this.#perform(node, label, effect);
+      node.disk.onStart = (label) => {
+        if (/^unlink .*(commitlog\/\d+|\.data)$/.test(label))
+          this.#damage.checkCopies('keeps-live-messages', `"${label}"`, node);
+      };
+    }
     super.start(nodes);
     this.#tick();
   }
@@ -73,21 +91,61 @@ export class ArchiveLoad extends BrokerLoad {
     const known = checker.changes.length;
     super.committed(entry, results);
     checker.committed(entry, results);
-    for (const { add } of checker.changes.slice(known))
+    for (const { add } of checker.changes.slice(known).map(({ command }) => command))
       if (add === null) faults.count('files dropped');
       else if (add.location !== '') faults.count('file moved to the bucket');
+  }
+
+  override lostBehind(index: number): void {
+    const { world, checker } = this.#site;
+    const { oracle, sends } = this.watch;
+    const isStored = (id: string): boolean =>
+      oracle.places(id).length +
+        oracle.timers.of(id).length +
+        oracle.transactions.of(sends.known(id)!.topic, id).length >
+      0;
+    super.lostBehind(index);
+    checker.lostBehind(index);
+    const lost = [...sends.confirmedIds].find((id) => !isStored(id));
+    if (lost !== undefined)
+      world.report(
+        'confirmed-survives',
+        `the promotion loses ${lost}, which the master has confirmed`,
+      );
+  }
+
+  promote(slave: BrokerNode, begins: () => void): void {
+    const { world, faults } = this.#site;
+    const begun = (): void => {
+      begins();
+      faults.count('promotion');
+      // The slave cannot know of damage in the bucket that no replica has reported.
+      this.#damage.checkCopies('confirmed-survives', 'the promotion', slave, () => true);
+    };
+    archiveOf(slave)!
+      .promote(begun)
+      .catch((error: unknown) => {
+        if (isMqError(error)) faults.count('promotion refused');
+        else world.report('no-crash', String((error as Error).stack));
+      });
   }
 
   override async finish(leader: () => BrokerNode | null, within: Within): Promise<string | null> {
     const { world, unitMs } = this.#site;
     const undone = await super.finish(leader, within);
-    if (undone !== null) return `${undone} (archive: ${mismatch(this.#site) ?? 'complete'})`;
+    if (undone !== null) {
+      const damage = unrepaired(this.#site);
+      if (damage !== null) world.violate('repaired-without-operator', `${damage}, and ${undone}`);
+      return `${undone} (archive: ${mismatch(this.#site) ?? 'complete'})`;
+    }
     let checkAtMs = 0;
     await within(() => {
       if (world.nowMs < checkAtMs) return false;
       checkAtMs = world.nowMs + unitMs;
-      return mismatch(this.#site) === null;
+      return (unrepaired(this.#site) ?? mismatch(this.#site)) === null;
     });
+    const damage = unrepaired(this.#site);
+    if (damage !== null) world.violate('repaired-without-operator', damage);
     const problem = mismatch(this.#site);
     if (problem !== null) world.violate('matches-catalog', problem);
     let isRead = false;
@@ -121,7 +179,9 @@ export class ArchiveLoad extends BrokerLoad {
       faults.count('disk error');
       return 'EIO';
     }
-    if (step === 'delete segment') checker.checkSegmentDeletion(node, this.#nodes, label, effect);
+    if (node.isReplaced) effect();
+    else if (step === 'delete segment')
+      checker.checkSegmentDeletion(node, this.#nodes, label, effect);
     else if (step?.startsWith('delete') === true) checker.checkDeletion(node, label, effect);
     else effect();
     if (step?.startsWith('fetch: rename') === true) checker.checkFetched(node, label);
@@ -130,19 +190,26 @@ export class ArchiveLoad extends BrokerLoad {
   }
 
   #tick(): void {
-    const { world, random, faults, bucket, unitMs } = this.#site;
+    const { world, random, faults, bucket, copies, setup, unitMs } = this.#site;
     world.schedule(unitMs * random.next(), null, 'archive tick', () => {
       this.#tick();
+      const [lost] = copies.lost();
+      if (lost !== undefined)
+        world.violate('keeps-live-messages', `no copy of ${describeRecord(lost)} is left`);
       const leader = this.#nodes.find(({ role }) => role.writable);
       const victim = leader && random.withProbability(0.3) ? leader : random.pick(this.#nodes);
       const untilMs = world.nowMs + unitMs * 5 * random.next();
       if (faults.strikes(0.04)) bucket.downUntilMs = untilMs;
       if (faults.strikes(0.04)) this.#fullUntilMs.set(victim, untilMs);
-      if (faults.strikes(0.08)) this.#damage(victim);
+      if (faults.strikes(0.02)) bucket.fullUntilMs = untilMs;
+      if (faults.strikes(0.05)) this.#hangObject();
+      if (faults.strikes(0.01)) this.#damage.wipeBucket();
+      if (faults.strikes(setup.damageProbability)) this.#damage.strike();
+      if (this.#logDamage !== null && faults.strikes(0.15)) this.#damageLog(victim);
       if (faults.strikes(0.06)) this.#wipe(victim);
       for (const node of this.#nodes)
         world.schedule(0, node.simProcess, 'probe', () => {
-          if (!node.serving) return;
+          if (!node.serving || node.isReplaced) return;
           if (node.role.writable) this.#operate(node);
           this.#probe(node);
         });
@@ -154,7 +221,7 @@ export class ArchiveLoad extends BrokerLoad {
     const { random, faults, checker, setup, unitMs } = this.#site;
     const { messaging, clock } = leader.application!;
     if (checker.changes.length > 0 && faults.strikes(0.05))
-      archiveOf(leader)!.proposeStale(random.pick(checker.changes));
+      archiveOf(leader)!.proposeStale(random.pick(checker.changes).command);
     if (!faults.strikes(setup.purgeProbability / 2)) return;
     const share = random.pick([0.3, 0.7, 1]);
     const beforeMs = random.pick([Infinity, clock.wallMs() - unitMs * 15 * random.next()]);
@@ -175,43 +242,65 @@ export class ArchiveLoad extends BrokerLoad {
       void checkRead(this.#site, node, random.pick(known));
   }
 
-  /** Whether a fault may destroy one file of a node, or all files. If so, it must. */
-  #allowLoss(victim: BrokerNode, name?: string): boolean {
-    const { checker } = this.#site;
-    if (!this.#nodes.some((node) => node !== victim && checker.isComplete(node))) return false;
-    checker.destroyed(victim, name);
-    return true;
-  }
-
-  #damage(node: BrokerNode): void {
-    const { world, random, checker, faults } = this.#site;
-    const files = [...checker.listed.values()].slice(random.pick([0, -1]));
+  #hangObject(): void {
+    const { world, random, checker, bucket, faults, unitMs } = this.#site;
+    const files = [...checker.listed.values()].filter(({ location }) => location !== '');
     if (files.length === 0) return;
-    const { name } = random.pick(files);
-    const path = partPath(node, name, random.pick(PARTS));
-    const inode = node.disk.directory.inode(path);
-    if (inode === null || inode.sizeBytes === 0 || !this.#allowLoss(node, name)) return;
-    const at = random.integer(0, inode.sizeBytes - 1);
-    const kind = random.pick(['flipped', 'flipped', 'unreadable', 'truncated', 'deleted']);
-    world.note(node.id, `${path} is ${kind} at ${at}`);
-    faults.count('file damaged');
-    if (kind === 'flipped') inode.corrupt(Buffer.of(inode.read(at, 1)[0]! ^ 1), at);
-    else if (kind === 'unreadable') inode.makeUnreadable(at);
-    else if (kind === 'truncated') inode.cutOff(at);
-    else node.disk.directory.unlink(path);
+    const path = `${random.pick(files).location}.${random.pick([...PARTS, 'data'])}`;
+    const lengthMs = unitMs * 15 * random.next();
+    world.note(null, `${path} hangs for ${lengthMs.toFixed(0)} ms`);
+    faults.count('object hangs');
+    bucket.hangsUntilMs.set(
+      path,
+      Math.max(bucket.hangsUntilMs.get(path) ?? 0, world.nowMs + lengthMs),
+    );
   }
 
+  #damageLog(node: BrokerNode): void {
+    const { faults, unitMs } = this.#site;
+    const wasUp = node.simProcess !== null;
+    this.#logDamage!.anywhere(node, true);
+    if (wasUp && node.simProcess === null) faults.bootAfter(node, unitMs / 2);
+  }
+
+  /** An entry needs a copy in another log until it is archived. */
+  #allowLogLoss(
+    node: BrokerNode,
+    entries: readonly Entry[],
+    isReplicated: (entry: Entry) => boolean,
+  ): boolean {
+    const { checker, copies, faults } = this.#site;
+    const isAllowed =
+      entries.every((entry) => checker.isArchived(entry) || isReplicated(entry)) &&
+      copies.lost({ node, entries }).length === 0;
+    if (isAllowed) faults.count('log damaged');
+    return isAllowed;
+  }
+
+  /** Whether a fault may destroy all files of a node. If so, it must. */
+  #allowDiskLoss(node: BrokerNode): boolean {
+    const { checker, copies } = this.#site;
+    const others = this.#nodes.filter((other) => other !== node);
+    const isAllowed =
+      checker.entries.every(
+        (entry) => checker.isArchived(entry) || others.some((other) => other.keeps(entry)),
+      ) && copies.lost({ node }).length === 0;
+    if (isAllowed) checker.wiped(node);
+    return isAllowed;
+  }
+
+  /** The operator of a pair replaces the disk of a master, because that takes a promotion. */
   #wipe(node: BrokerNode): void {
-    const { faults, checker, unitMs } = this.#site;
+    const { faults, checker, setup, unitMs } = this.#site;
+    const others = this.#nodes.filter((other) => other !== node);
     const isSafe =
       checker.listed.size > 0 &&
-      this.#scenario.cluster.faults.includes('old-copy') &&
-      this.#nodes.every((other) => other === node || (other.takesPart && other.hasState));
-    if (!isSafe || !this.#allowLoss(node)) return;
+      setup.wipesDisks &&
+      others.every((other) => other.takesPart && other.hasState) &&
+      (others.length > 1 || others[0]!.role.writable);
+    if (!isSafe || !this.#allowDiskLoss(node)) return;
     faults.count('disk wiped');
-    node.nodeConfig.isEmpty = true;
-    node.restore(new Map());
-    node.nodeConfig.isEmpty = false;
+    node.replaceDisk();
     faults.bootAfter(node, unitMs / 2);
   }
 }

@@ -4,21 +4,32 @@ import { type BrokerScenario } from '../broker/broker-scenario.js';
 import { withFollowerReads } from '../broker/remoting-scenario.js';
 import { type FaultKind } from '../cluster/scenario.js';
 
+/** By seed: three replicas, a synchronous pair, and a single broker. */
+const NODE_COUNTS = [3, 2, 1];
+/** These faults need a majority that outlives them. */
+const GROUP_FAULTS: readonly FaultKind[] = ['old-copy', 'power-loss-behind', 'lose-state'];
+
 /**
  * Adapts a broker scenario to the archive: tiny segments, consumers that lag or start again, and
  * fewer faults at random times, because other faults are aimed at the steps of the archive.
  */
 export function withArchive(drawn: BrokerScenario, random: Prng): BrokerScenario {
-  const scenario = random.withProbability(0.2) ? withFollowerReads(drawn, random) : drawn;
+  const nodeCount = NODE_COUNTS[drawn.cluster.seed % NODE_COUNTS.length]!;
+  const readsFollowers = nodeCount === 3 && random.withProbability(0.3);
+  const scenario = readsFollowers ? withFollowerReads(drawn, random) : drawn;
   const { cluster, unitMs, setup } = scenario;
-  const losses: FaultKind[] = ['lose-state'];
-  if (cluster.flushDiskType === 'SYNC_FLUSH' && random.withProbability(0.3))
-    losses.push('old-copy');
+  const damagesLogs = random.withProbability(0.5);
+  const flushDiskType = damagesLogs || nodeCount === 2 ? 'SYNC_FLUSH' : cluster.flushDiskType;
+  const faults: FaultKind[] = [...cluster.faults, 'transfer', 'lose-state'];
+  if (flushDiskType === 'SYNC_FLUSH' && random.withProbability(0.3)) faults.push('old-copy');
+  if (damagesLogs) faults.push('log-damage');
   return {
     ...scenario,
     cluster: {
       ...cluster,
-      nodeCount: 3,
+      nodeCount,
+      flushDiskType,
+      ...(nodeCount === 2 && { pair: 'synchronous', changesReplicas: true }),
       leaderStays: false,
       network: {
         ...cluster.network,
@@ -26,8 +37,12 @@ export function withArchive(drawn: BrokerScenario, random: Prng): BrokerScenario
         bytesPerMs: Infinity,
       },
       core: { ...cluster.core, maxAppendBytes: 65_536, heartbeatIntervalMs: unitMs / 4 },
-      driver: { ...cluster.driver, tickMs: Math.round(unitMs / 8) },
-      faults: [...cluster.faults, 'transfer', ...losses],
+      driver: {
+        ...cluster.driver,
+        tickMs: Math.round(unitMs / 8),
+        ...(nodeCount === 2 && { brokerRole: 'SYNC_MASTER', slaveTimeoutMs: unitMs }),
+      },
+      faults: faults.filter((kind) => nodeCount === 3 || !GROUP_FAULTS.includes(kind)),
       faultEveryMs: unitMs * random.pick([3, 10]),
       faultLengthMaxMs: unitMs * random.pick([1, 4, 8]),
       newLeaderFaultProbability: Math.min(cluster.newLeaderFaultProbability, 0.3),
@@ -35,11 +50,16 @@ export function withArchive(drawn: BrokerScenario, random: Prng): BrokerScenario
       // The archive deletes the segments.
       ownRetention: true,
       compactEveryMs: Infinity,
-      safetyMs: unitMs * 20,
+      safetyMs: unitMs * (nodeCount === 3 ? 20 : 30),
       livenessMs: cluster.livenessMs + unitMs * 200,
       thinkMs: unitMs * 0.5,
     },
-    setup: { ...setup, state: { ...setup.state, checkpointIntervalMs: unitMs * 2 } },
+    setup: {
+      ...setup,
+      // A lease whose acknowledgment a promotion has lost must end within the run.
+      messaging: { ...setup.messaging, ...(nodeCount === 2 && { renewUnseenMs: unitMs * 10 }) },
+      state: { ...setup.state, checkpointIntervalMs: unitMs * 2 },
+    },
     groups: scenario.groups
       .filter(({ config }) => config.name === 'everyone' || random.withProbability(0.4))
       .map((group) => ({ ...group, consumers: Math.min(group.consumers, 1) })),
@@ -67,6 +87,10 @@ export function drawArchiveSetup({ unitMs, cluster }: BrokerScenario, random: Pr
   return {
     /** The free space of a disk that is not full. In some runs, jobs must shrink to fit into it. */
     freeBytes: random.withProbability(0.2) ? 32 * 1024 : DISK_BYTES,
+    /** Of damage to an archive file, in each half of an election timeout. */
+    damageProbability: random.pick([0.05, 0.3]),
+    wipesDisks:
+      cluster.nodeCount === 2 ? random.withProbability(0.3) : cluster.faults.includes('old-copy'),
     purgeProbability: random.pick([0.05, 0.3]),
     settings: {
       ...defaultsOf(brokerSettings),

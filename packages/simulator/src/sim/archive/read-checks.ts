@@ -1,4 +1,4 @@
-import { isMqError } from '@raftmq/base';
+import { errorText, isMqError } from '@raftmq/base';
 import { hasRecords } from '@raftmq/broker-store';
 import { type BrokerNode } from '../broker/client-network.js';
 import { describeMessage, PARTS, type CommittedMessage } from './archive-checker.js';
@@ -9,10 +9,14 @@ import { archiveOf, type ArchiveSite } from './replica-archive.js';
  * @returns false if the node reports that it cannot read the message now
  */
 export async function checkRead(
-  { world, checker, faults }: ArchiveSite,
+  site: ArchiveSite,
   node: BrokerNode,
   message: CommittedMessage,
 ): Promise<boolean> {
+  const { world, checker, faults } = site;
+  const archive = archiveOf(node)!;
+  const [wasComplete, startedAtMs] = [archive.isComplete, world.nowMs];
+  const location = archive.locationAt(message.position);
   const { topic, queueId, queueOffset, position } = message.logged;
   const { queues, log } = node.application!.messaging;
   const fail = (problem: string): void =>
@@ -30,8 +34,47 @@ export async function checkRead(
   } catch (error) {
     if (!isMqError(error)) fail(String((error as Error).stack));
     faults.count('unavailable read');
+    const isComplete = wasComplete && archiveOf(node) === archive && archive.isComplete;
+    if (!isComplete || !checker.live().includes(message)) return false;
+    const locations = [location, archive.locationAt(position)].filter((one) => one !== '');
+    if (locations.some((one) => mayFail(site, node, `${one}.data`, startedAtMs))) return false;
+    const isHanging = [...site.bucket.hangsUntilMs.values()].some(
+      (untilMs) => untilMs > startedAtMs,
+    );
+    world.report(
+      locations.length > 0 && isHanging ? 'hanging-object-isolated' : 'complete-can-read',
+      `n${node.id} reports that it is complete, but cannot read ${describeMessage(message)}: ${errorText(error)}`,
+    );
     return false;
   }
+}
+
+/** A replica may go on failing reads from the bucket for this many election timeouts after a fault. */
+const RECOVERY_UNITS = 4;
+
+/** Whether a fault of the object, of the whole bucket or of the node explains a failed read. */
+function mayFail(site: ArchiveSite, node: BrokerNode, path: string, startedAtMs: number): boolean {
+  const { bucket, checker, copies, unitMs } = site;
+  const faultAtMs = Math.max(
+    bucket.hangsUntilMs.get(path) ?? -Infinity,
+    bucket.troubleAtMs.get(node) ?? -Infinity,
+    node.simProcess!.pausedUntilMs || -Infinity,
+  );
+  const isIntact = [...checker.listed.keys()]
+    .flatMap((name) => copies.placesOf(checker.file(name), 'data'))
+    .some((place) => place.path === path && copies.isIntact(place));
+  return !isIntact || faultAtMs > startedAtMs - RECOVERY_UNITS * unitMs;
+}
+
+/** A listed part that is damaged on a disk, or is damaged or missing in the bucket; null if none is. */
+export function unrepaired({ checker, copies }: ArchiveSite): string | null {
+  for (const name of checker.listed.keys())
+    for (const place of PARTS.flatMap((part) => copies.placesOf(checker.file(name), part))) {
+      const { node, file, path } = place;
+      const isDue = node === null || (file.damagedOn.has(node) && copies.inodeOf(place) !== null);
+      if (isDue && !copies.isIntact(place)) return `${path} stays damaged`;
+    }
+  return null;
 }
 
 /** How the disks or the bucket differ from the catalog; null if they match, and no work is left. */

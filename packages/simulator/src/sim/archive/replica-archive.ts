@@ -10,6 +10,8 @@ import {
   ArchiveSync,
   ArchiveTier,
   NextOffsets,
+  PairChanges,
+  type PairChangesOptions,
   RecordsProposer,
   RemoteArchive,
   selectRecords,
@@ -26,6 +28,7 @@ import { type BrokerNode } from '../broker/client-network.js';
 import { type World } from '../world.js';
 import { type ArchiveChecker } from './archive-checker.js';
 import { DISK_BYTES, type ArchiveSetup } from './archive-scenario.js';
+import { type Copies } from './copies.js';
 import { type SimBucket } from './sim-bucket.js';
 import { type Step, type StepFaults } from './steps.js';
 
@@ -38,6 +41,7 @@ export interface ArchiveSite {
   readonly faults: StepFaults;
   readonly checker: ArchiveChecker;
   readonly bucket: SimBucket;
+  readonly copies: Copies;
   readonly nodes: () => readonly BrokerNode[];
   readonly freeBytes: (node: BrokerNode) => number;
 }
@@ -143,6 +147,59 @@ export class ReplicaArchive implements OpenedArchive {
   async close(): Promise<void> {
     await this.#stopped;
     await this.store.close();
+  }
+
+  /** Whether the replica reports that it has all its data. */
+  get isComplete(): boolean {
+    return this.sync.missingOrDamaged() === 0 && this.#node.log!.damage.length === 0;
+  }
+
+  /** Whether the replica knows that its copy of a file is damaged. */
+  hasNoticed(name: string): boolean {
+    return this.store.isDamaged(name);
+  }
+
+  /** The objects that the replica reports as missing or damaged. */
+  damagedObjects(): readonly string[] {
+    return this.#remote.missing;
+  }
+
+  /** The location of the file with this position in the replica's catalog; '' if it has none. */
+  locationAt(position: number): string {
+    const { files } = this.store.catalog;
+    return files.findLast(({ fromPosition }) => fromPosition <= position)?.location ?? '';
+  }
+
+  /** Runs `raftmq raft promote` without force, while the master does not respond. */
+  promote(begins: () => void): Promise<unknown> {
+    const { context, state } = this.#parts;
+    const driver = this.#node.driver!;
+    const masterId = 1 - this.#node.id;
+    const unreachable = { service: () => ({ unary: () => Promise.reject(new Error('down')) }) };
+    const unused = {
+      settings: { ...this.#site.setup.settings, nodeId: this.#node.id },
+      transport: {},
+      addresses: {
+        voters: [masterId],
+        forPeers: () => [{ nodeId: masterId, host: 'master', port: 1 }],
+      },
+      channel: () => unreachable,
+    } as unknown as Pick<PairChangesOptions, 'settings' | 'transport' | 'addresses' | 'channel'>;
+    return new PairChanges({
+      ...context,
+      ...unused,
+      driver: {
+        status: () => driver.status(),
+        changeMembers: (...change) => driver.changeMembers(...change),
+        promote: (dryRun) => {
+          if (dryRun !== true && driver.promote(true) === null) begins();
+          return driver.promote(dryRun);
+        },
+      },
+      offsets: this.#node.application!.messaging.keptOffsets,
+      tables: state.tables,
+      missingArchiveFiles: this.sync.missingOrDamaged,
+    }).promote({ brokerGroup: 'sim', dryRun: false });
   }
 
   /** Proposes a change that was planned earlier, and that the state machine must reject. */

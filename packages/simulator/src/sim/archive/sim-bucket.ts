@@ -1,6 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { type ArchiveBucket, type ArchivePart } from '@raftmq/broker-store';
 import { type BrokerNode } from '../broker/client-network.js';
+import { SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
 import { type Step, type StepFaults } from './steps.js';
 
@@ -13,10 +14,21 @@ interface SimBucketOptions {
   readonly isListed: (location: string) => boolean;
 }
 
-/** An S3 bucket with outages, late requests, lost responses and writes that store wrong bytes. */
+/**
+ * An S3 bucket with outages, late requests, lost responses, hanging objects, refused writes, and
+ * writes that store wrong bytes.
+ */
 export class SimBucket {
-  readonly objects = new Map<string, Buffer>();
+  readonly objects = new Map<string, SimInode>();
   downUntilMs = 0;
+  fullUntilMs = 0;
+  /** Until then, reads of the object get no response. */
+  readonly hangsUntilMs = new Map<string, number>();
+  /** When a request of the node last failed or was late, other than for a hanging object. */
+  readonly troubleAtMs = new Map<BrokerNode, number>();
+  /** By object: the nodes that have read its start before any damage. */
+  readonly #readers = new Map<string, Set<BrokerNode>>();
+  readonly #damaged = new Set<string>();
   readonly #options: SimBucketOptions;
   readonly #written = new Set<string>();
   readonly #removed = new Set<string>();
@@ -25,19 +37,46 @@ export class SimBucket {
     this.#options = options;
   }
 
+  /** A fault has damaged an object. */
+  damaged(path: string): void {
+    this.#damaged.add(path);
+  }
+
+  /** Whether the node has begun to read the object while it was intact. */
+  wasReadIntact(node: BrokerNode, path: string): boolean {
+    return this.#readers.get(path)?.has(node) === true;
+  }
+
   /** The bucket as the current process of a node sees it. A request outlives its process. */
   attach(node: BrokerNode): ArchiveBucket {
     const { world, random, faults, unitMs } = this.#options;
     const { simProcess } = node;
-    const latencyMs = (): number => unitMs * random.next() * (faults.strikes(0.01) ? 3 : 0.03);
-    const call = <T>(step: Step | null, path: string, effect: () => T): Promise<T> =>
+    const troubled = (forMs = 0): void =>
+      void this.troubleAtMs.set(
+        node,
+        Math.max(this.troubleAtMs.get(node) ?? 0, world.nowMs + forMs),
+      );
+    const latencyMs = (): number => {
+      const isLate = faults.strikes(0.01);
+      if (isLate) troubled(unitMs * 3);
+      return unitMs * random.next() * (isLate ? 3 : 0.03);
+    };
+    const lasts = (untilMs = 0): boolean => faults.isActive && world.nowMs < untilMs;
+    const call = <T>(
+      step: Step | null,
+      path: string,
+      effect: () => T,
+      isRefused = (): boolean => false,
+    ): Promise<T> =>
       new Promise((resolve, reject) => {
         world.schedule(latencyMs(), null, `${step ?? 'bucket: check'} ${path}`, () => {
-          const isDown = faults.isActive && world.nowMs < this.downUntilMs;
+          if (step === 'bucket: read' && lasts(this.hangsUntilMs.get(path))) return;
+          const isDown = lasts(this.downUntilMs) || isRefused();
           const value = isDown ? undefined : effect();
           if (!isDown && step !== null) faults.after(step, node);
           const fails = isDown || faults.strikes(0.02);
           if (fails) faults.count('bucket error');
+          if (fails) troubled();
           if (fails && random.withProbability(0.5)) return;
           world.schedule(latencyMs(), simProcess, 'bucket response', () =>
             fails ? reject(new Error('503 Service Unavailable')) : resolve(value!),
@@ -46,7 +85,12 @@ export class SimBucket {
       });
     return {
       write: async (path, chunks) => {
-        await call('bucket: start upload', path, () => undefined);
+        await call(
+          'bucket: start upload',
+          path,
+          () => undefined,
+          () => lasts(this.fullUntilMs),
+        );
         const all: Buffer[] = [];
         for await (const chunk of chunks) all.push(chunk);
         await call(`bucket: write ${partOf(path)}`, path, () => this.#write(path, all));
@@ -55,11 +99,20 @@ export class SimBucket {
         call(
           'bucket: read',
           path,
-          () => this.objects.get(path)?.subarray(at, at + sizeBytes) ?? null,
+          () => this.#read(node, path, at, sizeBytes),
+          // An unreadable page fails requests while the faults last, and then reads as zeros.
+          () => faults.isActive && this.objects.get(path)?.isReadable(at, sizeBytes) === false,
         ),
       remove: (path) => call(`bucket: delete ${partOf(path)}`, path, () => this.#remove(path)),
       checkAccess: (path) => call(null, path, () => undefined),
     };
+  }
+
+  #read(node: BrokerNode, path: string, at: number, sizeBytes: number): Buffer | null {
+    const object = this.objects.get(path);
+    if (object === undefined || object.sizeBytes < at + sizeBytes) return null;
+    if (at === 0 && !this.#damaged.has(path)) this.#readers.get(path)!.add(node);
+    return object.read(at, sizeBytes);
   }
 
   #write(path: string, chunks: readonly Buffer[]): void {
@@ -69,7 +122,11 @@ export class SimBucket {
     this.#written.add(path);
     if (faults.strikes(0.03)) bytes[random.integer(0, bytes.length - 1)]! ^= 1;
     // A real deletion waits a day, and no request is that late.
-    if (!this.#removed.has(path)) this.objects.set(path, bytes);
+    if (this.#removed.has(path)) return;
+    const object = new SimInode();
+    object.reset(bytes);
+    this.objects.set(path, object);
+    this.#readers.set(path, new Set());
   }
 
   #remove(path: string): void {

@@ -104,6 +104,7 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
   /** Null if nothing is archived. */
   openArchive: ((parts: ArchiveParts) => Promise<OpenedArchive>) | null = null;
   allowDiskLoss = (): boolean => true;
+  allowLogLoss?: NonNullable<ApplicationHost['allowLogLoss']>;
   /** Null if no read fails in this run. */
   failingReads: FailingReads | null = null;
   /** The number of processes that have opened the ConsumeQueues. */
@@ -306,6 +307,10 @@ export class BrokerApplication implements Application {
 
   extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean {
     return this.#proposer!.extend(proposal, moreBytes, moreRecords);
+  }
+
+  awaitSlave(): ReturnType<Proposer['awaitSlave']> {
+    return this.#proposer!.awaitSlave();
   }
 
   handles(error: unknown): boolean {

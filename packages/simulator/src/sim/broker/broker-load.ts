@@ -11,6 +11,7 @@ import { type LoggedMessage } from '../../model/logged-message.js';
 import { type LoggedHalf } from '../../model/transaction-ledger.js';
 import { type Load, type LoadCounts, type Within } from '../cluster/load.js';
 import { type Mutation } from '../cluster/mutations.js';
+import { losesEntries } from '../cluster/scenario.js';
 import { type World } from '../world.js';
 import { Administrator } from './administrator.js';
 import { BrokerHost, type BrokerApplication, type Neighbors } from './broker-application.js';
@@ -227,14 +228,14 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   committed(entry: Entry, results: readonly unknown[]): void {
-    if (this.#scenario.cluster.pair === 'lossy')
+    if (losesEntries(this.#scenario.cluster))
       this.#entries.push([{ ...entry, frame: Buffer.from(entry.frame) }, results]);
     this.watch.oracle.entry(entry, results);
     this.#share?.committed(entry, results, this.#nodes);
   }
 
   lostBehind(index: number): void {
-    if (this.#scenario.cluster.pair === 'lossy') {
+    if (losesEntries(this.#scenario.cluster)) {
       this.#entries.length = index;
       return this.watch.rewind(this.#entries);
     }
@@ -286,7 +287,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
 
   beforeLastStart(node: BrokerNode): void {
     // The state can be rebuilt from a complete log, or installed from another replica.
-    const canComeBack = node.firstLogIndex === 1 || this.#scenario.cluster.ownRetention;
+    const canComeBack =
+      node.firstLogIndex === 1 ||
+      (this.#scenario.cluster.ownRetention &&
+        (this.#nodes.length > 2 || this.#scenario.cluster.compactEveryMs < Infinity));
     if (canComeBack && this.#random.withProbability(0.5)) this.#hosts.get(node.id)!.wipeState();
   }
 

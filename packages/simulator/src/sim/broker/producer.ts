@@ -60,6 +60,7 @@ export class Producer extends SimClient {
               stored(messaging.sends.send(topic, messages));
           });
           watch.sent(topic, ids, result, before);
+          watch.sends.confirmed(ids, result);
         },
       }),
     );
@@ -78,9 +79,10 @@ export class Producer extends SimClient {
       this.call({
         label: `send timed ${ids[0]}`,
         run: async (messaging) => {
-          const { outcomes } = await messaging.sends.send(topic, messages);
+          const result = await messaging.sends.send(topic, messages);
           watch.sentTimed(topic, ids);
-          return outcomes!;
+          watch.sends.confirmed(ids, result);
+          return result.outcomes!;
         },
       }),
     );
@@ -109,6 +111,7 @@ export class Producer extends SimClient {
         run: async (messaging) => {
           const sent = await messaging.sends.send(topic, messages, this.name);
           watch.sentHalves(topic, ids);
+          watch.sends.confirmed(ids, sent);
           return sent;
         },
       }),

@@ -1,6 +1,13 @@
 import { type Clock, type Disk, type Logger } from '@raftmq/base';
 import { type CommitLog, type InstallInbox, type PortableState } from '@raftmq/broker-store';
-import { type DamagedRange, type Proposal, type RaftStatus, type StateMachine } from '@raftmq/raft';
+import {
+  type DamagedRange,
+  type Entry,
+  type Proposal,
+  type RaftStatus,
+  type SlaveOutcome,
+  type StateMachine,
+} from '@raftmq/raft';
 import { type SimDisk } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
 
@@ -30,6 +37,7 @@ export interface Proposer {
   propose(proposal: Proposal): void;
   extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   readIndex(): Promise<number>;
+  awaitSlave(): Promise<SlaveOutcome> | null;
   status(): RaftStatus;
 }
 
@@ -71,6 +79,11 @@ export interface ApplicationHost<A extends Application = Application> {
   readonly isStateDamaged?: boolean;
   /** Called before a fault replaces the disk. False prevents it: no other replica has the data. */
   allowDiskLoss?(): boolean;
+  /**
+   * Called before a fault damages these entries of the log. False prevents it.
+   * @param isReplicated whether another log has an entry
+   */
+  allowLogLoss?(entries: readonly Entry[], isReplicated: (entry: Entry) => boolean): boolean;
   /** Removes the saved state while no process runs. */
   wipeState(): void;
 }

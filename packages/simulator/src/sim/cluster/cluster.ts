@@ -21,6 +21,7 @@ import { Operator } from './operator.js';
 import { PairOperator } from './pair-operator.js';
 import { type Mutation } from './mutations.js';
 import { damagesLogs, nodeIds, type Scenario } from './scenario.js';
+import { SyncPairOperator } from './sync-pair-operator.js';
 import { type World } from '../world.js';
 
 /** Creates a workload. `acked` reports that an entry of a node's log was acknowledged. */
@@ -40,7 +41,7 @@ export class Cluster<A extends Application = Application> {
   readonly load: Load<A>;
   readonly nemesis: Nemesis;
   readonly operator: Operator | null;
-  readonly pairOperator: PairOperator | null;
+  readonly pairOperator: PairOperator | SyncPairOperator | null;
   readonly committed = new CommittedHistory();
   readonly #lastingFault: LastingFault | null;
   readonly #invariants: readonly Invariant[];
@@ -96,7 +97,11 @@ export class Cluster<A extends Application = Application> {
     this.#members = [...this.nodes];
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
     const isPair = scenario.pair !== undefined;
-    this.pairOperator = isPair ? new PairOperator(this, network, random.fork('operator')) : null;
+    this.pairOperator = !isPair
+      ? null
+      : scenario.pair === 'synchronous'
+        ? new SyncPairOperator(this, random.fork('operator'))
+        : new PairOperator(this, network, random.fork('operator'));
     this.operator =
       scenario.changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
     const plan = scenario.lastingFault;
@@ -108,7 +113,7 @@ export class Cluster<A extends Application = Application> {
       ...createInvariants(world, this.nodes, this.committed, lost),
       // These assume fixed membership: a replacement reuses an id, and a sole voter needs no
       // responses.
-      ...(scenario.changesReplicas
+      ...(scenario.changesReplicas || scenario.nodeCount === 1
         ? []
         : [
             new OneVote(world),

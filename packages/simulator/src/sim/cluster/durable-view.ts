@@ -60,6 +60,11 @@ export class DurableView {
       : this.#disk.isDurable(path, offset, entry.frame);
   }
 
+  /** Whether the deletion of the segment with `entry` has begun. */
+  isRemoving(entry: Entry): boolean {
+    return this.#disk.isRemoving(this.#segmentOf(entry.position)?.path ?? '');
+  }
+
   /** The bytes that follow `entry` in its segment file; 0 if the file lacks the entry. */
   bytesAfter(entry: Entry): number {
     if (!this.holds(entry, true)) return 0;

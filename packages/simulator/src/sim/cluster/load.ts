@@ -33,6 +33,11 @@ export interface Load<A extends Application = Application> {
   committed(entry: Entry, results: readonly unknown[]): void;
   /** The committed entries after `index` were lost from all disks; their indexes may be reused. */
   lostBehind(index: number): void;
+  /**
+   * Asks a slave to become the master, without force.
+   * @param begins called if the slave agrees, right before it acts
+   */
+  promote?(slave: SimNode<A>, begins: () => void): void;
   /** Entries from this index on must not be compacted on any node. */
   keepFromIndex(): number;
   /** Whether to compute a state digest after the entry with this index. */

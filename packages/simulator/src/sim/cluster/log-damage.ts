@@ -36,8 +36,6 @@ export class LogDamage {
   readonly #world: World;
   readonly #random: Prng;
   readonly #nodes: readonly SimNode[];
-  /** Entries that are intact on disk, but that a restart would truncate with a damaged batch. */
-  readonly #atRisk = new Map<SimNode, { readonly starts: number; readonly fromIndex: number }>();
 
   constructor(world: World, random: Prng, nodes: readonly SimNode[]) {
     this.#world = world;
@@ -110,7 +108,7 @@ export class LogDamage {
   #damage(node: SimNode, entry: Entry, isFlip: boolean): void {
     const files = segmentsOf(node);
     const file = files.findLast(({ start }) => start <= entry.position);
-    if (file === undefined || !this.#holds(node, entry) || !files.every(hasIntactHead)) return;
+    if (file === undefined || !node.keeps(entry) || !files.every(hasIntactHead)) return;
     const fault = isFlip ? this.#flip(file, entry) : this.#draw(node, files, file, entry);
     const from = file.start + Math.max(0, fault.fromOffset - HEAD_BYTES);
     let end = file.start + fault.endOffset - HEAD_BYTES;
@@ -120,14 +118,10 @@ export class LogDamage {
     if (reachesTail) end = Infinity;
     const lost = node.heldEntries().filter((one) => entryEnd(one) > from && one.position < end);
     const hasCopy = (one: Entry): boolean =>
-      this.#nodes.some((other) => other !== node && other.takesPart && this.#holds(other, one));
-    if (!lost.every(hasCopy) || !knowsPeersWithout(node, lost)) return;
-    const fromIndex = lost[0]?.index ?? entry.index;
-    if (reachesTail) {
-      const before = this.#atRisk.get(node);
-      const earlier = before?.starts === node.starts ? before.fromIndex : Infinity;
-      this.#atRisk.set(node, { starts: node.starts, fromIndex: Math.min(earlier, fromIndex) });
-    }
+      this.#nodes.some((other) => other !== node && other.takesPart && other.keeps(one));
+    const knowsPeers = this.#nodes.length === 1 || knowsPeersWithout(node, lost);
+    if (!knowsPeers || !node.allowLogLoss(lost, hasCopy)) return;
+    if (reachesTail) node.mayTruncateFrom(lost[0]?.index ?? entry.index);
     this.#inject(node, fault, lost.at(-1)?.index ?? entry.index);
   }
 
@@ -203,12 +197,6 @@ export class LogDamage {
     this.#world.note(node.id, `damage: ${name}`);
     node.damagedThrough(throughIndex);
     inject();
-  }
-
-  #holds(node: SimNode, entry: Entry): boolean {
-    const risk = this.#atRisk.get(node);
-    if (risk?.starts === node.starts && entry.index >= risk.fromIndex) return false;
-    return node.durable.holds(entry);
   }
 }
 

@@ -1,6 +1,12 @@
 import { errorText, silentLogger, type Disk, type Prng } from '@raftmq/base';
 import { RetentionGuard } from '@raftmq/broker/internal';
-import { type CommitLog, InstallInbox, SavedStateSource } from '@raftmq/broker-store';
+import {
+  type CommitLog,
+  InstallInbox,
+  markSuperseded,
+  SavedStateSource,
+  setAsideSuperseded,
+} from '@raftmq/broker-store';
 import {
   BootManifest,
   canRecoverLog,
@@ -97,8 +103,13 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** As of the end of the last process. */
   #hadState = true;
   hasFollowed = false;
-  /** How often a process has opened the log and truncated what it had to. */
-  starts = 0;
+  /** Its slave was promoted, and it still has the data of the lost history. */
+  isReplaced = false;
+  /** Its process may not lead until {@link release} is called. */
+  isHeld = false;
+  /** The first entry that is intact on disk, but that a restart would truncate with a damaged batch. */
+  #atRiskFromIndex = Infinity;
+  #isRejoining = false;
   /** Like the broker setting `trustLogAfterPowerLoss`, from the next start on. */
   trustsLog = false;
   /**
@@ -188,6 +199,29 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return this.#host.allowDiskLoss?.() ?? true;
   }
 
+  /** See {@link ApplicationHost.allowLogLoss}. */
+  allowLogLoss(entries: readonly Entry[], isReplicated: (entry: Entry) => boolean): boolean {
+    return this.#host.allowLogLoss?.(entries, isReplicated) ?? entries.every(isReplicated);
+  }
+
+  /** Whether its log has an intact copy of the entry, on which the group can rely. */
+  keeps(entry: Entry): boolean {
+    const { durable } = this;
+    if (this.isReplaced || entry.index >= this.#atRiskFromIndex) return false;
+    return durable.holds(entry) && durable.holds(entry, true) && !durable.isRemoving(entry);
+  }
+
+  /** Damage in the last batch makes the next start truncate the log at this entry. */
+  mayTruncateFrom(index: number): void {
+    this.#atRiskFromIndex = Math.min(this.#atRiskFromIndex, index);
+  }
+
+  /** Lets a held master lead. */
+  release(): void {
+    this.isHeld = false;
+    this.#driver!.hold(false);
+  }
+
   /** Serves the snapshots of the process that runs. */
   get stateSource(): SavedStateSource | null {
     return this.#source;
@@ -270,7 +304,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   get invariants(): readonly Invariant[] {
-    return this.#shared.invariants();
+    return this.isReplaced ? [] : this.#shared.invariants();
   }
 
   /** Starts a process, unless one is running. Startup takes some virtual time. */
@@ -376,6 +410,19 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.wipeState();
   }
 
+  /** Gives the machine an empty disk. In a group that began with one replica, it then joins. */
+  replaceDisk(): void {
+    const { nodeConfig } = this;
+    const { isEmpty } = nodeConfig;
+    nodeConfig.isEmpty = true;
+    this.restore(new Map());
+    this.disk.directory.removeUnder(this.#directory);
+    this.disk.directory.syncAll();
+    nodeConfig.isEmpty = isEmpty;
+    nodeConfig.join = this.#shared.scenario.changesReplicas;
+    this.isReplaced = false;
+  }
+
   /** Someone removes the saved state while no process runs. */
   wipeState(): void {
     if (this.#simProcess !== null) return;
@@ -422,6 +469,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const groupClock = new GroupClock(machineClock, logger);
     const clock = mutation === 'time-jumps' ? machineClock : groupClock;
     this.hasFollowed = false;
+    const isSyncPair = scenario.pair === 'synchronous';
+    if (isSyncPair) await this.#setAside(disk);
     const manifest = await this.#openManifest(disk);
     const installDirectory = `${this.#directory}/install`;
     const inbox = await InstallInbox.open({ disk, directory: installDirectory, logger });
@@ -493,6 +542,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       applied: (entry, results, digest) => this.#applied(entry, results, digest),
       roleChanged: (status) => this.#roleChanged(status),
     });
+    // As in the broker, a master waits for its slave if it may have lost entries, or been replaced.
+    const mayLackEntries = damagesLogs(scenario) && manifest.logUnverified;
+    this.isHeld =
+      this.isReplaced ||
+      ((isSyncPair || mayLackEntries) && slaveOf(log.membership?.members) !== null);
     const driver = new RaftDriver({
       id: this.id,
       voters: this.nodeConfig.voters,
@@ -529,12 +583,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         archivedAt: (range) => application.archivedAt?.(range, log) ?? null,
       },
       acceptsLoss: this.trustsLog,
-      // As in the broker, a master that may have lost entries waits for its slave.
-      isHeld:
-        damagesLogs(scenario) &&
-        manifest.logUnverified &&
-        slaveOf(log.membership?.members) !== null,
-      onSuperseded: () => this.#shared.onSuperseded?.(this),
+      isHeld: this.isHeld,
+      onSuperseded: () => (isSyncPair ? this.#rejoin(disk) : this.#shared.onSuperseded?.(this)),
       transport: network.transport(simProcess),
       stateMachine: machine,
       clock,
@@ -551,14 +601,41 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     if (this.#appended !== null) this.#scrub(simProcess, log, 0);
   }
 
+  /** Has the next start set the data aside, as the broker does when its slave was promoted. */
+  #rejoin(disk: Disk): void {
+    if (this.#isRejoining) return;
+    this.#isRejoining = true;
+    markSuperseded(disk, this.#directory, this.id).then(
+      () => this.#restartProcess(),
+      (error: unknown) => this.#failed('no-crash', error),
+    );
+  }
+
+  /** The simulated state store is not in files, so an empty directory stands for it. */
+  async #setAside(disk: Disk): Promise<void> {
+    const state = `${this.#directory}/state`;
+    // In half of the starts, the disk has no space for two copies.
+    const maxUsedPercent = this.#diskErrors.pick([0, 90]);
+    this.#isRejoining = false;
+    if (await setAsideSuperseded(disk, this.#directory, maxUsedPercent, silentLogger))
+      this.nodeConfig.join = true;
+    if (await disk.exists(state)) return;
+    this.#host.wipeState();
+    this.#power.copied(this.chain);
+    this.chain.rebuild(0, 0, []);
+    this.isReplaced = false;
+    await disk.makeDirectory(state);
+  }
+
   #opened(log: CommitLog): void {
     const { world, committed } = this.#shared;
     if (log.isIncomplete && this.#appended === null)
       world.violate('no-false-damage', `n${this.id} finds damage in its log after a mere crash`);
+    if (this.isReplaced) return void (this.#log = log);
     // The checks keep what they know of the last process until the log is repaired.
     if (!log.isIncomplete) for (const invariant of this.invariants) invariant.opened?.(this, log);
     this.#log = log;
-    this.starts++;
+    this.#atRiskFromIndex = Infinity;
     if (log.isIncomplete) return world.note(this.id, 'repairs its log before it takes part');
     const entries = this.read(log.firstIndex, log.lastIndex);
     if (this.#appended !== null) this.#held = [...entries];
@@ -611,6 +688,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   #applied(entry: Entry, results: readonly unknown[], digest: string): void {
     this.#peerRegistry?.advanceCopyMarker();
+    if (this.isReplaced) return;
     const first = entry.index === this.#shared.committed.lastIndex + 1;
     for (const invariant of this.invariants) invariant.applied?.(this, entry, digest);
     if (first) this.#shared.onCommitted(entry, results);

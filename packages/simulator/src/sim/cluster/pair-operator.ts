@@ -6,7 +6,7 @@ import { type Scenario } from './scenario.js';
 import { type SimNetwork } from '../network.js';
 import { type World } from '../world.js';
 
-interface OperatedPair {
+export interface OperatedPair {
   readonly world: World;
   readonly scenario: Scenario;
   readonly nodes: readonly SimNode[];

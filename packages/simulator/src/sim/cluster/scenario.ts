@@ -75,8 +75,11 @@ export interface Scenario {
   readonly firstNodeId: number;
   /** The group starts with its first node, and an operator adds and removes the others. */
   readonly changesReplicas: boolean;
-  /** Set if the replicas are a master and its slave: whether promotions lose applied entries. */
-  readonly pair?: 'lossless' | 'lossy';
+  /**
+   * Set if the replicas are a master and its slave: whether promotions lose applied entries. Those
+   * of a synchronous pair may, unless the master has confirmed them.
+   */
+  readonly pair?: 'lossless' | 'lossy' | 'synchronous';
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
   readonly driver: Partial<RaftDriverConfig>;
@@ -131,6 +134,11 @@ export interface Scenario {
 /** Whether the scenario damages log files. */
 export function damagesLogs({ faults }: Scenario): boolean {
   return damageFaultKinds.some((kind) => faults.includes(kind));
+}
+
+/** Whether a promotion may lose entries that the master has applied. */
+export function losesEntries({ pair }: Scenario): boolean {
+  return pair === 'lossy' || pair === 'synchronous';
 }
 
 /** Ids of all nodes, ascending. */

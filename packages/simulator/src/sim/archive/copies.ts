@@ -1,0 +1,110 @@
+/*
+ * G21's rule, which limits the faults and binds the product: each archived record and each live
+ * message has an intact copy in some log, or in a block of an archive file on a disk or in the bucket.
+ * Index parts are derived data, and need no copy.
+ */
+import { type ArchivePart } from '@raftmq/broker-store';
+import { type Entry } from '@raftmq/raft';
+import { type BrokerNode } from '../broker/client-network.js';
+import { type SimInode } from '../sim-inode.js';
+import {
+  describeMessage,
+  partPath,
+  type ArchiveChecker,
+  type CommittedRecord,
+} from './archive-checker.js';
+import { type SimBucket } from './sim-bucket.js';
+import { type Block, type WrittenFile } from './written-file.js';
+
+/** One part of a file on a disk, or in the bucket. */
+export interface StoredPart {
+  readonly file: WrittenFile;
+  readonly part: ArchivePart;
+  /** Null for the bucket. */
+  readonly node: BrokerNode | null;
+  readonly path: string;
+}
+
+/** What to leave out of the count: all data of a node, or only some entries of its log. */
+interface Without {
+  readonly node: BrokerNode;
+  readonly entries?: readonly Entry[];
+}
+
+export class Copies {
+  readonly #checker: ArchiveChecker;
+  readonly #bucket: SimBucket;
+  readonly #nodes: () => readonly BrokerNode[];
+
+  constructor(checker: ArchiveChecker, bucket: SimBucket, nodes: () => readonly BrokerNode[]) {
+    this.#checker = checker;
+    this.#bucket = bucket;
+    this.#nodes = nodes;
+  }
+
+  /** Where the part can be. An object counts only while it is listed, and an old master never. */
+  placesOf(file: WrittenFile, part: ArchivePart): StoredPart[] {
+    const { name } = file.info;
+    const location = this.#checker.listed.get(name)?.location ?? '';
+    const places: StoredPart[] = this.#nodes()
+      .filter(({ isReplaced }) => !isReplaced)
+      .map((node) => ({ file, part, node, path: partPath(node, name, part) }));
+    return location === ''
+      ? places
+      : [...places, { file, part, node: null, path: `${location}.${part}` }];
+  }
+
+  /** Null if the part is missing, or is being deleted. */
+  inodeOf({ node, path }: StoredPart): SimInode | null {
+    if (node === null) return this.#bucket.objects.get(path) ?? null;
+    return node.disk.isRemoving(path) ? null : node.disk.directory.inode(path);
+  }
+
+  /** Replaces a part as a faulty file system does; null removes it. */
+  put({ node, path }: StoredPart, inode: SimInode | null): void {
+    if (node !== null) node.disk.directory.setDurably(path, inode);
+    else if (inode === null) this.#bucket.objects.delete(path);
+    else this.#bucket.objects.set(path, inode);
+  }
+
+  isIntact(place: StoredPart, at = 0, end = place.file.bytes[place.part].length): boolean {
+    const { node, path, file, part } = place;
+    const inode = this.inodeOf(place);
+    return (
+      inode !== null &&
+      (node === null || node.disk.directory.durableInode(path) !== null) &&
+      inode.isReadable(at, end - at) &&
+      inode.holdsDurably(at, file.bytes[part].subarray(at, end))
+    );
+  }
+
+  /** The records that have no intact copy. */
+  lost(without?: Without): CommittedRecord[] {
+    const isLeftOut = (node: BrokerNode | null, entry?: Entry): boolean =>
+      node === without?.node &&
+      (without.entries?.some(({ index }) => index === entry?.index) ?? true);
+    const isInFile = memoized(
+      ({ file, at, end }: Block) =>
+        file.listedAt < Infinity &&
+        this.placesOf(file, 'data').some(
+          (place) => !isLeftOut(place.node) && this.isIntact(place, at, end),
+        ),
+    );
+    const isInLog = memoized((entry: Entry) =>
+      this.#nodes().some((node) => !isLeftOut(node, entry) && node.keeps(entry)),
+    );
+    return this.#checker
+      .needed()
+      .filter(({ blocks, entry }) => !blocks.findLast(isInFile) && !isInLog(entry));
+  }
+}
+
+export function describeRecord(record: CommittedRecord): string {
+  const { logged, position } = record;
+  return logged === null ? `the command at position ${position}` : describeMessage({ logged });
+}
+
+function memoized<K>(compute: (key: K) => boolean): (key: K) => boolean {
+  const known = new Map<K, boolean>();
+  return (key) => known.get(key) ?? known.set(key, compute(key)).get(key)!;
+}

@@ -1,0 +1,53 @@
+import {
+  CacheBudget,
+  FileIndex,
+  type ArchiveFileInfo,
+  type ArchivePart,
+} from '@raftmq/broker-store';
+import { type BrokerNode } from '../broker/client-network.js';
+
+/** The output of a job. */
+export interface WrittenFile {
+  readonly info: ArchiveFileInfo;
+  readonly writer: BrokerNode;
+  readonly bytes: Readonly<Record<ArchivePart, Buffer>>;
+  /** The entries that added it to the catalog, and gave it a location; Infinity until then. */
+  listedAt: number;
+  locatedAt: number;
+  /** The nodes whose copy a fault has damaged, maybe without their knowledge. */
+  readonly damagedOn: Set<BrokerNode>;
+}
+
+/** A range of a data part: a block, with the headers between it and the previous block. */
+export interface Block {
+  readonly file: WrittenFile;
+  readonly at: number;
+  readonly end: number;
+}
+
+/** The block of each record of a file, by the position of the record. */
+export function blocksOf(file: WrittenFile): Map<number, Block> {
+  const bytes = file.bytes.index;
+  const part = {
+    sizeBytes: bytes.length,
+    readSync: (at: number, sizeBytes: number) => bytes.subarray(at, at + sizeBytes),
+    damaged: (problem: string) => new Error(`a job wrote a damaged index part: ${problem}`),
+  };
+  const index = new FileIndex(part, file.info.name, new CacheBudget(Infinity));
+  const ends = Array.from({ length: index.blockCount }, (_, i) => {
+    const { at, sizeBytes } = index.block(i);
+    return at + sizeBytes;
+  });
+  const blocks = ends.map((end) => ({
+    file,
+    at: Math.max(0, ...ends.filter((other) => other < end)),
+    end,
+  }));
+  const { records } = index;
+  return new Map(
+    Array.from({ length: records.rows }, (_, row) => [
+      records.cell(row, 0),
+      blocks[index.blockOf(row)]!,
+    ]),
+  );
+}
