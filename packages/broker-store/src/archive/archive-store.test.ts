@@ -5,6 +5,7 @@ import { crc32, nodeDisk, type Disk } from '@raftmq/base';
 import { fileOffsetOf } from '../commitlog/segment-head.js';
 import { keyTerm } from '../messageindex/term-collector.js';
 import { PartialRunError } from './archive-reads.js';
+import { DATA_HEADER_BYTES, payloadOf } from './data-format.js';
 import { PARTS } from './part.js';
 import { ArchiveFixture, type LoggedRecord } from './testing/archive-fixture.js';
 
@@ -74,7 +75,7 @@ describe('a job', () => {
     send(10);
     const large = await f.archive();
     f.limits = { ...f.limits, codec: 'none' };
-    expect((await f.archive({ files: [large] })).data).toEqual(large.data);
+    expect((await f.archive({ files: [large] })).data.sizeBytes).toBe(large.data.sizeBytes);
     const records = [];
     for (let i = 0; i < 3; i++) {
       records.push(...send(1));
@@ -103,7 +104,7 @@ describe('a job', () => {
   test('names its damaged input, and does not read dead data', async () => {
     send(3);
     const file = await f.archive();
-    f.flipBit(f.path(file, 'data'), 20);
+    f.flipBit(f.path(file, 'data'), DATA_HEADER_BYTES + 20);
     await expect(f.write({ files: [file] })).rejects.toMatchObject({
       input: { name: file.name, part: 'data' },
     });
@@ -129,7 +130,7 @@ describe('the store', () => {
     const records = send(12);
     cpSync(`${__dirname}/testing/zstd`, f.directory, { recursive: true });
     const file = (await f.open()).local()[0]!.info!;
-    expect(readFileSync(f.path(file, 'data'))[8]).toBe(2);
+    expect(payloadOf(readFileSync(f.path(file, 'data')).subarray(DATA_HEADER_BYTES))[0]).toBe(2);
     f.list(file);
     await expectReadable(records);
     expect(f.store.readQueue(records[0]!, 0, 32).count).toBe(12);
@@ -188,7 +189,7 @@ describe('the store', () => {
     const records = send(3);
     const older = await f.archive();
     const file = await f.archive({ files: [older] });
-    f.flipBit(f.path(file, part), 10);
+    f.flipBit(f.path(file, part), part === 'data' ? DATA_HEADER_BYTES + 2 : 10);
     await expectReadable(records);
     expect(f.store.sourcesOf(file)).toEqual([older]);
   });

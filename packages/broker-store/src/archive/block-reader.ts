@@ -2,6 +2,7 @@ import { errorText } from '@raftmq/base';
 import { decodeBlock } from './block-codec.js';
 import { Cache, CacheBudget } from './cache.js';
 import { type Source } from './coverage.js';
+import { payloadOf } from './data-format.js';
 import { type FileIndex } from './file-index.js';
 import { type Block } from './layout.js';
 import { LoadedBlock } from './loaded-block.js';
@@ -108,7 +109,7 @@ export class BlockReader {
     const block = tables.block(blockNumber);
     try {
       const stored = await this.#readStored(source, block, blockNumber);
-      const records = await decodeBlock(stored, block.recordBytes);
+      const records = await decodeBlock(payloadOf(stored), block.recordBytes);
       const loaded = new LoadedBlock(tables, block, records);
       const sizeBytes = records.buffer.byteLength + 16 * block.count;
       return this.#blocksOf(tables).loaded.set(blockNumber, loaded, sizeBytes);

@@ -1,8 +1,8 @@
 import { errorText, type Disk, type DiskFile } from '@raftmq/base';
 import { STRIPE_SIZE_BYTES } from '../messageindex/term-collector.js';
-import { decodeBlock } from './block-codec.js';
 import { CacheBudget } from './cache.js';
 import { endOffsetOf, type DataBuilder, type OpenQueue } from './data-builder.js';
+import { eachRecord, parseBlockHeader } from './data-format.js';
 import { FileIndex } from './file-index.js';
 import { ArchiveInputError } from './input-error.js';
 import { COMMANDS, recordColumn, type Block, type Extent } from './layout.js';
@@ -17,7 +17,7 @@ import {
 
 const PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 
-/** Copies the live records of an archive file, and their terms, into a new file. */
+/** Copies the live records of an archive file into a new file. */
 export class FileInput {
   readonly #disk: Disk;
   readonly #job: ArchiveJob;
@@ -25,8 +25,6 @@ export class FileInput {
   readonly #output: DataBuilder;
   readonly #opened = new Map<ArchivePart, DiskFile>();
   readonly #data: PartReader;
-  /** The positions that the terms of the copied records have. */
-  readonly #positions: number[] = [];
   #hasLoss: boolean;
 
   constructor(disk: Disk, job: ArchiveJob, file: ArchiveFileInfo, output: DataBuilder) {
@@ -51,7 +49,6 @@ export class FileInput {
           throw part.damaged('its checksum differs from the catalog');
         for (let row = 0; row < index.extents.rows; row++)
           await this.#salvaging(() => this.#copyExtent(index, index.extent(row)));
-        if (this.#positions.length > 0) await this.#copyTerms(index);
       });
       return this.#hasLoss;
     } finally {
@@ -89,7 +86,7 @@ export class FileInput {
     const { queueId, firstRow, fromOffset } = extent;
     const topic = this.#job.topics.get(extent.topic);
     if (topic?.epoch !== extent.topicEpoch) return;
-    const queue = this.#output.queue(extent.topic, topic.epoch, queueId);
+    const queue = this.#output.queue(extent.topic, topic, queueId);
     const liveRow =
       queueId === COMMANDS
         ? firstLiveCommand(index, extent, topic)
@@ -99,41 +96,22 @@ export class FileInput {
     const lastRow = firstRow + extent.count - 1;
     if (liveRow > lastRow) return;
     for (let i = index.blockOf(liveRow), last = index.blockOf(lastRow); i <= last; i++) {
-      await this.#salvaging(() => this.#copyBlock(index, extent, index.block(i), queue, liveRow));
+      await this.#salvaging(() => this.#copyBlock(extent, index.block(i), queue, liveRow));
       await this.#output.spill();
     }
   }
 
-  async #copyBlock(
-    index: FileIndex,
-    extent: Extent,
-    block: Block,
-    queue: OpenQueue,
-    liveRow: number,
-  ): Promise<void> {
-    const output = this.#output;
-    const dead = Math.max(0, liveRow - block.firstRow);
-    // All reads come first, so that damage leaves no part of a block in the output.
-    const column = (id: number): number[] =>
-      Array.from({ length: block.count }, (_, i) => index.records.cell(block.firstRow + i, id));
-    const positions = column(recordColumn.POSITION);
-    const sizesBytes = column(recordColumn.SIZE);
-    const tagHashes = column(recordColumn.TAG_HASH);
-    const timesMs = column(recordColumn.TIME);
-    const stored = readSection(this.#data, block);
-    const isKept = dead === 0 && !this.#shouldJoin(extent, block);
-    const records = isKept ? null : await decodeBlock(stored, block.recordBytes);
-
-    const isCommand = extent.queueId === COMMANDS;
-    const offset = extent.fromOffset + block.firstRow + dead - extent.firstRow;
-    const target = output.extentAt(queue, isCommand ? endOffsetOf(queue) : offset);
-    if (records === null) output.addBlock(queue, stored, block.count, block.recordBytes);
-    for (let i = 0, at = 0; i < block.count; at += sizesBytes[i++]!) {
-      if (i < dead) continue;
-      output.index.addRecord(target, positions[i]!, sizesBytes[i]!, tagHashes[i]!, timesMs[i]!);
-      if (records !== null) output.addRecord(queue, records, at, sizesBytes[i]!);
-      this.#positions.push(positions[i]! - (isCommand ? tagHashes[i]! : 0));
-    }
+  async #copyBlock(extent: Extent, row: Block, queue: OpenQueue, liveRow: number): Promise<void> {
+    const stored = readSection(this.#data, row);
+    const block = { ...parseBlockHeader(stored, row.at)!, stored };
+    const dead = Math.max(0, liveRow - row.firstRow);
+    let offset = extent.queueId === COMMANDS ? endOffsetOf(queue) : block.fromOffset + dead;
+    if (dead === 0 && !this.#shouldJoin(extent, row))
+      return this.#output.addBlock(queue, offset, block);
+    let i = 0;
+    await eachRecord(block, (bytes, at, command) => {
+      if (i++ >= dead) this.#output.addRecord(queue, offset++, bytes, at, command);
+    });
   }
 
   /** Whether a block is small, and its queue can have other blocks in the new file. */
@@ -141,23 +119,6 @@ export class FileInput {
     const { files, segments } = this.#job;
     const hasNeighbors = block.count < extent.count || files.length + segments.length > 1;
     return hasNeighbors && block.recordBytes < this.#output.limits.blockBytes / 4;
-  }
-
-  async #copyTerms({ terms, records }: FileIndex): Promise<void> {
-    const keepsAll = this.#positions.length === records.rows;
-    const live = new Float64Array(keepsAll ? [] : this.#positions).sort();
-    for (let from = 0; from < terms.rows; from += terms.pageRows) {
-      await this.#salvaging(() => {
-        for (let row = from; row < Math.min(terms.rows, from + terms.pageRows); row++) {
-          const position = terms.cell(row, 1);
-          if (
-            keepsAll ||
-            live[firstWhere(0, live.length, (i) => live[i]! >= position)] === position
-          )
-            this.#output.index.addTerm(terms.cell(row, 0), position);
-        }
-      });
-    }
   }
 }
 

@@ -7,9 +7,7 @@ import { type TableInfo } from './paged-table.js';
 import { type PartReader, type Section } from './part.js';
 import { type ArchivedQueue, type ArchiveFileInfo } from './ports.js';
 
-const FILE_VERSION = 1;
-/** "RMQA" and the version. */
-export const DATA_HEADER = Buffer.of(0x52, 0x4d, 0x51, 0x41, 0, 0, 0, FILE_VERSION);
+export const FILE_VERSION = 1;
 const INDEX_MAGIC = 0x524d5142;
 const TRAILER_BYTES = 16;
 const FOOTER_BYTES_MAX = 64 * 1024;
@@ -20,6 +18,7 @@ export const COMMANDS = -1;
 /** For a command, `TAG_HASH` is the distance from the start of its entry. */
 export const recordColumn = { POSITION: 0, SIZE: 1, TAG_HASH: 2, TIME: 3 } as const;
 export const RECORD_COLUMNS = 4;
+/** `at`, `sizeBytes` and `checksum` describe a block with its header. */
 export const BLOCK_COLUMNS = [
   'firstRow',
   'count',
@@ -133,9 +132,4 @@ export function mayContain(
     if ((filter[bit >>> (3 + halvings)]! & (1 << (bit & 7))) === 0) return false;
   }
   return true;
-}
-
-/** False for a file that only covers a dead range. */
-export function hasRecords(file: { readonly data: { readonly sizeBytes: number } }): boolean {
-  return file.data.sizeBytes > DATA_HEADER.length;
 }

@@ -1,4 +1,4 @@
-import { readUInt32, type Disk, type DiskFile } from '@raftmq/base';
+import { type Disk, type DiskFile } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, isTombstone, readEntryHeader, type Entry } from '@raftmq/raft';
 import { readOrZeros } from '../commitlog/media-errors.js';
 import { scanInSteps } from '../commitlog/scan.js';
@@ -6,25 +6,12 @@ import { fileOffsetOf } from '../commitlog/segment-head.js';
 import { PairBuffer } from '../messageindex/pair-buffer.js';
 import { TermCollector } from '../messageindex/term-collector.js';
 import { endOffsetOf, type DataBuilder, type OpenQueue } from './data-builder.js';
-import { type IndexBuilder } from './index-builder.js';
+import { type CommandFacts } from './data-format.js';
+import { ForwardedTerms } from './index-builder.js';
 import { ArchiveInputError } from './input-error.js';
 import { COMMANDS } from './layout.js';
 import { isDamage } from './part.js';
 import { type ArchiveJob, type ArchiveSink, type SelectRecords } from './ports.js';
-
-/** Passes the terms of a collector to the index of the new file. */
-class ForwardedPairs extends PairBuffer {
-  readonly #index: IndexBuilder;
-
-  constructor(index: IndexBuilder) {
-    super(0);
-    this.#index = index;
-  }
-
-  override add(high: number, _low: number, position: number): void {
-    this.#index.addTerm(high, position);
-  }
-}
 
 /** Copies the selected records of log segments into a new file. */
 export class LogInput extends TermCollector implements ArchiveSink {
@@ -39,10 +26,13 @@ export class LogInput extends TermCollector implements ArchiveSink {
   readonly #topics: ArchiveJob['topics'];
   readonly #select: SelectRecords;
   #entry: Entry | null = null;
+  /** The command whose terms are being received. */
+  #command: { readonly queue: OpenQueue; readonly facts: CommandFacts } | null = null;
   #scratch: Buffer | undefined;
 
   constructor(output: DataBuilder, job: ArchiveJob, select: SelectRecords) {
-    super(new ForwardedPairs(output.index));
+    super(new PairBuffer(0));
+    this.begin(new ForwardedTerms((hash) => this.#command!.facts.terms.push(hash)));
     this.#output = output;
     this.#topics = job.topics;
     this.#maxTableBytes = job.maxTableBytes ?? Infinity;
@@ -68,23 +58,28 @@ export class LogInput extends TermCollector implements ArchiveSink {
     if (reached !== (this.earlyEnd ?? end)) throw damaged(reached);
   }
 
-  queued(at: number, topic: string, queueId: number, queueOffset: number, tagHash: number): void {
-    const queue = this.#output.queue(topic, this.#topics.get(topic)!.epoch, queueId);
+  queued(at: number, topic: string, queueId: number, queueOffset: number): void {
+    const queue = this.#output.queue(topic, this.#topics.get(topic)!, queueId);
     // After a skipped entry, an offset can repeat. The state machine also keeps the first message.
-    if (queueOffset >= endOffsetOf(queue)) this.#add(queue, queueOffset, at, tagHash);
+    if (queueOffset >= endOffsetOf(queue))
+      this.#output.addRecord(queue, queueOffset, this.#entry!.frame, at, null);
   }
 
   command(at: number, topic: string): void {
-    const queue = this.#output.queue(topic, this.#topics.get(topic)!.epoch, COMMANDS);
-    this.#add(queue, endOffsetOf(queue), at, at);
+    this.#addCommand();
+    const { position, storeTimestampMs } = this.#entry!;
+    this.#command = {
+      queue: this.#output.queue(topic, this.#topics.get(topic)!, COMMANDS),
+      facts: { position: position + at, entryPosition: position, storeTimestampMs, terms: [] },
+    };
   }
 
-  #add(queue: OpenQueue, offset: number, at: number, tagHash: number): void {
-    const { frame, position, storeTimestampMs } = this.#entry!;
-    const sizeBytes = readUInt32(frame, at);
-    const extent = this.#output.extentAt(queue, offset);
-    this.#output.index.addRecord(extent, position + at, sizeBytes, tagHash, storeTimestampMs);
-    this.#output.addRecord(queue, frame, at, sizeBytes);
+  #addCommand(): void {
+    if (this.#command === null) return;
+    const { queue, facts } = this.#command;
+    const at = facts.position - facts.entryPosition;
+    this.#output.addRecord(queue, endOffsetOf(queue), this.#entry!.frame, at, facts);
+    this.#command = null;
   }
 
   /** @returns the position after the last intact entry */
@@ -109,6 +104,7 @@ export class LogInput extends TermCollector implements ArchiveSink {
       this.throughMs = entry.storeTimestampMs;
       this.hasLoss ||= isTombstone(entry);
       this.#select(entry, this.#topics, this);
+      this.#addCommand();
     });
     for (;;) {
       const step = await steps.next();

@@ -96,6 +96,19 @@ export class PartWriter implements PartInfo {
     this.#syncedBytes = this.sizeBytes;
   }
 
+  /** Replaces the first bytes of the part, and corrects its checksum. */
+  async overwrite(old: Buffer, bytes: Buffer): Promise<void> {
+    await this.flush();
+    await this.#file!.write([bytes], 0);
+    // A CRC is linear, so the change does not depend on the bytes that follow.
+    const zeros = Buffer.alloc(Math.min(this.sizeBytes, 1024 * 1024));
+    for (let checksum of [crc32(old), crc32(bytes)]) {
+      for (let rest = this.sizeBytes - bytes.length; rest > 0; rest -= zeros.length)
+        checksum = crc32(zeros.subarray(0, rest), checksum);
+      this.checksum = (this.checksum ^ checksum) >>> 0;
+    }
+  }
+
   /** Makes the contents durable. */
   async finish(): Promise<PartInfo> {
     await this.flush();

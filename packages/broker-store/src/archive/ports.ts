@@ -77,10 +77,10 @@ export interface ArchiveJob extends PositionRange {
   readonly maxTableBytes?: number | undefined;
 }
 
-/** Receives the records of a log entry that belong in the archive, each followed by its terms. */
+/** Receives the records of a log entry that belong in the archive. A command is followed by its terms. */
 export interface ArchiveSink extends TermSink {
   /** @param at the start of the record in the frame of the entry */
-  queued(at: number, topic: string, queueId: number, queueOffset: number, tagHash: number): void;
+  queued(at: number, topic: string, queueId: number, queueOffset: number): void;
   command(at: number, topic: string): void;
 }
 

@@ -1,18 +1,11 @@
-import { assert, type Disk } from '@raftmq/base';
-import { defaultCodec } from './block-codec.js';
-import { DataBuilder, type ArchiveWriteLimits } from './data-builder.js';
+import { assert, atOnce, type Disk } from '@raftmq/base';
+import { DataBuilder, WRITE_LIMITS, type ArchiveWriteLimits } from './data-builder.js';
+import { fileIdOf } from './data-format.js';
 import { FileInput } from './file-input.js';
 import { IndexBuilder } from './index-builder.js';
 import { LogInput } from './log-input.js';
 import { partPath, PARTS, PartWriter } from './part.js';
 import { type ArchiveFileInfo, type ArchiveJob, type SelectRecords } from './ports.js';
-
-const defaults: ArchiveWriteLimits = {
-  codec: defaultCodec,
-  blockBytes: 64 * 1024,
-  pageRows: 256,
-  bufferBytes: 32 * 1024 * 1024,
-};
 
 /**
  * Runs a job: writes both parts durably. After a failure, it leaves no file. It blocks the calling
@@ -33,11 +26,20 @@ export async function writeArchiveFile(
   const data = new PartWriter(disk, paths[0]!);
   const index = new PartWriter(disk, paths[1]!);
   try {
-    const all = { ...defaults, ...limits };
-    const output = new DataBuilder(data, new IndexBuilder(index, all.pageRows), all);
+    const all = { ...WRITE_LIMITS, ...limits };
+    const output = new DataBuilder(
+      data,
+      fileIdOf(name),
+      new IndexBuilder(index, all.pageRows, atOnce),
+      all,
+    );
     const copied = await copyInputs(disk, job, selectRecords, output);
-    await output.spill(0);
-    const file = { name, fromPosition, ...copied, data: await data.finish() };
+    const file = {
+      name,
+      fromPosition,
+      ...copied,
+      data: await output.finish({ fromPosition, ...copied }),
+    };
     await output.index.write(file);
     const info = { ...file, index: await index.finish(), location: '' };
     // The index part comes first, because it tells the range of a file that a crash left behind.

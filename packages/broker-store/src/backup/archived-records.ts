@@ -1,5 +1,6 @@
 import { decodeBlock } from '../archive/block-codec.js';
 import { CacheBudget } from '../archive/cache.js';
+import { payloadOf } from '../archive/data-format.js';
 import { FileIndex } from '../archive/file-index.js';
 import { COMMANDS, recordColumn, type Block } from '../archive/layout.js';
 import { verified } from '../archive/part.js';
@@ -75,7 +76,7 @@ async function readBlock(
   const stored = verified(await data.read(block.at, block.sizeBytes), block, {
     damaged: (problem) => damaged(data.path, problem),
   });
-  const bytes = await decodeBlock(stored, block.recordBytes);
+  const bytes = await decodeBlock(payloadOf(stored), block.recordBytes);
   let at = 0;
   return Array.from({ length: block.count }, (_, i) => ({
     position: records.cell(block.firstRow + i, recordColumn.POSITION),

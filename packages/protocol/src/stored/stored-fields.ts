@@ -52,8 +52,8 @@ export function storedBornTimestampMs(record: Buffer): number {
 }
 
 /** Unix milliseconds. */
-export function storedStoreTimestampMs(record: Buffer): number {
-  return readInt64(record, 48 + bornHostSize(record));
+export function storedStoreTimestampMs(record: Buffer, at = 0): number {
+  return readInt64(record, at + 48 + bornHostSize(record, at));
 }
 
 export function storedReconsumeTimes(record: Buffer): number {
@@ -197,8 +197,8 @@ function findProperty(record: Buffer, name: Buffer, hash: number): string | null
   return end === 0 ? null : record.toString('utf8', start, end);
 }
 
-function bornHostSize(record: Buffer): number {
-  return (record[39]! & sysFlag.BORN_HOST_IPV6) === 0 ? 8 : 20;
+function bornHostSize(record: Buffer, at = 0): number {
+  return (record[at + 39]! & sysFlag.BORN_HOST_IPV6) === 0 ? 8 : 20;
 }
 
 function bodyLengthAt(record: Buffer): number {

@@ -4,7 +4,6 @@ import { nodeDisk, silentLogger, systemClock, type Disk } from '@raftmq/base';
 import {
   isStoredMessage,
   prepareStoredMessage,
-  StoredView,
   writeStoredMessage,
   type PreparedMessage,
 } from '@raftmq/protocol';
@@ -12,6 +11,7 @@ import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry, type Entry } from '@raft
 import { SEGMENT_HEAD_SIZE_BYTES } from '../../commitlog/segment-head.js';
 import { ArchiveStore, type ArchiveStoreOptions } from '../archive-store.js';
 import { type ArchiveWriteLimits } from '../data-builder.js';
+import { type ReadCopy } from '../data-reader.js';
 import { partPath } from '../part.js';
 import {
   type ArchiveCatalog,
@@ -42,6 +42,11 @@ export interface LoggedRecord extends ArchivedQueue, ArchivedRecord {
 }
 
 const COMMAND_BYTES = 24;
+
+/** A copy of a part that returns less than it is asked for, as a replica may. */
+export function copyOf(bytes: Buffer): ReadCopy {
+  return (at, sizeBytes) => Promise.resolve(bytes.subarray(at, at + Math.min(sizeBytes, 700)));
+}
 
 /** A temporary directory with log segments, archive files and their catalog. */
 export class ArchiveFixture {
@@ -199,7 +204,8 @@ export class ArchiveFixture {
     this.#endOffsets.set(`${topic}/${topicEpoch}/${queueId}`, offset + 1);
     const messageId = `id-${position}`;
     const key = plan.key ?? `key-${position}`;
-    const message = queueId < 0 ? null : prepare(plan, messageId, key);
+    const tag = String.fromCharCode(65 + (offset % 4));
+    const message = queueId < 0 ? null : prepare(plan, messageId, key, tag);
     const record = Buffer.alloc(message?.sizeBytes ?? COMMAND_BYTES, messageId);
     if (message === null) record.writeUInt32BE(COMMAND_BYTES);
     else
@@ -210,7 +216,7 @@ export class ArchiveFixture {
         storeTimestampMs,
       });
     this.endPosition += record.length;
-    const tagHash = Math.imul(offset % 4, 0x9e3779b1);
+    const tagHash = tag.charCodeAt(0);
     const logged = {
       topic,
       topicEpoch,
@@ -229,7 +235,6 @@ export class ArchiveFixture {
   }
 
   #select({ frame, position, recordCount }: Entry, sink: ArchiveSink): void {
-    const view = new StoredView();
     for (
       let i = 0, at = ENTRY_HEADER_SIZE_BYTES;
       i < recordCount;
@@ -238,9 +243,7 @@ export class ArchiveFixture {
       const logged = this.records.get(position + at)!;
       if (!this.isLive(logged)) continue;
       if (isStoredMessage(frame, at)) {
-        sink.queued(at, logged.topic, logged.queueId, logged.offset, logged.tagHash);
-        view.read(frame, at, logged.record.length);
-        sink.message(view, position + at);
+        sink.queued(at, logged.topic, logged.queueId, logged.offset);
       } else {
         sink.command(at, logged.topic);
         sink.queueRange(logged.topic, 0, 0, 1, position);
@@ -249,13 +252,13 @@ export class ArchiveFixture {
   }
 }
 
-function prepare(plan: RecordPlan, messageId: string, key: string): PreparedMessage {
+function prepare(plan: RecordPlan, messageId: string, key: string, tag: string): PreparedMessage {
   const body = plan.body ?? Buffer.alloc(200, messageId);
   return prepareStoredMessage(
     {
       messageId,
       body,
-      tag: null,
+      tag,
       keys: [key],
       userProperties: [],
       messageGroup: null,

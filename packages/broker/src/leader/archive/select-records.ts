@@ -77,9 +77,7 @@ function selectMessage(
   const topic = topics.get(lastTopic);
   if (topic === undefined || queueOffset < (topic.startOffsets[queueId] ?? 0)) return false;
   if (!isOfEpoch(entry, at, lastTopic, topic.epoch) || topic.dropped?.has(position)) return false;
-  const tagHash = message.indexHash(topic.isLite ? message.liteTopic() : null);
-  sink?.queued(at, lastTopic, queueId, queueOffset, tagHash);
-  sink?.message(message, position);
+  sink?.queued(at, lastTopic, queueId, queueOffset);
   return true;
 }
 

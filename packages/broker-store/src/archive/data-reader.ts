@@ -1,0 +1,176 @@
+/* Reads data parts sequentially, without an index part. */
+
+import { MqError, readUInt32 } from '@raftmq/base';
+import { storedPhysicalOffset, storedStoreTimestampMs } from '@raftmq/protocol';
+import {
+  BLOCK_HEADER_BYTES_MAX,
+  BLOCK_MARKER,
+  DATA_HEADER_BYTES,
+  eachRecord,
+  hasIntactPayload,
+  parseBlockHeader,
+  parseDataHeader,
+  type BlockHeader,
+  type DataBlock,
+  type DataHeader,
+} from './data-format.js';
+import { FILE_VERSION } from './layout.js';
+import { type ArchivedRecord } from './ports.js';
+
+/** Reads up to `sizeBytes` of one copy of a part. The result is empty only at the end of the copy. */
+export type ReadCopy = (at: number, sizeBytes: number) => Promise<Buffer>;
+
+/** Bytes of a data part that no copy has intact. */
+export interface DataDamage {
+  readonly kind: 'damage';
+  readonly at: number;
+  readonly sizeBytes: number;
+  /** Set if the range is one block, whose header is intact. */
+  readonly header: BlockHeader | null;
+}
+
+export type BlockOrDamage = (DataBlock & { readonly kind: 'block' }) | DataDamage;
+export type DataPiece = (DataHeader & { readonly kind: 'header' }) | BlockOrDamage;
+
+const CHUNK_BYTES = 512 * 1024;
+const EMPTY = Buffer.alloc(0);
+
+/**
+ * Yields the header of a data part, and then its blocks, each verified by its checksums. The blocks
+ * of a queue come in offset order. Whatever is damaged or cut off is yielded as damage.
+ * @param sizeBytes of the copy. The size in an intact header takes its place.
+ * @throws MqError VERSION_UNSUPPORTED, and the errors of `read`
+ */
+export async function* readDataPart(read: ReadCopy, sizeBytes: number): AsyncGenerator<DataPiece> {
+  const copy = new BufferedCopy(read, sizeBytes, CHUNK_BYTES);
+  const header = parseDataHeader(await copy.bytes(0, DATA_HEADER_BYTES));
+  if (header !== null && header.version !== FILE_VERSION)
+    throw new MqError(
+      'VERSION_UNSUPPORTED',
+      `the archive file has format ${header.version}: written by a newer version of RaftMQ`,
+    );
+  if (header === null) yield { kind: 'damage', at: 0, sizeBytes: DATA_HEADER_BYTES, header };
+  else yield { kind: 'header', ...header };
+  yield* blocksOf([copy], header?.sizeBytes ?? sizeBytes, header?.fileId);
+}
+
+/**
+ * Yields each block of a data part from the first copy that has it intact. A later copy is read only
+ * where the earlier ones fail. The pieces cover the part after its header, in order.
+ * @throws the errors of the copies
+ */
+export function combineCopies(
+  copies: readonly ReadCopy[],
+  { sizeBytes, fileId }: Pick<DataHeader, 'sizeBytes' | 'fileId'>,
+  chunkBytes = CHUNK_BYTES,
+): AsyncGenerator<BlockOrDamage> {
+  const buffered = copies.map((read) => new BufferedCopy(read, sizeBytes, chunkBytes));
+  return blocksOf(buffered, sizeBytes, fileId);
+}
+
+/** Decompresses a block. The records are views of one buffer. */
+export async function recordsOf(block: DataBlock): Promise<ArchivedRecord[]> {
+  const records: ArchivedRecord[] = [];
+  await eachRecord(block, (bytes, at, command) => {
+    const record = bytes.subarray(at, at + readUInt32(bytes, at));
+    const position = command?.position ?? storedPhysicalOffset(record);
+    const storeTimestampMs = command?.storeTimestampMs ?? storedStoreTimestampMs(record);
+    const entryPosition = command?.entryPosition ?? position;
+    records.push({ record, position, storeTimestampMs, entryPosition });
+  });
+  return records;
+}
+
+/** @param fileId if it is unknown, that of the first block counts */
+async function* blocksOf(
+  copies: readonly BufferedCopy[],
+  sizeBytes: number,
+  fileId: number | undefined,
+): AsyncGenerator<BlockOrDamage> {
+  for (let at = DATA_HEADER_BYTES; at < sizeBytes;) {
+    const piece = await pieceAt(copies, at, sizeBytes, fileId);
+    if (piece.kind === 'block') fileId = piece.fileId;
+    at += piece.sizeBytes;
+    yield piece;
+  }
+}
+
+async function pieceAt(
+  copies: readonly BufferedCopy[],
+  at: number,
+  end: number,
+  fileId: number | undefined,
+): Promise<BlockOrDamage> {
+  let header: BlockHeader | null = null;
+  for (const copy of copies) {
+    const found = await copy.headerAt(at, fileId);
+    if (found === null) continue;
+    header = found;
+    const stored = await copy.bytes(at, header.sizeBytes);
+    if (hasIntactPayload(header, stored)) return { kind: 'block', ...header, stored };
+  }
+  if (header !== null) return { kind: 'damage', at, sizeBytes: header.sizeBytes, header };
+  for (const copy of copies) end = await copy.nextHeader(at + 1, end, fileId);
+  return { kind: 'damage', at, sizeBytes: end - at, header };
+}
+
+/** Reads a copy in consecutive chunks, as long as the caller moves forward without a gap. */
+class BufferedCopy {
+  readonly #read: ReadCopy;
+  readonly #chunkBytes: number;
+  #sizeBytes: number;
+  #at = 0;
+  #buffer: Buffer = EMPTY;
+  /** No header starts between the last search and this offset. */
+  #searchedTo = 0;
+
+  constructor(read: ReadCopy, sizeBytes: number, chunkBytes: number) {
+    this.#read = read;
+    this.#sizeBytes = sizeBytes;
+    this.#chunkBytes = chunkBytes;
+  }
+
+  /** Fewer bytes only at the end of the copy. */
+  async bytes(at: number, sizeBytes: number): Promise<Buffer> {
+    let end = this.#at + this.#buffer.length;
+    if (at < this.#at || at > end) {
+      // A replica verifies a part that is read from its start.
+      this.#at = end = at === DATA_HEADER_BYTES ? 0 : at;
+      this.#buffer = EMPTY;
+    }
+    const chunks: Buffer[] = [];
+    while (end < Math.min(at + sizeBytes, this.#sizeBytes)) {
+      const chunk = await this.#read(end, Math.min(this.#chunkBytes, this.#sizeBytes - end));
+      if (chunk.length === 0) this.#sizeBytes = end;
+      chunks.push(chunk);
+      end += chunk.length;
+    }
+    if (chunks.length > 0) {
+      const skipped = Math.min(at - this.#at, this.#buffer.length);
+      this.#buffer = Buffer.concat([this.#buffer.subarray(skipped), ...chunks]);
+      this.#at += skipped;
+    }
+    return this.#buffer.subarray(at - this.#at, at - this.#at + sizeBytes);
+  }
+
+  async headerAt(at: number, fileId: number | undefined): Promise<BlockHeader | null> {
+    const header = parseBlockHeader(await this.bytes(at, BLOCK_HEADER_BYTES_MAX), at);
+    return fileId === undefined || header?.fileId === fileId ? header : null;
+  }
+
+  /** The offset of the first intact header in [from, end); `end` if there is none. */
+  async nextHeader(from: number, end: number, fileId: number | undefined): Promise<number> {
+    for (let at = Math.max(from, this.#searchedTo); at < end; at += this.#chunkBytes) {
+      const count = Math.min(this.#chunkBytes, end - at);
+      const bytes = await this.bytes(at, count + BLOCK_HEADER_BYTES_MAX);
+      let i = bytes.indexOf(BLOCK_MARKER);
+      for (; i >= 0 && i < count; i = bytes.indexOf(BLOCK_MARKER, i + 1)) {
+        const header = parseBlockHeader(bytes.subarray(i), at + i);
+        if (header !== null && header.fileId === (fileId ?? header.fileId)) return at + i;
+      }
+      this.#searchedTo = at + count;
+      if (bytes.length < count) break;
+    }
+    return end;
+  }
+}
