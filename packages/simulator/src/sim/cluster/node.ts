@@ -105,8 +105,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   hasFollowed = false;
   /** Its slave was promoted, and it still has the data of the lost history. */
   isReplaced = false;
-  /** Its process may not lead until {@link release} is called. */
-  isHeld = false;
   /** The first entry that is intact on disk, but that a restart would truncate with a damaged batch. */
   #atRiskFromIndex = Infinity;
   #isRejoining = false;
@@ -214,12 +212,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** Damage in the last batch makes the next start truncate the log at this entry. */
   mayTruncateFrom(index: number): void {
     this.#atRiskFromIndex = Math.min(this.#atRiskFromIndex, index);
-  }
-
-  /** Lets a held master lead. */
-  release(): void {
-    this.isHeld = false;
-    this.#driver!.hold(false);
   }
 
   /** Serves the snapshots of the process that runs. */
@@ -544,7 +536,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     });
     // As in the broker, a master waits for its slave if it may have lost entries, or been replaced.
     const mayLackEntries = damagesLogs(scenario) && manifest.logUnverified;
-    this.isHeld =
+    const isHeld =
       this.isReplaced ||
       ((isSyncPair || mayLackEntries) && slaveOf(log.membership?.members) !== null);
     const driver = new RaftDriver({
@@ -583,7 +575,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         archivedAt: (range) => application.archivedAt?.(range, log) ?? null,
       },
       acceptsLoss: this.trustsLog,
-      isHeld: this.isHeld,
+      isHeld,
       onSuperseded: () => (isSyncPair ? this.#rejoin(disk) : this.#shared.onSuperseded?.(this)),
       transport: network.transport(simProcess),
       stateMachine: machine,

@@ -64,14 +64,14 @@ export class SyncPairOperator {
 
   /** As `PairSupervisor` does, lets a master lead unless it was replaced, or may lack entries. */
   #release(node: SimNode): void {
-    if (!node.isHeld || node.isReplaced || !this.#responds(node)) return;
+    if (node.role.role === 'leader' || node.isReplaced || !this.#responds(node)) return;
     const other = this.#other(node);
     const { slaveId, lastIndex, recovery } = node.driver!.status();
     const mayLack =
       other.driver === null || other.isReplaced
         ? recovery === 'log-unverified' && !other.isReplaced
         : other.driver.status().lastIndex > lastIndex;
-    if (slaveId === node.id || !mayLack) node.release();
+    if (slaveId === node.id || !mayLack) node.driver!.hold(false);
   }
 
   #disturb(master: SimNode, slave: SimNode): void {
