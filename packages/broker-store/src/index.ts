@@ -98,7 +98,6 @@ export {
   type Verifiable,
   type VerifiedSlice,
 } from './ports.js';
-export { RetentionFile, type ReplicaRetention } from './retention-file.js';
 export { isS3Endpoint } from './s3/config.js';
 export { S3Bucket } from './s3/s3-bucket.js';
 export { S3Store } from './s3/s3-store.js';

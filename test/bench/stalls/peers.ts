@@ -141,7 +141,7 @@ async function archivedPart({ cluster, leader, name }: RowContext) {
 
 export const PEER_ROWS: Rows = {
   ...row('GetFeatures'),
-  ...row('GetRetention'),
+  ...row('ReportRetention', () => ({ nodeId: 99 })),
   ...row('RetryRepair'),
   ...row('ListArchiveGaps'),
   ...row('KeepPartialCopies'),

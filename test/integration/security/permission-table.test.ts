@@ -171,7 +171,7 @@ const PEER_ROWS: Record<string, Row> = {
   AttachSlave: 'B',
   ReportDisk: 'B',
   CompareClaims: 'B',
-  GetRetention: 'B',
+  ReportRetention: 'B',
   ListPullPositions: 'B',
   ListReaders: 'B',
 };

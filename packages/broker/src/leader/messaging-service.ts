@@ -9,7 +9,7 @@
  * - dead-letters/: the dead-letter queue
  * - offsets/: consumer offsets
  * - subscriptions/: consumer groups whose members subscribe differently
- * - retention/: per-topic retention and purge
+ * - retention/: retention by age, size and disk usage, and purge
  * - archive/: moves the log into archive files; node/ creates it separately
  * - tier/: moves archive files to S3; node/ creates it separately
  * - metadata/: topics and consumer groups
@@ -62,6 +62,7 @@ import { ReceiptCalls } from './receive/receipt-calls.js';
 import { ReceiptSecret } from './common/receipt-secret.js';
 import { Receiver } from './receive/receiver.js';
 import { LeaseRenewer } from './receive/lease-renewer.js';
+import { topicAgePolicy, type AgePolicy } from './retention/age-policy.js';
 import { TopicRetention } from './retention/topic-retention.js';
 import { TrimmedQueues } from '../state/trimmed-queues.js';
 import { Overlaps } from './subscriptions/overlaps.js';
@@ -92,6 +93,12 @@ export interface MessagingServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly settings: MessagingServiceSettings;
+  /** Whether sends are refused for lack of disk space; never when left out. */
+  readonly isDiskFull?: () => boolean;
+  /** Whether a disk is above `criticalPercent`; never when left out. */
+  readonly isDiskCritical?: () => boolean;
+  /** When left out, only the limits of topics apply. */
+  readonly agePolicy?: () => AgePolicy;
   /** The limit on members whose subscriptions are tracked; none when left out. */
   readonly maxClients?: number;
   /** Defaults when left out. */
@@ -152,8 +159,6 @@ export class MessagingService implements Messaging, StateListener {
     readonly reader: RecordReader;
     readonly appender: RecordAppender;
   };
-  /** Whether sends are refused for lack of disk space. The node sets it. */
-  isDiskFull = (): boolean => false;
   readonly #state: BrokerStateMachine;
   readonly #leadership = new Leadership();
   readonly #offsets: NextOffsets;
@@ -251,7 +256,7 @@ export class MessagingService implements Messaging, StateListener {
       copies,
       groupOffsets,
       watch: this.subscriptions,
-      isDiskFull: () => this.isDiskFull(),
+      isDiskFull: options.isDiskFull ?? (() => false),
       endPolls: (group) => polls.timeOutGroup(group),
       rebalance: (group) => shares.notifyChange(group),
     }));
@@ -274,6 +279,7 @@ export class MessagingService implements Messaging, StateListener {
       ...stored,
       records: proposer,
       onFatal: state.onFatal,
+      isDiskCritical: options.isDiskCritical ?? (() => false),
       queueFor,
       settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });
@@ -308,6 +314,7 @@ export class MessagingService implements Messaging, StateListener {
       ...shared,
       consumeQueues,
       cluster: this.cluster,
+      agePolicy: options.agePolicy ?? (() => topicAgePolicy(clock)),
       purged: (topic) => cursors.topicPurged(topic),
     });
     this.deadLetterResend = new DeadLetterResend({

@@ -3,7 +3,7 @@ import { Lifecycle, loadConfig, silentLogger } from '@raftmq/base';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { SubscriptionWatch } from '../leader/subscriptions/subscription-watch.js';
 import { openApis } from './apis.js';
-import { type GroupDisks } from '../maintenance/group-disks.js';
+import { type GroupDisks } from '../leader/retention/group-disks.js';
 import { type MemoryWatermark } from '../maintenance/health/memory-watermark.js';
 import { brokerSettings } from '../config/settings.js';
 import { FakeClock } from '../testing/api-fixture.js';

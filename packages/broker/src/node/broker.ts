@@ -31,8 +31,7 @@ import { LiveSettings } from '../config/live-settings.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { ClientDrain } from '../maintenance/stopping/client-drain.js';
 import { DiskWatermark } from '../maintenance/health/disk-watermark.js';
-import { type DiskRetention } from '../maintenance/disk-retention.js';
-import { type GroupDisks } from '../maintenance/group-disks.js';
+import { type GroupDisks } from '../leader/retention/group-disks.js';
 import { LogFreshness } from '../maintenance/health/log-freshness.js';
 import { memoryLimit, MemoryWatermark } from '../maintenance/health/memory-watermark.js';
 import { Scrub } from '../maintenance/damage/scrub.js';
@@ -45,7 +44,7 @@ import { PairChanges } from '../cluster/replicas/pair-changes.js';
 import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
 import { openArchive, type ArchiveLoops } from './open-archive.js';
 import { openMetadataSync } from './open-metadata-sync.js';
-import { openRetention } from './open-retention.js';
+import { openRetention, openRetentionInputs, type RetentionInputs } from './open-retention.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { replicaStatus } from './quorum-endpoints.js';
@@ -287,20 +286,22 @@ export class Broker {
     audit.keepChangesIn(`${settings.dataDir}/audit`);
     this.#lifecycle.opened('audit log', () => audit.close());
     this.#live.follow(this.#replica.state.tables.metadata);
-    this.#messaging = this.#openMessaging();
     const disk = await this.#openDiskWatermark();
-    const { groupDisks, diskRetention, groupRetention, tierBytes, remoteReaders } = openRetention({
+    const inputs = openRetentionInputs({
       ...this.#common,
       live: this.#live,
+      members: this.#addresses,
       replica: this.#replica,
-      messaging: this.#messaging,
       disk,
       peers: () => this.#services.peers,
       groupClock: this.#groupClock,
     });
+    this.#messaging = this.#openMessaging(disk, inputs);
     const memory = this.#openMemoryWatermark();
-    this.#services = this.#openApis(groupDisks, memory);
-    this.#archive = this.#openArchive(disk, diskRetention);
+    this.#services = this.#openApis(inputs.disks, memory);
+    this.#archive = this.#openArchive(disk, inputs.disks);
+    const retention = openRetention(inputs, this.#messaging, this.#archive.archiver);
+    this.#lifecycle.opened('disk retention', () => retention.loop.close());
     const { metadataSync, users } = this.#openMetadata();
     const pairChanges = this.#openPair();
     const balancer = this.#newBalancer();
@@ -323,12 +324,8 @@ export class Broker {
       services: this.#services,
       metadataSync,
       disk,
-      groupDisks,
       archive: this.#archive,
-      diskRetention,
-      remoteReaders,
-      groupRetention,
-      tierBytes,
+      retention,
       memory,
       scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
@@ -349,10 +346,9 @@ export class Broker {
       if (this.#isStopped) return;
       this.#replica.driver.ignoresAppends =
         disk.isExhausted && this.#addresses.pairRole === 'slave';
-      groupDisks.checked();
-      diskRetention.diskChecked();
+      retention.diskChecked();
     };
-    diskRetention.start();
+    retention.loop.start();
     disk.onChecked();
     this.#isServing = true;
     this.#registerOnce();
@@ -398,7 +394,6 @@ export class Broker {
     });
     await disk.start();
     this.#lifecycle.opened('disk watermark', () => disk.close());
-    this.#messaging.timers.isDiskCritical = (): boolean => disk.isCritical;
     return disk;
   }
 
@@ -487,7 +482,7 @@ export class Broker {
     return pairChanges;
   }
 
-  #openMessaging(): MessagingService {
+  #openMessaging(disk: DiskWatermark, { disks, agePolicy }: RetentionInputs): MessagingService {
     const { state, driver, consumeQueues, log, archive } = this.#replica;
     const messaging = new MessagingService({
       state,
@@ -499,6 +494,9 @@ export class Broker {
       clock: this.#groupClock,
       logger: this.#logger,
       settings: this.#settings,
+      isDiskFull: () => disks.refusal !== null,
+      isDiskCritical: () => disk.isCritical,
+      agePolicy,
       maxClients: this.#settings.maxClients,
       timerSettings: this.#settings,
       brokerGroup: this.#settings.brokerGroup,
@@ -527,7 +525,7 @@ export class Broker {
     return this.#options.diskUsage ?? ((path) => nodeDisk.usage(path));
   }
 
-  #openArchive(disk: DiskWatermark, diskRetention: DiskRetention): ArchiveLoops {
+  #openArchive(disk: DiskWatermark, groupDisks: GroupDisks): ArchiveLoops {
     return openArchive({
       ...this.#common,
       replica: this.#replica,
@@ -535,7 +533,7 @@ export class Broker {
       peers: this.#services.peers,
       disk,
       diskUsage: this.#diskUsage,
-      diskRetention,
+      groupDisks,
       groupClock: this.#groupClock,
     });
   }

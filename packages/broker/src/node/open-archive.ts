@@ -15,7 +15,7 @@ import { archiveFindings } from '../maintenance/archive/archive-findings.js';
 import { ArchiveLoss } from '../maintenance/archive/archive-loss.js';
 import { ArchiveSync } from '../maintenance/archive/archive-sync.js';
 import { archivePeers } from '../maintenance/archive/peer-calls.js';
-import { type DiskRetention } from '../maintenance/disk-retention.js';
+import { type GroupDisks } from '../leader/retention/group-disks.js';
 import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { openTier, type S3Tier } from './open-tier.js';
 import { type Replica } from './replica.js';
@@ -27,7 +27,7 @@ interface ArchiveParts {
   readonly peers: PeerCalls;
   readonly disk: DiskWatermark;
   readonly diskUsage: Disk['usage'];
-  readonly diskRetention: DiskRetention;
+  readonly groupDisks: GroupDisks;
   readonly groupClock: Clock;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
@@ -46,10 +46,10 @@ export interface ArchiveLoops {
 }
 
 export function openArchive(parts: ArchiveParts): ArchiveLoops {
-  const { settings, replica, messaging, diskRetention, logger, lifecycle } = parts;
+  const { settings, replica, messaging, groupDisks, logger, lifecycle } = parts;
   const common = { ...replica, settings, clock: parts.groupClock, logger };
   const thread = new JobThread(common);
-  const isDiskShort = (): boolean => diskRetention.isDiskShort();
+  const isDiskShort = (): boolean => groupDisks.isShort;
   const s3 = openTier({ ...parts, isDiskShort });
   const archiver = new Archiver({
     ...common,
@@ -57,10 +57,9 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     disk: { usage: parts.diskUsage },
     runJob: thread.run,
     isDiskShort,
-    smallestDiskBytes: () => diskRetention.smallestDiskBytes,
+    smallestDiskBytes: () => groupDisks.smallestBytes,
     tier: s3.tier,
   });
-  diskRetention.archiverLacksSpace = (): boolean => archiver.lacksSpace;
   const peers = archivePeers(parts.peers);
   const sync = new ArchiveSync({
     ...common,

@@ -1,82 +1,143 @@
-import { nodeDisk, type Clock, type Lifecycle, type Logger } from '@raftmq/base';
-import { RetentionFile } from '@raftmq/broker-store';
+import { type Clock, type Logger } from '@raftmq/base';
+import { type ArchiveFiles, type CommitLog } from '@raftmq/broker-store';
+import { type peerProto } from '@raftmq/rpc';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
-import { DiskRetention } from '../maintenance/disk-retention.js';
-import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
-import { GroupDisks } from '../maintenance/group-disks.js';
-import { GroupRetention } from '../maintenance/group-retention.js';
-import { RemoteReaders } from '../maintenance/remote-readers.js';
+import { brokerAgePolicy, type AgePolicy } from '../leader/retention/age-policy.js';
+import { DiskRetention } from '../leader/retention/disk-retention.js';
+import { GroupDisks } from '../leader/retention/group-disks.js';
+import { GroupLimits } from '../leader/retention/group-limits.js';
+import { RemoteReaders } from '../leader/retention/remote-readers.js';
 import { TierBytes } from '../leader/retention/tier-bytes.js';
-import { type Replica } from './replica.js';
+import { UsageMeter } from '../leader/retention/topic-usage.js';
+import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
+import { type BrokerStateMachine } from '../state/state-machine.js';
+import { type ReadableQueues } from '../state/trimmed-queues.js';
 
 interface RetentionOptions {
   readonly live: LiveSettings;
-  readonly addresses: GroupAddresses;
-  readonly replica: Replica;
-  readonly messaging: MessagingService;
+  readonly members: Pick<GroupAddresses, 'peers' | 'voters' | 'serves'>;
+  readonly replica: {
+    readonly state: BrokerStateMachine;
+    readonly log: CommitLog;
+    readonly consumeQueues: ReadableQueues;
+    readonly archive: ArchiveFiles;
+  };
   readonly disk: DiskWatermark;
-  readonly peers: () => PeerCalls;
+  /** Not called before the loops start. */
+  readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly clock: Clock;
   readonly groupClock: Clock;
   readonly logger: Logger;
-  readonly lifecycle: Lifecycle;
 }
 
-interface RetentionParts {
-  readonly groupDisks: GroupDisks;
-  readonly groupRetention: GroupRetention;
-  readonly remoteReaders: RemoteReaders;
-  readonly diskRetention: DiskRetention;
+/** The disks and the limits of the broker group, on which the leader's services and the archive depend. */
+export interface RetentionInputs {
+  readonly options: RetentionOptions;
+  readonly disks: GroupDisks;
+  readonly limits: GroupLimits;
+  readonly agePolicy: () => AgePolicy;
+}
+
+/** What enforces the broker's retention settings. */
+export interface Retention extends Pick<RetentionInputs, 'disks' | 'limits'> {
+  /** The caller starts and closes it. */
+  readonly loop: DiskRetention;
   readonly tierBytes: TierBytes;
+  /** Call it after each check of this replica's disk. */
+  diskChecked(): void;
+  readonly peerHandlers: {
+    readonly [M in 'ReportDisk' | 'ReportRetention' | 'ListPullPositions' | 'ListReaders']: {
+      unary(
+        request: peerProto.Peer[M]['request'],
+      ): peerProto.Peer[M]['response'] | Promise<peerProto.Peer[M]['response']>;
+    };
+  };
 }
 
-const DISK_REPORT_TIMEOUT_MS = 1_000;
+const REPORT_TIMEOUT_MS = 1_000;
+/** A busy leader needs many turns for a long list. */
+const LIST_TIMEOUT_MS = 3_000;
 
-/** Creates what enforces the broker's retention settings. The caller starts `diskRetention`. */
-export function openRetention(options: RetentionOptions): RetentionParts {
-  const { live, addresses, replica, messaging, logger } = options;
-  const { state, log, driver } = replica;
-  const settings = live.current;
-  const common = { ...options, settings, members: addresses };
-  const groupDisks = new GroupDisks({
+export function openRetentionInputs(options: RetentionOptions): RetentionInputs {
+  const { live, replica, peers } = options;
+  const { state, log, archive } = replica;
+  const common = { ...options, settings: live.current, tables: state.tables, log };
+  const disks = new GroupDisks({
     ...common,
-    nodeId: settings.nodeId,
-    storeBytes: () => log.endPosition - log.firstPosition + replica.archive.sizeBytes,
-    send: (report) => void options.peers().askOthers('ReportDisk', report, DISK_REPORT_TIMEOUT_MS),
+    nodeId: live.started.nodeId,
+    storeBytes: () => log.endPosition - log.firstPosition + archive.sizeBytes,
+    send: (report) => void peers().askOthers('ReportDisk', report, REPORT_TIMEOUT_MS),
   });
-  const groupRetention = new GroupRetention({
-    ...common,
-    file: new RetentionFile({ disk: nodeDisk, directory: settings.dataDir, logger }),
-    isLeader: () => driver.role.role === 'leader',
-  });
+  const limits = new GroupLimits(common);
+  return { options, disks, limits, agePolicy: brokerAgePolicy({ ...common, disks, limits }) };
+}
+
+export function openRetention(
+  inputs: RetentionInputs,
+  messaging: MessagingService,
+  archiver: { readonly lacksSpace: boolean },
+): Retention {
+  const { options, disks, limits } = inputs;
+  const { live, replica, peers } = options;
+  const { state, log, consumeQueues, archive } = replica;
+  const common = { ...options, ...inputs, state, tables: state.tables, log, messaging };
   const remoteReaders = new RemoteReaders({
     ...common,
-    tables: state.tables,
     metadata: messaging.metadata,
     cursors: messaging.keptOffsets,
-    role: () => driver.role,
+    role: () => messaging.role,
+    askLeader: async (leaderId) => {
+      if (leaderId !== null) return peers().ask(leaderId, 'ListPullPositions', {}, LIST_TIMEOUT_MS);
+      // A slave that has paused for lack of space knows no leader.
+      const all = await peers().askOthers('ListPullPositions', {}, LIST_TIMEOUT_MS);
+      return all.find(({ response }) => response.term > 0)?.response ?? null;
+    },
+    askReaders: (address) => peers().askAt(address, 'ListReaders', {}, LIST_TIMEOUT_MS),
   });
-  const diskRetention = new DiskRetention({
+  /** A replica repeats its report until it has applied the record, so a failure needs no handling. */
+  const record = async (report: peerProto.ReportRetentionRequest): Promise<void> => {
+    const wanted = messaging.role.writable ? limits.recordOf(report) : null;
+    if (wanted !== null) await messaging.cluster.put(...wanted).catch(() => undefined);
+  };
+  const meter = new UsageMeter(state.tables, consumeQueues, archive);
+  const loop = new DiskRetention({
     ...common,
-    state,
-    log,
-    logQueues: replica.consumeQueues,
-    archive: replica.archive,
-    hasBucket: () => settings.archiveBucket !== '',
-    disks: groupDisks,
-    group: groupRetention,
+    logQueues: consumeQueues,
+    archive,
+    archiver,
+    meter,
     remoteReaders,
+    hasBucket: () => live.current.archiveBucket !== '',
+    reportLimits: (report) => {
+      const { leaderId } = messaging.role;
+      if (leaderId === report.nodeId) void record(report);
+      else if (leaderId !== null)
+        void peers().ask(leaderId, 'ReportRetention', report, REPORT_TIMEOUT_MS);
+    },
   });
-  const tierBytes = new TierBytes({
-    ...common,
-    tables: state.tables,
-    meter: diskRetention.meter,
-    isLeader: () => messaging.role.writable,
-  });
-  messaging.isDiskFull = (): boolean => groupDisks.refusal !== null;
-  options.lifecycle.opened('disk retention', () => diskRetention.close());
-  return { groupDisks, groupRetention, remoteReaders, diskRetention, tierBytes };
+  return {
+    disks,
+    limits,
+    loop,
+    tierBytes: new TierBytes({ ...common, meter, isLeader: () => messaging.role.writable }),
+    diskChecked: () => {
+      disks.checked();
+      loop.diskChecked();
+    },
+    peerHandlers: {
+      ReportDisk: {
+        unary: (report) => {
+          disks.take(report);
+          loop.diskChecked();
+          return {};
+        },
+      },
+      ReportRetention: { unary: (report) => record(report).then(() => ({})) },
+      ListPullPositions: { unary: () => remoteReaders.ownPositions() },
+      ListReaders: { unary: () => remoteReaders.ownReaders() },
+    },
+  };
 }

@@ -50,10 +50,6 @@ import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type ClientDrain } from '../maintenance/stopping/client-drain.js';
 import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
-import { type DiskRetention } from '../maintenance/disk-retention.js';
-import { type GroupDisks } from '../maintenance/group-disks.js';
-import { type GroupRetention } from '../maintenance/group-retention.js';
-import { type RemoteReaders } from '../maintenance/remote-readers.js';
 import { archiveHandlers } from '../maintenance/archive/peer-calls.js';
 import { type ArchiveLoops } from './open-archive.js';
 import { type Scrub } from '../maintenance/damage/scrub.js';
@@ -69,7 +65,7 @@ import { findings, type Vitals } from '../maintenance/health/findings.js';
 import { LossAcceptance } from '../maintenance/damage/loss-acceptance.js';
 import { nodeFacts } from '../maintenance/health/node-facts.js';
 import { Readiness } from '../maintenance/health/readiness.js';
-import { type TierBytes } from '../leader/retention/tier-bytes.js';
+import { type Retention } from './open-retention.js';
 import { ConsumerProgress } from '../api/common/consumer-progress.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
 import { MessageTraces } from '../leader/query/message-trace.js';
@@ -124,12 +120,8 @@ interface ServedParts {
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle: () => string | null;
   readonly disk: DiskWatermark;
-  readonly groupDisks: GroupDisks;
   readonly archive: ArchiveLoops;
-  readonly tierBytes: TierBytes;
-  readonly diskRetention: DiskRetention;
-  readonly groupRetention: GroupRetention;
-  readonly remoteReaders: RemoteReaders;
+  readonly retention: Retention;
   readonly memory: MemoryWatermark;
   readonly scrub: Scrub;
   readonly drain: ClientDrain;
@@ -249,7 +241,7 @@ export class Servers {
   }
 
   #peerMethods(admin: AdminServices, remoting: RemotingApi): RawMethod[] {
-    const { services, replica, users, groupDisks, pairChanges, metadataSync } = this.#parts;
+    const { services, replica, users, retention, pairChanges, metadataSync } = this.#parts;
     return [
       ...peerMethods(PEER_SERVICE, {
         ...peerHandlers(services),
@@ -259,13 +251,7 @@ export class Servers {
         ...archiveHandlers(this.#parts.archive),
         ...admin.losses.peerHandlers(),
         ...this.#parts.nameGuard.peerHandlers(),
-        ReportDisk: {
-          unary: (report: peerProto.ReportDiskRequest) => {
-            groupDisks.take(report);
-            this.#parts.diskRetention.diskChecked();
-            return {};
-          },
-        },
+        ...retention.peerHandlers,
         NoteFilters: {
           unary: (report: peerProto.NoteFiltersRequest) => services.filterReports.take(report),
         },
@@ -275,9 +261,6 @@ export class Servers {
             return {};
           },
         },
-        GetRetention: { unary: () => this.#parts.groupRetention.describe() },
-        ListPullPositions: { unary: () => this.#parts.remoteReaders.ownPositions() },
-        ListReaders: { unary: () => this.#parts.remoteReaders.ownReaders() },
         AttachSlave: {
           unary: async (request: peerProto.AttachSlaveRequest) => ({
             refused: await pairChanges.attach(request),
@@ -305,7 +288,7 @@ export class Servers {
       tables: state.tables,
       clean: {
         log: async () => {
-          await this.#parts.diskRetention.runNow();
+          await this.#parts.retention.loop.runNow();
           await archive.archiver.runNow();
           await archive.sync.runNow();
         },
@@ -395,9 +378,9 @@ export class Servers {
       parts.groupClock,
       parts.metadataSync,
       parts.disk,
-      parts.diskRetention,
-      parts.tierBytes,
-      parts.groupDisks,
+      parts.retention.loop,
+      parts.retention.tierBytes,
+      parts.retention.disks,
       parts.replica.diskLatency,
       parts.memory,
       parts.scrub,
@@ -450,7 +433,7 @@ export class Servers {
       addresses,
       groupClock,
       progress,
-      summaries: new Summaries({ ...parts, progress }),
+      summaries: new Summaries({ ...parts, tierBytes: parts.retention.tierBytes, progress }),
       history: this.#openHistory(progress),
       stored,
       traces: new MessageTraces(queries, stored),
@@ -524,7 +507,7 @@ export class Servers {
 
   async #vitals(): Promise<Vitals> {
     const { services, groupClock, settings, clock, replica, messaging, disk, memory } = this.#parts;
-    const { tls, diskRetention, groupDisks, scrub } = this.#parts;
+    const { tls, retention, scrub } = this.#parts;
     return {
       inconsistentGroup:
         messaging.overlaps.waitingGroup() ??
@@ -538,11 +521,11 @@ export class Servers {
       diskUsedPercent: disk.usedPercent,
       diskLatency: replica.diskLatency,
       disk: {
-        ...diskRetention.outlook,
-        diskRetention: this.#parts.groupRetention.diskRetention,
-        refused: [...groupDisks.refusedTopics.values()],
+        ...retention.loop.outlook,
+        diskRetention: retention.limits.current.diskRetention,
+        refused: [...retention.disks.refusedTopics.values()],
         isSlavePaused: replica.driver.ignoresAppends,
-        fullReplicas: messaging.role.writable ? groupDisks.fullReplicas : [],
+        fullReplicas: messaging.role.writable ? retention.disks.fullReplicas : [],
       },
       refusedForMemory: memory.hasRefused(MINUTE_MS),
       certificateLeftMs: tls.expiresAtMs - clock.wallMs(),

@@ -12,6 +12,7 @@ import {
   unexpectedFatal,
 } from './single-node.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
+import { topicAgePolicy, type AgePolicy } from '../leader/retention/age-policy.js';
 import { MessagingService } from '../leader/messaging-service.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../leader/settings.js';
 
@@ -48,6 +49,8 @@ export class ServiceFixture {
   readonly consumeQueues: MemoryConsumeQueueStore;
   readonly state: BrokerStateMachine;
   readonly service: MessagingService;
+  isDiskFull = false;
+  agePolicy = (): AgePolicy => topicAgePolicy(this.clock);
   /** What a majority says when it is asked whether this replica still leads. */
   confirmLeading: () => Promise<unknown> = () => Promise.resolve();
 
@@ -72,6 +75,8 @@ export class ServiceFixture {
       logger: silentLogger,
       settings: { ...settings, ...overrides },
       brokerGroup: 'broker-a',
+      isDiskFull: () => this.isDiskFull,
+      agePolicy: () => this.agePolicy(),
       confirmLeading: () => this.confirmLeading(),
       randomBytes: (sizeBytes) => Buffer.alloc(sizeBytes, 7),
     });

@@ -102,8 +102,6 @@ export declare namespace peerProto {
     /** A topic that a damaged, unapplied entry must have deleted or resized. */ readonly changedTopic: string;
     /** The ConsumeQueues are behind `applied_index`, so `ranges` may lack offsets. */ readonly isRebuildingQueues: boolean;
   }
-  interface GetRetentionRequest { }
-  interface GetRetentionResponse { readonly replicas: readonly ReplicaRetention[]; }
   interface GroupMember {
     readonly group: string;
     readonly clientId: string;
@@ -212,7 +210,7 @@ export declare namespace peerProto {
     /** To a master: the caller is its slave, or is to become it. The call is idempotent. */ AttachSlave: { kind: 'unary'; request: AttachSlaveRequest; response: AttachSlaveResponse };
     /** The caller's disk is short of space (repeated every second), or has space again. */ ReportDisk: { kind: 'unary'; request: ReportDiskRequest; response: ReportDiskResponse };
     /** Compares two brokers that may use one name. If they conflict, the later one stops. */ CompareClaims: { kind: 'unary'; request: NameClaim; response: NameClaim };
-    /** The retention settings that this replica was started with, and those that it knows of the others. */ GetRetention: { kind: 'unary'; request: GetRetentionRequest; response: GetRetentionResponse };
+    /** To the leader: the retention settings that the caller was started with, which its log lacks. */ ReportRetention: { kind: 'unary'; request: ReportRetentionRequest; response: ReportRetentionResponse };
     /** To the leader: the positions of the running consumers that commit no offsets. */ ListPullPositions: { kind: 'unary'; request: ListPullPositionsRequest; response: ListPullPositionsResponse };
     /** From another broker group: the consumer groups that read whole topics here. */ ListReaders: { kind: 'unary'; request: ListReadersRequest; response: ListReadersResponse };
     /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
@@ -253,20 +251,20 @@ export declare namespace peerProto {
     readonly subString: string;
     readonly subVersion: number;
   }
-  interface ReplicaRetention {
+  interface ReportDiskRequest {
+    readonly nodeId: number;
+    /** Disk usage is above diskRefusePercent. */ readonly isFull: boolean;
+    /** The commit log and the archive take at least half of the used space. */ readonly isLog: boolean;
+    /** Absent if the disk has enough space. */ readonly space: DiskSpace | null;
+  }
+  interface ReportDiskResponse { }
+  interface ReportRetentionRequest {
     readonly nodeId: number;
     readonly retentionMs: number;
     /** 0 = no limit. */ readonly retentionBytes: number;
     readonly diskRetention: string;
   }
-  interface ReportDiskRequest {
-    readonly nodeId: number;
-    /** Disk usage is above diskRefusePercent. */ readonly isFull: boolean;
-    /** The commit log and the archive take at least half of the used space. */ readonly isLog: boolean;
-    /** The broker groups whose leaders retention waits for. */ readonly unreachable: readonly string[];
-    /** Absent if the disk has enough space, and from builds without the archive. */ readonly space: DiskSpace | null;
-  }
-  interface ReportDiskResponse { }
+  interface ReportRetentionResponse { }
   interface RetryRepairRequest { }
   interface RetryRepairResponse { }
   interface SampleRow {

@@ -1,4 +1,18 @@
-/* The levels of disk usage at which a broker group archives, trims and refuses. */
+/*
+ * All levels of disk usage at which a broker acts. With the default settings:
+ *
+ * | % | Level | Effect |
+ * |---|---|---|
+ * | 60 | `isShort` | The log is archived and uploaded early. |
+ * | 65 | `spareLogPercent` | Log that only saves work is deleted. |
+ * | 70 | `cleanupPercent` | Consumed messages are trimmed. |
+ * | 80 | `trimPercent` | The same with a bucket. |
+ * | 83 | `holdPercent` | A backup no longer delays deletions. |
+ * | 85 | `backlogPercent` | The largest backlogs are refused, or trimmed with `diskRetention=all`. |
+ * | 90 | `diskRefusePercent` | All sends are refused. |
+ * | 95 | `criticalPercent` | Delayed messages that are due wait. |
+ * | 98 | `exhaustedPercent` | A slave stops copying. |
+ */
 
 import { type peerProto } from '@raftmq/rpc';
 
@@ -11,12 +25,20 @@ export interface DiskSettings {
   readonly diskRefusePercent: number;
 }
 
+type Refusal = Pick<DiskSettings, 'diskRefusePercent'>;
+
 /** Usage must fall this far below a level to clear it, which prevents flapping. */
 export const HYSTERESIS_PERCENT = 1;
 /** Archiving starts early this far below the cleanup. */
 const ARCHIVE_MARGIN_PERCENT = 10;
 /** Backlogs are refused or deleted this far below the refusal of all sends. */
 export const BACKLOG_MARGIN_PERCENT = 5;
+const SPARE_LOG_MARGIN_PERCENT = 5;
+const HOLD_MARGIN_PERCENT = 7;
+/** A trim frees this share of the disk more than is needed, so that trims are rare. */
+const TRIM_STEP_SHARE = 1 / 50;
+/** Data below this share of a disk is not the reason why it is full. */
+const NEGLIGIBLE_SHARE = 1 / 128;
 
 /** The disk usage in percent from which retention frees space. */
 export function cleanupPercent(settings: DiskSettings): number {
@@ -26,6 +48,45 @@ export function cleanupPercent(settings: DiskSettings): number {
 /** The disk usage in percent from which backlogs are refused or deleted. */
 export function backlogPercent(space: DiskSpace): number {
   return Math.max(space.cleanupPercent, space.refusePercent - BACKLOG_MARGIN_PERCENT);
+}
+
+/** The disk usage in percent from which consumed messages are trimmed. Uploads get time to free the space. */
+export function trimPercent(space: DiskSpace, hasBucket: boolean): number {
+  const uploadPercent = hasBucket ? backlogPercent(space) - BACKLOG_MARGIN_PERCENT : 0;
+  return Math.max(space.cleanupPercent, uploadPercent);
+}
+
+/** The disk usage in percent from which no log is kept for absent replicas or for deduplication. */
+export function spareLogPercent(
+  settings: DiskSettings,
+  logBytes: number,
+  totalBytes: number,
+): number {
+  const { retentionDiskPercent, diskRefusePercent } = settings;
+  const percent = isNegligible(logBytes, totalBytes)
+    ? diskRefusePercent
+    : Math.min(retentionDiskPercent, diskRefusePercent - BACKLOG_MARGIN_PERCENT);
+  return percent - SPARE_LOG_MARGIN_PERCENT;
+}
+
+/** The disk usage in percent from which nothing is kept for a backup, before any sends are refused. */
+export function holdPercent({ diskRefusePercent }: Refusal): number {
+  return diskRefusePercent - HOLD_MARGIN_PERCENT;
+}
+
+/** The disk usage in percent at which half of the space that the refusal of sends reserves is used up. */
+export function criticalPercent({ diskRefusePercent }: Refusal): number {
+  return (diskRefusePercent + 100) / 2;
+}
+
+/** The disk usage in percent at which only a fifth of that space is left. */
+export function exhaustedPercent({ diskRefusePercent }: Refusal): number {
+  return 100 - (100 - diskRefusePercent) / 5;
+}
+
+/** Whether data is too small to be blamed for filling a disk of `totalBytes`. */
+export function isNegligible(sizeBytes: number, totalBytes: number): boolean {
+  return sizeBytes < totalBytes * NEGLIGIBLE_SHARE;
 }
 
 /** The size of the log and the archive at which the disk has this usage. It can be negative. */
@@ -38,7 +99,7 @@ export function capacityBytes(space: DiskSpace, percent: number): number {
  * a workstation whose disk is full of other files.
  */
 export function smallStoreBytes({ totalBytes }: DiskSpace): number {
-  return Math.min(1024 ** 3, totalBytes / 128);
+  return Math.min(1024 ** 3, totalBytes * NEGLIGIBLE_SHARE);
 }
 
 /** Whether the disk is above this usage, and the log and the archive are large enough to matter. */
@@ -50,6 +111,20 @@ export function isAbove(space: DiskSpace, percent: number): boolean {
 /** Whether the log should be archived early. */
 export function isShort(space: DiskSpace): boolean {
   return isAbove(space, space.cleanupPercent - ARCHIVE_MARGIN_PERCENT);
+}
+
+/** The disk on which `sizeBytes` exceed a level the most, and what to trim; null if they fit on all. */
+export function excessOf(
+  disks: readonly DiskSpace[],
+  sizeBytes: number,
+  percentOf: (space: DiskSpace) => number,
+): { readonly space: DiskSpace; readonly sizeBytes: number } | null {
+  const capacity = (space: DiskSpace): number => capacityBytes(space, percentOf(space));
+  const [space] = disks
+    .filter((one) => isAbove(one, percentOf(one)) && !isFilledByOthers(one))
+    .sort((a, b) => capacity(a) - capacity(b));
+  if (space === undefined || sizeBytes <= capacity(space)) return null;
+  return { space, sizeBytes: sizeBytes - capacity(space) + space.totalBytes * TRIM_STEP_SHARE };
 }
 
 /** Whether the disk would be full even without the log and the archive. */

@@ -6,11 +6,9 @@ import { offsetAtPosition, positionOf } from './offset-at-position.js';
 import { type Trim } from './topic-retention.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { BACKLOG_MARGIN_PERCENT, type DiskSpace } from './disk-levels.js';
+import { BACKLOG_MARGIN_PERCENT, isNegligible, type DiskSpace } from './disk-levels.js';
 import { startOf, type TopicUsage } from './topic-usage.js';
-
-/** A backlog below this share of the disk is never blamed for filling it. */
-const BACKLOG_SHARE_MIN = 1 / 128;
+import { type Waiting } from './waiting-messages.js';
 
 export function totalOf<T>(items: readonly T[], amount: (item: T) => number): number {
   return items.reduce((total, item) => total + amount(item), 0);
@@ -82,7 +80,7 @@ export function* oldestTrims(
   queues: ReadableQueues,
   usages: readonly TopicUsage[],
   sizeBytes: number,
-  waiting: ReadonlyMap<string, readonly (number | undefined)[]> | null,
+  waiting: Waiting | null,
 ): Steps<Trim[]> {
   const heads: { topic: TopicRow; queueId: number; position: number }[] = [];
   let endPosition = Infinity;
@@ -151,5 +149,5 @@ export function largestHolders(usages: readonly TopicUsage[], space: DiskSpace):
 
 /** Whether a holder is large enough for its refusal to help. */
 export function isRefusable(usage: TopicUsage, space: DiskSpace): boolean {
-  return heldBytes(usage) >= space.totalBytes * BACKLOG_SHARE_MIN;
+  return !isNegligible(heldBytes(usage), space.totalBytes);
 }

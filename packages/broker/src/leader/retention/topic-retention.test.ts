@@ -159,8 +159,8 @@ test('a reset that follows a trim in the log reports the new start', async () =>
 
 test('a topic that keeps exceeding its size limit also expires by age', async () => {
   const { retention } = f.service;
-  const policy = { ...retention.policy()!, defaultMs: 1_000 };
-  retention.policy = () => policy;
+  const policy = { ...f.agePolicy(), defaultMs: 1_000 };
+  f.agePolicy = () => policy;
   await f.send(...'abcdefgh');
   await limit(3_000, (await retention.storage('T')).sizeBytes);
   for (const body of 'wxyz') {

@@ -28,6 +28,7 @@ import { type RecordsProposer } from '../common/proposals.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { encodeLimits, limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
+import { type AgePolicy } from './age-policy.js';
 import { Rewinds } from './rewinds.js';
 import { TopicSizes } from './topic-sizes.js';
 import { UnreadCounter } from './unread-counter.js';
@@ -40,24 +41,11 @@ interface TopicRetentionOptions {
   readonly proposer: RecordsProposer;
   readonly cluster: Pick<ClusterMetadata, 'put'>;
   readonly purged: (topic: string) => void;
+  readonly agePolicy: () => AgePolicy;
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: MessagingProbe;
-}
-
-/** What the broker's settings and clocks mean for the age of messages. */
-export interface AgePolicy {
-  /** The age limit of a topic without its own. */
-  readonly defaultMs: number;
-  /** Whether that limit is enforced now. */
-  readonly isDue: boolean;
-  /** No message was stored before this time. */
-  readonly oldestMs: number;
-  /** See `findWaiting`. */
-  readonly waitingSinceMs: number;
-  /** The store time before which a message is known to be older than `ageMs`. */
-  cutoffMs(ageMs: number): number;
 }
 
 /** New start offsets for a topic. */
@@ -92,8 +80,6 @@ const [BATCH_TOPICS_MAX, BATCH_QUEUES_MAX] = [32, 1_024];
 export class TopicRetention {
   readonly unread: UnreadCounter;
   readonly rewinds: Rewinds;
-  /** The node sets it; without it, only the limits of topics apply. null = not known yet. */
-  policy: () => AgePolicy | null;
   readonly #options: TopicRetentionOptions;
   readonly #sizes: TopicSizes;
   readonly #pause: () => Promise<void>;
@@ -109,13 +95,6 @@ export class TopicRetention {
     this.rewinds = new Rewinds(tables);
     this.#sizes = new TopicSizes(options.consumeQueues);
     this.#pause = pauseOn(clock);
-    this.policy = (): AgePolicy => ({
-      defaultMs: Infinity,
-      isDue: false,
-      oldestMs: 0,
-      waitingSinceMs: 0,
-      cutoffMs: (ageMs) => clock.wallMs() - ageMs,
-    });
     proposer.afterCommand = (command, outcome): void => this.rewinds.proposed(command, outcome);
     tables.metadata.watchKind('retention', (name) => {
       const topic = tables.topics.get(name);
@@ -189,7 +168,7 @@ export class TopicRetention {
     const counts: number[] = [];
     for (const batch of batchesOf(trims)) {
       const waiting = batch.some(({ keeps }) => keeps === 'waiting')
-        ? await slicer.run(findWaiting(tables, this.policy()?.waitingSinceMs ?? 0))
+        ? await slicer.run(findWaiting(tables, this.#options.agePolicy().waitingSinceMs))
         : null;
       const proposals = batch.map(async ({ topic, starts: wanted, keeps, isCurrent }) => {
         const { name } = topic.config;
@@ -234,7 +213,7 @@ export class TopicRetention {
   #schedule(): void {
     const { leadership, clock, tables } = this.#options;
     if (!leadership.serves || this.#cancel !== null) return;
-    if (this.policy()?.defaultMs === Infinity) {
+    if (this.#options.agePolicy().defaultMs === Infinity) {
       const [limited] = tables.metadata.records('retention');
       if (limited === undefined) return;
     }
@@ -248,8 +227,7 @@ export class TopicRetention {
 
   async #enforce(isRequested: boolean): Promise<void> {
     const { tables, leadership, clock } = this.#options;
-    const policy = this.policy();
-    if (policy === null) return;
+    const policy = this.#options.agePolicy();
     const slicer = new Slicer(clock);
     const trims: Trim[] = [];
     let scanned = 0;
@@ -287,7 +265,7 @@ export class TopicRetention {
     const { retentionMs, retentionBytes, isAgeNext } = checked;
     checked.isAgeNext = false;
     const isCurrent = (): boolean =>
-      this.#checked.get(topic) === checked && this.policy()?.defaultMs === defaultMs;
+      this.#checked.get(topic) === checked && this.#options.agePolicy().defaultMs === defaultMs;
     if (cutoffMs !== null) checked.cutoffMs = cutoffMs;
     const byAge = cutoffMs === null ? [] : await this.#startsAt(topic, cutoffMs, slicer);
     const keeps = retentionMs > 0 && retentionMs <= defaultMs ? 'nothing' : 'waiting';

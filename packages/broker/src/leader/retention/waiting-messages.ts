@@ -1,6 +1,9 @@
 import { type Steps } from '@raftmq/base';
 import { type Tables } from '../../state/tables/tables.js';
 
+/** See {@link findWaiting}. */
+export type Waiting = ReadonlyMap<string, readonly (number | undefined)[]>;
+
 const ROWS_PER_STEP = 64;
 
 /**
@@ -10,7 +13,7 @@ const ROWS_PER_STEP = 64;
 export function* findWaiting(
   tables: Pick<Tables, 'deliveries' | 'lite'>,
   sinceMs: number,
-): Steps<Map<string, (number | undefined)[]>> {
+): Steps<Waiting> {
   const found = new Map<string, (number | undefined)[]>();
   let scanned = 0;
   for (const { topic, queueId, isLite, state } of tables.deliveries()) {

@@ -429,13 +429,13 @@ test.each([consume, pull])(
   async (read) => {
     await start();
     await send('a1 b1 a2');
-    f.service.isDiskFull = () => true;
+    f.isDiskFull = true;
     expect([await read('old'), await read('old')]).toEqual(['a1', '']);
     expect([f.state.tables.topics.has(RETRY), f.service.overlaps.waitingTopic('g')]).toEqual([
       false,
       'T',
     ]);
-    f.service.isDiskFull = () => false;
+    f.isDiskFull = false;
     await f.clock.advance(1_000);
     expect([await read('old'), await consume('new')]).toEqual(['a2', 'b1']);
   },

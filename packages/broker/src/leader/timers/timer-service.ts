@@ -65,6 +65,8 @@ export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put
   readonly brokerGroup: string;
   /** Called if timers cannot be loaded, unless the state store has reported the cause itself. */
   readonly onFatal: (error: unknown) => void;
+  /** While this is true, due timers wait: firing copies them to the log, which could fill the disk. */
+  readonly isDiskCritical: () => boolean;
   readonly storeHost: StoredHost;
   /** Selects the queue for a message; see `QueueSelector.next`. */
   readonly queueFor: (
@@ -104,8 +106,6 @@ interface FiringBatch {
 export class TimerService {
   readonly probe: TimerProbe = createTimerProbe();
   readonly shares: TimerShares;
-  /** While this is true, due timers wait: firing copies them to the log, which could fill the disk. */
-  isDiskCritical = (): boolean => false;
   readonly #options: TimerServiceOptions;
   readonly #window: TimerWindow;
   readonly #recalls: Recalls;
@@ -332,7 +332,7 @@ export class TimerService {
   #fireDue(): void {
     const { clock } = this.#options;
     const nowMs = clock.wallMs();
-    if (this.isDiskCritical()) this.#retryAtMs = clock.monotonicMs() + RETRY_MS;
+    if (this.#options.isDiskCritical()) this.#retryAtMs = clock.monotonicMs() + RETRY_MS;
     while (this.#mayFire()) {
       const timers = this.#claimBatch(nowMs);
       if (timers.length === 0) break;

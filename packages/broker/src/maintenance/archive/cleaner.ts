@@ -14,6 +14,7 @@ import {
   type PositionRange,
   type SegmentRange,
 } from '@raftmq/broker-store';
+import { holdPercent } from '../../leader/retention/disk-levels.js';
 import { FileQuorum } from './file-quorum.js';
 import { differences, isCovered, overlaps, replacedThrough } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
@@ -26,8 +27,6 @@ export interface HeldData {
   readonly fromIndex: number;
 }
 
-/** Holds end this many points below `diskRefusePercent`, before the first sends are refused. */
-const HOLD_MARGIN_PERCENT = 7;
 const HOLDS_MAX = 16;
 const LOG_INTERVAL_MS = 30_000;
 
@@ -248,7 +247,7 @@ export class Cleaner {
     const { clock, disk, settings } = this.#context;
     for (const [key, { untilMs }] of this.#holds)
       if (untilMs <= clock.monotonicMs()) this.#holds.delete(key);
-    const isFull = usedPercent(disk) >= settings.diskRefusePercent - HOLD_MARGIN_PERCENT;
+    const isFull = usedPercent(disk) >= holdPercent(settings);
     return isFull ? [] : [...this.#holds.values()];
   }
 }

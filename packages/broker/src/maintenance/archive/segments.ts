@@ -1,5 +1,6 @@
 import { type SegmentRange } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus } from '@raftmq/raft';
+import { spareLogPercent } from '../../leader/retention/disk-levels.js';
 import { isCovered } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
 
@@ -11,10 +12,6 @@ const [DISK_SHARE, BYTES_SHARE, ARCHIVE_SHARE] = [1 / 32, 1 / 8, 1 / 2];
 const SEGMENT_LIMIT_MIN_BYTES = 1024 * 1024;
 /** A new segment needs a header. Without space for it, the write would stop the process. */
 const ROLL_FREE_MIN_BYTES = 64 * 1024;
-/** Log that is kept only to save work is given up this many points below `retentionDiskPercent`. */
-const SHORT_MARGIN_PERCENT = 5;
-/** A smaller log is not the reason for a full disk. */
-const NEGLIGIBLE_SHARE = 1 / 128;
 
 /** Decides when the active segment is closed, and which segments other tasks still need. */
 export class Segments {
@@ -89,10 +86,8 @@ export class Segments {
 
   #isSpaceShort(): boolean {
     const { disk, log, settings } = this.#context;
-    const { retentionDiskPercent, diskRefusePercent } = settings;
-    const percent = Math.min(retentionDiskPercent, diskRefusePercent - SHORT_MARGIN_PERCENT);
-    const isNegligible = log.endPosition - log.firstPosition < disk.totalBytes * NEGLIGIBLE_SHARE;
-    return usedPercent(disk) >= (isNegligible ? diskRefusePercent : percent) - SHORT_MARGIN_PERCENT;
+    const logBytes = log.endPosition - log.firstPosition;
+    return usedPercent(disk) >= spareLogPercent(settings, logBytes, disk.totalBytes);
   }
 
   #isWaitedFor({ id, state, contactMs, matchIndex }: PeerStatus): boolean {

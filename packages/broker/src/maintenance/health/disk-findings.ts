@@ -1,35 +1,18 @@
 import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import {
+  backlogRemedy,
+  backlogText,
+  refusedText,
+  unreachableText,
+  type DiskOutlook,
+  type Holder,
+} from '../../leader/retention/disk-outlook.js';
 import { type DiskLatency } from './disk-latency.js';
 
 /** The alert rules in `deploy/prometheus` have the same limits. */
 const SLOW_SYNC_MS = 200;
 export const HANGING_MS = 5_000;
-
-/** A topic whose messages retention may not delete to free disk space. */
-export interface Holder {
-  readonly topic: string;
-  /** The consumer groups that are behind; empty if no group reads the topic. */
-  readonly groups: readonly string[];
-  /** Whether the cause is the consumed messages that the topic keeps, and not a backlog. */
-  readonly isHistory: boolean;
-}
-
-/** What retention reports. */
-export interface DiskOutlook {
-  /** The topics that keep retention from freeing space now, worst first. */
-  readonly holders: readonly Holder[];
-  /** The broker groups that keep retention from freeing space, because no leader responds. */
-  readonly unreachable: readonly string[];
-  /** The time until sends are refused or unconsumed messages are deleted; null = not in sight. */
-  readonly fullInMs: number | null;
-  /** The topic that holds the most space. */
-  readonly largest: Holder | null;
-  /** The topics whose unconsumed messages were deleted in the last hour. */
-  readonly lostTopics: readonly string[];
-  /** Whether the disk would be full even without the log and the archive. */
-  readonly isFilledByOthers: boolean;
-}
 
 /** What the findings about disk space are based on. */
 export interface DiskVitals extends DiskOutlook {
@@ -149,34 +132,6 @@ export function* latencyFindings(
       'check the volume for throttling and for other load, or move the replica to a faster disk',
     );
   }
-}
-
-/** Why retention waits for these broker groups. */
-export function unreachableText(brokerGroups: readonly string[]): string {
-  return `retention cannot free disk space, because it cannot ask the leader of ${brokerGroups.join(', ')} for its consumers`;
-}
-
-/** Why sends to a topic are refused. */
-export function refusedText(holder: Holder): string {
-  return `sends to topic ${holder.topic} are refused, because it fills the disk: ${backlogText(holder)}`;
-}
-
-function backlogText({ topic, groups, isHistory }: Holder): string {
-  if (isHistory)
-    return `topic ${topic} keeps its consumed messages, for its unlimited retention or its history in S3`;
-  return groups.length === 0
-    ? `no consumer group has read topic ${topic}`
-    : `consumer group ${groups.join(', ')} has not consumed the oldest messages of topic ${topic}`;
-}
-
-/** How to free the space that a topic holds. */
-export function backlogRemedy({ topic, groups: [group], isHistory }: Holder): string {
-  if (isHistory)
-    return `enlarge the disk, check that any uploads to S3 succeed, or lower the limits with "raftmq topic retention ${topic}"`;
-  const purge = `delete all messages of the topic with "raftmq topic purge ${topic}"`;
-  return group === undefined
-    ? `start a consumer, give the topic its own retention, or ${purge}`
-    : `start or repair the consumers (see "raftmq group describe ${group}"), delete the group if it is unused, or ${purge}`;
 }
 
 /** Whole hours, or whole minutes below two hours. */

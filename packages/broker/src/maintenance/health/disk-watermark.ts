@@ -8,7 +8,11 @@ import {
   gauge,
   type ProbedMetric,
 } from '@raftmq/base';
-import { HYSTERESIS_PERCENT } from '../../leader/retention/disk-levels.js';
+import {
+  criticalPercent,
+  exhaustedPercent,
+  HYSTERESIS_PERCENT,
+} from '../../leader/retention/disk-levels.js';
 
 export interface DiskWatermarkOptions {
   /** The data directory. */
@@ -78,14 +82,12 @@ export class DiskWatermark {
     return this.refusal !== null;
   }
 
-  /** Whether half of the space that the refusal of sends reserves is used up. */
   get isCritical(): boolean {
-    return this.#usedPercent >= (this.#options.settings.diskRefusePercent + 100) / 2;
+    return this.#usedPercent >= criticalPercent(this.#options.settings);
   }
 
-  /** Whether only a fifth of that space is left. */
   get isExhausted(): boolean {
-    return 100 - this.#usedPercent <= (100 - this.#options.settings.diskRefusePercent) / 5;
+    return this.#usedPercent >= exhaustedPercent(this.#options.settings);
   }
 
   #refuse(): MqError {

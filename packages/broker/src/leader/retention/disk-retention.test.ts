@@ -2,11 +2,15 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
 import { type ArchiveExtent } from '@raftmq/broker-store';
 import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
-import { type BrokerSettings } from '../config/settings.js';
-import { ServiceFixture, testMessage } from '../testing/service-fixture.js';
-import { settle } from '../testing/single-node.js';
+import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { settle } from '../../testing/single-node.js';
+import { brokerAgePolicy } from './age-policy.js';
 import { DiskRetention } from './disk-retention.js';
 import { GroupDisks } from './group-disks.js';
+import { type RetentionLimits } from './group-limits.js';
+import { UsageMeter } from './topic-usage.js';
+
+type PullPosition = { group: string; topic: string; queueId: number; offset: number };
 
 /** One percent of the disk, and about one message. */
 const UNIT_BYTES = 10_000;
@@ -44,27 +48,39 @@ async function start(counts: Record<string, number>) {
     send: jest.fn(),
   });
   const refresh = (): Promise<void> => Promise.resolve();
-  const limits = { retentionMs: 600_000, retentionBytes: 0 };
-  const group = { refresh, limits, diskRetention: 'consumed' as BrokerSettings['diskRetention'] };
-  const remoteReaders = { refresh, unreachable: [] as string[], positions: () => [] };
-  const archive = { extents: (_: string): ArchiveExtent[] | null => null };
+  const group = {
+    retentionMs: 600_000,
+    retentionBytes: 0,
+    diskRetention: 'consumed' as RetentionLimits['diskRetention'],
+  };
+  const limits = { current: group, unrecorded: null };
+  const archiver = { lacksSpace: false };
+  const remoteReaders = {
+    refresh,
+    unreachable: [] as string[],
+    positions: (): PullPosition[] => [],
+  };
+  const archive = { version: 0, extents: (_: string): ArchiveExtent[] | null => null };
   const segment = {
     end: 5 * UNIT_BYTES,
     firstStoreTimestampMs: storedMs,
     lastStoreTimestampMs: storedMs,
   };
+  const log = {
+    firstPosition: 0,
+    endPosition,
+    lastStoreTimestampMs: storedMs,
+    oldestSegment: segment as never,
+  };
+  const parts = { ...common, state, tables: state.tables, log, disks, limits };
+  const agePolicy = (f.agePolicy = brokerAgePolicy({ ...parts, groupClock: clock }));
+  const meter = new UsageMeter(state.tables, f.consumeQueues, archive);
   const retention = new DiskRetention({
-    ...{ ...common, state, disks, group, remoteReaders, archive },
+    ...{ ...parts, remoteReaders, archive, archiver, meter, agePolicy },
     messaging: service,
-    log: {
-      firstPosition: 0,
-      endPosition,
-      lastStoreTimestampMs: storedMs,
-      oldestSegment: segment as never,
-    },
     logQueues: f.consumeQueues,
     hasBucket: () => state.tables.archive.catalog.files.length > 0,
-    groupClock: clock,
+    reportLimits: jest.fn(),
   });
   retention.start();
   service.retention.start();
@@ -74,7 +90,19 @@ async function start(counts: Record<string, number>) {
     for (let n = 0; n < seconds; n += 2) await clock.advance(2_000).then(settle);
     return Object.keys(counts).map((name) => service.queues.minOffset(name, 0));
   };
-  return { retention, disk, disks, group, settings, remoteReaders, archive, segment, trimmed };
+  return {
+    retention,
+    disk,
+    disks,
+    group,
+    settings,
+    remoteReaders,
+    archive,
+    archiver,
+    meter,
+    segment,
+    trimmed,
+  };
 }
 
 async function consume(...topics: string[]): Promise<void> {
@@ -117,7 +145,7 @@ test('retentionBytes trims the oldest messages, except those that wait or are ke
   const { trimmed, group } = await start({ ever: 10, T: 10, old: 5, recent: 10 });
   await keep('ever');
   await f.receive();
-  group.limits.retentionBytes = 8.5 * UNIT_BYTES;
+  group.retentionBytes = 8.5 * UNIT_BYTES;
   expect(await trimmed(10)).toEqual([0, 0, 5, 2]);
 });
 
@@ -145,12 +173,12 @@ test('nothing is trimmed with diskRetention off, for unknown readers, or for oth
 });
 
 test("a follower's disk counts, and a reset that is not applied yet keeps its messages", async () => {
-  const { trimmed, disks, retention } = await start({ T: 40 });
+  const { trimmed, disks } = await start({ T: 40 });
   await consume('T');
-  expect(retention.isDiskShort()).toBe(false);
+  expect(disks.isShort).toBe(false);
   const space = { ...disks.own, totalBytes: 45 * UNIT_BYTES };
-  disks.take({ nodeId: 1, isFull: false, isLog: true, unreachable: [], space });
-  expect(retention.isDiskShort()).toBe(true);
+  disks.take({ nodeId: 1, isFull: false, isLog: true, space });
+  expect(disks.isShort).toBe(true);
   f.node.hold = true;
   const reset = f.service.consumers.resetOffset('g', 'T', 0, { kind: 'offset', offset: 3 }, false);
   await settle();
@@ -203,6 +231,7 @@ test('a full disk does not trim history in the bucket, whatever the limit of its
   expect(await trimmed()).toEqual([0]);
   const queue = { topic: 'T', topicEpoch: f.state.tables.topics.get('T')!.epoch, queueId: 0 };
   const sizes = { count: 38, sizeBytes: 76 * UNIT_BYTES, storedBytes: 76 * UNIT_BYTES };
+  archive.version++;
   archive.extents = (name) => [{ ...queue, ...sizes, fromOffset: 38 * Number(name) }];
   disk.usedPercent = 78;
   expect(await trimmed()).toEqual([0]);
@@ -217,7 +246,7 @@ test('a full disk does not trim history in the bucket, whatever the limit of its
 
 test('retentionBytes spares a topic whose limit is raised after the scan', async () => {
   const { trimmed, group } = await start({ T: 10 });
-  group.limits.retentionBytes = UNIT_BYTES;
+  group.retentionBytes = UNIT_BYTES;
   jest
     .spyOn(f.service.retention.unread, 'commandsFor')
     .mockImplementationOnce(() => keep('T').then(() => []));
@@ -235,21 +264,37 @@ test('the reset of a broadcasting group limits a trim whose scan missed it', asy
 });
 
 test('only diskRetention all empties a segment, and only if it cannot be archived', async () => {
-  const { trimmed, group, retention, segment } = await start({ T: 88 });
+  const { trimmed, group, archiver, segment } = await start({ T: 88 });
   Object.assign(segment, { start: 0, end: 80 * UNIT_BYTES });
-  retention.archiverLacksSpace = () => true;
+  archiver.lacksSpace = true;
   expect(await trimmed()).toEqual([0]);
-  [retention.archiverLacksSpace, group.diskRetention] = [() => false, 'all'];
+  [archiver.lacksSpace, group.diskRetention] = [false, 'all'];
   expect(await trimmed()).toEqual([about(5)]);
-  retention.archiverLacksSpace = () => true;
+  archiver.lacksSpace = true;
   expect(await trimmed(20)).toEqual([about(80)]);
 });
 
 test.each(['backlog', 'history'])('emptying a segment spares a %s that fits', async (kind) => {
-  const { trimmed, group, retention, segment } = await start({ kept: 5, T: 82 });
+  const { trimmed, group, archiver, segment } = await start({ kept: 5, T: 82 });
   await consume('T');
   if (kind === 'history') await keep('kept', UNLIMITED_RETENTION_MS).then(() => consume('kept'));
   Object.assign(segment, { start: 0, end: 80 * UNIT_BYTES });
-  [retention.archiverLacksSpace, group.diskRetention] = [() => true, 'all'];
+  [archiver.lacksSpace, group.diskRetention] = [true, 'all'];
   expect(await trimmed()).toEqual([0, about(75)]);
+});
+
+test('an idle pass measures nothing, although a disk is full and retentionBytes is set', async () => {
+  const { trimmed, group, meter, archive, remoteReaders } = await start({ T: 78 });
+  await commit('T', 78);
+  group.retentionBytes = 77.9 * UNIT_BYTES;
+  await keep('T');
+  const pullAt = (offset: number): unknown =>
+    (remoteReaders.positions = () => [{ group: 'all', topic: 'T', queueId: 0, offset }]);
+  pullAt(0);
+  const measure = jest.spyOn(meter, 'measure');
+  expect([await trimmed(60), measure.mock.calls.length]).toEqual([[0], 1]);
+  archive.version++;
+  expect([await trimmed(60), measure.mock.calls.length]).toEqual([[0], 2]);
+  pullAt(4);
+  expect(await trimmed()).toEqual([4]);
 });

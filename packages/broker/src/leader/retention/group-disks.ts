@@ -1,12 +1,6 @@
 import { gauge, MqError, type Clock, type Logger, type ProbedMetric } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
-import { type BrokerSettings } from '../config/settings.js';
-import {
-  backlogRemedy,
-  refusedText,
-  unreachableText,
-  type Holder,
-} from './health/disk-findings.js';
+import { backlogRemedy, refusedText, unreachableText, type Holder } from './disk-outlook.js';
 import {
   backlogPercent,
   cleanupPercent,
@@ -14,19 +8,25 @@ import {
   isAbove,
   isFilledByStore,
   isShort,
+  type DiskSettings,
   type DiskSpace,
-} from '../leader/retention/disk-levels.js';
-import { type DiskWatermark } from './health/disk-watermark.js';
+} from './disk-levels.js';
 
 type Report = peerProto.ReportDiskRequest;
 
 interface GroupDisksOptions {
   readonly nodeId: number;
-  readonly disk: Pick<DiskWatermark, 'refusal' | 'totalBytes' | 'freeBytes' | 'usedPercent'>;
+  /** This replica's; see `DiskWatermark`. */
+  readonly disk: {
+    readonly refusal: MqError | null;
+    readonly totalBytes: number;
+    readonly freeBytes: number;
+    readonly usedPercent: number;
+  };
   /** The size of the log and of the local archive files. */
   readonly storeBytes: () => number;
   /** May change at any time. */
-  readonly settings: Pick<BrokerSettings, 'retentionDiskPercent' | 'diskRefusePercent'>;
+  readonly settings: DiskSettings;
   readonly members: { readonly voters: readonly number[]; serves(nodeId: number): boolean };
   /** Sends the report to the other replicas. */
   readonly send: (report: Report) => void;
@@ -70,6 +70,16 @@ export class GroupDisks {
     return [this.own, ...[...this.#reports.values()].flatMap(({ space }) => space ?? [])];
   }
 
+  /** Whether any disk is so full that the log should be archived early. */
+  get isShort(): boolean {
+    return this.all.some(isShort);
+  }
+
+  /** The size of the smallest disk in {@link all}; Infinity if it is unknown. */
+  get smallestBytes(): number {
+    return Math.min(...this.all.map(({ totalBytes }) => totalBytes || Infinity));
+  }
+
   /** The error for sends; null if they are accepted. */
   get refusal(): MqError | null {
     return this.#ownRefusal ?? this.#options.disk.refusal ?? this.#refusal;
@@ -93,15 +103,14 @@ export class GroupDisks {
     const { nodeId, disk, send, clock } = this.#options;
     const atMs = clock.monotonicMs();
     const isFull = disk.refusal !== null;
-    const unreachable = [...this.#unreachable];
     this.own = this.#measure();
-    this.#ownRefusal = disk.refusal && diskFull(disk.refusal.message, unreachable);
+    this.#ownRefusal = disk.refusal && diskFull(disk.refusal.message, this.#unreachable);
     const space = isFull || isShort(this.own) ? this.own : null;
     const level = space && `${isFull} ${Math.floor(disk.usedPercent)}`;
     const isRepeated = level !== null && atMs - this.#reported.atMs >= REPORT_INTERVAL_MS;
     if (isRepeated || level !== this.#reported.level) {
       this.#reported = { atMs, level };
-      send({ nodeId, isFull, isLog: isFilledByStore(this.own), unreachable, space });
+      send({ nodeId, isFull, isLog: isFilledByStore(this.own), space });
     }
     if (this.#reports.size > 0) this.#decide();
     this.#refuseTopics(false);
@@ -188,7 +197,7 @@ export class GroupDisks {
         ? null
         : diskFull(
             `the disk of replica ${this.fullReplicas.join(', ')} is full, and sends are refused: run "raftmq doctor" to see how to free space; sends resume automatically`,
-            [...new Set([...this.#unreachable, ...full.flatMap(([, one]) => one.unreachable)])],
+            this.#unreachable,
           );
   }
 }

@@ -1,23 +1,25 @@
 import { eachInSteps, runYielding, type Clock, type Steps } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
-import { type PeerCalls } from '../cluster/peers/peer-calls.js';
-import { brokerGroupStateIn } from '../leader/placement/placement-records.js';
-import { type Metadata } from '../messaging.js';
-import { type Tables } from '../state/tables/tables.js';
+import { brokerGroupStateIn } from '../placement/placement-records.js';
+import { type Metadata, type ReplicaAddress } from '../../messaging.js';
+import { type Tables } from '../../state/tables/tables.js';
 
 interface RemoteReadersOptions {
   readonly tables: Tables;
   readonly metadata: Pick<Metadata, 'brokerGroups'>;
   readonly cursors: { uncommitted(): Iterable<peerProto.PullPosition | undefined> };
-  readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
+  /** Calls `ListPullPositions`, at any replica that leads if the id is null. Resolves with null if that fails. */
+  readonly askLeader: (
+    nodeId: number | null,
+  ) => Promise<peerProto.ListPullPositionsResponse | null>;
+  /** Calls `ListReaders`. Resolves with null if that fails. */
+  readonly askReaders: (replica: ReplicaAddress) => Promise<peerProto.ListReadersResponse | null>;
   readonly role: () => Pick<RoleStatus, 'role' | 'term' | 'leaderId' | 'writable'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
 const GROUP_CALL_INTERVAL_MS = 5_000;
-/** A busy leader needs many turns for a long list. */
-const CALL_TIMEOUT_MS = 3_000;
 const POSITIONS_PER_STEP = 512;
 /** After a failover, remoting consumers find the new leader within 30 s by default. */
 const POSITIONS_KEPT_MS = 120_000;
@@ -33,17 +35,15 @@ export class RemoteReaders {
   readonly #pulling = new Map<number, peerProto.ListPullPositionsResponse & { atMs: number }>();
   /** By broker group; null if its leader did not respond to the last call. */
   #readers = new Map<string, readonly peerProto.GroupTopics[] | null>();
-  #hasLeader = false;
   #groupsAskedAtMs = -Infinity;
 
   constructor(options: RemoteReadersOptions) {
     this.#options = options;
   }
 
-  /** The broker groups, including this one, whose readers the last refresh could not learn. */
+  /** The other broker groups whose readers the last refresh could not learn. */
   get unreachable(): string[] {
     const names = [...this.#readers].flatMap(([name, readers]) => (readers === null ? name : []));
-    if (!this.#hasLeader) names.push(this.#options.tables.metadata.brokerGroup);
     return names.sort();
   }
 
@@ -96,38 +96,27 @@ export class RemoteReaders {
   }
 
   async #askLeader(): Promise<void> {
-    const { clock } = this.#options;
-    const response = await this.#leaderPositions();
+    const { askLeader, clock } = this.#options;
+    const { role, leaderId } = this.#options.role();
+    const response = await (role === 'leader' ? this.ownPositions() : askLeader(leaderId));
     const atMs = clock.monotonicMs();
-    this.#hasLeader = response !== null && response.term > 0;
-    if (this.#hasLeader) this.#pulling.set(response!.term, { ...response!, atMs });
+    if (response !== null && response.term > 0)
+      this.#pulling.set(response.term, { ...response, atMs });
     // Without a leader, the consumers cannot report again, so their positions do not expire.
     else for (const known of this.#pulling.values()) known.atMs = atMs;
     for (const [term, known] of this.#pulling)
       if (atMs - known.atMs > POSITIONS_KEPT_MS) this.#pulling.delete(term);
   }
 
-  async #leaderPositions(): Promise<peerProto.ListPullPositionsResponse | null> {
-    const { role, leaderId } = this.#options.role();
-    if (role === 'leader') return this.ownPositions();
-    const peers = this.#options.peers();
-    if (leaderId !== null) return peers.ask(leaderId, 'ListPullPositions', {}, CALL_TIMEOUT_MS);
-    // A slave that has paused for lack of space knows no leader.
-    const all = await peers.askOthers('ListPullPositions', {}, CALL_TIMEOUT_MS);
-    return all.find(({ response }) => response.term > 0)?.response ?? null;
-  }
-
   async #askBrokerGroups(): Promise<void> {
-    const { tables, metadata, peers, clock } = this.#options;
+    const { tables, metadata, askReaders, clock } = this.#options;
     if (clock.monotonicMs() - this.#groupsAskedAtMs < GROUP_CALL_INTERVAL_MS) return;
     const others = metadata
       .brokerGroups()
       .filter(({ name }) => name !== tables.metadata.brokerGroup)
       .filter(({ name }) => brokerGroupStateIn(tables.metadata, name) !== 'left');
     const asked = others.map(async ({ name, replicas }) => {
-      const responses = await Promise.all(
-        replicas.map((replica) => peers().askAt(replica, 'ListReaders', {}, CALL_TIMEOUT_MS)),
-      );
+      const responses = await Promise.all(replicas.map(askReaders));
       const lists = responses.flatMap((one) => (one?.isLeader === true ? [one.readers] : []));
       return [name, lists.length === 0 ? null : lists.flat()] as const;
     });

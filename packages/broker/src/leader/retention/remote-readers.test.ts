@@ -9,8 +9,8 @@ test('the pull positions of a failed leader count until two minutes after the el
     tables: { metadata: { brokerGroup: 'a' } } as never,
     metadata: { brokerGroups: () => [] },
     cursors: { uncommitted: () => [] },
-    peers: () =>
-      ({ ask: () => Promise.resolve({ term: 1, positions }), askOthers: async () => [] }) as never,
+    askLeader: async (nodeId) => (nodeId === null ? null : { term: 1, positions }),
+    askReaders: async () => null,
     role: () => role as never,
     clock: { monotonicMs: () => nowMs },
   });
@@ -22,9 +22,7 @@ test('the pull positions of a failed leader count until two minutes after the el
   expect(await after(0)).toEqual(positions);
   role = { role: 'follower', term: 1, leaderId: null };
   expect(await after(3_600_000)).toEqual(positions);
-  expect(readers.unreachable).toEqual(['a']);
   role = { role: 'leader', term: 2, leaderId: 1 };
   expect(await after(119_000)).toEqual(positions);
   expect(await after(2_000)).toEqual([]);
-  expect(readers.unreachable).toEqual([]);
 });

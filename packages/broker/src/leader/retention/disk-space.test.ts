@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
-import { DiskForecast } from '../leader/retention/disk-forecast.js';
+import { DiskForecast } from './disk-forecast.js';
 import { GroupDisks } from './group-disks.js';
 
 test('a forecast needs sustained growth, and reaches further the longer it has measured', () => {
@@ -33,9 +33,10 @@ test('full followers stop sends if the log filled them, or if they are a majorit
     clock: { monotonicMs: () => nowMs },
   });
   const after = (nodeId: number, isFull: boolean, isLog: boolean): readonly number[] => {
-    disks.take({ nodeId, isFull, isLog, unreachable: ['b'], space: null });
+    disks.take({ nodeId, isFull, isLog, space: null });
     return disks.fullReplicas;
   };
+  disks.blame([], ['b']);
   expect([after(3, true, true), after(1, true, false)]).toEqual([[], []]);
   expect([after(2, true, false), after(2, false, false)]).toEqual([[1, 2], []]);
   expect([after(1, true, true), disks.refusal?.code]).toEqual([[1], 'DISK_FULL']);
