@@ -193,7 +193,7 @@ export class ArchiveLoad extends BrokerLoad {
     const { world, random, faults, bucket, copies, setup, unitMs } = this.#site;
     world.schedule(unitMs * random.next(), null, 'archive tick', () => {
       this.#tick();
-      const [lost] = copies.lost();
+      const lost = copies.findLost();
       if (lost !== undefined)
         world.violate('keeps-live-messages', `no copy of ${describeRecord(lost)} is left`);
       const leader = this.#nodes.find(({ role }) => role.writable);
@@ -272,7 +272,7 @@ export class ArchiveLoad extends BrokerLoad {
     const { checker, copies, faults } = this.#site;
     const isAllowed =
       entries.every((entry) => checker.isArchived(entry) || isReplicated(entry)) &&
-      copies.lost({ node, entries }).length === 0;
+      copies.areEnough({ node, entries });
     if (isAllowed) faults.count('log damaged');
     return isAllowed;
   }
@@ -284,7 +284,7 @@ export class ArchiveLoad extends BrokerLoad {
     const isAllowed =
       checker.entries.every(
         (entry) => checker.isArchived(entry) || others.some((other) => other.keeps(entry)),
-      ) && copies.lost({ node }).length === 0;
+      ) && copies.areEnough({ node });
     if (isAllowed) checker.wiped(node);
     return isAllowed;
   }

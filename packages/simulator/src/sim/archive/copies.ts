@@ -78,8 +78,20 @@ export class Copies {
     );
   }
 
-  /** The records that have no intact copy. */
-  lost(without?: Without): CommittedRecord[] {
+  /** A record that has no intact copy. */
+  findLost(): CommittedRecord | undefined {
+    return this.#findLost((node, entry) => node.holds(entry));
+  }
+
+  /** Whether each record has a copy on which a fault can rely. */
+  areEnough(without?: Without): boolean {
+    return this.#findLost((node, entry) => node.keeps(entry), without) === undefined;
+  }
+
+  #findLost(
+    isInLogOf: (node: BrokerNode, entry: Entry) => boolean,
+    without?: Without,
+  ): CommittedRecord | undefined {
     const isLeftOut = (node: BrokerNode | null, entry?: Entry): boolean =>
       node === without?.node &&
       (without.entries?.some(({ index }) => index === entry?.index) ?? true);
@@ -91,11 +103,11 @@ export class Copies {
         ),
     );
     const isInLog = memoized((entry: Entry) =>
-      this.#nodes().some((node) => !isLeftOut(node, entry) && node.keeps(entry)),
+      this.#nodes().some((node) => !isLeftOut(node, entry) && isInLogOf(node, entry)),
     );
     return this.#checker
       .needed()
-      .filter(({ blocks, entry }) => !blocks.findLast(isInFile) && !isInLog(entry));
+      .find(({ blocks, entry }) => !blocks.findLast(isInFile) && !isInLog(entry));
   }
 }
 

@@ -67,7 +67,7 @@ export class PartDamage {
       place.node === null
         ? hasVerified(place) && archiveOf(node)?.damagedObjects().includes(place.path) !== true
         : place.node === node && archiveOf(node)?.hasNoticed(place.file.info.name) !== true;
-    for (let lost: CommittedRecord | undefined; (lost = copies.lost()[0]) !== undefined;) {
+    for (let lost: CommittedRecord | undefined; (lost = copies.findLost()) !== undefined;) {
       const place = lost.blocks
         .flatMap(({ file }) => copies.placesOf(file, 'data'))
         .findLast((one) => this.#hit.has(one.path) && isUnnoticed(one));
@@ -103,7 +103,7 @@ export class PartDamage {
     };
     const takeBack = inode.save();
     inject(inode);
-    if (copies.lost().length > 0) {
+    if (!copies.areEnough()) {
       takeBack();
       return kind === 'deleted' ? copies.put(place, inode) : undefined;
     }

@@ -1,5 +1,5 @@
 import { errorText, isMqError } from '@raftmq/base';
-import { hasRecords } from '@raftmq/broker-store';
+import { hasRecords, ReadFailure } from '@raftmq/broker-store';
 import { type BrokerNode } from '../broker/client-network.js';
 import { describeMessage, PARTS, type CommittedMessage } from './archive-checker.js';
 import { archiveOf, type ArchiveSite } from './replica-archive.js';
@@ -35,6 +35,8 @@ export async function checkRead(
     if (!isMqError(error)) fail(String((error as Error).stack));
     faults.count('unavailable read');
     const isComplete = wasComplete && archiveOf(node) === archive && archive.isComplete;
+    // A replica reopens its data after a failed read of a ConsumeQueue.
+    if (error instanceof ReadFailure) return false;
     if (!isComplete || !checker.live().includes(message)) return false;
     const locations = [location, archive.locationAt(position)].filter((one) => one !== '');
     if (locations.some((one) => mayFail(site, node, `${one}.data`, startedAtMs))) return false;

@@ -202,11 +202,16 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return this.#host.allowLogLoss?.(entries, isReplicated) ?? entries.every(isReplicated);
   }
 
-  /** Whether its log has an intact copy of the entry, on which the group can rely. */
-  keeps(entry: Entry): boolean {
+  /** Whether its log has an intact copy of an entry of the current history. */
+  holds(entry: Entry): boolean {
     const { durable } = this;
-    if (this.isReplaced || entry.index >= this.#atRiskFromIndex) return false;
-    return durable.holds(entry) && durable.holds(entry, true) && !durable.isRemoving(entry);
+    if (this.isReplaced || durable.isRemoving(entry)) return false;
+    return durable.holds(entry) && durable.holds(entry, true);
+  }
+
+  /** Whether that copy also survives a restart, so that a fault can rely on it. */
+  keeps(entry: Entry): boolean {
+    return entry.index < this.#atRiskFromIndex && this.holds(entry);
   }
 
   /** Damage in the last batch makes the next start truncate the log at this entry. */
