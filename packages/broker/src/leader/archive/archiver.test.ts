@@ -396,3 +396,31 @@ test('with many topics, passes without work are less frequent', async () => {
   await f.clock.advance(12_000);
   expect(passes).toBe(3);
 });
+
+test.each([false, true])('a pass without work visits no file (short disk: %s)', async (isShort) => {
+  for (const topics of ['T', 'U', 'TU']) await archiveOnly(topics);
+  disk.isShort = isShort;
+  await after();
+  let visits = 0;
+  const files = catalog().files as unknown[];
+  for (const [i, file] of files.entries())
+    Object.defineProperty(files, i, { get: () => (visits++, file) });
+  for (let pass = 0; pass < 30; pass++) {
+    await send('T', { body: Buffer.of(1) });
+    f.clock.nowMs += 1_000;
+    disk.freeBytes -= 1_000;
+    await archiver.runNow();
+  }
+  expect(visits).toBe(0);
+});
+
+test('small files are merged when they are old enough, although nothing else changes', async () => {
+  for (let i = 0; i < 4; i++) {
+    await send('T'.repeat(8));
+    disk = { ...disk, isShort: true, freeBytes: 60_000 };
+    await after(0);
+  }
+  disk = { ...disk, isShort: false, freeBytes: 1e9 };
+  expect(await after(0)).toHaveLength(4);
+  expect(await after(HOUR_MS / 4)).toEqual(['T0+32']);
+});

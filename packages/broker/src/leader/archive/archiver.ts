@@ -16,6 +16,7 @@
 
 import { posix } from 'node:path';
 import {
+  Cached,
   counter,
   errorText,
   gauge,
@@ -34,7 +35,7 @@ import { Jobs, type JobPlan } from './jobs.js';
 import { Liveness } from './liveness.js';
 import { endOfEntry, LogPlanner } from './log-planner.js';
 import { archiverLimits, type ArchiverLimits, type ArchiverOptions } from './options.js';
-import { fits, planFiles, type Conditions, type FileFacts } from './planner.js';
+import { fits, nextPlanMs, planFiles, type Conditions, type FileFacts } from './planner.js';
 import { hasRequiredParts, lostLogFile, planRegeneration, planSalvage } from './repairs.js';
 
 export interface ArchiverStatus {
@@ -53,7 +54,11 @@ interface Term {
   readonly liveness: Liveness;
   readonly logPlanner: LogPlanner;
   readonly failures: Failures;
-  readonly missingSinceMs: WeakMap<ArchiveFileInfo, number>;
+  /** The listed files that this replica lacks, each with the monotonic time since when. */
+  missingSinceMs: ReadonlyMap<ArchiveFileInfo, number>;
+  readonly missing: Cached<Term['missingSinceMs']>;
+  /** Until this time, and while the inputs of the last plan stay the same, no file is to be changed. */
+  readonly settled: Cached<{ untilMs: number }>;
   /** `liveness` is valid for the log through this entry. */
   updated: { readonly index: number; readonly atMs: number };
   deadBytes: number;
@@ -71,6 +76,8 @@ const TOPICS_PER_INTERVAL = 2_000;
  * later segment can be deleted, so every new file doubles the space of its messages.
  */
 const IN_LOG_WAIT_SHARE = 0.1;
+/** Files are planned again when the free space has changed by about this share. */
+const FREE_SPACE_STEP = 1 / 32;
 /** The files of a segment that does not fit may take this share of the free space. */
 const PARTIAL_SEGMENT_SHARE = 7 / 8;
 
@@ -230,7 +237,9 @@ export class Archiver {
       liveness,
       logPlanner: new LogPlanner(this.#options, liveness),
       failures: new Failures(clock, this.#limits),
-      missingSinceMs: new WeakMap(),
+      missingSinceMs: new Map(),
+      missing: new Cached(),
+      settled: new Cached(),
       updated: { index: -1, atMs: 0 },
       deadBytes: 0,
     });
@@ -319,6 +328,8 @@ export class Archiver {
 
   async #changeFiles(term: Term, conditions: Conditions): Promise<boolean> {
     const { state, archive, clock } = this.#options;
+    const settled = term.settled.get(this.#planInputs(term, conditions), () => ({ untilMs: 0 }));
+    if (conditions.nowMs < settled.untilMs) return false;
     const facts = await new Slicer(clock).map(state.tables.archive.catalog.files, (file) =>
       this.#factsOf(term, file),
     );
@@ -328,6 +339,7 @@ export class Archiver {
     );
     const plan = await new Slicer(clock).run(planFiles(facts, conditions));
     if (plan === null) {
+      settled.untilMs = await new Slicer(clock).run(nextPlanMs(facts, conditions));
       this.#downloads.release();
       return false;
     }
@@ -349,6 +361,21 @@ export class Archiver {
     });
   }
 
+  /** All that a plan depends on, except the time. */
+  #planInputs({ liveness, failures }: Term, conditions: Conditions): unknown[] {
+    const { state, archive } = this.#options;
+    return [
+      state.tables.archive.catalog,
+      archive.version,
+      liveness.filesVersion,
+      failures.paused.join(),
+      this.#downloads.canStart,
+      conditions.isDiskShort,
+      conditions.totalBytes,
+      Math.round(Math.log(conditions.freeBytes) / FREE_SPACE_STEP),
+    ];
+  }
+
   #factsOf({ liveness, failures }: Term, file: ArchiveFileInfo): FileFacts {
     const { archive } = this.#options;
     const { name, location } = file;
@@ -367,14 +394,17 @@ export class Archiver {
 
   async #regenerate(term: Term, conditions: Conditions): Promise<boolean> {
     const { state, archive, log, clock } = this.#options;
-    const { missingSinceMs, failures } = term;
+    const { failures } = term;
+    const { catalog } = state.tables.archive;
     const nowMs = clock.monotonicMs();
-    const plans = await new Slicer(clock).map(state.tables.archive.catalog.files, (file) => {
-      if (hasRequiredParts(archive, file)) missingSinceMs.delete(file);
-      else if (!missingSinceMs.has(file)) missingSinceMs.set(file, nowMs);
+    term.missingSinceMs = term.missing.get([catalog, archive.version], () => {
+      const missing = catalog.files.filter((file) => !hasRequiredParts(archive, file));
+      return new Map(missing.map((file) => [file, term.missingSinceMs.get(file) ?? nowMs]));
+    });
+    const plans = await new Slicer(clock).map([...term.missingSinceMs], ([file, sinceMs]) => {
       const share = file.endPosition > log.firstPosition ? IN_LOG_WAIT_SHARE : 1;
       const isDue =
-        nowMs - (missingSinceMs.get(file) ?? Infinity) >= share * this.#limits.regenerateAfterMs;
+        nowMs - sinceMs >= share * this.#limits.regenerateAfterMs;
       return isDue && failures.mayTry(file.name) ? planRegeneration(this.#options, file) : null;
     });
     const plan = plans.find((one) => one !== null);

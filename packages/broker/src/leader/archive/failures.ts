@@ -30,6 +30,11 @@ export class Failures {
     return [...this.#byFile.values()];
   }
 
+  /** The files that may not be tried now. */
+  get paused(): string[] {
+    return [...this.#byFile.keys()].filter((file) => !this.mayTry(file));
+  }
+
   mayTry(file: string): boolean {
     const failure = this.#byFile.get(file);
     return failure === undefined || failure.retryAtMs <= this.#clock.monotonicMs();

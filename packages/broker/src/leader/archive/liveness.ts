@@ -1,11 +1,14 @@
-import { eachInSteps, isMqError, type Steps } from '@raftmq/base';
+import { Cached, eachInSteps, isMqError, type Steps } from '@raftmq/base';
 import {
+  type ArchiveCatalog,
   type ArchiveExtent,
   type ArchiveFileInfo,
   type ArchiveJob,
   type LiveTopic,
+  type PositionRange,
 } from '@raftmq/broker-store';
 import { isGroupTopic } from '@raftmq/protocol';
+import { firstEndingAfter } from '../../state/combined-log.js';
 import { firstWhere } from '../../state/search.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { limitsOf } from '../metadata/retention-limits.js';
@@ -36,11 +39,18 @@ const TYPES_WITH_PENDING: ReadonlySet<string> = new Set(['DELAY', 'TRANSACTION',
 export class Liveness {
   /** Increases whenever records may have died in the log. */
   logVersion = 0;
+  /** Increases whenever the result of {@link usageOf} or {@link hasLostOffsets} may have changed. */
+  filesVersion = 0;
   readonly #options: ArchiverOptions;
   readonly #usage = new WeakMap<ArchiveFileInfo, FileUsage>();
   /** What the job that wrote a file could not free, and a rewrite would not free either. */
   readonly #residueBytes = new WeakMap<ArchiveFileInfo, number>();
   readonly #stale = new Set<ArchiveFileInfo>();
+  /** The files that could not be measured. Each update tries them again. */
+  readonly #failed = new Set<ArchiveFileInfo>();
+  readonly #commandsLimit = new Cached<number>();
+  /** Each of its files is measured, stale or failed. */
+  #catalog: ArchiveCatalog | null = null;
   #topics = new Map<string, TopicView>();
   #commandsFromPosition = 0;
   /** Nothing before this position is live. */
@@ -68,8 +78,9 @@ export class Liveness {
   /** Reads the topics and their start offsets. */
   *update(conditions: Conditions): Steps<void> {
     const { tables } = this.#options.state;
-    const { files, endPosition } = tables.archive.catalog;
-    if (conditions.isDiskShort) this.#limitCommands(files, conditions.totalBytes);
+    const { catalog } = tables.archive;
+    const { endPosition } = catalog;
+    if (conditions.isDiskShort) this.#limitCommands(catalog, conditions.totalBytes);
     const topics = new Map<string, TopicView>();
     let firstPosition = endPosition;
     for (const [name, row] of tables.topics) {
@@ -77,21 +88,16 @@ export class Liveness {
       topics.set(name, view);
       firstPosition = Math.min(firstPosition, view.commandsFromPosition, ...view.firstPositions);
     }
-    /** At each file, the end of the longest changed range that starts there. */
-    const changedThrough = new Float64Array(files.length + 1).fill(-1);
+    const changed: PositionRange[] = [];
     yield* eachInSteps(this.#topics, 16, ([name, before]) => {
       const positions = changedPositions(before, topics.get(name));
       if (positions.length === 0) return;
       const [from, through] = [Math.min(...positions), Math.max(...positions)];
-      const at = firstWhere(0, files.length, (i) => files[i]!.endPosition > from);
-      changedThrough[at] = Math.max(changedThrough[at]!, through);
+      changed.push({ fromPosition: from, endPosition: through + 1 });
       if (through >= endPosition) this.logVersion++;
     });
-    let through = -1;
-    for (const [i, file] of files.entries()) {
-      through = Math.max(through, changedThrough[i]!);
-      if (file.fromPosition <= through || !this.#usage.has(file)) this.#stale.add(file);
-    }
+    this.#markStale(catalog, changed);
+    if (firstPosition !== this.#firstPosition) this.filesVersion++;
     this.#topics = topics;
     this.#firstPosition = firstPosition;
   }
@@ -112,7 +118,28 @@ export class Liveness {
     const usage = this.#usage.get(file);
     if (usage === undefined) return;
     this.#residueBytes.set(file, usage.deadBytes);
-    this.#usage.set(file, { ...usage, deadBytes: 0 });
+    this.#setUsage(file, { ...usage, deadBytes: 0 });
+  }
+
+  #setUsage(file: ArchiveFileInfo, usage: FileUsage | null): void {
+    if (usage !== null) this.#usage.set(file, usage);
+    else if (!this.#usage.delete(file)) return;
+    this.filesVersion++;
+  }
+
+  /** Visits only the files in the changed ranges, unless the catalog is new. */
+  #markStale(catalog: ArchiveCatalog, changed: PositionRange[]): void {
+    const { files } = catalog;
+    let at = 0;
+    for (const range of changed.sort((a, b) => a.fromPosition - b.fromPosition)) {
+      at = Math.max(at, firstEndingAfter(files, range.fromPosition));
+      while (at < files.length && files[at]!.fromPosition < range.endPosition)
+        this.#stale.add(files[at++]!);
+    }
+    for (const file of catalog === this.#catalog ? this.#failed : files)
+      if (!this.#usage.has(file)) this.#stale.add(file);
+    this.#failed.clear();
+    this.#catalog = catalog;
   }
 
   *#view(row: TopicRow, nowMs: number): Steps<TopicView> {
@@ -181,12 +208,16 @@ export class Liveness {
     );
   }
 
-  #limitCommands(files: readonly ArchiveFileInfo[], diskBytes: number): void {
-    let leftBytes = diskBytes * COMMANDS_DISK_SHARE;
-    const over = files.findLast(
-      (file) => file.location === '' && (leftBytes -= this.#usage.get(file)?.commandBytes ?? 0) < 0,
-    );
-    this.#commandsFromPosition = Math.max(this.#commandsFromPosition, over?.endPosition ?? 0);
+  #limitCommands(catalog: ArchiveCatalog, diskBytes: number): void {
+    const position = this.#commandsLimit.get([catalog, this.filesVersion, diskBytes], () => {
+      let leftBytes = diskBytes * COMMANDS_DISK_SHARE;
+      const over = catalog.files.findLast(
+        (file) =>
+          file.location === '' && (leftBytes -= this.#usage.get(file)?.commandBytes ?? 0) < 0,
+      );
+      return over?.endPosition ?? 0;
+    });
+    this.#commandsFromPosition = Math.max(this.#commandsFromPosition, position);
   }
 
   /** @returns the number of extents */
@@ -194,7 +225,8 @@ export class Liveness {
     const bytesByRetention = new Map<number, number>();
     let [count, liveBytes, commandBytes] = [0, 0, 0];
     let deadBytes = -(this.#residueBytes.get(file) ?? 0);
-    this.#usage.delete(file);
+    this.#setUsage(file, null);
+    this.#failed.add(file);
     yield;
     try {
       const extents = this.#options.archive.extents(file.name);
@@ -218,7 +250,8 @@ export class Liveness {
     }
     const [retentionMs = Infinity] =
       [...bytesByRetention].find(([, bytes]) => bytes > liveBytes / 2) ?? [];
-    this.#usage.set(file, {
+    this.#failed.delete(file);
+    this.#setUsage(file, {
       liveBytes,
       deadBytes: Math.max(0, deadBytes),
       commandBytes,

@@ -79,6 +79,22 @@ export function* planFiles(
   );
 }
 
+/**
+ * The earliest time at which {@link planFiles} can find work that it does not find now, if nothing else
+ * changes; Infinity if never.
+ */
+export function* nextPlanMs(files: readonly FileFacts[], conditions: Conditions): Steps<number> {
+  let nextMs = Infinity;
+  yield* eachInSteps(files, FILES_PER_STEP, (one) => {
+    const { file, usage } = one;
+    if (usage === null || (usage.deadBytes === 0 && !hasMergeableSize(one, conditions))) return;
+    for (const ageMs of [conditions.limits.mergeAfterMs, usage.retentionMs + TRIM_DELAY_MS])
+      if (file.throughMs + ageMs > conditions.nowMs)
+        nextMs = Math.min(nextMs, file.throughMs + ageMs);
+  });
+  return nextMs;
+}
+
 /** Replaces dead neighbors with one empty file, which reads nothing. */
 function* planEmptying(files: readonly FileFacts[]): Steps<FilePlan | null> {
   for (let i = 0; i < files.length; i++) {
@@ -151,6 +167,10 @@ function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<
 function isMergeable(one: FileFacts, conditions: Conditions): boolean {
   if (!one.isUsable || one.usage === null || isAboutToExpire(one, conditions)) return false;
   if (conditions.nowMs - one.file.throughMs < conditions.limits.mergeAfterMs) return false;
+  return hasMergeableSize(one, conditions);
+}
+
+function hasMergeableSize(one: FileFacts, conditions: Conditions): boolean {
   return !isRemote(one) || one.file.data.sizeBytes <= jobBytesMax(conditions) * REMOTE_MERGE_SHARE;
 }
 
