@@ -403,8 +403,7 @@ export class Archiver {
     });
     const plans = await new Slicer(clock).map([...term.missingSinceMs], ([file, sinceMs]) => {
       const share = file.endPosition > log.firstPosition ? IN_LOG_WAIT_SHARE : 1;
-      const isDue =
-        nowMs - sinceMs >= share * this.#limits.regenerateAfterMs;
+      const isDue = nowMs - sinceMs >= share * this.#limits.regenerateAfterMs;
       return isDue && failures.mayTry(file.name) ? planRegeneration(this.#options, file) : null;
     });
     const plan = plans.find((one) => one !== null);

@@ -115,7 +115,7 @@ test('a limit must not be negative', async () => {
 test('sizes over many blocks equal a plain sum, and sampled estimates are close', () => {
   const sizeAt = (position: number): number => 100 + (position % 37);
   const rows = [{ endOffset: 0 }, { endOffset: 0 }];
-  const topic = { config: T, readQueues: 2, queues: rows } as TopicRow;
+  const topic = { config: T, readQueues: 2, storedCopies: 1, queues: rows } as TopicRow;
   const sizes = new TopicSizes({
     minOffset: () => 0,
     maxOffset: () => 0,

@@ -22,7 +22,10 @@ class OldestFirst extends Heap<Head> {
   }
 }
 
-/** Computes topic sizes from queue entries. The totals of full blocks are cached, and outlast archiving. */
+/**
+ * Computes topic sizes from queue entries; each message counts `TopicRow.storedCopies` times. The totals of
+ * full blocks are cached, and outlast archiving.
+ */
 export class TopicSizes {
   readonly #queues: ReadableQueues;
   /** Total bytes by queue row and first offset of a block. */
@@ -88,7 +91,7 @@ export class TopicSizes {
     }
     for (let taken = 1; excess > 0 && heads.size > 0; taken++) {
       const head = heads.pop()!;
-      excess -= head.slice.sizesBytes[head.at++]!;
+      excess -= head.slice.sizesBytes[head.at++]! * topic.storedCopies;
       starts[head.queueId]!++;
       const isUsedUp = head.at === head.slice.count;
       if (!isUsedUp) heads.push(head);
@@ -124,7 +127,7 @@ export class TopicSizes {
       total += Math.round((blockBytes / count) * (next - from));
     }
     if (totals.size > 0) this.#totals.set(queue, totals);
-    return total;
+    return total * topic.storedCopies;
   }
 
   /** The size of a range of messages; undefined if some were deleted. */

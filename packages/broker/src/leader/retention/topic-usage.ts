@@ -1,9 +1,14 @@
-import { type Steps } from '@raftmq/base';
-import { type ArchiveExtent, type ArchiveFileInfo, type ArchiveReader } from '@raftmq/broker-store';
+import { eachInSteps, type Steps } from '@raftmq/base';
+import { type ArchiveReader } from '@raftmq/broker-store';
 import { limitsOf } from '../metadata/retention-limits.js';
+import {
+  ArchiveTotals,
+  type FileGroup,
+  type QueueTotal,
+  type TopicTotal,
+} from './archive-totals.js';
 import { offsetAtPosition } from './offset-at-position.js';
 import { TopicSizes } from './topic-sizes.js';
-import { isArchiveUnavailable } from '../../state/combined-log.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type RetainedTopic } from './retained-messages.js';
@@ -20,31 +25,35 @@ export interface TopicUsage extends RetainedTopic {
   backlogBytes: number;
   /** The part of `localBytes` that is not archived yet. */
   logBytes: number;
-  /** The compressed messages in the bucket. */
+  /** The compressed messages and commands in the bucket. */
   s3Bytes: number;
 }
 
-const EXTENTS_PER_STEP = 256;
+const QUEUES_PER_STEP = 256;
 /** Blocks that are read of one queue in the log. */
 const SAMPLES_MAX = 256;
 
-/** Estimates {@link TopicUsage}. A file that this replica cannot read counts as empty. */
+/**
+ * Estimates {@link TopicUsage}. It uses the totals of groups of files, and reads single files only where
+ * a queue starts or its consumed part ends. A file that this replica cannot read counts as empty.
+ */
 export class UsageMeter {
   readonly #tables: Tables;
   readonly #logQueues: ReadableQueues;
-  readonly #archive: Pick<ArchiveReader, 'extents'>;
+  readonly #archive: ArchiveTotals;
   readonly #sizes: TopicSizes;
 
   /** @param logQueues the ConsumeQueues, without the archive */
   constructor(tables: Tables, logQueues: ReadableQueues, archive: Pick<ArchiveReader, 'extents'>) {
     this.#tables = tables;
     this.#logQueues = logQueues;
-    this.#archive = archive;
+    this.#archive = new ArchiveTotals(tables, archive);
     this.#sizes = new TopicSizes(logQueues);
   }
 
   *measure(topics: readonly RetainedTopic[]): Steps<TopicUsage[]> {
-    const { files, endPosition } = this.#tables.archive.catalog;
+    const { endPosition } = this.#tables.archive.catalog;
+    const groups = this.#archive.groups();
     const usages = new Map<string, TopicUsage>();
     for (const retained of topics) {
       const { name } = retained.topic.config;
@@ -53,44 +62,26 @@ export class UsageMeter {
       usages.set(name, { ...retained, retentionMs, ...empty });
       yield;
     }
-    for (const file of usages.size === 0 ? [] : files) {
-      try {
-        yield* this.#addFile(usages, file);
-      } catch (error) {
-        if (!isArchiveUnavailable(error)) throw error;
-      }
-    }
+    for (const group of groups) yield* this.#addGroup(usages, group);
     for (const usage of usages.values()) yield* this.#addLog(usage, endPosition);
     return [...usages.values()];
   }
 
-  *#addFile(usages: ReadonlyMap<string, TopicUsage>, file: ArchiveFileInfo): Steps<void> {
-    const isInBucket = file.location !== '';
-    const localShare = (isInBucket ? 0 : 1) + file.index.sizeBytes / (file.data.sizeBytes || 1);
-    const commands: [TopicUsage, number][] = [];
-    let scanned = 0;
+  *#addGroup(usages: ReadonlyMap<string, TopicUsage>, group: FileGroup): Steps<void> {
+    const totals = yield* this.#archive.totalsOf(group);
+    const { files } = group;
+    const divided = new Map<string, TopicUsage>();
+    const names = (usages.size < totals.size ? usages : totals).keys();
     yield;
-    for (const extent of this.#archive.extents(file.name) ?? []) {
-      if (++scanned % EXTENTS_PER_STEP === 0) yield;
-      const usage = usages.get(extent.topic);
-      if (usage?.topic.epoch !== extent.topicEpoch) continue;
-      const localBytes = extent.storedBytes * localShare;
-      if (extent.queueId < 0) {
-        commands.push([usage, localBytes]);
-        continue;
-      }
-      const live = shareFrom(extent, startOf(usage.topic, extent.queueId));
-      const unconsumed = shareFrom(extent, usage.consumedEnds[extent.queueId] ?? 0);
-      usage.sizeBytes += extent.sizeBytes * live;
-      usage.localBytes += localBytes * live;
-      usage.backlogBytes += localBytes * Math.min(live, unconsumed);
-      if (isInBucket) usage.s3Bytes += extent.storedBytes * live;
-    }
-    // Commands are kept from the oldest message of their topic on.
-    for (const [usage, localBytes] of commands) {
-      if (usage.localBytes > 0) usage.localBytes += localBytes;
-      if (usage.backlogBytes > 0) usage.backlogBytes += localBytes;
-    }
+    yield* eachInSteps(names, QUEUES_PER_STEP, (name) => {
+      const [usage, total] = [usages.get(name), totals.get(name)];
+      if (usage === undefined || total?.epoch !== usage.topic.epoch) return 1;
+      if (files.length > 1 && isDivided(usage, total)) divided.set(name, usage);
+      else addTotal(usage, total, files[0]!.fromPosition);
+      return total.queues.size;
+    });
+    for (const file of divided.size > 0 ? files : [])
+      yield* this.#addGroup(divided, { files: [file], totals: null });
   }
 
   *#addLog(usage: TopicUsage, fromPosition: number): Steps<void> {
@@ -117,7 +108,40 @@ export function startOf({ queues }: TopicRow, queueId: number): number {
   return queues[queueId]?.startOffset ?? 0;
 }
 
-/** The share of an extent's messages from `offset` on. */
-function shareFrom({ fromOffset, count }: ArchiveExtent, offset: number): number {
-  return Math.min(1, Math.max(0, fromOffset + count - offset) / (count || 1));
+/** Whether a queue starts, or its consumed part ends, within these messages. */
+function isDivided({ topic, consumedEnds }: TopicUsage, { queues }: TopicTotal): boolean {
+  for (const { queueId, fromOffset, endOffset } of queues.values())
+    for (const offset of queueId < 0 ? [] : [startOf(topic, queueId), consumedEnds[queueId] ?? 0])
+      if (fromOffset < offset && offset < endOffset) return true;
+  return false;
+}
+
+/** Call it in log order. @param fromPosition where the files of `total` start */
+function addTotal(usage: TopicUsage, { queues }: TopicTotal, fromPosition: number): void {
+  const { topic, consumedEnds } = usage;
+  const add = ({ localBytes, s3Bytes }: QueueTotal, live: number, unconsumed: number): void => {
+    usage.localBytes += localBytes * live;
+    usage.backlogBytes += localBytes * Math.min(live, unconsumed);
+    usage.s3Bytes += s3Bytes * live;
+  };
+  const earlierBytes = usage.sizeBytes;
+  let allBytes = 0;
+  for (const total of queues.values()) {
+    if (total.queueId < 0) continue;
+    const live = shareFrom(total, startOf(topic, total.queueId));
+    const sizeBytes = total.sizeBytes * topic.storedCopies;
+    allBytes += sizeBytes;
+    usage.sizeBytes += sizeBytes * live;
+    add(total, live, shareFrom(total, consumedEnds[total.queueId] ?? 0));
+  }
+  const commands = queues.get(-1);
+  if (commands === undefined) return;
+  // Commands are kept from the oldest message on. Those with bodies are also kept from the last trim on.
+  const areKept = earlierBytes > 0 || (topic.mayHavePending && fromPosition >= topic.trimPosition);
+  add(commands, areKept ? 1 : usage.sizeBytes / (allBytes || 1), Number(usage.backlogBytes > 0));
+}
+
+/** The share of the messages from `offset` on. */
+function shareFrom({ fromOffset, endOffset }: QueueTotal, offset: number): number {
+  return Math.min(1, Math.max(0, endOffset - offset) / (endOffset - fromOffset || 1));
 }

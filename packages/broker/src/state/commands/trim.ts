@@ -28,7 +28,7 @@ export const trimTopicKind: CommandKind<TrimTopic> = {
 };
 
 function trimTopic(
-  { tables }: ApplyContext,
+  { tables, position }: ApplyContext,
   { topic, topicEpoch, startOffsets }: TrimTopic,
 ): MqError | null {
   const row = tables.topics.get(topic);
@@ -43,6 +43,7 @@ function trimTopic(
     const queue = row.queues[queueId];
     if (queue === undefined || offset <= queue.startOffset) continue;
     queue.startOffset = Math.min(offset, queue.endOffset);
+    queue.trimPosition = position;
     tables.changed(queue);
     // Trimmed messages that are in flight or await a retry must not block a FIFO group.
     for (const { config, deliveries } of ordered) {

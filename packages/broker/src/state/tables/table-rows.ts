@@ -1,4 +1,5 @@
 import { checkFormatVersion, FORMAT_VERSION_MIN } from '@raftmq/base';
+import { isGroupTopic } from '@raftmq/protocol';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
@@ -27,6 +28,8 @@ export class QueueRow implements Row {
   endOffset = 0;
   /** Messages below this offset were deleted by a purge or by per-topic retention. */
   startOffset = 0;
+  /** The log position of the command that last advanced `startOffset`. */
+  trimPosition = 0;
   #checksumA = 0x811c9dc5;
   #checksumB = 0x9e3779b9;
 
@@ -54,7 +57,10 @@ export class QueueRow implements Row {
     writer.varint(this.endOffset);
     writer.varint(this.#checksumA);
     writer.varint(this.#checksumB);
-    if (this.startOffset > 0) writer.varint(this.startOffset);
+    if (this.startOffset > 0) {
+      writer.varint(this.startOffset);
+      writer.varint(this.trimPosition);
+    }
     return writer.finish();
   }
 
@@ -63,7 +69,10 @@ export class QueueRow implements Row {
     this.endOffset = reader.varint();
     this.#checksumA = reader.varint();
     this.#checksumB = reader.varint();
-    if (reader.remainingBytes > 0) this.startOffset = reader.varint();
+    if (reader.remainingBytes > 0) {
+      this.startOffset = reader.varint();
+      this.trimPosition = reader.varint();
+    }
     reader.finish();
   }
 }
@@ -103,6 +112,22 @@ export class TopicRow implements Row {
    */
   get readQueues(): number {
     return Math.max(this.minReadQueues, this.queues.length);
+  }
+
+  /** The log position of the last command that deleted messages; 0 if there was none. */
+  get trimPosition(): number {
+    return this.queues.reduce((last, queue) => Math.max(last, queue?.trimPosition ?? 0), 0);
+  }
+
+  /** Whether its messages can be in `put-timer` and `put-half` commands. */
+  get mayHavePending(): boolean {
+    const { type, name } = this.config;
+    return this.storedCopies > 1 || type === 'MIXED' || isGroupTopic(name);
+  }
+
+  /** How often the log has each message. A delayed or transactional one is also in its command. */
+  get storedCopies(): number {
+    return this.config.type === 'DELAY' || this.config.type === 'TRANSACTION' ? 2 : 1;
   }
 
   /** The number of queues that remain after the others are consumed. */
